@@ -53,15 +53,20 @@ pub(super) fn next_hops(best: &BestPath, adj_in: &BTreeMap<PeerId, AdjRibIn>) ->
 }
 
 /// The address that packets of a path are sent to, and the interface of a link-local one.
+///
+/// Of two addresses (RFC 2545 section 3) the global one counts, as in BIRD (`bgp_apply_next_hop`): beside the global address of a third
+/// router, FRR names its own link-local one. On an unnumbered link only the link-local address is known to be a neighbour.
 pub(super) fn next_hop(attributes: &Attributes, session: Option<&Session>) -> (IpAddr, Option<u32>) {
-    let interface = session.and_then(|session| session.addresses.interface);
-    match attributes.next_hop {
-        NextHop::Address(IpAddr::V6(address)) if address.is_unicast_link_local() => (address.into(), interface),
-        NextHop::Address(address) => (address, None),
-        // RFC 2545 section 3: the link-local address is for peers on the link, and the better one there.
-        NextHop::LinkLocal { link_local, .. } if interface.is_some() => (link_local.into(), interface),
-        NextHop::LinkLocal { global, .. } => (global.into(), None),
-    }
+    let own = session.map(|session| session.addresses);
+    let interface = own.and_then(|own| own.interface);
+    let is_link_local = |address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+    let unnumbered = interface.is_some() && own.is_some_and(|own| own.ipv6.is_none() || is_link_local(own.local));
+    let address = match attributes.next_hop {
+        NextHop::Address(address) => address,
+        NextHop::LinkLocal { global, link_local } if unnumbered || global.is_unspecified() => link_local.into(),
+        NextHop::LinkLocal { global, .. } => global.into(),
+    };
+    (address, interface.filter(|_| is_link_local(address)))
 }
 
 fn bandwidth(attributes: &Attributes) -> Option<f32> {

@@ -232,3 +232,25 @@ proptest! {
         prop_assert_eq!(lab.rib.next_deadline(), None);
     }
 }
+
+#[test]
+fn the_global_next_hop_counts_unless_the_link_is_unnumbered() {
+    for (local, own_global, global, expected) in [
+        ("2001:db8::1", Some("2001:db8::1"), "2001:db8::3", ("2001:db8::3", None)),
+        ("10.0.0.1", Some("2001:db8::1"), "2001:db8::3", ("2001:db8::3", None)),
+        ("10.0.0.1", Some("2001:db8::1"), "::", ("fe80::2", Some(7))),
+        ("10.0.0.1", Some("2001:db8::1"), "fe80::2", ("fe80::2", Some(7))),
+        ("10.0.0.1", None, "2001:db8::3", ("fe80::2", Some(7))),
+        ("fe80::1", Some("2001:db8::1"), "2001:db8::3", ("fe80::2", Some(7))),
+    ] {
+        let mut session = session();
+        session.addresses = LocalAddresses {
+            local: parse(local),
+            ipv6: own_global.map(parse),
+            interface: Some(7),
+            ..session.addresses
+        };
+        let attributes = Attributes::new(NextHop::LinkLocal { global: parse(global), link_local: parse("fe80::2") });
+        assert_eq!(learned::next_hop(&attributes, Some(&session)), (parse(expected.0), expected.1), "{local} {global}");
+    }
+}

@@ -10,7 +10,7 @@ use std::process::Command;
 use cargo_metadata::{Metadata, MetadataCommand};
 
 /// Every crate and the crates of the workspace that it may depend on. A new edge is a decision, made here.
-const ALLOWED: [(&str, &[&str]); 15] = [
+const ALLOWED: [(&str, &[&str]); 16] = [
     ("text", &[]),
     ("api", &[]),
     // A filter of routes has the words of BGP, so that its rules are those that the RIB applies.
@@ -20,9 +20,10 @@ const ALLOWED: [(&str, &[&str]); 15] = [
     ("speaker", &["text", "api", "config", "source", "daemon", "gossip", "l2", "bgp", "bfd", "fib"]),
     ("gossip", &["text"]),
     ("l2", &[]),
-    ("bgp", &[]),
+    ("bgp", &["table"]),
     ("bfd", &[]),
-    ("fib", &[]),
+    ("fib", &["table"]),
+    ("table", &[]),
     ("daemon", &["text"]),
     ("cli", &["text", "api", "config", "source", "speaker", "bgp"]),
     ("lab", &["text", "api", "config"]),

@@ -5,11 +5,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolb_table::Table;
 use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use super::import::{self, ImportRejection};
-use super::table::Table;
 use super::{Import, Interfaces, Local, Policy, PrefixCount, Retention, Session, Summary};
 use crate::policy::Subject;
 use crate::wire::{Attributes, Community, Family, NextHop, Nlri, PerFamily, Update};

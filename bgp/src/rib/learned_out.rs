@@ -2,15 +2,14 @@
 //! these follow changes by prefix, so that one that flaps among 1,000,000 costs no more than among ten.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use ferrolb_table::{PrefixSet, Table};
 use ipnet::IpNet;
-use prefix_trie::joint::JointPrefixMap;
 
 use super::export::OWN_PATH_ID;
-use super::table::PrefixQueue;
 use super::transition::pack;
 use super::{AdvertisedRoute, PeerId, Session};
 use crate::wire::{
@@ -31,12 +30,12 @@ pub(super) struct LearnedOut {
 struct Peer {
     parameters: Parameters,
     /// Prefixes whose route may be another than the one that the peer has.
-    dirty: PrefixQueue,
+    dirty: PrefixSet,
     /// The routes that the peer has been sent.
-    sent: JointPrefixMap<IpNet, Arc<Attributes>>,
+    sent: Table<Arc<Attributes>>,
     counts: PerFamily<usize>,
     /// Prefixes whose route is sent even if the peer has it: it asked for it.
-    again: BTreeSet<IpNet>,
+    again: PrefixSet,
     enhanced_refresh: bool,
     /// Families whose End-of-RIB is due.
     end_of_rib: PerFamily<bool>,
@@ -58,10 +57,10 @@ impl LearnedOut {
     ) {
         let mut state = Peer {
             parameters: session.parameters.clone(),
-            dirty: PrefixQueue::default(),
-            sent: JointPrefixMap::new(),
+            dirty: PrefixSet::default(),
+            sent: Table::default(),
             counts: PerFamily::default(),
-            again: BTreeSet::new(),
+            again: PrefixSet::default(),
             enhanced_refresh: session.enhanced_refresh,
             end_of_rib,
             end_of_refresh: PerFamily::default(),
@@ -107,8 +106,8 @@ impl LearnedOut {
         if let Some(peer) = self.peers.get_mut(&peer).filter(|peer| *peer.parameters.families.get(family)) {
             let due = if peer.enhanced_refresh { &mut peer.end_of_refresh } else { &mut peer.end_of_rib };
             *due.get_mut(family) = true;
-            peer.again.extend(peer.sent.keys().filter(|prefix| Family::of(prefix) == family));
-            peer.dirty.extend(peer.again.iter().copied());
+            peer.again.extend(peer.sent.prefixes().filter(|prefix| Family::of(prefix) == family));
+            peer.dirty.extend(peer.again.iter());
         }
     }
 
@@ -146,7 +145,7 @@ impl LearnedOut {
                 }
             });
             if let Some((attributes, (_, prefixes))) = together {
-                let new = peer.sent.insert(prefix, attributes).is_none();
+                let new = peer.sent.set(prefix, Some(attributes)).is_none();
                 let count = peer.counts.get_mut(family);
                 *count = count.saturating_add(usize::from(new));
                 prefixes.push(prefix);
@@ -208,7 +207,7 @@ impl LearnedOut {
 impl Peer {
     /// Takes note that the peer has no route to a prefix any more; `false`: it had none.
     fn forget(&mut self, prefix: &IpNet) -> bool {
-        let had = self.sent.remove(prefix).is_some();
+        let had = self.sent.set(*prefix, None).is_some();
         let count = self.counts.get_mut(Family::of(prefix));
         *count = count.saturating_sub(usize::from(had));
         had

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ferrolb_table::{PrefixSet, Table};
 use ipnet::IpNet;
 
 use super::PeerId;
 use super::adj_in::AdjRibIn;
 use super::best_path::{self, Candidate};
 use super::learned;
-use super::table::{PrefixQueue, Table};
 use crate::wire::Attributes;
 
 /// The best path to a prefix.
@@ -31,7 +31,7 @@ pub struct BestPath {
 pub(super) struct LocRib {
     paths: Table<BestPath>,
     /// Prefixes whose best path the kernel may not have yet.
-    pub(super) changed: PrefixQueue,
+    pub(super) changed: PrefixSet,
     /// Next hops to which the kernel has no route.
     pub(super) unresolvable: BTreeSet<IpAddr>,
 }
@@ -71,7 +71,7 @@ impl LocRib {
             let changes = self.paths.get(prefix) != best.as_ref();
             if changes {
                 self.paths.set(*prefix, best);
-                self.changed.extend([*prefix]);
+                self.changed.insert(*prefix);
             }
             changes
         });
@@ -80,12 +80,12 @@ impl LocRib {
 
     /// All prefixes with a best path.
     pub(super) fn prefixes(&self) -> impl Iterator<Item = IpNet> {
-        self.paths.iter().map(|(prefix, _)| prefix)
+        self.paths.prefixes()
     }
 
     /// Counts all prefixes as changed.
     pub(super) fn repeat(&mut self) {
-        self.changed.extend(self.paths.iter().map(|(prefix, _)| prefix));
+        self.changed.extend(self.paths.prefixes());
     }
 }
 

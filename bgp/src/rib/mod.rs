@@ -21,7 +21,6 @@ mod peer;
 mod route;
 mod route_set;
 mod summary;
-mod table;
 mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};

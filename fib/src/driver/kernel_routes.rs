@@ -5,13 +5,12 @@
     reason = "enums of rtnetlink grow with the kernel; other messages do not matter here"
 )]
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::Arc;
 
+use ferrolb_table::{PrefixSet, Table};
 use ipnet::IpNet;
-use prefix_trie::joint::{JointPrefixMap, JointPrefixSet};
 use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NetlinkPayload};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteType};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleHeader, RuleMessage};
@@ -32,17 +31,12 @@ pub struct KernelRoutes {
     netlink: Netlink,
     /// Number of the table, and protocol number.
     of: (u8, RouteProtocol),
-    routes: JointPrefixMap<IpNet, Arc<Route>>,
+    routes: Table<Route>,
     /// Prefixes whose route an earlier process has left.
-    stale: JointPrefixSet<IpNet>,
+    stale: PrefixSet,
     /// Prefixes whose route the kernel refused, with the error number. None is stale.
     refused: BTreeMap<IpNet, i32>,
-    cache: RouteCache,
 }
-
-/// The routes in use: equal ones are kept once.
-#[derive(Debug, Default)]
-struct RouteCache(HashSet<Arc<Route>>);
 
 // === impl KernelRoutes ===
 
@@ -58,8 +52,8 @@ impl KernelRoutes {
 
     pub(super) fn open_table(protocol: u8, table: u8) -> io::Result<Self> {
         let (netlink, of) = (Netlink::open()?, (table, protocol.into()));
-        let (routes, stale, refused, cache) = Default::default();
-        let mut routes = Self { netlink, of, routes, stale, refused, cache };
+        let (routes, stale, refused) = Default::default();
+        let mut routes = Self { netlink, of, routes, stale, refused };
         routes.read()?;
         Ok(routes)
     }
@@ -68,13 +62,12 @@ impl KernelRoutes {
     /// requests: it is removed.
     fn read(&mut self) -> io::Result<()> {
         self.forget();
-        let (Self { netlink, of, routes, stale, cache, .. }, mut doubles) = (&mut *self, Vec::new());
+        let (Self { netlink, of, routes, stale, .. }, mut doubles) = (&mut *self, Vec::new());
         netlink.dump(*of, |prefix, route| {
-            if routes.contains_key(&prefix) {
+            if routes.get(&prefix).is_some() {
                 doubles.push((prefix, route.metric));
             } else {
-                let route = cache.intern(route, routes.len());
-                routes.insert(prefix, route);
+                routes.set(prefix, Some(route));
                 stale.insert(prefix);
             }
         })?;
@@ -84,9 +77,9 @@ impl KernelRoutes {
         self.write()
     }
 
-    /// Forgets all routes, and frees their memory.
+    /// Forgets all routes.
     fn forget(&mut self) {
-        (self.routes, self.stale, self.refused, self.cache) = Default::default();
+        (self.routes, self.stale, self.refused) = Default::default();
     }
 
     /// Takes over the routes of another program, which has ended: they get this protocol number, one after the other and without a moment
@@ -96,7 +89,7 @@ impl KernelRoutes {
     /// The kernel does not answer.
     pub fn take_over(&mut self, from: u8) -> io::Result<usize> {
         let mut found = Vec::new();
-        self.netlink.dump((self.of.0, from.into()), |prefix, route| found.push((prefix, Arc::new(route))))?;
+        self.netlink.dump((self.of.0, from.into()), |prefix, route| found.push((prefix, route)))?;
         let count = found.len();
         if count > 0 {
             self.write_again(found, self.of.1)?;
@@ -110,8 +103,8 @@ impl KernelRoutes {
     /// # Errors
     /// The kernel does not answer.
     pub fn give(&mut self, to: u8) -> io::Result<usize> {
-        let routes = std::mem::take(&mut self.routes).into_iter();
-        let routes: Vec<_> = routes.filter(|(prefix, _)| !self.refused.contains_key(prefix)).collect();
+        let routes = self.routes.iter().filter(|(prefix, _)| !self.refused.contains_key(prefix));
+        let routes: Vec<_> = routes.map(|(prefix, route)| (prefix, route.clone())).collect();
         self.forget();
         let count = routes.len();
         self.write_again(routes, to.into())?;
@@ -119,7 +112,7 @@ impl KernelRoutes {
     }
 
     /// Replaces routes by equal ones of a protocol number.
-    fn write_again(&mut self, routes: Vec<(IpNet, Arc<Route>)>, protocol: RouteProtocol) -> io::Result<()> {
+    fn write_again(&mut self, routes: Vec<(IpNet, Route)>, protocol: RouteProtocol) -> io::Result<()> {
         for (prefix, route) in routes {
             let message = message((self.of.0, protocol), prefix, route.metric, Some(&route.target));
             self.push(RouteNetlinkMessage::NewRoute(message), NLM_F_CREATE | NLM_F_REPLACE, prefix)?;
@@ -129,17 +122,17 @@ impl KernelRoutes {
 
     /// The routes by prefix.
     pub fn iter(&self) -> impl Iterator<Item = (IpNet, &Route, Installation)> {
-        self.routes.iter().map(|(prefix, route)| (prefix, &**route, self.state(&prefix)))
+        self.routes.iter().map(|(prefix, route)| (prefix, route, self.state(&prefix)))
     }
 
     /// The route of a prefix.
     pub fn get(&self, prefix: &IpNet) -> Option<(&Route, Installation)> {
-        self.routes.get(prefix).map(|route| (&**route, self.state(prefix)))
+        self.routes.get(prefix).map(|route| (route, self.state(prefix)))
     }
 
     /// The route of the longest prefix that contains a destination.
     pub fn lookup(&self, destination: &IpNet) -> Option<(IpNet, &Route, Installation)> {
-        self.routes.get_lpm(destination).map(|(prefix, route)| (prefix, &**route, self.state(&prefix)))
+        self.routes.longest_match(destination).map(|(prefix, route)| (prefix, route, self.state(&prefix)))
     }
 
     /// Numbers of the routes.
@@ -167,11 +160,8 @@ impl KernelRoutes {
             self.stale.remove(&prefix);
             match route {
                 None => self.remove(prefix)?,
-                Some(route) => self.install(prefix, route)?,
+                Some(route) => self.install(prefix, &route)?,
             }
-        }
-        if self.routes.is_empty() {
-            self.forget();
         }
         self.write()
     }
@@ -182,7 +172,7 @@ impl KernelRoutes {
     /// The kernel does not answer.
     pub fn sweep(&mut self) -> io::Result<usize> {
         let stale = std::mem::take(&mut self.stale);
-        self.remove_all(stale)
+        self.remove_all(&stale)
     }
 
     /// Removes all routes.
@@ -190,13 +180,12 @@ impl KernelRoutes {
     /// # Errors
     /// The kernel does not answer.
     pub fn clear(&mut self) -> io::Result<usize> {
-        self.remove_all(self.routes.keys().collect())
+        self.remove_all(&self.routes.prefixes().collect())
     }
 
-    fn remove_all(&mut self, prefixes: JointPrefixSet<IpNet>) -> io::Result<usize> {
-        let count = prefixes.len();
-        self.set(prefixes.into_iter().map(|prefix| (prefix, None)))?;
-        Ok(count)
+    fn remove_all(&mut self, prefixes: &PrefixSet) -> io::Result<usize> {
+        self.set(prefixes.iter().map(|prefix| (prefix, None)))?;
+        Ok(prefixes.len())
     }
 
     /// Compares with what the kernel has, and writes the difference: it drops routes with their link, others may delete some, and what it
@@ -205,10 +194,10 @@ impl KernelRoutes {
     /// # Errors
     /// The kernel does not answer.
     pub fn repair(&mut self) -> io::Result<usize> {
-        let mut missing: JointPrefixSet<IpNet> = self.routes.keys().collect();
+        let mut missing: PrefixSet = self.routes.prefixes().collect();
         let (Self { netlink, of, routes, .. }, mut others) = (&mut *self, Vec::new());
         netlink.dump(*of, |prefix, route| {
-            if routes.get(&prefix).is_some_and(|wanted| **wanted == route) {
+            if routes.get(&prefix) == Some(&route) {
                 missing.remove(&prefix);
             } else {
                 others.push((prefix, route));
@@ -223,13 +212,10 @@ impl KernelRoutes {
                 self.push_removal(prefix, route.metric)?;
             }
         }
-        for prefix in missing {
-            let Some(route) = self.routes.remove(&prefix) else { continue };
+        for prefix in missing.iter() {
+            let Some(route) = self.routes.set(prefix, replaced.remove(&prefix)) else { continue };
             differ = differ.saturating_add(usize::from(self.refused.remove(&prefix).is_none()));
-            if let Some(there) = replaced.remove(&prefix) {
-                self.insert(prefix, there);
-            }
-            self.install(prefix, Route::clone(&route))?;
+            self.install(prefix, &route)?;
         }
         self.write()?;
         Ok(differ)
@@ -304,43 +290,35 @@ impl KernelRoutes {
     }
 
     /// Adds the request that installs a route, unless the kernel has it.
-    fn install(&mut self, prefix: IpNet, route: Route) -> io::Result<()> {
+    fn install(&mut self, prefix: IpNet, route: &Route) -> io::Result<()> {
         let refused = self.refused.remove(&prefix).is_some();
-        let Some(before) = self.routes.get(&prefix).filter(|_| !refused) else {
-            let route = self.insert(prefix, route);
-            return self.push_route(prefix, &route, NLM_F_EXCL);
+        let Some(before) = self.routes.set(prefix, Some(route.clone())).filter(|_| !refused) else {
+            return self.push_route(prefix, route, NLM_F_EXCL);
         };
-        if **before == route {
+        if *before == *route {
             return Ok(());
         }
         // IPv6 replaces a route only by one of the same kind, and adds any other; both families add one of another metric.
         let alike = matches!((&before.target, &route.target), (Target::Unicast(_), Target::Unicast(_)));
         let metric = before.metric;
-        let route = self.insert(prefix, route);
         if metric != route.metric {
             // The new one first: packets always find one.
-            self.push_route(prefix, &route, NLM_F_EXCL)?;
+            self.push_route(prefix, route, NLM_F_EXCL)?;
             self.push_removal(prefix, metric)
         } else if alike {
-            self.push_route(prefix, &route, NLM_F_REPLACE)
+            self.push_route(prefix, route, NLM_F_REPLACE)
         } else {
             self.push_removal(prefix, metric)?;
-            self.push_route(prefix, &route, NLM_F_EXCL)
+            self.push_route(prefix, route, NLM_F_EXCL)
         }
     }
 
     fn remove(&mut self, prefix: IpNet) -> io::Result<()> {
         let refused = self.refused.remove(&prefix).is_some();
-        match self.routes.remove(&prefix) {
+        match self.routes.set(prefix, None) {
             Some(route) if !refused => self.push_removal(prefix, route.metric),
             Some(_) | None => Ok(()),
         }
-    }
-
-    fn insert(&mut self, prefix: IpNet, route: Route) -> Arc<Route> {
-        let route = self.cache.intern(route, self.routes.len());
-        self.routes.insert(prefix, Arc::clone(&route));
-        route
     }
 
     fn push_route(&mut self, prefix: IpNet, route: &Route, flags: u16) -> io::Result<()> {
@@ -361,33 +339,16 @@ impl KernelRoutes {
     fn write(&mut self) -> io::Result<()> {
         for (prefix, error) in self.netlink.write()? {
             // A route that was to be removed and is not there is no longer known here.
-            if error == NOT_THERE || !self.routes.contains_key(&prefix) {
+            if error == NOT_THERE || self.routes.get(&prefix).is_none() {
                 continue;
             }
             // No peer has advertised a stale route, so none would ever withdraw it.
             if self.stale.remove(&prefix) {
-                self.routes.remove(&prefix);
+                self.routes.set(prefix, None);
             } else {
                 self.refused.insert(prefix, error);
             }
         }
         Ok(())
-    }
-}
-
-// === impl RouteCache ===
-
-impl RouteCache {
-    /// The route, or the equal one that is known; `routes`: so many are in use.
-    fn intern(&mut self, route: Route, routes: usize) -> Arc<Route> {
-        if let Some(known) = self.0.get(&route) {
-            return Arc::clone(known);
-        }
-        if self.0.len() > routes.saturating_mul(2).max(64) {
-            self.0.retain(|route| Arc::strong_count(route) > 1);
-        }
-        let route = Arc::new(route);
-        self.0.insert(Arc::clone(&route));
-        route
     }
 }

@@ -248,7 +248,7 @@ fn receive(rib: &mut Rib, peer: PeerId, session: &Session, octets: &[u8]) -> Res
 }
 
 /// `CASES` runs more of them.
-pub(super) fn cases() -> Config {
+fn cases() -> Config {
     let cases = std::env::var("CASES").map_or(128, |cases| cases.parse().unwrap());
     Config { cases, rng_seed: RngSeed::Fixed(20_260_101), failure_persistence: None, ..Config::default() }
 }

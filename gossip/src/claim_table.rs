@@ -58,8 +58,8 @@ struct Entry {
     beaten: VecDeque<(NodeName, u64, u64)>,
     /// Time at which the winning claim won.
     won_at: Instant,
-    /// Last claim that was replaced because its owner was down.
-    taken_over: Option<Claim>,
+    /// Last claim that was replaced because its owner was down. Boxed, since most addresses have none.
+    taken_over: Option<Box<Claim>>,
     /// Time since which the address has had no living owner.
     unowned_since: Option<Instant>,
 }
@@ -103,7 +103,7 @@ impl ClaimTable {
             let previous = std::mem::replace(&mut Arc::make_mut(&mut entry.winner).claim, claim);
             entry.remember(&previous);
             if !winner_alive && !previous.released {
-                entry.taken_over = Some(previous.clone());
+                entry.taken_over = Some(Box::new(previous.clone()));
             }
             return Offer::Won(Some(previous));
         }
@@ -138,7 +138,7 @@ impl ClaimTable {
 
     /// The last claim for `vip` that was replaced because its owner was down.
     pub(crate) fn taken_over(&self, vip: IpAddr) -> Option<&Claim> {
-        self.entries.get(&vip)?.taken_over.as_ref()
+        self.entries.get(&vip)?.taken_over.as_deref()
     }
 
     /// All winning claims.

@@ -99,7 +99,7 @@ pub(super) fn elect(snapshot: &Snapshot, addresses: &Eligible, ranks: &mut Ranks
         Strategy::Metallb => {
             let elect = |(vip, eligible): (&IpAddr, &Arc<EligibleNodes>)| {
                 let candidates = succession.candidates(eligible, true);
-                (*vip, Election { owner: succession.best(*vip, &candidates).cloned(), ..Election::default() })
+                (*vip, Election { owner: succession.best(*vip, &candidates), ..Election::default() })
             };
             addresses.iter().map(elect).collect()
         }

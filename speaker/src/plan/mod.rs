@@ -380,7 +380,8 @@ fn announcement(
 
 /// Sorts announcements by address, and unites those of Services that share an address.
 fn unite(announcements: &mut Vec<Announcement>) {
-    announcements.sort_by_key(|announcement| announcement.vip);
+    // In place: a stable sort takes as much memory again.
+    announcements.sort_unstable_by(|a, b| (a.vip, &a.services).cmp(&(b.vip, &b.services)));
     announcements.dedup_by(|next, first| {
         if next.vip != first.vip {
             return false;

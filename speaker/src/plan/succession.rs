@@ -1,5 +1,6 @@
 //! Succession: the order in which nodes may claim an address.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -54,14 +55,18 @@ pub(super) struct Succession<'a> {
 
 impl Ranks {
     /// The first [`KEPT`] of `nodes` by their rank for an address.
-    fn best(&mut self, vip: IpAddr, nodes: &Arc<[NodeName]>) -> &[NodeName] {
+    fn best(&mut self, vip: IpAddr, nodes: &Arc<[NodeName]>) -> Cow<'_, [NodeName]> {
+        // Few nodes are ranked quickly, and thousands of rankings take megabytes.
+        if nodes.len() <= KEPT {
+            return ranked(vip, nodes, KEPT).into();
+        }
         let new = || Ranking { nodes: Arc::clone(nodes), best: ranked(vip, nodes, KEPT), used: true };
         let ranking = self.0.entry(vip).or_insert_with(new);
         if ranking.nodes != *nodes {
             *ranking = new();
         }
         ranking.used = true;
-        &ranking.best
+        Cow::Borrowed(&ranking.best)
     }
 }
 
@@ -146,8 +151,8 @@ impl<'a> Succession<'a> {
     }
 
     /// The best ranked candidate of the best priority.
-    pub(super) fn best(&mut self, vip: IpAddr, candidates: &Candidates) -> Option<&NodeName> {
-        self.ranks.best(vip, candidates.by_priority.values().next()?).first()
+    pub(super) fn best(&mut self, vip: IpAddr, candidates: &Candidates) -> Option<NodeName> {
+        self.ranks.best(vip, candidates.by_priority.values().next()?).first().cloned()
     }
 
     /// The candidates for an address, best first: by priority; then those that own less than `bound` addresses by rank, and the
@@ -172,7 +177,7 @@ impl<'a> Succession<'a> {
                 break;
             }
             let best = ranks.best(vip, nodes);
-            let (mut below, mut others) = by_load(best);
+            let (mut below, mut others) = by_load(&best);
             if best.len() < nodes.len() {
                 if successors.len() + below.len() > skipped {
                     others.clear();

@@ -23,7 +23,7 @@ struct Results {
     overflowed: AtomicBool,
     /// Number of reports that could not be written or found the queue full.
     lost: AtomicU64,
-    /// Reports that could not be written. The main loop takes them at its next turn.
+    /// Statuses that could not be written; events are not repeated. The main loop takes them at its next turn.
     unwritten: Mutex<Vec<Report>>,
     failure: Notify,
 }
@@ -40,8 +40,10 @@ pub(super) struct Queue {
 impl Results {
     fn lose(&self, report: Report) {
         self.lost.fetch_add(1, Ordering::Relaxed);
-        self.unwritten.lock().push(report);
-        self.failure.notify_one();
+        if !matches!(report, Report::Event(_)) {
+            self.unwritten.lock().push(report);
+            self.failure.notify_one();
+        }
     }
 }
 

@@ -33,7 +33,7 @@ use crate::record::Recorder;
 
 /// Interval in which the metrics of gossip are updated, and longest time between two turns of the main loop, which the watchdog expects.
 const GOSSIP_METRICS_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval in which kernel settings are checked, since the kernel does not report their changes.
+/// Interval in which free memory is returned, and kernel settings are checked, since the kernel does not report their changes.
 const KERNEL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The node and everything that it is connected to.
@@ -83,8 +83,6 @@ pub(super) struct LastValues {
     pub(super) routes: OwnRoutes,
     /// Time at which each `CalicoNodeStatus` is answered again, by its name.
     pub(super) answers: BTreeMap<String, Instant>,
-    /// There was a plan, or other routes, since memory was last returned to the kernel.
-    busy: bool,
 }
 
 // === impl Speaker ===
@@ -102,70 +100,68 @@ impl Speaker {
             turns.fetch_add(1, Ordering::Relaxed);
             let deadline = self.node.next_deadline();
             tokio::select! {
-                biased;
-                () = shutdown.cancelled() => return Ok(()),
-                changed = self.gossip.view.changed() => {
-                    changed.map_err(|_closed| RunError::Ended("gossip"))?;
-                    self.view_changed();
-                }
-                () = sleep_until(deadline), if deadline.is_some() => self.handle(None),
-                changed = self.links.changed() => {
-                    changed.map_err(|_closed| RunError::Ended("following links"))?;
-                    self.observe_links();
-                }
-                Ok(()) = self.gateways.changed() => self.observe_gateways(),
-                changed = self.l2_status.changed() => {
-                    changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
-                    self.observe_layer2();
-                }
-                observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
-                Some(nodes) = next(&mut self.unreachable) => {
-                    self.node.observe(now(), Observation::Unreachable(nodes.into_keys().collect()));
-                }
-                Some(routes) = next(&mut self.other_routes) => self.node.observe(now(), Observation::OtherRoutes(routes)),
-                counts = routes::changed(&mut self.routes) => {
-                    self.last.busy = true;
-                    self.node.observe(now(), Observation::StaleRoutes(counts.stale > 0));
-                }
-                changed = self.source.cluster.changed() => {
-                    changed.map_err(|_closed| RunError::Ended("the source"))?;
-                    self.cluster_changed().await?;
-                }
-                Ok(()) = self.keys.changed() => {
-                    let keys = self.keys.borrow_and_update().clone();
-                    if let Some(keys) = keys {
-                        self.send(gossip::Input::Keys(keys)).await?;
-                    }
-                }
-                seen = self.addresses_seen.recv() => {
-                    let seen = seen.ok_or(RunError::Ended("ARP and NDP"))?;
-                    self.node.observe(now(), Observation::AddressSeen(seen));
-                }
-                reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
-                _ = gossip_metrics.tick() => {
-                    self.metrics.gossip(&self.gossip.counters());
-                    if let Some(routes) = &self.routes {
-                        let RouteCounts { installed, stale, refused } = routes.counts();
-                        let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
-                        self.metrics.routes(counts, self.node.sessions().mesh());
-                    }
-                    let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
-                    self.node.observe(now(), Observation::Layer2Hangs(hangs));
-                    self.answer_status_requests().await;
-                }
-                _ = kernel_checks.tick() => {
-                    self.last.checked = (Vec::new(), BTreeSet::new());
-                    self.check_kernel();
-                    if std::mem::take(&mut self.last.busy) {
-                        ferrolb_daemon::trim_memory();
-                    }
-                }
-                request = self.requests.recv() => {
-                    let Some((request, reply)) = request else { return Ok(()) };
-                    // The client may be gone.
-                    drop(reply.send(self.reply(&request).await));
-                }
+                            biased;
+                            () = shutdown.cancelled() => return Ok(()),
+                            changed = self.gossip.view.changed() => {
+                                changed.map_err(|_closed| RunError::Ended("gossip"))?;
+                                self.view_changed();
+                            }
+                            () = sleep_until(deadline), if deadline.is_some() => self.handle(None),
+                            changed = self.links.changed() => {
+                                changed.map_err(|_closed| RunError::Ended("following links"))?;
+                                self.observe_links();
+                            }
+                            Ok(()) = self.gateways.changed() => self.observe_gateways(),
+                            changed = self.l2_status.changed() => {
+                                changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
+                                self.observe_layer2();
+                            }
+                            observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
+                            Some(nodes) = next(&mut self.unreachable) => {
+                                self.node.observe(now(), Observation::Unreachable(nodes.into_keys().collect()));
+                            }
+                            Some(routes) = next(&mut self.other_routes) => self.node.observe(now(), Observation::OtherRoutes(routes)),
+                            counts = routes::changed(&mut self.routes) => {
+                                self.node.observe(now(), Observation::StaleRoutes(counts.stale > 0));
+                            }
+                            changed = self.source.cluster.changed() => {
+                                changed.map_err(|_closed| RunError::Ended("the source"))?;
+                                self.cluster_changed().await?;
+                            }
+                            Ok(()) = self.keys.changed() => {
+                                let keys = self.keys.borrow_and_update().clone();
+                                if let Some(keys) = keys {
+                                    self.send(gossip::Input::Keys(keys)).await?;
+                                }
+                            }
+                            seen = self.addresses_seen.recv() => {
+                                let seen = seen.ok_or(RunError::Ended("ARP and NDP"))?;
+                                self.node.observe(now(), Observation::AddressSeen(seen));
+                            }
+                            reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
+                            _ = gossip_metrics.tick() => {
+                                self.metrics.gossip(&self.gossip.counters());
+                                if let Some(routes) = &self.routes {
+                                    let RouteCounts { installed, stale, refused } = routes.counts();
+                                    let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
+                                    self.metrics.routes(counts, self.node.sessions().mesh());
+                                }
+                                let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
+                                self.node.observe(now(), Observation::Layer2Hangs(hangs));
+                                self.answer_status_requests().await;
+                            }
+                            _ = kernel_checks.tick() => {
+                                self.last.checked = (Vec::new(), BTreeSet::new());
+                                self.check_kernel();
+                                // Not only after a plan: announcements and writes free their memory long after it.
+            ferrolb_daemon::trim_memory();
             }
+                            request = self.requests.recv() => {
+                                let Some((request, reply)) = request else { return Ok(()) };
+                                // The client may be gone.
+                                drop(reply.send(self.reply(&request).await));
+                            }
+                        }
             self.carry_out().await?;
         }
     }
@@ -241,7 +237,6 @@ impl Speaker {
     }
 
     fn plan_changed(&mut self, plan: &NodePlan) {
-        self.last.busy = true;
         self.l2.watch(Arc::clone(&plan.watched));
         self.check_kernel();
         self.set_plan_metrics();

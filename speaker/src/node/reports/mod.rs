@@ -102,6 +102,32 @@ pub(super) struct Reports {
     /// The last Service whose status was written again.
     reasserted: Option<Key>,
     outputs: VecDeque<Report>,
+    /// The next Service whose status may differ from the written one. Thousands may, so each report is made when it is polled.
+    next_status: Option<Key>,
+    /// Services whose event `nodeAssigned` is due.
+    assigned: VecDeque<Key>,
+}
+
+// === impl Entry ===
+
+impl Entry {
+    /// The report that makes the desired status the written one; `None`: both are equal.
+    fn write(&mut self, key: &Key) -> Option<Report> {
+        let report = match (&self.desired, &self.written) {
+            (None, Some(written)) => {
+                tracing::info!(service = %key.0, protocol = key.1.name(), "no longer announced from this node");
+                // By L2 the status of another node may have replaced this one already.
+                Report::Withdrawn { namespace: Arc::clone(&written.details.namespace), key: key.clone() }
+            }
+            (Some(desired), written) if written.as_ref() != Some(desired) => {
+                let Details { namespace, places } = Details::clone(&desired.details);
+                Report::Announced { namespace, key: key.clone(), places }
+            }
+            (Some(_) | None, _) => return None,
+        };
+        self.written.clone_from(&self.desired);
+        Some(report)
+    }
 }
 
 // === impl Reports ===
@@ -132,6 +158,8 @@ impl Reports {
             reassert_at: None,
             reasserted: None,
             outputs: VecDeque::new(),
+            next_status: None,
+            assigned: VecDeque::new(),
         }
     }
 
@@ -140,9 +168,34 @@ impl Reports {
         self.reassert_at = Some(Time::default() + REASSERT);
     }
 
-    /// The next thing to write.
+    /// The next thing to write. Statuses and events of announced Services come last, since they may fill the writer's queue.
     pub(super) fn poll(&mut self) -> Option<Report> {
+        let report = self.outputs.pop_front().or_else(|| self.poll_status()).or_else(|| self.poll_assigned());
+        if report.is_none() {
+            // An empty queue keeps its memory otherwise.
+            (self.outputs, self.assigned) = Default::default();
+        }
+        report
+    }
+
+    /// The next event `nodeAssigned`.
+    fn poll_assigned(&mut self) -> Option<Report> {
+        let (service, protocol) = self.assigned.pop_front()?;
+        let message = format!("announcing from node \"{}\" with protocol \"{}\"", self.node, protocol.name());
+        self.event(EventType::Normal, "nodeAssigned", message, &service);
         self.outputs.pop_front()
+    }
+
+    /// The next status of a Service that differs from the written one.
+    fn poll_status(&mut self) -> Option<Report> {
+        let mut rest = self.services.range_mut(self.next_status.take()?..);
+        let Some((key, report)) = rest.find_map(|(key, entry)| Some((key, entry.write(key)?))) else {
+            self.services
+                .retain(|_, entry| entry.desired.is_some() || entry.written.is_some() || entry.events.is_some());
+            return None;
+        };
+        self.next_status = Some(key.clone());
+        Some(report)
     }
 
     /// Time at which to call [`expire`](Self::expire).
@@ -348,25 +401,8 @@ impl Reports {
         if self.namespace.is_empty() {
             return;
         }
-        for (key, entry) in &mut self.services {
-            let (key, report) = match (&entry.desired, &entry.written) {
-                (None, Some(written)) => {
-                    tracing::info!(service = %key.0, protocol = key.1.name(), "no longer announced from this node");
-                    // By L2 the status of another node may have replaced this one already.
-                    let namespace = Arc::clone(&written.details.namespace);
-                    (None, Report::Withdrawn { namespace, key: key.clone() })
-                }
-                (Some(desired), written) if written.as_ref() != Some(desired) => {
-                    let Details { namespace, places } = Details::clone(&desired.details);
-                    (Some(Arc::clone(desired)), Report::Announced { namespace, key: key.clone(), places })
-                }
-                (Some(_) | None, _) => continue,
-            };
-            entry.written = key;
-            self.outputs.push_back(report);
-        }
+        self.next_status = self.services.keys().next().cloned();
         let mut later = None;
-        let mut assigned = Vec::new();
         for (key, entry) in &mut self.services {
             entry.events = entry.events.filter(|limit| !limit.is_idle(now));
             let Some(desired) = &entry.desired else {
@@ -378,17 +414,12 @@ impl Reports {
             }
             match entry.events.get_or_insert_default().permit(now) {
                 Ok(()) => {
-                    assigned.push(key.clone());
+                    self.assigned.push_back(key.clone());
                     entry.assigned = Some(Arc::clone(desired));
                 }
                 Err(at) => later = later.into_iter().chain([at]).min(),
             }
         }
-        for (service, protocol) in assigned {
-            let message = format!("announcing from node \"{}\" with protocol \"{}\"", self.node, protocol.name());
-            self.event(EventType::Normal, "nodeAssigned", message, &service);
-        }
-        self.services.retain(|_, entry| entry.desired.is_some() || entry.written.is_some() || entry.events.is_some());
         if let Some(state) = self.state.as_ref().filter(|_| !self.state_written) {
             self.outputs.push_back(Report::State(state.clone()));
             self.state_written = true;

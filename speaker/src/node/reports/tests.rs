@@ -357,3 +357,18 @@ fn a_session_that_changes_all_the_time_is_written_rarely_and_its_last_state_is_w
     fixture.settle();
     assert_eq!(written(&mut fixture, &[]), status("f", 6));
 }
+
+#[test]
+fn reports_of_many_services_are_made_one_at_a_time_and_leave_no_memory() {
+    let advertised =
+        AdvertisedService { addresses: ["192.0.2.1".parse().unwrap()].into(), peers: ["tor".into()].into() };
+    let services = (0..1000).map(|number| (ObjectKey::new("default", format!("web-{number}")), advertised.clone()));
+    let plan = NodePlan { bgp: BgpPlan { services: services.collect(), ..BgpPlan::default() }, ..NodePlan::default() };
+    let mut fixture = Fixture::new();
+    fixture.reports.plan(fixture.now, &plan, &[]);
+    fixture.reports.flush(fixture.now);
+    assert_eq!(fixture.reports.outputs.len(), 0);
+    fixture.write();
+    assert_eq!((fixture.services.len(), fixture.events.len()), (1000, 1000));
+    assert_eq!(fixture.reports.outputs.capacity(), 0);
+}

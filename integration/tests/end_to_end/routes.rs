@@ -119,3 +119,26 @@ fn a_router_reaches_the_pods_of_every_node_and_its_graceful_shutdown_leaves_the_
     assert_eq!(lab.stop("node-3").unwrap().code, Some(0));
     assert_eq!(kernel(&lab, "node-3"), before);
 }
+
+#[test]
+fn a_speaker_that_ends_with_an_error_leaves_the_kernels_routes() {
+    let Some(lab) = lab(RouteMode::Mesh) else { return };
+    let all = |lab: &Lab| Some(kernel(lab, "node-3")).filter(|routes| routes.len() == 6);
+    let before = lab.wait_for("node-3 has all routes", all).unwrap();
+    // The node is renumbered within its network, so that the kernel keeps the next hops.
+    let renumber = "ip address add 10.10.0.23/25 dev eth0 && ip address flush dev eth0 to 10.10.0.13";
+    assert_eq!(run(&lab, "node-3", &["sh", "-c", renumber]).0, Some(0));
+    let nodes = lab.read("nodes.yaml").unwrap().unwrap();
+    lab.apply("nodes.yaml", &nodes.replace("10.10.0.13", "10.10.0.23")).unwrap();
+    let ended = |lab: &Lab| {
+        lab.state()
+            .ok()?
+            .processes
+            .into_iter()
+            .find(|process| process.name == "speaker-node-3" && process.pid.is_none())
+    };
+    lab.wait_for("the speaker ends", ended).unwrap();
+    let log = lab.logs("speaker-node-3").unwrap().unwrap();
+    assert!(log.lines().any(|line| line.starts_with("ferrolb-speaker") && line.contains("10.10.0.23")), "{log}");
+    assert_eq!(kernel(&lab, "node-3"), before);
+}

@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 CARGO ?= cargo
 
-.PHONY: help setup demo cluster-demo kind check test build-tests test-cluster test-others test-computing simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
+.PHONY: help setup demo cluster-demo kind check test build-tests test-cluster test-others test-computing test-fuzz-others test-fuzz-of-any-kind simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
 
 help: ## Show this
 	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -33,15 +33,16 @@ test: setup ## Every test that can run here, and how long each part took: fmt, u
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh cluster bgp
 	@$(MAKE) --no-print-directory --jobs=2 kubernetes build-tests
 	@integration/step.sh --begin
-	@$(MAKE) --no-print-directory --jobs=3 --keep-going test-cluster test-others test-computing; integration/step.sh --summary
+	@$(MAKE) --no-print-directory --jobs=3 --keep-going test-cluster test-others test-computing test-fuzz-others test-fuzz-of-any-kind; \
+	  integration/step.sh --summary
 
 # Beside Kubernetes' programs on a new machine: of both there are long stretches with work for one core only.
 build-tests:
 	$(CARGO) test --locked --workspace --no-run
 
 # Tests wait for networks and clusters most of their time, so three rows of them run side by side: the cluster's, which is one test after
-# the other; all others, then the fuzzers; and what only computes, in the processor time that the first two leave. Always of the whole workspace: with the
-# features of one crate alone, much would be built anew.
+# the other; all others; and what only computes, in the processor time that the first two leave. The fuzzers follow whichever ends first.
+# Always of the whole workspace: with the features of one crate alone, much would be built anew.
 STEP = integration/step.sh
 IN_IDLE_TIME = $(STEP) $$step nice -n 19 $(MAKE) --no-print-directory $$step
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
@@ -61,10 +62,11 @@ test-others:
 	@failed=0; \
 	$(STEP) unit $(RUN) --lib --bins $(addprefix --test ,$(sort $(filter-out cluster $(LONG) $(COMPUTING),$(TESTS)))) -- --show-output || failed=1; \
 	for test in $(LONG); do $(STEP) $$test $(RUN) --test $$test -- --show-output || failed=1; done; \
-	$(STEP) documentation $(RUN) --doc || failed=1; \
-	for step in fuzz-of-any-kind fuzz-others; do $(IN_IDLE_TIME) || failed=1; done; exit $$failed
+	$(STEP) documentation $(RUN) --doc || failed=1; exit $$failed
 test-computing:
 	@failed=0; for step in simulation lint; do $(IN_IDLE_TIME) || failed=1; done; exit $$failed
+test-fuzz-others test-fuzz-of-any-kind:
+	@step=$(@:test-%=%); $(IN_IDLE_TIME)
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
 CHANGED = $(sort $(foreach file,$(shell git diff --name-only "$$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)"; \
@@ -73,7 +75,7 @@ CRATES = $(filter $(CHANGED),$(patsubst %/src/lib.rs,%,$(wildcard */src/lib.rs))
 
 check: ## While one works, in less than two minutes: fmt, clippy, the unit tests of the crates that were changed
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --quiet --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%),@echo "no crate was changed: no unit tests")
 
 simulation: ## Gossip and election under random faults in virtual time: 1,000 runs (SEEDS)
@@ -157,11 +159,14 @@ docs: ## Write what is made of other things: docs/values.md, docs/reference.md, 
 fmt: ## Format the code
 	$(CARGO) fmt --all
 
+# Cargo locks its directory while it checks, and the tests beside the lints would wait for minutes.
+LINTS = --target-dir target/lint
+
 lint: tools ## fmt, clippy (also of each leaf without its driver), documentation, dependencies, scripts (where shellcheck is)
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-	$(CARGO) clippy --locked --no-default-features -p ferrolb-gossip -p ferrolb-l2 -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-fib --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --quiet
+	$(CARGO) clippy $(LINTS) --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy $(LINTS) --locked --no-default-features -p ferrolb-gossip -p ferrolb-l2 -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-fib --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LINTS) --locked --workspace --no-deps --quiet
 	$(CARGO) deny --log-level error check bans licenses sources
 	! command -v shellcheck >/dev/null || shellcheck .ci/run integration/*.sh lab/*.sh lab/kubernetes/*.sh lab/kind/run.sh lab/kind/stand-in/* release/*.sh release/debian/p*
 

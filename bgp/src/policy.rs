@@ -25,7 +25,7 @@ pub struct Rule {
     pub reason: Option<Arc<str>>,
 }
 
-/// What a rule that matches does with a route.
+/// The effect of a matching rule on a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
     /// The route is accepted.

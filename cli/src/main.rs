@@ -35,6 +35,7 @@ struct Cli {
     command: Command,
 }
 
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 enum Command {
     /// State of the speaker of this node, or of all speakers through the API server, and the addresses that they announce.

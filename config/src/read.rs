@@ -76,6 +76,7 @@ pub fn not_understood(object: &ObjectRef, api_version: &str, kind: &str) -> Prob
     if meant.info().read_for == Some(Scope::Announcement) { problem.announcement() } else { problem }
 }
 
+/// Reader of one document, which collects its problems.
 struct Reader<'a> {
     document: &'a Value,
     object: ObjectRef,

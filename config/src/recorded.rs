@@ -36,6 +36,7 @@ struct Whole {
     error_summary: Option<String>,
 }
 
+/// A problem with all fields, as an element of a list.
 #[derive(Serialize, Deserialize)]
 struct Entry(#[serde(with = "Whole")] Problem);
 

@@ -23,7 +23,7 @@ pub struct RouteDistributionSpec {
     pub password_secret: String,
 }
 
-/// How routes to pods are distributed.
+/// The way in which routes to pods are distributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RouteMode {
     /// By BGP sessions between all nodes.

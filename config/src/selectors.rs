@@ -12,12 +12,14 @@ pub type Labels = SmallMap;
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Selector(pub(crate) Vec<Requirement>);
 
+/// A requirement of a label selector.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Requirement {
     pub(crate) key: String,
     pub(crate) test: Test,
 }
 
+/// The operator of a requirement, with its values.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Test {

@@ -57,7 +57,7 @@ impl Readiness {
     }
 }
 
-/// What the health endpoints `/readyz` and `/healthz` report.
+/// The state behind the health endpoints `/readyz` and `/healthz`.
 #[derive(Debug, Clone, Default)]
 pub struct Probes {
     /// Readiness of the process.

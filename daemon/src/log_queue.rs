@@ -15,6 +15,7 @@ pub(crate) struct LogQueue {
     changed: Condvar,
 }
 
+/// Log lines that wait for stderr, and the number of lost ones.
 #[derive(Debug, Default)]
 struct Lines {
     waiting: Vec<u8>,

@@ -19,6 +19,7 @@ pub fn observable_counter(
     Ok(Box::new(ObservableCounter { counter: IntCounter::new(name, help)?, read: Mutex::new(Box::new(read)) }))
 }
 
+/// A counter whose value is read at each scrape.
 struct ObservableCounter {
     counter: IntCounter,
     /// The lock is held while the difference is added, so that none is added twice.

@@ -25,7 +25,7 @@ pub struct Route {
     pub target: Target,
 }
 
-/// What becomes of the packets of a route.
+/// The type of a route, with the next hops of a unicast route.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Target {
     /// They go to one of these next hops, which are in order; never empty.

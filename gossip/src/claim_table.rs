@@ -48,6 +48,7 @@ pub(crate) enum Offer {
     Full,
 }
 
+/// The winning claim to an address, and the last claims that lost.
 #[derive(Debug)]
 struct Entry {
     /// Shared with the views that were published since its last change: there may be thousands.

@@ -61,7 +61,7 @@ pub enum Router {
     Bird,
 }
 
-/// How the speakers of a lab distribute routes to pods.
+/// The way in which the speakers of a lab distribute routes to pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum RouteMode {

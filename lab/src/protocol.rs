@@ -65,7 +65,7 @@ pub(crate) enum Request {
     Down,
 }
 
-/// Something that can be done to a running lab, and what mends it: the verbs of the command line.
+/// A fault of a running lab, or its repair: the verbs of the command line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, clap::Subcommand)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
@@ -305,7 +305,7 @@ pub(crate) struct Announcements {
     pub(crate) addresses: Result<Vec<IpAddr>, String>,
 }
 
-/// Something happened in a lab.
+/// An event in a lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {

@@ -23,6 +23,7 @@ use crate::status_objects::{Protocol, ServiceAnnouncement};
 #[derive(Debug, Clone)]
 pub struct Writer(Backend);
 
+/// The destination of statuses and events.
 #[derive(Debug, Clone)]
 enum Backend {
     Directory(Arc<StatusDirectory>),

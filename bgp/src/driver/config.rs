@@ -63,7 +63,7 @@ pub(super) struct Spec {
     pub(super) stop: Option<Stop>,
 }
 
-/// What becomes of the routes at a peer that is removed.
+/// The treatment of the routes at a peer that is removed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Removal {
     /// The peer drops them.

@@ -33,6 +33,7 @@ pub(super) struct Listeners {
     sockets: BTreeMap<(Option<String>, Option<IpAddr>), Listener>,
 }
 
+/// A listening socket with its TCP MD5 keys.
 #[derive(Debug)]
 struct Listener {
     socket: ListenSocket,
@@ -42,6 +43,7 @@ struct Listener {
     refused: BTreeSet<IpNet>,
 }
 
+/// A listening socket, or the error that prevents one.
 #[derive(Debug)]
 enum ListenSocket {
     Open { listener: TcpListener, paused: Option<Instant> },

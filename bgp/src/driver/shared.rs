@@ -26,6 +26,7 @@ pub(super) struct SharedState {
     selecting: Notify,
 }
 
+/// The state of a peer that its task shares with others.
 #[derive(Debug)]
 struct Entry {
     name: PeerName,

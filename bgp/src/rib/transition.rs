@@ -63,6 +63,7 @@ struct Section {
     end: usize,
 }
 
+/// The kind of the messages in a section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Content {
     Withdrawals,

@@ -21,6 +21,7 @@ pub(crate) struct MessageWriter {
     missed: u64,
 }
 
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
     /// A line for each, and with `verbose` the tree of its fields below.

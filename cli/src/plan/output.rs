@@ -54,6 +54,7 @@ struct Peer<'a> {
     cluster_id: Option<Ipv4Addr>,
 }
 
+/// A reference to a key of a Secret.
 #[derive(Serialize)]
 struct SecretKey<'a> {
     secret: &'a str,

@@ -119,7 +119,7 @@ pub struct CalicoPool {
     pub exported: bool,
 }
 
-/// How packets to the Pods of a pool travel between nodes.
+/// The encapsulation of packets between nodes, for the Pods of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encapsulation {
     /// As they are.

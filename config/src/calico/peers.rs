@@ -189,6 +189,7 @@ pub(super) fn seconds(
     None
 }
 
+/// Reader of one of Calico's BGPPeers, which collects its problems.
 struct Reader<'a> {
     resource: &'a Resource<BGPPeerSpec>,
     references: References<'a>,

@@ -22,6 +22,7 @@ pub(super) struct FreeAddresses {
     open: PerFamily<BTreeSet<usize>>,
 }
 
+/// An address range of a pool, with its free intervals.
 #[derive(Debug)]
 struct Range {
     span: AddressRange,

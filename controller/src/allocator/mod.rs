@@ -107,6 +107,7 @@ impl Count {
     }
 }
 
+/// The addresses and ports that a Service holds.
 #[derive(Debug)]
 struct Holding {
     assignment: Assignment,

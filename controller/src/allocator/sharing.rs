@@ -56,6 +56,7 @@ pub(super) struct Users {
     shared: Option<Box<SharedPorts>>,
 }
 
+/// The sharing key of an address, and the Service on each port.
 #[derive(Debug)]
 struct SharedPorts {
     sharing: SharingKey,

@@ -98,7 +98,7 @@ pub(super) struct Entry {
     overwrites: Option<Box<Overwrites>>,
 }
 
-/// How often another program has replaced a status, with less than ten minutes between two times.
+/// Number of times that another program has replaced a status, less than ten minutes apart.
 #[derive(Debug)]
 struct Overwrites {
     last: Instant,

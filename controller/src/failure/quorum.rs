@@ -78,6 +78,7 @@ pub struct Quorum {
     decided: BTreeMap<String, Option<Guard>>,
 }
 
+/// A node, as known from its Lease.
 #[derive(Debug)]
 struct Node {
     version: String,
@@ -88,6 +89,7 @@ struct Node {
     failed: Option<Instant>,
 }
 
+/// A speaker's report of unreachable nodes.
 #[derive(Debug)]
 struct Report {
     version: String,

@@ -69,6 +69,7 @@ pub(crate) struct FailureContext {
     pub(crate) namespace: String,
 }
 
+/// The controller that fails the endpoints of unreachable nodes.
 struct FailureController {
     context: FailureContext,
     quorum: Quorum,

@@ -21,6 +21,7 @@ pub(super) struct Leadership {
     until: Option<Instant>,
 }
 
+/// The role of this controller in the leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Following,

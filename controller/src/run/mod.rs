@@ -199,6 +199,7 @@ async fn compete(
     tenure
 }
 
+/// A finished write and its result.
 type Written = (Write, Result<(), WriteError>);
 
 /// Connects the [`Reconciler`] to the source, the clock and the Lease.

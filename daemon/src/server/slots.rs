@@ -19,6 +19,7 @@ pub(super) struct Slots {
     changed: Arc<Notify>,
 }
 
+/// The slots that connections occupy.
 #[derive(Default)]
 struct Taken {
     slots: BTreeMap<u64, Connection>,
@@ -36,6 +37,7 @@ struct Connection {
     close: CancellationToken,
 }
 
+/// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Idle,

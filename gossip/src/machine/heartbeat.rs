@@ -50,6 +50,7 @@ pub(super) struct HeartbeatRing {
     next_heartbeat: Instant,
 }
 
+/// A member whose heartbeats this node expects.
 #[derive(Debug)]
 struct Successor {
     member: Identity,

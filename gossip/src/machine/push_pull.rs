@@ -39,6 +39,7 @@ pub(super) struct Pulls {
     requests: u64,
 }
 
+/// A running transfer of a member's state.
 #[derive(Debug)]
 struct Pull {
     after: Cursor,

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use crate::clock;
 use crate::error::{Error, api};
 
+/// The events of a watch of Services.
 type Events = Pin<Box<dyn Stream<Item = kube::Result<WatchEvent<ServiceFields>>> + Send>>;
 
 /// The parts of a Service that count; few, so that reading them costs little.
@@ -22,6 +23,7 @@ struct ServiceFields {
     status: core::ServiceStatus,
 }
 
+/// The fields of `metadata` that the bench reads.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Metadata {
@@ -29,6 +31,7 @@ struct Metadata {
     resource_version: String,
 }
 
+/// A list of Services.
 #[derive(Debug, Clone, Deserialize)]
 struct List {
     metadata: Metadata,

@@ -152,6 +152,7 @@ impl Drop for Process {
     }
 }
 
+/// A request to start a process.
 struct Order {
     command: Command,
     answer: SyncSender<io::Result<Child>>,

@@ -15,6 +15,7 @@ use crate::observer;
 use crate::protocol::duration;
 use crate::report::{Format, print, print_json};
 
+/// Arguments of `lab answers`.
 #[derive(Debug, Args)]
 pub(super) struct AnswersArguments {
     /// The addresses; default: those of every service.

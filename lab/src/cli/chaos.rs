@@ -24,6 +24,7 @@ configInline:
   - {name: default, protocol: layer2, addresses: [10.10.52.0/24, fd00:10:10::52:0/112]}
 ";
 
+/// Arguments of `lab chaos`.
 #[derive(Debug, Args)]
 pub(super) struct ChaosArguments {
     /// Decides what happens; printed.

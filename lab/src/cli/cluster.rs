@@ -19,6 +19,7 @@ use crate::up::{self, UpOptions};
 /// Name of a cluster that is given none.
 pub(super) const DEFAULT_NAME: &str = "cluster";
 
+/// Subcommands of `lab cluster`.
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterVerb {
     /// Start a cluster and hold it; Ctrl-C ends it.
@@ -82,6 +83,7 @@ pub(super) enum ClusterVerb {
     Check,
 }
 
+/// Arguments of `lab cluster up`.
 #[derive(Debug, Args)]
 pub(super) struct ClusterUpArguments {
     #[command(flatten)]

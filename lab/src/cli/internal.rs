@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::observer::Protocol;
 use crate::{apiserver, backend, namespaces, requirements, supervisor};
 
+/// Hidden subcommands, with which the lab starts its own processes.
 #[derive(Debug, Subcommand)]
 pub(super) enum Internal {
     /// Try to make the namespaces of a lab.

@@ -41,6 +41,7 @@ struct Cli {
     verb: Verb,
 }
 
+/// Subcommands of `lab`.
 #[derive(Debug, Subcommand)]
 enum Verb {
     /// Start a lab and hold it; Ctrl-C ends it.
@@ -142,6 +143,7 @@ enum Verb {
     Internal(Internal),
 }
 
+/// Arguments of `lab up`.
 #[derive(Debug, Args)]
 struct UpArguments {
     #[command(flatten)]

@@ -17,6 +17,7 @@ use crate::protocol::duration;
 use crate::report::{Format, print, print_json};
 use crate::up::stdin_pipe;
 
+/// Arguments of `lab probe`.
 #[derive(Debug, Args)]
 pub(super) struct ProbeArguments {
     #[command(flatten)]

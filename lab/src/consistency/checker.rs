@@ -75,6 +75,7 @@ pub(super) struct History {
     excused: bool,
 }
 
+/// A line in the history of a Service.
 #[derive(Debug)]
 struct Line {
     name: String,

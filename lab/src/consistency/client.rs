@@ -34,6 +34,7 @@ pub struct Operations {
     pub retried: usize,
 }
 
+/// A client that creates, edits and deletes Services at random.
 pub(super) struct Client {
     api: Api<Service>,
     rng: StdRng,

@@ -27,6 +27,7 @@ const LEASE: &str = "ferrolb-controller";
 /// Names of the pods that they think they are.
 const PODS: [&str; 2] = ["controller-a", "controller-b"];
 
+/// The two controller processes.
 pub(super) struct Controllers {
     program: PathBuf,
     arguments: Vec<String>,

@@ -9,7 +9,7 @@ use super::checker::Checker;
 use super::pools::{POOLS, Pool};
 use super::service::{AddressRequest, Policy, ServiceVersion};
 
-/// Something that is not as it should be in the end.
+/// A difference between the final and the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mismatch {
     /// The Service, if it is about one.

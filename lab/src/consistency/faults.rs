@@ -18,6 +18,7 @@ pub struct Plan {
     pub outages: usize,
 }
 
+/// A fault of the control plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     Restart,

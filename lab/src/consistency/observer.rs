@@ -31,6 +31,7 @@ pub(super) struct Observer {
     pub(super) violated: CancellationToken,
 }
 
+/// The Services and pool counters observed so far.
 #[derive(Debug, Default)]
 struct State {
     checker: Checker,

@@ -16,6 +16,7 @@ pub(super) struct Pool {
     v6: Range<Ipv6Addr>,
 }
 
+/// Consecutive addresses.
 #[derive(Debug, Clone, Copy)]
 struct Range<A> {
     first: A,

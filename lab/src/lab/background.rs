@@ -20,6 +20,7 @@ pub(super) struct Background<S> {
     reader: Option<JoinHandle<()>>,
 }
 
+/// The state that a background process has reported so far.
 #[derive(Debug, Default)]
 struct Output<S> {
     state: S,

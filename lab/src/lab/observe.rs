@@ -18,6 +18,7 @@ const ANSWERS: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub struct Capture(Background<CaptureState>);
 
+/// The announcements captured so far.
 #[derive(Debug, Default)]
 struct CaptureState {
     listening: bool,

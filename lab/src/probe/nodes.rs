@@ -38,6 +38,7 @@ pub struct NodeAddress {
 #[derive(Debug)]
 pub(super) struct Nodes(Vec<Node>);
 
+/// A probed node.
 #[derive(Debug)]
 struct Node {
     name: String,

@@ -71,6 +71,7 @@ enum Fate {
     AskedToEnd,
 }
 
+/// A supervised process.
 #[derive(Debug)]
 struct Entry {
     spec: Spec,

@@ -39,6 +39,7 @@ struct Status {
     services: Vec<Verdict>,
 }
 
+/// A speaker's verdict on an address.
 #[derive(Deserialize)]
 struct Verdict {
     #[serde(default)]

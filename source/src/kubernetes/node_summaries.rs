@@ -23,6 +23,7 @@ use crate::object::Node;
 /// Longest time for which summaries may be wrong before a speaker watches all Nodes. Half of it is enough for a change of the leader.
 const GRACE: Duration = Duration::from_secs(60);
 
+/// The changes of NodeSummaries.
 type Changes = mpsc::Receiver<(Kind, Change<Summary>)>;
 
 /// Reflects the summaries until shutdown. One that cannot be read counts as missing.

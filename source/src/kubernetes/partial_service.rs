@@ -15,6 +15,7 @@ use serde::Deserialize;
 #[serde(from = "Parts")]
 pub(super) struct PartialService(pub(super) core::Service);
 
+/// The fields of a Service that are deserialized.
 #[derive(Deserialize)]
 struct Parts {
     #[serde(default)]
@@ -23,6 +24,7 @@ struct Parts {
     status: Option<core::ServiceStatus>,
 }
 
+/// The fields of `metadata` that are deserialized.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Metadata {

@@ -59,7 +59,7 @@ pub(super) struct Reflector<T = Object> {
     pub(super) shutdown: CancellationToken,
 }
 
-/// What a reflector asks for. An API server that refuses it is too old for it, and asked for the next.
+/// The form of a reflector's list request. An API server that refuses one is too old, and asked for the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Request {
     /// A watch that begins with all objects, from the API server's cache (Kubernetes 1.32 and, by default, 1.34).

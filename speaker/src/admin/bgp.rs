@@ -89,7 +89,7 @@ pub struct KernelRoute {
     pub state: String,
 }
 
-/// Where packets to an address go.
+/// The route of packets to an address, and the paths to choose from.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteExplanation {

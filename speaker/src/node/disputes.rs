@@ -18,6 +18,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(64);
 /// Time after a wait without another loss until the dispute is over.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(300);
 
+/// The backoff for an address that this node has lost to another.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Dispute {
     losses: u32,

@@ -39,7 +39,7 @@ pub use sessions::{BgpCommand, BgpConfig, OwnRoutes, Sessions, uptime};
 pub use time::Time;
 pub use timers::Timers;
 
-/// Something that a node learns.
+/// An event on which a node decides.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// The state of the source.
@@ -65,7 +65,7 @@ pub enum Input {
     Shutdown,
 }
 
-/// Something to carry out.
+/// An action for the drivers to carry out.
 #[derive(Debug, Clone)]
 pub enum Output {
     /// Give gossip this input.

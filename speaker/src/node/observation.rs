@@ -19,7 +19,7 @@ use super::time::Time;
 use super::{Input, Node, Output, Phase, interfaces};
 use crate::plan::l2_peers;
 
-/// Something that is observed around a node.
+/// A state of the kernel or of a driver.
 #[derive(Debug, Clone)]
 pub enum Observation {
     /// The links of this node, with their addresses.

@@ -22,6 +22,7 @@ const KEPT: usize = 16;
 #[derive(Debug, Default)]
 pub struct Ranks(BTreeMap<IpAddr, Ranking>);
 
+/// The best ranked of some nodes for one address.
 #[derive(Debug)]
 struct Ranking {
     nodes: Arc<[NodeName]>,

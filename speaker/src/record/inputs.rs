@@ -60,6 +60,7 @@ pub(super) struct ClusterDelta {
     authoritative: Option<bool>,
 }
 
+/// Problems with all fields, for a record.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Problems(#[serde(with = "ferrolb_config::recorded::problems")] Vec<Problem>);
 

@@ -41,7 +41,7 @@ pub struct Settings {
     pub lost: IntCounter,
 }
 
-/// Something to write.
+/// A queued part of the record.
 #[derive(Debug)]
 pub(super) enum Entry {
     Start(Box<NodeState>),

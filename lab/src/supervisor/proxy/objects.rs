@@ -113,6 +113,7 @@ fn key(object: &impl ResourceExt) -> String {
     format!("{}/{}", object.namespace().as_deref().unwrap_or("default"), object.name_any())
 }
 
+/// Reader of Services and EndpointSlices, which collects their problems.
 #[derive(Default)]
 struct Reader {
     services: BTreeMap<String, ApiService>,

@@ -42,14 +42,14 @@ fn main() {
 }
 
 /// Results by loss: the time until each crash was known, and the number of running nodes that were declared down.
-type Measured = BTreeMap<u32, (Vec<Duration>, usize)>;
+type Measurements = BTreeMap<u32, (Vec<Duration>, usize)>;
 
 fn rows(profile: &str, losses: &[u32], nodes: u16, kills: u64) {
     let each = kills_per_cluster(nodes).min(kills);
     let clusters = kills.div_ceil(each);
     let next = AtomicU64::new(0);
     let work = || {
-        let mut measured = Measured::new();
+        let mut measured = Measurements::new();
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= clusters {
@@ -59,7 +59,7 @@ fn rows(profile: &str, losses: &[u32], nodes: u16, kills: u64) {
         }
     };
     let threads = std::thread::available_parallelism().unwrap().get();
-    let mut measured = Measured::new();
+    let mut measured = Measurements::new();
     std::thread::scope(|scope| {
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         for (loss, (times, wrong)) in threads.into_iter().flat_map(|thread| thread.join().unwrap()) {
@@ -83,7 +83,7 @@ fn rows(profile: &str, losses: &[u32], nodes: u16, kills: u64) {
 }
 
 /// Crashes random nodes of one cluster, one after the other, at each loss in turn.
-fn cluster(seed: u64, profile: &str, losses: &[u32], nodes: u16, kills: u64, measured: &mut Measured) {
+fn cluster(seed: u64, profile: &str, losses: &[u32], nodes: u16, kills: u64, measured: &mut Measurements) {
     let mut sim = Sim::quiet(seed);
     sim.profile = profile.parse().unwrap();
     sim.boot(nodes);

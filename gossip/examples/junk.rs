@@ -17,7 +17,7 @@ use ferrolb_gossip::{Config, Counters, Facts, Gossip, Input, Key, Output, Profil
 /// Datagrams of each kind.
 const COUNT: usize = 20_000;
 
-/// Rounds, of which the fastest counts: the computer has other work too.
+/// Rounds, of which the fastest counts: the host has other work too.
 const ROUNDS: usize = 5;
 
 fn addr(last: u8) -> SocketAddr {

@@ -16,18 +16,18 @@ use crate::identity::NodeName;
 pub struct Claim {
     /// The claimed address.
     pub vip: IpAddr,
-    /// Number that rises by one with each claim to and each release of this address, on whatever node; the higher one
-    /// wins.
+    /// Number that each claim and each release of this address raises by one, on any node; the higher one wins.
     pub epoch: u64,
     /// The node that claims.
     pub owner: NodeName,
-    /// [`Identity::boot`](crate::Identity::boot) of the owner when it claimed. The claim is void under any other.
+    /// [`Identity::boot`](crate::Identity::boot) of the owner when it claimed. The claim is void once the owner has
+    /// another boot stamp.
     pub boot: u64,
     /// The owner has released the address.
     pub released: bool,
 }
 
-/// The claim that wins for an address. Views share those that have not changed.
+/// The claim that wins for an address. Successive views share the unchanged ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WinningClaim {
     /// The claim.
@@ -46,7 +46,7 @@ pub fn rank(node: &NodeName, vip: IpAddr) -> [u8; 32] {
     ranks(vip)(node)
 }
 
-/// The [`rank`] of any node for `vip`.
+/// Returns a function that computes the [`rank`] of a node for `vip`.
 pub fn ranks(vip: IpAddr) -> impl Fn(&NodeName) -> [u8; 32] {
     let suffix = format!("#{}", vip.to_canonical());
     move |node| crypto::sha256(&[node.as_str().as_bytes(), suffix.as_bytes()])

@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use crate::claim::{Claim, WinningClaim, precedence};
 use crate::identity::NodeName;
 
-/// Most addresses in the table. Claims to further ones are refused and counted.
+/// Maximum number of addresses in the table. Claims to further ones are refused and counted.
 pub(crate) const CAPACITY: usize = 32_768;
 
 /// Time after which an address without a living owner is removed.
 pub(crate) const REMOVE_AFTER: Duration = Duration::from_secs(600);
 
-/// Beaten claims remembered for each address, to tell a new conflict from an echo of an old one.
-const BEATEN: usize = 4;
+/// Losing claims remembered for each address, to distinguish a new conflict from a repeat of an old one.
+const MAX_LOSERS: usize = 4;
 
 /// The winning claims, by address.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub(crate) enum Offer {
     /// The claim changes nothing: it wins already, is older than another one of its owner, or its address has been
     /// without owner for too long.
     Ignored,
-    /// The claim wins from now on, in place of this one.
+    /// The claim wins from now on. Holds the previous winner, if any.
     Won(Option<Claim>),
     /// Another node's claim wins.
     Lost {
@@ -51,12 +51,12 @@ pub(crate) enum Offer {
 /// The winning claim to an address, and the last claims that lost.
 #[derive(Debug)]
 struct Entry {
-    /// Shared with the views that were published since its last change: there may be thousands.
+    /// The winning claim. Shared with the published views, since there may be thousands of claims.
     winner: Arc<WinningClaim>,
     /// Highest epoch of any claim to this address.
     highest_epoch: u64,
     /// Owner, epoch and boot of the claims that lost last.
-    beaten: VecDeque<(NodeName, u64, u64)>,
+    losers: VecDeque<(NodeName, u64, u64)>,
     /// Time at which the winning claim won.
     won_at: Instant,
     /// Last claim that was replaced because its owner was down. Boxed, since most addresses have none.
@@ -68,7 +68,7 @@ struct Entry {
 // === impl ClaimTable ===
 
 impl ClaimTable {
-    /// Offers a claim whose address has had no living owner for `unowned`, according to the sender. `is_alive` says
+    /// Offers a claim whose address has had no living owner for `unowned`, according to the sender. `is_alive` returns
     /// whether the owner of a claim is alive and has not restarted since.
     pub(crate) fn offer(
         &mut self,
@@ -88,8 +88,8 @@ impl ClaimTable {
             }
             let (highest_epoch, vip) = (claim.epoch, claim.vip);
             let winner = Arc::new(WinningClaim { claim, reasserted: 0 });
-            let (won_at, beaten) = (now, VecDeque::new());
-            self.entries.insert(vip, Entry { winner, highest_epoch, beaten, won_at, taken_over: None, unowned_since });
+            let (won_at, losers) = (now, VecDeque::new());
+            self.entries.insert(vip, Entry { winner, highest_epoch, losers, won_at, taken_over: None, unowned_since });
             return Offer::Won(None);
         };
         entry.highest_epoch = entry.highest_epoch.max(claim.epoch);
@@ -102,7 +102,7 @@ impl ClaimTable {
             entry.won_at = now;
             entry.unowned_since = unowned_since;
             let previous = std::mem::replace(&mut Arc::make_mut(&mut entry.winner).claim, claim);
-            entry.remember(&previous);
+            entry.remember_loser(&previous);
             if !winner_alive && !previous.released {
                 entry.taken_over = Some(Box::new(previous.clone()));
             }
@@ -113,11 +113,11 @@ impl ClaimTable {
         }
         let to = winner.clone();
         // The claim of a node that is down is no conflict; it becomes one if the node turns out to be alive.
-        let is_new = alive && entry.remember(&claim);
+        let is_new = alive && entry.remember_loser(&claim);
         Offer::Lost { to, is_new }
     }
 
-    /// Frees unused memory after many claims at once: a map that is filled in order is half empty.
+    /// Frees unused memory after many claims at once: sorted insertion leaves the nodes of a B-tree half empty.
     pub(crate) fn pack(&mut self) {
         self.entries = std::mem::take(&mut self.entries).into_iter().collect();
     }
@@ -147,8 +147,8 @@ impl ClaimTable {
         self.entries.values().map(|entry| &entry.winner.claim)
     }
 
-    /// The winning claims for the addresses behind `after`, in order, each with the seconds for which its address has
-    /// had no living owner.
+    /// The winning claims for the addresses greater than `after`, in order, each with the seconds for which its address
+    /// has had no living owner.
     pub(crate) fn claims_after(&self, now: Instant, after: Option<IpAddr>) -> impl Iterator<Item = (Claim, u32)> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.entries.range((start, Bound::Unbounded)).map(move |(_, entry)| {
@@ -194,15 +194,15 @@ impl ClaimTable {
 
 impl Entry {
     /// Remembers a claim that lost; `false` when it was remembered already.
-    fn remember(&mut self, claim: &Claim) -> bool {
-        let beaten = (claim.owner.clone(), claim.epoch, claim.boot);
-        if self.beaten.contains(&beaten) {
+    fn remember_loser(&mut self, claim: &Claim) -> bool {
+        let loser = (claim.owner.clone(), claim.epoch, claim.boot);
+        if self.losers.contains(&loser) {
             return false;
         }
-        if self.beaten.len() >= BEATEN {
-            self.beaten.pop_front();
+        if self.losers.len() >= MAX_LOSERS {
+            self.losers.pop_front();
         }
-        self.beaten.push_back(beaten);
+        self.losers.push_back(loser);
         true
     }
 }

@@ -1,15 +1,15 @@
-//! Counters of the gossip of one node.
+//! Gossip counters of one node.
 
 /// Counters since the start of the state machine. They only rise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Datagrams sent.
     pub sent: u64,
-    /// Bytes of those datagrams, without IP and UDP headers.
+    /// Bytes of these datagrams, without IP and UDP headers.
     pub sent_bytes: u64,
     /// Datagrams received that were decrypted and belong to a known session.
     pub received: u64,
-    /// Bytes of those datagrams, without IP and UDP headers.
+    /// Bytes of these datagrams, without IP and UDP headers.
     pub received_bytes: u64,
     /// Datagrams dropped: too short, too long or of another envelope version.
     pub malformed: u64,
@@ -41,13 +41,13 @@ pub struct Counters {
     pub sessions: u64,
     /// Probes of a successor in the heartbeat ring after a missed heartbeat.
     pub checks: u64,
-    /// Such probes that failed: the successor was declared down.
+    /// Probes in the heartbeat ring that failed: the successor was declared down.
     pub checks_failed: u64,
     /// SWIM's probes that failed, each of which starts a suspicion.
     pub probes_failed: u64,
     /// Suspicions against this node that it refuted.
     pub suspicions_refuted: u64,
-    /// Suspicions of this node that were refuted before their timeout.
+    /// Suspicions raised by this node that were refuted before their timeout.
     pub stale_suspicions: u64,
     /// Members that were declared down, by this node or by others. Includes those that left.
     pub members_down: u64,

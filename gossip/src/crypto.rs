@@ -12,7 +12,7 @@ pub(crate) const NONCE_LEN: usize = 12;
 /// AES-256-GCM under the key of one session.
 pub(crate) struct SessionKey(LessSafeKey);
 
-/// SHA-256 of the parts, one after the other.
+/// SHA-256 of the concatenated parts.
 pub(crate) fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     let mut context = digest::Context::new(&digest::SHA256);
     for part in parts {
@@ -28,7 +28,7 @@ pub(crate) fn hash64(parts: &[&[u8]]) -> u64 {
     sha256(parts).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// HMAC-SHA256 (RFC 2104) of the parts, one after the other.
+/// HMAC-SHA256 (RFC 2104) of the concatenated parts.
 pub(crate) fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
     for part in parts {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sealed_opens_and_nothing_else_does() {
+    fn decryption_needs_the_same_key_nonce_and_associated_data() {
         let key = SessionKey::new(&[1; 32]);
         let mut sealed = b"headtext".to_vec();
         assert!(key.seal([0; 12], b"aad", &mut sealed, 4));

@@ -1,4 +1,4 @@
-//! Facts: the report of a node about itself to all others, as memberlist's node metadata.
+//! Facts: what a node reports about itself to all others, like memberlist's node metadata.
 
 use std::collections::BTreeMap;
 
@@ -50,13 +50,13 @@ pub struct Facts {
 // === impl Facts ===
 
 impl Facts {
-    /// Most interfaces in the facts of a node, the first ones by name.
+    /// Maximum number of interfaces in the facts of a node; the first ones by name are kept.
     pub const MAX_INTERFACES: usize = 64;
 
-    /// Longest name of an interface in bytes: what Linux allows.
+    /// Longest name of an interface in bytes: the limit of Linux.
     pub const MAX_NAME_LEN: usize = 15;
 
-    /// Most BGP peers in the facts of a node, the first ones by name.
+    /// Maximum number of BGP peers in the facts of a node; the first ones by name are kept.
     pub const MAX_PEERS: usize = 16;
 
     /// Longest name of a BGP peer in bytes.
@@ -70,7 +70,7 @@ impl Facts {
         self.interfaces.len() < Self::MAX_INTERFACES
     }
 
-    /// The facts within their bounds.
+    /// Truncates the facts to their limits.
     pub(crate) fn bounded(mut self) -> Self {
         self.interfaces = first_by_name(self.interfaces, Self::MAX_INTERFACES, Self::MAX_NAME_LEN);
         self.heard = first_by_name(self.heard, Self::MAX_PEERS, Self::MAX_PEER_LEN);

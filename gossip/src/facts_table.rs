@@ -16,25 +16,25 @@ use crate::view::LostMember;
 /// Bytes of facts in one fragment: with the longest name it fits a datagram.
 const FRAGMENT_LEN: usize = 800;
 
-/// Most fragments of one node's facts.
+/// Maximum number of fragments of one node's facts.
 const MAX_FRAGMENTS: u8 = 5;
 
-/// Most bytes of one node's facts.
+/// Maximum size of one node's facts in bytes.
 #[cfg(test)]
 pub(crate) const MAX_LEN: usize = FRAGMENT_LEN * MAX_FRAGMENTS as usize;
 
-/// Nodes whose facts are stored; more than a cluster has. Facts of further nodes are ignored.
+/// Maximum number of nodes whose facts are stored; more than a cluster has. Facts of further nodes are ignored.
 pub(crate) const CAPACITY: usize = 4_096;
 
-/// Nodes that were declared down whose facts are kept: the last ones.
+/// Maximum number of lost nodes whose facts are kept; the one that was lost first is evicted.
 const MAX_LOST: usize = 256;
 
-/// Fragment of a node's encoded facts, as it travels. The order of the fields is the wire format.
+/// Fragment of a node's encoded facts. The order of the fields is the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FactsFragment {
     /// The node that published the facts.
     pub(crate) node: NodeName,
-    /// Its boot stamp at that time.
+    /// Boot stamp of the node when it published the facts.
     pub(crate) boot: u64,
     /// Number that rises with each change since that boot.
     pub(crate) number: u64,
@@ -53,12 +53,12 @@ pub(crate) struct FactsTable {
     lost: BTreeMap<NodeName, LostNode>,
 }
 
-/// A node that was declared down, and is neither back nor has left since.
+/// A lost node: one that was declared down, and has neither come back nor left since.
 #[derive(Debug)]
 struct LostNode {
     since: Instant,
     member: LostMember,
-    /// Its last facts, as they travel.
+    /// The node's last facts, encoded.
     fragments: Vec<FactsFragment>,
 }
 
@@ -113,8 +113,8 @@ impl FactsFragment {
 // === impl FactsTable ===
 
 impl FactsTable {
-    /// Inserts a fragment. `is_alive` says whether a node is alive with a boot stamp; facts of such a boot replace all
-    /// others.
+    /// Inserts a fragment. `is_alive` returns whether a node is alive with a boot stamp; facts of such a boot replace
+    /// all others.
     pub(crate) fn insert(&mut self, fragment: FactsFragment, is_alive: impl Fn(&NodeName, u64) -> bool) -> Insertion {
         let full = self.nodes.len() >= CAPACITY && !self.nodes.contains_key(&fragment.node);
         if full || !fragment.is_valid() {
@@ -169,7 +169,8 @@ impl FactsTable {
         self.nodes.retain(|node, _| keep(node));
     }
 
-    /// Keeps the last facts of a node that was declared down, if there are any. Those of an earlier boot will do: it is the same machine.
+    /// Keeps the last facts of a node that was declared down, if there are any. Facts of an earlier boot are good
+    /// enough: it is the same machine.
     pub(crate) fn node_lost(&mut self, now: Instant, node: &NodeName, boot: u64) {
         let known = self.nodes.get(node).filter(|entry| !entry.fragments.is_empty());
         let Some(Entry { fragments, facts, .. }) = known else { return };
@@ -197,8 +198,8 @@ impl FactsTable {
         self.lost.values().flat_map(|lost| &lost.fragments).cloned().collect()
     }
 
-    /// Removes the lost nodes for which `keep` does not hold. Returns whether there were any. Their facts stay known until there are newer
-    /// ones: the next moment they may be lost again.
+    /// Removes the lost nodes for which `keep` does not hold. Returns whether there were any. Their facts stay known
+    /// until there are newer ones: such a node may be lost again at once.
     pub(crate) fn retain_lost(&mut self, keep: impl Fn(&NodeName) -> bool) -> bool {
         let removed: BTreeMap<NodeName, LostNode>;
         (self.lost, removed) = std::mem::take(&mut self.lost).into_iter().partition(|(node, _)| keep(node));
@@ -221,7 +222,7 @@ impl FactsTable {
 // === impl Entry ===
 
 impl Entry {
-    /// Puts the incoming facts into force, all of whose fragments are there.
+    /// Replaces the current facts with the incoming ones. All fragments must have arrived.
     fn complete(&mut self) {
         self.fragments = std::mem::take(&mut self.incoming);
         self.fragments.sort_unstable_by_key(|fragment| fragment.index);
@@ -307,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_returns_and_is_lost_before_it_publishes_facts_has_those_from_before() {
+    fn a_node_that_returns_and_is_lost_before_it_publishes_facts_keeps_its_earlier_facts() {
         let now = crate::testing::origin();
         let mut table = FactsTable::default();
         table.insert(fragments(1, &facts(2))[0].clone(), none_alive);

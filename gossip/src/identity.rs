@@ -16,13 +16,12 @@ pub struct NodeName(Arc<str>);
 
 /// Identity of a member since its last start.
 ///
-/// Two identities with the same address never exist side by side: the one with the newer `(boot, rejoins)` replaces the
-/// other.
+/// Two identities with the same address never coexist: the one with the newer `(boot, rejoins)` replaces the other.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Identity {
     /// Name of the node.
     pub name: NodeName,
-    /// Address and port of its gossip socket, by which SWIM tells members apart.
+    /// Address and port of the node's gossip socket, by which SWIM identifies a member.
     pub addr: SocketAddr,
     /// Boot stamp in milliseconds since the Unix epoch. A node takes a new one when its process starts and when it must
     /// assume that others took over its addresses; claims under an older one are void.
@@ -45,7 +44,7 @@ impl NodeName {
 }
 
 impl From<&str> for NodeName {
-    /// Takes the name, truncated to [`NodeName::MAX_LEN`] bytes.
+    /// Converts the name, truncated to [`NodeName::MAX_LEN`] bytes.
     fn from(name: &str) -> Self {
         Self(Arc::from(truncate(name, Self::MAX_LEN)))
     }

@@ -20,8 +20,8 @@ pub struct Key([u8; Key::LEN]);
 
 /// Gossip encryption keys of a node: the first one encrypts, all of them decrypt.
 ///
-/// To replace a key without a restart, bring the nodes through three states, each of which must have reached all nodes
-/// before the next begins: old; old, new; new, old; new.
+/// To replace a key without a restart, take all nodes through these key rings, and start each step only when the
+/// previous one has reached all of them: old; old, new; new, old; new.
 #[derive(Clone)]
 pub struct KeyRing {
     keys: Vec<Key>,
@@ -128,11 +128,11 @@ impl fmt::Debug for Key {
 // === impl KeyRing ===
 
 impl KeyRing {
-    /// Most keys in a ring.
+    /// Maximum number of keys in a ring.
     pub const MAX: usize = 8;
 
-    /// Time that each of the two steps takes in which a running node replaces its keys: longer than it takes until all
-    /// nodes have the new ring. Kubelets deliver a Secret within a minute or two.
+    /// Duration of each of the two steps of a key rotation: longer than a new ring needs to reach all nodes. Kubelets
+    /// deliver a Secret within a minute or two.
     pub const STEP: Duration = Duration::from_secs(120);
 
     /// A ring of these keys, the first of which encrypts.
@@ -147,8 +147,8 @@ impl KeyRing {
         }
     }
 
-    /// Parses the content of a key file: base64 of 32 bytes a line. Empty lines and lines that begin with `#` are
-    /// ignored.
+    /// Parses the content of a key file: one base64 key of 32 bytes per line. Empty lines and lines that begin with `#`
+    /// are ignored.
     ///
     /// # Errors
     /// When another line is not a key, or there are no keys or too many.
@@ -172,12 +172,12 @@ impl KeyRing {
         other.keys.first().is_none_or(|first| self.keys.contains(first))
     }
 
-    /// A ring of the key that encrypts.
+    /// A ring with only the key that encrypts.
     pub(crate) fn first(&self) -> Self {
         Self { keys: self.keys.iter().take(1).cloned().collect() }
     }
 
-    /// The ring with those keys of another one behind it that it lacks, as far as twice [`KeyRing::MAX`] allows.
+    /// Appends the keys of `other` that this ring lacks, up to twice [`KeyRing::MAX`] keys in all.
     pub(crate) fn with(mut self, other: &Self) -> Self {
         let missing: Vec<Key> = other.keys.iter().filter(|key| !self.keys.contains(key)).cloned().collect();
         self.keys.extend(missing);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_by_its_line() {
+    fn an_invalid_key_is_reported_with_its_line_number() {
         assert_eq!(KeyRing::from_lines("\n# none\n").unwrap_err(), KeyRingError::Empty);
         let error = KeyRing::from_lines(&format!("{ONE}\nhunter2!\n")).unwrap_err();
         assert_eq!(error, KeyRingError::Line { line: 2, source: KeyError::NotBase64 });

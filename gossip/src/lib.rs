@@ -5,7 +5,7 @@
 //! foca, with additions that detect a crash in less than a second on small and lossy networks without false positives:
 //! see [`Gossip`]. Claims and facts spread on top of it. Which node *should* claim an address is decided elsewhere.
 //!
-//! | noun | what it is | known from |
+//! | noun | what it is | source |
 //! | --- | --- | --- |
 //! | [`Gossip`] | the state machine of one node: inputs and time in, datagrams and views out | quinn-proto, foca |
 //! | [`Identity`] | a member: node name, gossip address, boot stamp, rejoins | foca |
@@ -16,6 +16,7 @@
 //! | heartbeat ring | all members in order of address; each one monitors its successor | heartbeating |
 //! | [`Claim`] | a node's claim to an address, with an epoch | leader epochs |
 //! | [`Facts`] | what a node reports about itself | memberlist's node metadata |
+//! | lost node | a member that was declared down and is not back; it may still be running | |
 //! | push-pull | repair: members compare digests and transfer their whole state | memberlist; anti-entropy |
 //! | fresh start | new boot stamp after a stall or a partition; voids the node's claims | |
 //! | [`View`] | snapshot of members, claims and facts | |

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// Timing of failure detection. There are four profiles by name; `docs/gossip.md` helps to choose, and
-/// `docs/detection-bounds.md` says what each achieves.
+/// `docs/detection-bounds.md` lists what each achieves.
 ///
 /// Nothing on the wire depends on the profile, so nodes with different ones understand each other while a change rolls
 /// out.
@@ -13,8 +13,8 @@ pub struct Profile {
     /// Interval at which each monitor of a member gets a heartbeat. SWIM's protocol period is twice as long: one random
     /// member is probed in each, and a failed probe counts when the next period starts.
     pub(crate) probe_period: Duration,
-    /// Time after which other members are asked to probe a member that has not answered (SWIM's `ping-req`). No limit
-    /// for the answer: above the 99.9th percentile of the round trip plus scheduling.
+    /// Time after which other members are asked to probe a member that has not answered (SWIM's `ping-req`). Not a
+    /// deadline for the answer. Set above the 99.9th percentile of the round trip plus scheduling.
     pub(crate) probe_rtt: Duration,
     /// Time that a member has to answer, after a missed heartbeat or a failed probe, before it is declared down.
     pub(crate) suspect: Duration,
@@ -59,8 +59,8 @@ impl Profile {
         self.probe_period
     }
 
-    /// Longest stall after which the others have not replaced a node: they ping it for that long first. After a longer
-    /// one the node makes a fresh start.
+    /// Longest stall that the other members tolerate: they ping a node for this long before they declare it down. After
+    /// a longer stall the node has its claims confirmed, or makes a fresh start.
     pub const fn stall_tolerance(&self) -> Duration {
         self.suspect
     }

@@ -31,18 +31,19 @@ const MAX_TRANSMISSIONS: NonZeroU8 = NonZeroU8::MIN.saturating_add(9);
 /// Time for which a member that is down is remembered, so that old updates cannot bring it back.
 const REMOVE_DOWN_AFTER: Duration = Duration::from_secs(3600);
 
-/// Interval at which a random member is asked for its list of members. Push-pull makes that all but superfluous, and in
+/// Interval at which a random member is asked for its list of members. Push-pull makes that almost unnecessary, and in
 /// a large cluster each answer is as long as a datagram may be.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Interval at which members that are down are asked to rejoin, should they be back and know no member.
+/// Interval at which members that are down are asked to rejoin, in case they are back and know no member.
 const ANNOUNCE_TO_DOWN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Capacity of the inbox: more broadcasts than one datagram of 1184 bytes can hold, and the inbox is emptied after
 /// each. Broadcasts that do not fit are lost, and repaired by push-pull.
 const INBOX: usize = 256;
 
-/// Longest broadcast: beside it a datagram holds the longest header of foca, with two names of 253 bytes.
+/// Longest broadcast in bytes: it leaves room in a datagram for the longest header of foca, with two names of 253
+/// bytes.
 const MAX_BROADCAST: usize = 512;
 
 /// Custom broadcast, piggybacked on foca's datagrams. The index of the variant is the tag on the wire; broadcasts with
@@ -84,7 +85,7 @@ pub(crate) fn new_swim(me: Identity, profile: &Profile, seed: u64) -> (Swim, Rec
     (Swim::with_custom_broadcast(me, config, rng, PostcardCodec, BroadcastInbox(inbox)), broadcasts)
 }
 
-/// Splits a datagram of foca into its header and the updates and broadcasts behind it.
+/// Splits a datagram of foca into its header and the updates and broadcasts that follow.
 pub(crate) fn split_header(datagram: &[u8]) -> Option<(Header<Identity>, &[u8])> {
     postcard::take_from_bytes(datagram).ok()
 }

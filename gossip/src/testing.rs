@@ -13,7 +13,7 @@ pub(crate) fn origin() -> Instant {
     Instant::now()
 }
 
-/// The same cases in each run.
+/// Configuration of proptest with a fixed seed, so that each run has the same cases.
 pub(crate) fn cases() -> Config {
     Config { cases: 512, rng_seed: RngSeed::Fixed(20_260_101), failure_persistence: None, ..Config::default() }
 }

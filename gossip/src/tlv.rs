@@ -6,7 +6,7 @@
 //!
 //! Any number of items may follow the record of a message, and the facts of a node consist of nothing else. A reader
 //! skips unknown tags, and unknown bytes at the end of a known item; facts are forwarded with all their items, as they
-//! came. Tags are assigned in [`wire`](crate::wire) and in [`facts`](crate::facts), once and for ever.
+//! came. Tags are assigned in [`wire`](crate::wire) and in [`facts`](crate::facts), and never change.
 
 /// Length of tag and length field in bytes.
 const HEADER_LEN: usize = 3;

@@ -22,8 +22,8 @@ pub struct View {
     /// Facts of the members that are alive, this node included, each published since the member's last start. Members
     /// that have published none (yet) are not listed.
     pub facts: BTreeMap<NodeName, Arc<Facts>>,
-    /// The members that were declared down and are not back, the last 256. Members that left are not listed, nor those that had
-    /// published no facts.
+    /// Lost nodes: the last 256 members that were declared down and are not back. Members that left are not listed, nor
+    /// those that had published no facts.
     pub lost: BTreeMap<NodeName, LostMember>,
     /// Nodes that were declared down three times in ten minutes, whether they are alive or not. They leave this set ten
     /// minutes after the last time. Leaving does not count. Each member counts for itself, so views may differ for a
@@ -37,12 +37,13 @@ pub struct View {
     pub version: u64,
 }
 
-/// A member that was declared down. A MAC address of it that still announces says that it lives, and that gossip does not reach it.
+/// A member that was declared down. If one of its MAC addresses still announces, the node is running but gossip does
+/// not reach it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostMember {
-    /// Its last boot stamp.
+    /// The member's last boot stamp.
     pub boot: u64,
-    /// Its last facts.
+    /// The member's last facts.
     pub facts: Arc<Facts>,
 }
 

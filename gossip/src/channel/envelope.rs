@@ -1,4 +1,4 @@
-//! Envelope: the bytes round the ciphertext of a datagram.
+//! Envelope: the header and tag around the ciphertext of a datagram.
 //!
 //! ```text
 //! version 1 | key id 2 | session 16 | counter 6 | ciphertext | tag 16
@@ -18,11 +18,11 @@ pub(super) const VERSION: u8 = 1;
 /// Length of the header in bytes.
 pub(super) const HEADER_LEN: usize = 1 + 2 + SESSION_LEN + COUNTER_LEN;
 
-/// Bytes of a datagram around its message.
+/// Bytes that a datagram adds to its message.
 pub(super) const OVERHEAD: usize = HEADER_LEN + STAMP_LEN + TAG_LEN;
 
-/// Largest datagram in bytes: what the minimum MTU of IPv6 carries (RFC 8200 section 5) without fragmentation, less 40
-/// bytes of IPv6 and 8 bytes of UDP header.
+/// Largest datagram in bytes: the minimum MTU of IPv6 (RFC 8200 section 5) minus 40 bytes of IPv6 and 8 bytes of UDP
+/// header, so that nothing is fragmented.
 pub(crate) const MAX_DATAGRAM: usize = 1280 - 40 - 8;
 
 /// Longest body of a message in bytes, its kind not included.
@@ -55,7 +55,7 @@ pub(super) fn split(datagram: &[u8]) -> Option<(Header, &[u8])> {
     (version == VERSION).then_some((Header { key_id, session, counter: read_u48(*counter) }, sealed))
 }
 
-/// Associated data (RFC 5116): what a datagram authenticates beside its plaintext.
+/// Associated data (RFC 5116): what a datagram authenticates in addition to its plaintext.
 pub(super) fn associated_data(header: &Header, destination: SocketAddr, cluster_id: &[u8]) -> Vec<u8> {
     let mut data = Vec::with_capacity(HEADER_LEN + 18 + cluster_id.len());
     header.write(&mut data);
@@ -94,7 +94,7 @@ impl Header {
         write_u48(self.counter, out);
     }
 
-    /// The counter as a nonce: unique within the session, and the key is the session's alone.
+    /// The counter as a nonce: unique within the session, and no other session has the same key.
     pub(super) fn nonce(&self) -> [u8; NONCE_LEN] {
         let mut nonce = [0; NONCE_LEN];
         for (to, byte) in nonce.iter_mut().rev().zip(self.counter.to_le_bytes()) {

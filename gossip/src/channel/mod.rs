@@ -5,17 +5,17 @@
 //! 0 under that key, so none can repeat and no state has to survive a restart.
 //!
 //! **Rotation.** A node may have several gossip encryption keys: it encrypts with the first and decrypts with any. The
-//! key id in each header says which; it follows from key and cluster id. Counter and replay window belong to the
-//! session, not to a key, so nothing can be replayed by way of another key.
+//! key id in each header identifies the key; it is derived from key and cluster id. Counter and replay window belong to
+//! the session, not to a key, so nothing can be replayed by way of another key.
 //!
 //! A new key ring reaches the nodes at different times, so it takes effect in steps of [`KeyRing::STEP`]. During the
-//! first one, the key that encrypted goes on to do so even if the ring lacks it, and a node that encrypts with another
-//! key of this node is answered with that: it may have started with the new ring and know no other. During the second
-//! step the ring encrypts, and the removed keys still decrypt. Then they are dropped.
+//! first step the old key still encrypts, even if the new ring lacks it. A peer that encrypts with another of this
+//! node's keys is answered with that key: it may have started with the new ring and know no other. During the second
+//! step the first key of the new ring encrypts, and the removed keys still decrypt. Then they are dropped.
 //!
 //! **Freshness.** Within a session by counter and replay window (RFC 6479). A new session is admitted when its boot
 //! stamp is newer than the last one from that address and within a minute of this node's clock; otherwise after it has
-//! echoed a challenge. A reply to an unknown session is never longer than the datagram that it answers.
+//! echoed a challenge. The only reply to an unknown session is a challenge or an echo, 64 bytes each.
 
 mod envelope;
 mod replay_window;
@@ -35,13 +35,13 @@ use crate::crypto::{self, SessionKey};
 use crate::identity::canonical;
 use crate::key::{Key, KeyRing};
 
-/// Kind of a message that asks a session to echo its body. Kinds from here on belong to the channel.
+/// Kind of a message that asks a session to echo its body. This kind and all higher ones are reserved for the channel.
 const CHALLENGE: u8 = 0xf0;
 
 /// Kind of the answer to a challenge.
 const ECHO: u8 = 0xf1;
 
-/// Most sessions of other nodes that are remembered; the one with the oldest last contact goes first.
+/// Maximum number of peer sessions; the one with the oldest last contact is evicted first.
 const MAX_PEERS: usize = 2048;
 
 /// Largest difference between a fresh boot stamp and this node's clock, in milliseconds.
@@ -60,7 +60,7 @@ const PROTOCOL: &[u8] = b"ferrolb-gossip/1";
 pub(crate) struct Channel {
     /// The first key encrypts, all of them decrypt.
     keys: Vec<GroupKey>,
-    /// The keys that are in force, and the rotation that is under way.
+    /// The keys in force.
     ring: KeyRing,
     rotation: Option<Rotation>,
     cluster_id: Vec<u8>,
@@ -71,8 +71,8 @@ pub(crate) struct Channel {
     next_counter: u64,
     challenge_secret: [u8; 32],
     peers: HashMap<SocketAddr, Peer>,
-    /// Sessions that were replaced lately, and since when. Their replay windows are gone, so a recording of them would
-    /// pass for new.
+    /// Recently replaced sessions, each with the time of its replacement. Their replay windows are gone, so their
+    /// replayed datagrams would look new.
     replaced: VecDeque<([u8; 16], Instant)>,
 }
 
@@ -88,7 +88,7 @@ struct GroupKey {
 /// Rotation of the gossip encryption keys to a new ring.
 struct Rotation {
     ring: KeyRing,
-    /// Begin of the second step.
+    /// Start of the second step.
     encrypts_at: Instant,
     /// The second step has begun.
     encrypts: bool,
@@ -103,7 +103,7 @@ pub(crate) enum Decryption {
     Message(Vec<u8>),
     /// The session of the sender was admitted after a challenge. What it sent before was dropped.
     Admitted,
-    /// No message, but this datagram is to be sent back.
+    /// No message; the caller sends this datagram back.
     Reply(Vec<u8>),
     /// No message; the counters say why.
     Dropped,
@@ -144,8 +144,8 @@ impl Channel {
         }
     }
 
-    /// Begins to replace the gossip encryption keys. [`rotate`](Self::rotate) is to be called after one
-    /// [`KeyRing::STEP`] and after two. Sessions and their replay windows stay.
+    /// Starts a rotation of the gossip encryption keys. Call [`rotate`](Self::rotate) after one [`KeyRing::STEP`] and
+    /// again after two. Sessions and their replay windows stay.
     pub(crate) fn set_keys(&mut self, now: Instant, ring: KeyRing) {
         let encrypts_at = now.checked_add(KeyRing::STEP).unwrap_or(now);
         let ends_at = encrypts_at.checked_add(KeyRing::STEP).unwrap_or(now);
@@ -177,8 +177,8 @@ impl Channel {
     /// The key that encrypts datagrams to `to`.
     fn key_for(&self, to: SocketAddr) -> Option<&GroupKey> {
         let first_step = self.rotation.as_ref().is_some_and(|rotation| !rotation.encrypts);
-        let theirs = self.peers.get(&to).filter(|_| first_step).map(|peer| peer.key_id);
-        self.keys.iter().find(|key| theirs == Some(key.id)).or(self.keys.first())
+        let peer_key_id = self.peers.get(&to).filter(|_| first_step).map(|peer| peer.key_id);
+        self.keys.iter().find(|key| peer_key_id == Some(key.id)).or(self.keys.first())
     }
 
     /// Encrypts a message (kind and body) for `to`; `None` when it is longer than a datagram holds.
@@ -261,18 +261,19 @@ impl Channel {
         if let Some((&ECHO, echo)) = message.split_first()
             && self.is_own_challenge(now, from, &session, echo)
         {
-            // Earlier datagrams of this session may be a recording of those to an earlier session of this node.
+            // Earlier datagrams of this session may be replays of datagrams that were sent to an earlier session of
+            // this node.
             self.admit(now, from, Peer { window: ReplayWindow::after(header.counter), ..peer });
             counters.sessions += 1;
             return Decryption::Admitted;
         }
-        // A later start replaces an earlier one, unless the datagram may be a recording of one to an earlier session of
-        // this node.
+        // A later start replaces an earlier one, unless the datagram may be a replay of one that was sent to an earlier
+        // session of this node.
         let newer = self.peers.get(&from).is_none_or(|known| peer.boot > known.boot && peer.boot >= self.boot);
         // A session that is known at another address has its replay window there, which a copy from here would evade.
-        let elsewhere = self.peers.values().any(|known| known.session == session)
+        let seen_before = self.peers.values().any(|known| known.session == session)
             || self.replaced.iter().any(|(known, _)| *known == session);
-        if newer && !elsewhere && peer.boot.abs_diff(self.wall_clock(now)) <= STAMP_TOLERANCE_MS {
+        if newer && !seen_before && peer.boot.abs_diff(self.wall_clock(now)) <= STAMP_TOLERANCE_MS {
             self.admit(now, from, peer);
             counters.sessions += 1;
             return self.receive(from, message, counters);
@@ -320,12 +321,13 @@ impl Channel {
     }
 
     fn echo(&mut self, from: SocketAddr, body: &[u8]) -> Decryption {
-        // Only of the exact length of a challenge: no peer can choose length and content of what this node encrypts.
+        // Echo only a body of the exact length of a challenge, so that no peer can choose length and content of what
+        // this node encrypts.
         let Ok(challenge) = <&[u8; 16]>::try_from(body) else { return Decryption::Dropped };
         self.seal(from, &[&[ECHO], challenge.as_slice()].concat()).map_or(Decryption::Dropped, Decryption::Reply)
     }
 
-    /// Challenge for a session at an address in one time slot. It follows from a secret and takes no memory that a
+    /// Challenge for a session at an address in one time slot. It is derived from a secret, so there is no state that a
     /// flood could exhaust.
     fn challenge(&self, slot: u64, from: SocketAddr, session: &[u8; 16]) -> [u8; 16] {
         let address = from.to_string();

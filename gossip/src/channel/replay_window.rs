@@ -50,7 +50,7 @@ impl ReplayWindow {
                     *word = 0;
                 }
             }
-            // Words from one turn earlier lie behind `to` and are cleared when the window reaches them.
+            // Words from the previous pass over the ring buffer are cleared when the window reaches them.
             self.highest = counter;
         }
         if let Some(word) = self.seen.get_mut(slot(to)) {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_window_is_not_fresh() {
+    fn counters_older_than_the_window_are_not_fresh() {
         let mut window = ReplayWindow::around(0);
         window.mark(5000);
         assert!(window.is_fresh(5000 - SIZE + 1));

@@ -1,4 +1,4 @@
-//! Channels with each other, with recordings and with forged datagrams.
+//! Pairs of channels, with valid, replayed and forged datagrams.
 
 use proptest::prelude::*;
 
@@ -76,15 +76,15 @@ fn a_session_with_an_old_boot_stamp_has_to_echo_a_challenge() {
     // B does not admit A at once either: by its clock, A's boot stamp is an hour off.
     let Decryption::Reply(echo) = b.open(now, a.addr, &challenge) else { panic!("an echo") };
     assert_eq!(a.open(now, b.addr, &echo), Decryption::Admitted);
-    let next = b.seal(&a, b"heard");
-    assert_eq!(a.open(now, b.addr, &next), message(b"heard"));
+    let next = b.seal(&a, b"reply");
+    assert_eq!(a.open(now, b.addr, &next), message(b"reply"));
     assert_eq!(a.open(now, b.addr, &early), Decryption::Dropped, "datagrams from before the echo are dropped");
     assert_eq!(a.counters.replayed, 1);
     assert_eq!(a.open(now, b.addr, &echo), Decryption::Dropped, "an echo counts once");
 }
 
 #[test]
-fn a_challenge_is_no_longer_than_what_it_answers_can_be() {
+fn a_challenge_is_as_long_as_a_datagram_with_a_body_of_16_bytes() {
     let now = origin();
     let (mut a, mut b) = (End::new(1, 1, BOOT, now), End::new(2, 2, 0, now));
     let datagram = b.seal(&a, &[0; 16]);
@@ -122,7 +122,7 @@ fn a_restarted_peer_is_admitted_at_once_and_its_old_session_is_over() {
 }
 
 #[test]
-fn a_recording_cannot_replace_a_session_or_be_received_twice() {
+fn replayed_datagrams_neither_replace_a_session_nor_are_accepted_twice() {
     let now = origin();
     let (mut a, mut b) = (End::new(1, 1, BOOT, now), End::new(2, 2, BOOT, now));
     let datagrams: Vec<_> = (0..50_u8).map(|n| b.seal(&a, &[n])).collect();
@@ -139,7 +139,7 @@ fn a_recording_cannot_replace_a_session_or_be_received_twice() {
 }
 
 #[test]
-fn a_recording_of_an_earlier_session_replaces_no_other() {
+fn a_replay_of_an_earlier_session_replaces_no_other() {
     let now = origin();
     let mut a = End::new(1, 1, BOOT, now);
     let (mut first, mut second) = (End::new(2, 2, BOOT + 1_000, now), End::new(2, 3, BOOT + 2_000, now));
@@ -161,7 +161,7 @@ fn a_recording_of_an_earlier_session_replaces_no_other() {
 }
 
 #[test]
-fn datagrams_may_overtake_each_other_within_the_window() {
+fn datagrams_may_be_reordered_within_the_window() {
     let now = origin();
     let (mut a, mut b) = (End::new(1, 1, BOOT, now), End::new(2, 2, BOOT, now));
     let datagrams: Vec<_> = (0..=replay_window::SIZE).map(|_| b.seal(&a, b"x")).collect();
@@ -226,7 +226,7 @@ proptest! {
         let mut a = End::new(1, 1, BOOT, now);
         let mut bytes = bytes;
         if ours && bytes.len() > 3 {
-            // Right version and key id, so that the rest is looked at.
+            // Right version and key id, so that the later checks run.
             bytes[0] = envelope::VERSION;
             bytes[1..3].copy_from_slice(&a.channel.keys[0].id);
         }

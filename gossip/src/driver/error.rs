@@ -49,7 +49,7 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    /// The system has no random numbers.
+    /// The system's random number generator failed.
     #[error("the system provides no random numbers")]
     NoRandomNumbers,
     /// The thread panicked.

@@ -18,7 +18,7 @@ use crate::view::View;
 pub struct Handle {
     /// The latest view. Closed when the thread has ended.
     pub view: watch::Receiver<Arc<View>>,
-    /// Number of turns of the thread's loop, which rises every second unless the thread hangs. Gone when the thread has ended.
+    /// Iteration count of the thread's loop. Rises every second unless the thread hangs; dropped when the thread ends.
     pub turns: Weak<AtomicU64>,
     pub(super) counters: watch::Receiver<Counters>,
     pub(super) commands: mpsc::Sender<Input<'static>>,
@@ -30,8 +30,9 @@ pub struct Handle {
 // === impl Handle ===
 
 impl Handle {
-    /// Gives the state machine an input. Waits while 64 others wait. After [`Input::Leave`] the view goes on following the claims of
-    /// successors for a second, then the thread ends by itself; [`shutdown`](Self::shutdown) ends it earlier.
+    /// Sends an input to the state machine. Waits while the queue of 64 inputs is full. After [`Input::Leave`] the view
+    /// follows the claims of successors for another second, then the thread ends by itself;
+    /// [`shutdown`](Self::shutdown) ends it earlier.
     ///
     /// # Errors
     /// When the thread has ended.
@@ -39,14 +40,15 @@ impl Handle {
         self.commands.send(input).await.map_err(|_closed| NotRunning)
     }
 
-    /// Function that releases all addresses of this node without waiting, on any thread: for the case that the owner of this handle hangs.
+    /// Returns a function that releases all addresses of this node without blocking. Any thread can call it when the
+    /// task that holds this handle hangs.
     pub fn releaser(&self) -> impl Fn() + Send + 'static {
         let (view, commands) = (self.view.clone(), self.commands.downgrade());
         move || {
             let view = Arc::clone(&view.borrow());
             let vips = view.claims.keys().copied().filter(|vip| view.owner(*vip) == Some(&view.me.name)).collect();
             if let Some(commands) = commands.upgrade() {
-                // A full queue or none: the thread hangs too, or has ended.
+                // Fails if the queue is full or closed: the gossip thread hangs too, or has ended.
                 drop(commands.try_send(Input::Release(vips)));
             }
         }
@@ -57,7 +59,7 @@ impl Handle {
         *self.counters.borrow()
     }
 
-    /// Counters since the start, and each change of them: with every datagram.
+    /// Watches the counters, which change with every datagram.
     pub fn watch_counters(&self) -> watch::Receiver<Counters> {
         self.counters.clone()
     }

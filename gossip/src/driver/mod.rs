@@ -33,8 +33,8 @@ use crate::profile::Profile;
 /// When the queue is full, the caller waits.
 const COMMANDS: usize = 64;
 
-/// Requested size of the socket's receive buffer in bytes: room for the datagrams of a few hundred nodes that join
-/// at once. The kernel grants what `net.core.rmem_max` allows.
+/// Requested size of the socket's receive buffer in bytes: room for the datagrams of a few hundred nodes that join at
+/// once. The kernel caps it at `net.core.rmem_max`.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
 /// Binds a UDP socket to `config.advertise` and starts the thread. Port 0 takes any free port and advertises that one.
@@ -94,7 +94,7 @@ impl Config {
     /// stamp.
     ///
     /// # Errors
-    /// When the system has no random numbers.
+    /// When the system's random number generator fails.
     pub fn new(
         name: NodeName,
         advertise: SocketAddr,
@@ -114,7 +114,7 @@ impl Config {
 // === impl KeyRing ===
 
 impl KeyRing {
-    /// Reads a key file: base64 of 32 bytes a line, the first of which encrypts; see [`KeyRing::from_lines`].
+    /// Reads a key file: one base64 key of 32 bytes per line, and the first key encrypts; see [`KeyRing::from_lines`].
     ///
     /// # Errors
     /// When the file cannot be read, a line is not a key, or there are none or too many. The message names the path and
@@ -122,7 +122,7 @@ impl KeyRing {
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
         let path = path.as_ref();
         let bytes = std::fs::read(path).map_err(|source| KeyFileError::Read { path: path.into(), source })?;
-        // Bytes that are no text are not base64 either.
+        // Lossy conversion is safe: invalid UTF-8 is not base64 either.
         Self::from_lines(&String::from_utf8_lossy(&ferrolb_text::to_utf8(bytes)))
             .map_err(|source| KeyFileError::Ring { path: path.into(), source })
     }

@@ -15,19 +15,20 @@ use crate::counters::Counters;
 use crate::machine::{Gossip, Input, Output};
 use crate::view::View;
 
-/// Most datagrams that are read before timers run. Reading until the socket is empty comes first, because a datagram
-/// may refute a suspicion that a timer would end; but a flood must not keep the timers from running. Also the most that
-/// are sent before the thread reads again.
+/// Maximum number of datagrams that are read before timers run. Reading until the socket is empty comes first, because
+/// a datagram may refute a suspicion that a timer would end; but a flood must not keep the timers from running. Also
+/// the maximum that is sent before the thread reads again.
 const BATCH: usize = 256;
 
-/// Time for which the thread goes on after leaving, so that its owner sees the claims of successors.
+/// Time for which the thread keeps running after a leave, so that the speaker sees the claims of successors.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Shortest suspend that counts. A shorter one may be the time between two readings of the clocks.
 const SHORTEST_SUSPEND: Duration = Duration::from_millis(50);
 
-/// Longest time between two turns of the loop, by which an idle thread differs from one that hangs.
-const TURN_WITHIN: Duration = Duration::from_secs(1);
+/// Longest time between two iterations of the loop, so that the watchdog can distinguish an idle thread from a hung
+/// one.
+const MAX_IDLE: Duration = Duration::from_secs(1);
 
 /// Size of the receive buffer: larger than any valid datagram, so that longer ones are recognised.
 const BUFFER: usize = 2048;
@@ -44,11 +45,11 @@ pub(super) struct Driver {
     pub(super) views: watch::Sender<Arc<View>>,
     pub(super) counters: watch::Sender<Counters>,
     pub(super) stop: CancellationToken,
-    /// Number of turns of the loop.
+    /// Iteration count of the loop.
     pub(super) turns: Arc<AtomicU64>,
     pub(super) send_errors: u64,
     pub(super) receive_errors: u64,
-    /// Time that the computer was suspended before the last look at the clocks.
+    /// Total time that the host had been suspended when the clocks were last read.
     pub(super) suspended: Duration,
 }
 
@@ -57,14 +58,14 @@ enum Wake {
     /// The thread was stopped, its handle is dropped, or the time after leaving is over.
     Stop,
     Command(Input<'static>),
-    /// A datagram, a deadline, or [`TURN_WITHIN`].
+    /// A datagram, a deadline, or [`MAX_IDLE`].
     Work,
 }
 
 // === impl Driver ===
 
 impl Driver {
-    /// Runs the state machine until the thread is stopped, its owner is gone, or a second after leaving.
+    /// Runs the state machine until the thread is stopped, its handle is dropped, or a second after leaving.
     pub(super) async fn run(mut self) {
         let mut end = None;
         loop {
@@ -110,18 +111,18 @@ impl Driver {
             () = tokio::task::yield_now(), if more => Wake::Work,
             _ready = self.readiness.readable() => Wake::Work,
             () = until(self.gossip.next_deadline()) => Wake::Work,
-            () = tokio::time::sleep(TURN_WITHIN) => Wake::Work,
+            () = tokio::time::sleep(MAX_IDLE) => Wake::Work,
         }
     }
 
-    /// Tells the state machine when the computer was suspended: the monotonic clock, by which everything here is timed,
-    /// stood still meanwhile.
+    /// Reports a suspend of the host to the state machine: the monotonic clock, which drives all timers here, stops
+    /// during a suspend.
     fn detect_suspend(&mut self) {
         let total = time_suspended();
         let suspended = total.saturating_sub(self.suspended);
         self.suspended = self.suspended.max(total);
         if suspended >= SHORTEST_SUSPEND {
-            tracing::warn!(seconds = suspended.as_secs_f64(), "computer was suspended");
+            tracing::warn!(seconds = suspended.as_secs_f64(), "host was suspended");
             self.gossip.handle(now(), Input::Suspended(suspended));
         }
     }
@@ -137,19 +138,20 @@ impl Driver {
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => {
-                    // An ICMP error of an earlier datagram, or a short-lived lack of memory; the next call goes on.
+                    // An ICMP error of an earlier datagram, or a short-lived lack of memory; the next call works again.
                     self.receive_errors += 1;
                     let errors = self.receive_errors;
                     if errors.is_power_of_two() {
                         let error = &error as &dyn std::error::Error;
-                        tracing::warn!(error, errors, "gossip datagram not received");
+                        tracing::warn!(error, errors, "cannot receive a gossip datagram");
                     }
                 }
             }
         }
     }
 
-    /// Receives one datagram. tokio has to learn that there is none, or it would not wait for the next.
+    /// Receives one datagram. On `WouldBlock` tokio's readiness must be cleared, or tokio would not wait for the next
+    /// datagram.
     fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match self.socket.recv_from(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.readiness.try_recv_from(buffer),
@@ -191,14 +193,14 @@ impl Driver {
             let errors = self.send_errors;
             if errors.is_power_of_two() {
                 let error = &error as &dyn std::error::Error;
-                tracing::warn!(member = %to, error, errors, "gossip datagram not sent");
+                tracing::warn!(member = %to, error, errors, "cannot send a gossip datagram");
             }
         }
     }
 }
 
-/// Time for which the computer was suspended since it started: the difference between the clock that goes on meanwhile
-/// and the one that does not. Zero where they cannot be read.
+/// Total time for which the host was suspended since it booted: `CLOCK_BOOTTIME` minus `CLOCK_MONOTONIC`. Zero if the
+/// clocks cannot be read.
 pub(super) fn time_suspended() -> Duration {
     let read = |clock| clock_gettime(clock).map_or(Duration::ZERO, Duration::from);
     // In this order an interruption between the two looks like a shorter suspend, which does not count.

@@ -1,11 +1,11 @@
 //! Claims of this node and of others.
 //!
 //! **Two halves.** When a cluster splits into two halves, each takes over the addresses of the other, with higher
-//! epochs. Once it is whole again, an address belongs to its owner from before, provided that this one has not restarted
-//! and still claims it: it served all the time, as far as anybody can tell. The owner claims the address again when it
-//! receives a claim from the other half, and the node that had taken over returns the address when it receives the
-//! owner's claim. Either way the result is the same claim of the owner with the next epoch, which members of all
-//! versions accept.
+//! epochs. When the partition heals, an address belongs to its previous owner, provided that the owner has not
+//! restarted and still claims it: as far as any node knows, it served the address all the time. The owner claims the
+//! address again when it receives a claim from the other half, and the node that had taken over returns the address
+//! when it receives the owner's claim. Either way the result is the same claim of the owner with the next epoch, which
+//! members of all versions accept.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -27,11 +27,11 @@ const REPORT_PAUSE: Duration = Duration::from_millis(100);
 /// Time for which a lost claim is reported to the winner.
 const REPORT_FOR: Duration = Duration::from_secs(5);
 
-/// Most lost claims that are reported. Beyond, the winner's periodic announcement has to do.
+/// Maximum number of lost claims that are reported. Further ones rely on the winner's periodic announcement.
 const MAX_LOST_CLAIMS: usize = 4096;
 
-/// New claims at once after which the claim table is packed.
-const MANY: usize = 1_000;
+/// Number of new claims in one batch from which the claim table is packed.
+const PACK_THRESHOLD: usize = 1_000;
 
 /// Claim of this node that lost to another node's claim.
 #[derive(Clone, Debug)]
@@ -44,10 +44,10 @@ pub(super) struct LostClaim {
 // === impl Gossip ===
 
 impl Gossip {
-    /// Claims those of the addresses that this node does not own.
+    /// Claims each of the addresses that this node does not own yet.
     pub(super) fn claim(&mut self, now: Instant, mut vips: Vec<IpAddr>, view: Option<&View>) {
         if let Some(view) = view {
-            // After a stall, others may have taken over unheard.
+            // After a stall, others may have taken over without this node's knowledge.
             if !self.readiness.is_ready() || view.me.boot != self.me.boot {
                 return;
             }
@@ -58,7 +58,7 @@ impl Gossip {
         self.change_claims(now, &vips, false);
     }
 
-    /// Releases those of the addresses that this node owns.
+    /// Releases each of the addresses that this node owns.
     pub(super) fn release(&mut self, now: Instant, vips: &[IpAddr]) {
         self.change_claims(now, vips, true);
     }
@@ -84,7 +84,7 @@ impl Gossip {
         if changed.is_empty() {
             return;
         }
-        if changed.len() >= MANY {
+        if changed.len() >= PACK_THRESHOLD {
             self.claims.pack();
         }
         self.state_changed();
@@ -105,7 +105,7 @@ impl Gossip {
         offer
     }
 
-    /// Whether the claim is one of this node, is valid and not a release.
+    /// Whether the claim belongs to this node, is valid and is not a release.
     fn is_own(&self, claim: &Claim) -> bool {
         claim.owner == self.me.name && !claim.released && is_alive(&self.members, &claim.owner, claim.boot)
     }
@@ -115,8 +115,8 @@ impl Gossip {
         self.claims.claims().filter(|claim| self.is_own(claim)).cloned().collect()
     }
 
-    /// Takes claims from a member, each with the seconds for which its address has had no living owner; `disseminate`
-    /// when they are news to others too.
+    /// Handles claims from a member, each with the seconds for which its address has had no living owner; `disseminate`
+    /// gossips them on to other members.
     pub(super) fn receive_claims(
         &mut self,
         now: Instant,
@@ -124,19 +124,19 @@ impl Gossip {
         claims: impl IntoIterator<Item = (Claim, u32)>,
         disseminate: bool,
     ) {
-        for (loser, winners) in self.take_claims(now, from, claims, disseminate) {
+        for (loser, winners) in self.merge_claims(now, from, claims, disseminate) {
             self.send_claims(&[loser], &winners);
         }
     }
 
-    /// Takes claims of a member that lost to those of this node, which therefore repeats its announcements.
+    /// Handles a member's report of claims that lost to this node's. This node then repeats its announcements.
     pub(super) fn receive_lost_claims(&mut self, now: Instant, from: SocketAddr, claims: Vec<Claim>) {
         // The member knows the winners already.
-        self.take_claims(now, from, claims.into_iter().map(|claim| (claim, 0)), true);
+        self.merge_claims(now, from, claims.into_iter().map(|claim| (claim, 0)), true);
     }
 
-    /// Returns the winning claims of which other members should learn, because theirs lost.
-    fn take_claims(
+    /// Merges received claims into the table. Returns the winning claims to send to each member whose claim lost.
+    fn merge_claims(
         &mut self,
         now: Instant,
         from: SocketAddr,
@@ -147,7 +147,7 @@ impl Gossip {
         let mut restored = Vec::new();
         for (claim, unowned_secs) in claims {
             let claim = Claim { vip: claim.vip.to_canonical(), ..claim };
-            if let Some(claim) = self.claim_from_before(now, from, &claim) {
+            if let Some(claim) = self.restored_claim(now, from, &claim) {
                 self.receive_claim(now, from, claim.clone(), 0, true);
                 restored.push(claim);
             } else if let Some((loser, winner)) = self.receive_claim(now, from, claim, unowned_secs, disseminate) {
@@ -161,9 +161,9 @@ impl Gossip {
         corrections
     }
 
-    /// The new claim of the owner from before the cluster was split into two halves, if `claim` and the one of this node
-    /// are from different halves, and the wrong one would win.
-    fn claim_from_before(&self, now: Instant, from: SocketAddr, claim: &Claim) -> Option<Claim> {
+    /// A new claim that restores the owner from before a split into two halves. `None` unless `claim` and this node's
+    /// claim are from different halves and the wrong one would win.
+    fn restored_claim(&self, now: Instant, from: SocketAddr, claim: &Claim) -> Option<Claim> {
         let own = self.claims.get(claim.vip).filter(|own| self.is_own(own))?;
         let member = self.members.get(&claim.owner).filter(|member| member.boot == claim.boot && !claim.released)?;
         let lost_at = self.partition.lost_at(now, member.addr)?;
@@ -189,7 +189,7 @@ impl Gossip {
             && self.claims.taken_over(vip).is_some_and(taken)
     }
 
-    /// Returns the winning claim and the member that should learn of it, if the claim lost.
+    /// Merges one received claim. If it lost, returns the member to notify and the winning claim.
     fn receive_claim(
         &mut self,
         now: Instant,

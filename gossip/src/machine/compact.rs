@@ -1,4 +1,4 @@
-//! Members that get datagrams of foca with compact headers: those that decode them and know this node's identity.
+//! Compact headers on foca's datagrams: used for the members that decode them and know this node's identity.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ impl CompactPeers {
         self.me.as_ref() == Some(me) && self.members.get(&member.addr) == Some(member)
     }
 
-    /// Removes those that are no members any more.
+    /// Removes the peers that are no longer members.
     pub(super) fn retain(&mut self, is_member: impl Fn(SocketAddr) -> bool) {
         self.members.retain(|addr, _| is_member(*addr));
     }

@@ -1,10 +1,10 @@
 //! Facts of this node and of others.
 //!
-//! New facts go to all members directly and as broadcasts; a node that introduces itself sends its own. Digests show
-//! what got lost all the same: then the two members exchange inventories, and each sends what the other lacks.
+//! New facts go to all members directly and as broadcasts; a node that introduces itself sends its own. Digests reveal
+//! any that were lost nevertheless: then the two members exchange inventories, and each sends what the other lacks.
 //!
-//! A node that has just started also learns the last facts of the nodes that were declared down before. One of them may live and
-//! announce its addresses still.
+//! A node that has just started also learns the last facts of the nodes that were declared down before. Such a node may
+//! still be running and announcing its addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,10 +19,10 @@ use crate::identity::{Identity, NodeName};
 use crate::swim::Broadcast;
 use crate::wire::{FactsInventory, Message, batches};
 
-/// Most hashes in one inventory: with the rest of it they fit a datagram.
+/// Maximum number of hashes in one inventory, so that the inventory fits a datagram.
 const MAX_HASHES: usize = 140;
 
-/// Most datagrams in answer to one inventory. The rest follows with the next digest.
+/// Maximum number of datagrams in answer to one inventory. The rest follows with the next digest.
 const MAX_ANSWERS: usize = 32;
 
 impl Gossip {
@@ -62,7 +62,7 @@ impl Gossip {
         }
     }
 
-    /// Takes a fragment of a node's facts.
+    /// Handles a received fragment of a node's facts.
     pub(super) fn receive_facts(&mut self, fragment: FactsFragment) {
         if fragment.node == self.me.name {
             return;
@@ -129,7 +129,8 @@ impl Gossip {
         }
     }
 
-    /// Takes the last facts of nodes that were declared down before this one started. Later this node knows better itself.
+    /// Stores the last facts of nodes that were declared down before this node started. Ignored once this node has
+    /// received a member's state: from then on it tracks lost nodes itself.
     pub(super) fn receive_lost_nodes(&mut self, now: Instant, fragments: Vec<FactsFragment>) {
         if !self.readiness.needs_state() {
             return;
@@ -142,7 +143,7 @@ impl Gossip {
         self.view_changed = true;
     }
 
-    /// The members that are alive and have published facts, by the hash of those.
+    /// The members that are alive and have published facts, by the hash of their facts.
     fn facts_by_hash(&self) -> BTreeMap<u64, &Identity> {
         let by_hash = |member: &'_ Identity| self.facts.hash(&member.name, member.boot);
         self.members.values().filter_map(|member| Some((by_hash(member)?, member))).collect()
@@ -154,7 +155,7 @@ impl Gossip {
     }
 }
 
-/// Inventories of these hashes, which are in order. Together their ranges cover all hashes that there can be.
+/// Splits sorted hashes into inventories, whose ranges together cover all possible hashes.
 fn inventories(hashes: &[u64]) -> Vec<FactsInventory> {
     let mut first = 0;
     let mut inventories: Vec<FactsInventory> = hashes

@@ -7,19 +7,19 @@ use super::Gossip;
 use super::timers::Task;
 use crate::identity::NodeName;
 
-/// Number of times that a node is declared down within [`WINDOW`] until it is flapping.
-const TIMES: usize = 3;
+/// A node is flapping once it has been declared down this many times within [`WINDOW`].
+const FLAP_THRESHOLD: usize = 3;
 
-/// Time within which those count, and for which the node is flapping after the last of them.
+/// Window in which down events are counted. A node also stays flapping for this long after the last one.
 const WINDOW: Duration = Duration::from_secs(600);
 
 /// Time by which the update that a leaving node is down may arrive before the node's own message.
 const LEAVE_DELAY: Duration = Duration::from_secs(1);
 
-/// Times remembered for each node: one more than count, because the last may be discounted.
-const REMEMBERED: usize = TIMES + 1;
+/// Down events remembered for each node: one more than the threshold, because the last may be discounted.
+const HISTORY_LEN: usize = FLAP_THRESHOLD + 1;
 
-/// Most nodes that are remembered. Beyond, the one that went down longest ago is removed.
+/// Maximum number of nodes that are tracked. When it is reached, the one that went down longest ago is removed.
 const MAX_NODES: usize = 1_024;
 
 /// Times at which members were declared down lately.
@@ -42,12 +42,12 @@ impl FlapDetector {
         }
         let downs = self.downs.entry(node.clone()).or_default();
         downs.push_back(now);
-        if downs.len() > REMEMBERED {
+        if downs.len() > HISTORY_LEN {
             downs.pop_front();
         }
     }
 
-    /// Discounts the last time if it was a moment ago: the node left, and gossip was faster than its own message.
+    /// Discards the last down event if it was a moment ago: the node left, and gossip was faster than its own message.
     fn discount(&mut self, now: Instant, node: &NodeName) {
         let Some(downs) = self.downs.get_mut(node) else { return };
         if downs.back().is_some_and(|last| now.saturating_duration_since(*last) < LEAVE_DELAY) {
@@ -59,7 +59,7 @@ impl FlapDetector {
     fn update(&mut self, now: Instant) -> bool {
         let within = |first: Instant, last: Instant| last.saturating_duration_since(first) < WINDOW;
         self.downs.retain(|_, downs| downs.back().is_some_and(|last| within(*last, now)));
-        let is_flapping = |downs: &VecDeque<Instant>| match (downs.iter().nth_back(TIMES - 1), downs.back()) {
+        let is_flapping = |downs: &VecDeque<Instant>| match (downs.iter().nth_back(FLAP_THRESHOLD - 1), downs.back()) {
             (Some(first), Some(last)) => within(*first, *last),
             _ => false,
         };
@@ -88,7 +88,7 @@ impl Gossip {
         }
     }
 
-    /// Discounts that a member was declared down, because it left.
+    /// Discards the last down event of a member that turns out to have left on purpose.
     pub(super) fn discount_down(&mut self, now: Instant, node: &NodeName) {
         self.flaps.discount(now, node);
         self.view_changed |= self.flaps.update(now);

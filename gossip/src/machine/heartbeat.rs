@@ -1,17 +1,17 @@
-//! The heartbeat ring: each member is monitored by two others, so that a crash shows at once.
+//! The heartbeat ring: each member is monitored by two others, so that a crash is detected at once.
 //!
 //! SWIM probes random members, and by chance no member may probe one that is down for half a second. So all members
-//! form a ring, and each sends heartbeats to its two predecessors by turns. A missed heartbeat is no more than a reason
-//! to probe: the predecessor pings its successor again and again, and asks another member each time to do so too. Any
-//! contact with the successor ends the probe.
+//! form a ring, and each sends heartbeats to its two predecessors alternately. A missed heartbeat is no more than a
+//! reason to probe: the predecessor pings its successor again and again, and asks another member each time to do so
+//! too. Any contact with the successor ends the probe.
 //!
-//! **Evidence.** Silence has three causes beside a crash: loss, a fault on this node's side, and a stall of the
-//! successor. The number of pings rules out loss, whatever the time they take. Other members that this node asked and
-//! that it has received something from since rule out a fault of its own: with two of them the successor is down after
-//! [`PINGS`] pings, and without them after half as many more. The time of those pings is the stall that a member may
-//! have ([`Profile::stall_tolerance`](crate::Profile::stall_tolerance)).
+//! **Evidence.** Silence has three causes other than a crash: loss, a fault on this node's side, and a stall of the
+//! successor. The number of pings rules out loss, whatever the time they take. Witnesses rule out a fault of this node:
+//! they are members that it asked to probe, and from which it has received something since. With two witnesses the
+//! successor is down after [`PINGS`] pings, otherwise after 50 % more. The duration of those pings is the longest
+//! tolerated stall ([`Profile::stall_tolerance`](crate::Profile::stall_tolerance)).
 //!
-//! SWIM goes on probing beside the ring and finds what that misses: a member that goes down together with both of its
+//! SWIM keeps probing in addition and finds what the ring misses: a member that goes down together with both of its
 //! predecessors, until the ring has closed.
 
 use std::collections::BTreeMap;
@@ -26,17 +26,17 @@ use crate::identity::Identity;
 use crate::profile::Profile;
 use crate::wire::{Message, Probe};
 
-/// Members that monitor each member.
+/// Number of members that monitor each member.
 const MONITORS: usize = 2;
 
 /// Pings that a member has to leave unanswered before it is declared down. At 20 % loss a running member misses them
 /// all, and those of the other members, less than once in 10^10 probes.
 const PINGS: u32 = 24;
 
-/// The same when too few other members confirm that this node works.
+/// Replaces [`PINGS`] when too few witnesses confirm that this node's own network works.
 const PINGS_UNCONFIRMED: u32 = PINGS + PINGS / 2;
 
-/// Other members that have to confirm that, in a cluster that has as many.
+/// Number of witnesses required, if the cluster has that many other members.
 const WITNESSES: usize = 2;
 
 /// The neighbours of this node in the heartbeat ring.
@@ -54,7 +54,7 @@ pub(super) struct HeartbeatRing {
 #[derive(Debug)]
 struct Successor {
     member: Identity,
-    /// Time at which its next heartbeat is missed.
+    /// Deadline of the successor's next heartbeat.
     due: Instant,
     /// The probe after a missed heartbeat, while it is under way.
     probe: Option<SuccessorProbe>,
@@ -76,8 +76,8 @@ impl HeartbeatRing {
         Self { successors: Vec::new(), predecessors: Vec::new(), next_heartbeat: now }
     }
 
-    /// Time after which a heartbeat is missed. Those to two predecessors alternate.
-    fn patience(&self, profile: &Profile) -> Duration {
+    /// Time after which a heartbeat counts as missed. With two predecessors, each gets every other heartbeat.
+    fn timeout(&self, profile: &Profile) -> Duration {
         let interval = if self.successors.len() < MONITORS { profile.probe_period / 2 } else { profile.probe_period };
         interval.saturating_add(profile.probe_period / 10)
     }
@@ -85,24 +85,24 @@ impl HeartbeatRing {
     /// Records contact with a member, directly or through another one: it ends a probe of that member, and confirms
     /// probes of others.
     pub(super) fn record_contact(&mut self, now: Instant, member: SocketAddr, profile: &Profile) {
-        let patience = self.patience(profile);
+        let timeout = self.timeout(profile);
         for successor in &mut self.successors {
             if successor.member.addr == member {
                 if successor.probe.take().is_some() {
-                    successor.due = now.checked_add(patience).unwrap_or(now);
+                    successor.due = now.checked_add(timeout).unwrap_or(now);
                 }
-            } else if let Some(heard) = successor.probe.as_mut().and_then(|probe| probe.helpers.get_mut(&member)) {
-                *heard = true;
+            } else if let Some(answered) = successor.probe.as_mut().and_then(|probe| probe.helpers.get_mut(&member)) {
+                *answered = true;
             }
         }
     }
 
-    /// Records a heartbeat. Other traffic does not count as one: it comes at any time, and the next heartbeat would be
-    /// missed later than it could be.
+    /// Records a heartbeat. Other traffic does not reset the deadline: it arrives at any time, and would delay the
+    /// detection of a missed heartbeat.
     fn record_heartbeat(&mut self, now: Instant, from: SocketAddr, profile: &Profile) {
-        let patience = self.patience(profile);
+        let timeout = self.timeout(profile);
         if let Some(successor) = self.successors.iter_mut().find(|successor| successor.member.addr == from) {
-            successor.due = now.checked_add(patience).unwrap_or(now);
+            successor.due = now.checked_add(timeout).unwrap_or(now);
         }
     }
 
@@ -164,14 +164,14 @@ const fn ring_position(addr: SocketAddr) -> (u128, u16) {
 // === impl Gossip ===
 
 impl Gossip {
-    /// Sends a heartbeat to one of the predecessors. The others get theirs between two of this one, so that one of them
-    /// misses the next heartbeat soon after a crash.
+    /// Sends a heartbeat to one of the predecessors. The predecessors take turns, so that one of them misses the next
+    /// heartbeat soon after a crash.
     pub(super) fn send_heartbeat(&mut self, now: Instant) {
         if let Some(predecessor) = self.ring.predecessors.first().copied() {
             self.ring.predecessors.rotate_left(1);
             self.send(predecessor, &Message::Probe(Probe::Heartbeat));
         }
-        // From when it was due, so that late timers do not add up.
+        // Counted from the due time, so that late timers do not add up.
         let interval = self.profile.probe_period / 2;
         let next = self.ring.next_heartbeat.checked_add(interval).filter(|next| *next > now);
         self.ring.next_heartbeat = next.or_else(|| now.checked_add(interval)).unwrap_or(now);
@@ -181,8 +181,8 @@ impl Gossip {
     /// Probes the successors that missed a heartbeat.
     pub(super) fn check_successors(&mut self, now: Instant) {
         self.probe_overdue(now);
-        let patience = self.ring.patience(&self.profile);
-        let next = self.ring.next_due().map_or(patience, |due| due.saturating_duration_since(now).min(patience));
+        let timeout = self.ring.timeout(&self.profile);
+        let next = self.ring.next_due().map_or(timeout, |due| due.saturating_duration_since(now).min(timeout));
         self.schedule(now, next, Task::CheckSuccessors);
     }
 
@@ -198,7 +198,7 @@ impl Gossip {
         let mut helpers = self.other_members();
         helpers.retain(|helper| *helper != member.addr);
         let Some(probe) = self.ring.probe(&member, since) else { return };
-        let witnesses = probe.helpers.values().filter(|heard| **heard).count();
+        let witnesses = probe.helpers.values().filter(|answered| **answered).count();
         let confirmed = witnesses >= helpers.len().min(WITNESSES);
         if sent >= if confirmed { PINGS } else { PINGS_UNCONFIRMED } {
             self.counters.checks_failed += 1;
@@ -206,7 +206,8 @@ impl Gossip {
             return;
         }
         self.send(member.addr, &Message::Probe(Probe::Ping { origin: None }));
-        // Most missed heartbeats were lost, and the first answer settles the matter.
+        // No indirect probe with the first ping: most missed heartbeats are packet loss, and the first ack ends the
+        // probe.
         if sent > 0
             && let Some(helper) = self.pick(&helpers)
         {
@@ -215,7 +216,8 @@ impl Gossip {
             }
             self.send(helper, &Message::Probe(Probe::PingReq { target: member.addr }));
         }
-        // From the beginning, so that late timers do not add up; but each ping has time for its answer.
+        // Counted from the start of the probe, so that late timers do not add up; but each ping has time for its
+        // answer.
         let (sent, pause) = (sent.saturating_add(1), self.profile.suspect / PINGS);
         let next = since.checked_add(pause.saturating_mul(sent)).unwrap_or(now);
         let next = next.max(now.checked_add(pause / 2).unwrap_or(now));
@@ -251,7 +253,7 @@ impl Gossip {
                 self.send(from, &Message::Probe(Probe::Ack { member: self.me.addr, origin }));
             }
             Probe::PingReq { target } => {
-                // Whatever becomes of the ping, the sender learns that this node works and can reach it.
+                // Whether or not the ping succeeds, the sender learns that this node works and can reach it.
                 self.send(from, &Message::Probe(Probe::Heartbeat));
                 if self.is_member(target) {
                     self.send(target, &Message::Probe(Probe::Ping { origin: Some(from) }));

@@ -16,23 +16,23 @@ use crate::wire::Message;
 /// Interval at which this node announces itself to seeds that are not members.
 pub(super) const SEED_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Members remembered as down; far more than a cluster has nodes.
+/// Maximum number of members remembered as down; far more than a cluster has nodes.
 const MAX_DOWN: usize = 65_536;
 
-/// Members that are known, alive or down; more than a cluster has. Further ones are refused.
+/// Maximum number of known members, alive or down; more than a cluster has. Further ones are refused.
 pub(super) const MAX_KNOWN: usize = 8_192;
 
-/// Seeds to which this node announces itself as soon as it knows them.
+/// Number of seeds to which this node announces itself as soon as it knows them.
 const FIRST_ANNOUNCEMENTS: usize = 3;
 
-/// Seeds to which a node without members announces itself in each round.
+/// Number of seeds to which a node without members announces itself in each round.
 const ANNOUNCEMENTS_ALONE: usize = 16;
 
 /// Time for which a member that went down still gets claims directly: a leaving node waits for its successors, and one
-/// that was declared down by mistake should learn of them.
-const RECENTLY: Duration = Duration::from_secs(2);
+/// that was declared down by mistake should learn of new claims.
+const RECENTLY_DOWN_FOR: Duration = Duration::from_secs(2);
 
-/// Most of those members.
+/// Maximum number of members remembered as recently down.
 const MAX_RECENTLY_DOWN: usize = 256;
 
 impl Gossip {
@@ -44,7 +44,7 @@ impl Gossip {
         };
         let sender = self.swim.iter_membership_state().map(Member::id).find(|known| known.addr == header.src.addr);
         // foca would answer "you are down", and the sender would renew its identity step by step for as long as its
-        // clock was set back. The newest identity tells it how far it has to go.
+        // clock was set back. With the newest identity it can catch up in one step.
         if let Some(newest) = sender.filter(|known| known.win_addr_conflict(&header.src)) {
             let stale = Message::StaleIdentity(newest.clone());
             self.send(from, &stale);
@@ -96,27 +96,28 @@ impl Gossip {
         self.swim.iter_membership_state().len() >= MAX_KNOWN
     }
 
-    /// Applies updates about members; `disseminate` when they are news to others too.
+    /// Applies updates about members; `disseminate` gossips them on to other members.
     ///
     /// The update that an unknown member is down is dropped: it has no use, and would never die out between nodes that
     /// forget at different times.
     pub(super) fn apply_updates(&mut self, mut updates: Vec<Member<Identity>>, disseminate: bool) {
         updates.retain(|update| {
             let addr = update.id().addr;
-            let welcome = update.state() != State::Down && !self.is_full();
-            welcome || addr == self.me.addr || self.swim.iter_membership_state().any(|known| known.id().addr == addr)
+            let admissible = update.state() != State::Down && !self.is_full();
+            admissible || addr == self.me.addr || self.swim.iter_membership_state().any(|known| known.id().addr == addr)
         });
-        let lives = |update: &&Member<Identity>| update.state() != State::Down && self.is_doubtful(update.id());
-        for member in updates.iter().filter(lives).map(|update| update.id().clone()).collect::<Vec<_>>() {
+        let revives =
+            |update: &&Member<Identity>| update.state() != State::Down && self.is_unconfirmed_down(update.id());
+        for member in updates.iter().filter(revives).map(|update| update.id().clone()).collect::<Vec<_>>() {
             // Otherwise "down" is final for an identity.
             self.call_swim(|swim, effects| swim.handle_timer(Timer::RemoveDown(member), effects));
         }
         self.call_swim(|swim, effects| swim.apply_many(updates.into_iter(), disseminate, effects));
     }
 
-    /// Whether the member went down while this node was isolated.
-    pub(super) fn is_doubtful(&self, member: &Identity) -> bool {
-        self.doubtful.get(&member.addr) == Some(member)
+    /// Whether the member went down while this node was isolated, so that no other member has confirmed it.
+    pub(super) fn is_unconfirmed_down(&self, member: &Identity) -> bool {
+        self.unconfirmed_down.get(&member.addr) == Some(member)
     }
 
     /// Handles a timer of foca.
@@ -124,7 +125,7 @@ impl Gossip {
         let mut suspect = None;
         if let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = &timer {
             let since = now.checked_sub(self.profile.suspect).unwrap_or(now);
-            // foca tells the member that it is down even when it has refuted the suspicion in time.
+            // foca would notify the member that it is down even when it has refuted the suspicion in time.
             if !self.is_suspect(member_id, *incarnation) || self.suspects.contact_since(member_id.addr, since) {
                 self.counters.stale_suspicions += 1;
                 return;
@@ -149,9 +150,9 @@ impl Gossip {
             let rejoined = notifications.iter().any(|event| matches!(event, OwnedNotification::Rejoin(_)));
             self.counters.rejoins += u64::from(rejoined);
             let healed = rejoined || notifications.iter().any(|event| self.partition_healed(event));
-            let met = notifications.iter().any(|event| matches!(event, OwnedNotification::MemberUp(_)));
+            let member_up = notifications.iter().any(|event| matches!(event, OwnedNotification::MemberUp(_)));
             if healed && self.partition.is_cut_off(now)
-                || met && self.partition.is_returning(now)
+                || member_up && self.partition.is_returning(now)
                 || rejoined && !self.readiness.is_ready()
             {
                 // The larger part of the cluster is back, or this node was declared down during a stall: others own its
@@ -182,11 +183,11 @@ impl Gossip {
         match notification {
             OwnedNotification::MemberUp(member) => {
                 self.recently_down.retain(|(addr, _)| *addr != member.addr);
-                self.welcome(now, &member);
+                self.greet_member(now, &member);
             }
             OwnedNotification::MemberDown(member) => {
                 self.counters.members_down += 1;
-                // What this node lost before the winner went down says nothing about a conflict after its return.
+                // Claims lost before the winner went down are irrelevant to a conflict after its return.
                 self.lost_claims.retain(|lost| lost.winner != member.name);
                 self.count_down(now, &member.name);
                 if !self.members.contains_key(&member.name) {
@@ -199,22 +200,22 @@ impl Gossip {
                 if self.down.len() < MAX_DOWN {
                     self.down.insert(member.addr, member.boot);
                     if self.is_isolated(now) {
-                        self.doubtful.insert(member.addr, member);
+                        self.unconfirmed_down.insert(member.addr, member);
                     }
                 }
             }
             OwnedNotification::Rename(old, new) => {
                 self.counters.members_restarted += u64::from(old.boot != new.boot && self.is_listed(&new));
-                self.welcome(now, &new);
+                self.greet_member(now, &new);
             }
             OwnedNotification::Active => {
                 self.readiness.member_joined(now);
-                self.schedule(now, readiness::SEEDS, Task::CheckReadiness);
+                self.schedule(now, readiness::SEED_TIMEOUT, Task::CheckReadiness);
                 self.pull_missing_state(now);
             }
             OwnedNotification::Idle => {
                 self.readiness.all_members_gone(now);
-                self.schedule(now, readiness::ALONE, Task::CheckReadiness);
+                self.schedule(now, readiness::ALONE_TIMEOUT, Task::CheckReadiness);
             }
             OwnedNotification::Rejoin(_) => self.rejoined(now),
             OwnedNotification::ProbeFailed(_, suspect) => {
@@ -226,20 +227,21 @@ impl Gossip {
         }
     }
 
-    /// Whether a member that was down is back without a restart: not the member was down, but the network between it
-    /// and this node. What another member says of it proves nothing.
+    /// Whether a member that was down is back without a restart, which means that the network had failed, not the
+    /// member. A member whose down state was unconfirmed does not count: another member's update about it proves
+    /// nothing.
     fn partition_healed(&self, notification: &OwnedNotification<Identity>) -> bool {
         matches!(notification, OwnedNotification::MemberUp(member) | OwnedNotification::Rename(_, member)
-            if self.down.get(&member.addr) == Some(&member.boot) && !self.is_doubtful(member))
+            if self.down.get(&member.addr) == Some(&member.boot) && !self.is_unconfirmed_down(member))
     }
 
-    /// Tells a new or restarted member that this node is alive and what it owns. A node that restarted thus reaches all
-    /// members at once, before gossip does.
-    fn welcome(&mut self, now: Instant, member: &Identity) {
-        // Addresses that this node took over from the member go back to it, if it turns out to own them still.
+    /// Sends this node's identity, claims and facts to a new or restarted member. A node that restarted thus reaches
+    /// all members at once, before gossip does.
+    fn greet_member(&mut self, now: Instant, member: &Identity) {
+        // Addresses that this node took over from the member go back to it, if it turns out to still own them.
         let mut claims = self.own_claims();
         claims.retain(|claim| !self.took_over(now, claim.vip, member));
-        self.doubtful.remove(&member.addr);
+        self.unconfirmed_down.remove(&member.addr);
         // A member that was only cut off announced this node's addresses until a moment ago, and hosts may have learned
         // its MAC address: this node has to announce all of them again.
         if self.down.remove(&member.addr).is_some() && !self.left {
@@ -281,7 +283,7 @@ impl Gossip {
     /// Announces this node to a seed that is not a member: foca itself never tries again once it has no members.
     ///
     /// A node without members announces itself to more of them. Otherwise it could miss the one that is alive among
-    /// many that are not, and take itself for the only one.
+    /// many that are not, and assume that it is the only node.
     pub(super) fn announce_to_seeds(&mut self, now: Instant) {
         self.schedule(now, SEED_INTERVAL, Task::AnnounceToSeeds);
         let count = if self.other_members().is_empty() { ANNOUNCEMENTS_ALONE } else { 1 };
@@ -316,7 +318,7 @@ impl Gossip {
         self.apply_effects(now);
     }
 
-    /// Takes over from foca which members are alive.
+    /// Copies the list of live members from foca.
     pub(super) fn update_members(&mut self, now: Instant) {
         self.me = self.swim.identity().clone();
         self.members.clear();
@@ -367,7 +369,7 @@ impl Gossip {
     }
 
     pub(super) fn forget_recently_down(&mut self, now: Instant) {
-        self.recently_down.retain(|(_, since)| now.saturating_duration_since(*since) <= RECENTLY);
+        self.recently_down.retain(|(_, since)| now.saturating_duration_since(*since) <= RECENTLY_DOWN_FOR);
     }
 }
 

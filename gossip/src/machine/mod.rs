@@ -60,8 +60,8 @@ use crate::wire::{DecodeError, Message};
 /// Interval at which old claims and facts are removed.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Most custom broadcasts that foca disseminates at the same time. It sorts them for each datagram, so thousands would
-/// keep it busy. Push-pull repairs what exceeds this, a second later.
+/// Maximum number of custom broadcasts that foca disseminates at the same time. It sorts them for each datagram, so
+/// thousands would keep it busy. Push-pull repairs what exceeds this, a second later.
 const MAX_BROADCASTS: usize = 512;
 
 /// Input of the state machine [`Gossip`].
@@ -91,19 +91,20 @@ pub enum Input<'a> {
     /// Replaces the gossip encryption keys, in two steps of [`KeyRing::STEP`]: until both are over, the keys that this
     /// ring lacks are accepted.
     Keys(KeyRing),
-    /// The computer's clock stood still for this long while that of the others went on, as during a suspend.
+    /// This host's monotonic clock stopped for this long while other hosts kept running, as during a suspend.
     Suspended(Duration),
     /// Whether this node's own network is up: the link, and the advertised address. When a cluster splits into two
     /// halves, the node whose network was down is the one that was cut off. Up at the start.
     Network {
-        /// It is up.
+        /// Whether the network is up.
         up: bool,
     },
-    /// Asks the other members whether this node is alive for them still: another part of its process stood still, and gossip may not
-    /// have noticed. The view is not [ready](View::ready) until they have answered; [`View::confirmed`] is this number then.
+    /// Asks the other members whether they still consider this node alive: another part of its process stalled, and
+    /// gossip may not have noticed. The view is not [ready](View::ready) until they have answered; then
+    /// [`View::confirmed`] becomes this number.
     Confirm(u64),
-    /// Leaves the cluster: all members learn of it at once. This node never claims again, but its view goes on
-    /// following the claims of the others.
+    /// Leaves the cluster: all members learn of it at once. This node never claims again, but its view keeps following
+    /// the claims of the others.
     Leave,
 }
 
@@ -130,8 +131,8 @@ pub enum Output {
 ///
 /// Additions to foca, all of them ordinary traffic to members of other versions:
 /// * foca does not see the timeout of a suspicion that was refuted in time;
-/// * a suspect is told directly, several times, and refutes directly;
-/// * each node is monitored by two others in the heartbeat ring, which miss it at once;
+/// * a suspect is notified directly, several times, and refutes directly;
+/// * each node is monitored by two others in the heartbeat ring, which detect its failure at once;
 /// * updates that a member is down, has started or leaves go to all members directly;
 /// * each second one member compares digests with a random other, and they exchange state when those differ;
 /// * an isolated node, which receives nothing, does not spread its suspicions;
@@ -161,9 +162,9 @@ pub struct Gossip {
     recently_down: VecDeque<(SocketAddr, Instant)>,
     /// Members that went down and have not come back, with the boot stamp that they had.
     down: BTreeMap<SocketAddr, u64>,
-    /// Those of them that went down while this node was isolated: it may have been the one that was cut off. Nobody learns of them, and
-    /// they are back as soon as another member says so.
-    doubtful: BTreeMap<SocketAddr, Identity>,
+    /// The members of `down` that went down while this node was isolated, so this node may have been the one that was
+    /// cut off. Their state is not gossiped, and they are alive again as soon as another member reports them alive.
+    unconfirmed_down: BTreeMap<SocketAddr, Identity>,
     /// Time of the last authentic datagram.
     last_contact: Instant,
     suspects: SuspectContacts,
@@ -188,8 +189,8 @@ pub struct Gossip {
     /// Hash of all facts; `None` after a change.
     facts_digest: Option<u64>,
     outputs: VecDeque<Output>,
-    /// Messages to many members, and who has yet to get them. Each is encrypted when its turn comes: thousands of claims
-    /// to a thousand members would keep this node busy for too long.
+    /// Messages to many members, each with its remaining recipients. Each is encrypted when its turn comes: thousands
+    /// of claims to a thousand members would keep this node busy for too long.
     multicasts: VecDeque<(Vec<u8>, std::vec::IntoIter<SocketAddr>)>,
     view: Arc<View>,
     view_changed: bool,
@@ -223,7 +224,7 @@ impl Gossip {
             seeds: BTreeSet::new(),
             recently_down: VecDeque::new(),
             down: BTreeMap::new(),
-            doubtful: BTreeMap::new(),
+            unconfirmed_down: BTreeMap::new(),
             last_contact: now,
             suspects: SuspectContacts::default(),
             ring: HeartbeatRing::new(now),
@@ -282,7 +283,7 @@ impl Gossip {
         self.apply_effects(now);
     }
 
-    /// Time at which [`handle_deadline`](Self::handle_deadline) is to be called next.
+    /// Time at which [`handle_deadline`](Self::handle_deadline) must be called next.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.timers.next_deadline()
     }
@@ -290,11 +291,11 @@ impl Gossip {
     /// The next output, or `None`. A new view comes before the datagrams of the same moment: the node can act on it
     /// while all members are written to. Messages to many members come last, so that they delay no answer to a probe.
     ///
-    /// There may be a hundred thousand datagrams. Go on calling [`handle`](Self::handle) and
+    /// There may be a hundred thousand datagrams. Keep calling [`handle`](Self::handle) and
     /// [`handle_deadline`](Self::handle_deadline) between them, or the time that they take counts as a stall.
     pub fn poll(&mut self) -> Option<Output> {
         if !std::mem::take(&mut self.view_changed) {
-            return self.outputs.pop_front().or_else(|| self.next_of_multicast());
+            return self.outputs.pop_front().or_else(|| self.next_multicast_datagram());
         }
         self.view = Arc::new(View {
             me: self.me.clone(),
@@ -322,15 +323,15 @@ impl Gossip {
 
     fn start_timers(&mut self, now: Instant) {
         // Nodes that start together must not stay in step.
-        let sync = self.random_part(push_pull::DIGEST_INTERVAL);
-        let seed = self.random_part(membership::SEED_INTERVAL);
+        let sync = self.jitter(push_pull::DIGEST_INTERVAL);
+        let seed = self.jitter(membership::SEED_INTERVAL);
         self.schedule(now, sync, Task::CompareDigests);
         self.schedule(now, seed, Task::AnnounceToSeeds);
-        let heartbeat = self.random_part(self.profile.probe_period);
+        let heartbeat = self.jitter(self.profile.probe_period);
         self.schedule(now, heartbeat, Task::Heartbeat);
         self.schedule(now, heartbeat, Task::CheckSuccessors);
         self.schedule(now, CLEANUP_INTERVAL, Task::Cleanup);
-        self.schedule(now, readiness::ALONE, Task::CheckReadiness);
+        self.schedule(now, readiness::ALONE_TIMEOUT, Task::CheckReadiness);
     }
 
     fn run(&mut self, now: Instant, task: Task) {
@@ -385,7 +386,7 @@ impl Gossip {
             Message::Claims(claims) => self.receive_claims(now, from, claims.into_iter().map(|claim| (claim, 0)), true),
             Message::LostClaims(claims) => self.receive_lost_claims(now, from, claims),
             Message::Page(page) => self.receive_page(now, from, page),
-            // A node that left takes no part in membership: news of its own departure must not revive it.
+            // A node that left takes no part in membership: an update about its own departure must not revive it.
             _ if self.left => {}
             Message::Swim(datagram) => self.receive_swim(now, from, &datagram),
             Message::CompactSwim(compact) => self.receive_compact_swim(now, from, compact),
@@ -450,7 +451,7 @@ impl Gossip {
         }
     }
 
-    fn next_of_multicast(&mut self) -> Option<Output> {
+    fn next_multicast_datagram(&mut self) -> Option<Output> {
         loop {
             let (message, to) = self.multicasts.front_mut()?;
             let Some(to) = to.next() else {
@@ -479,8 +480,8 @@ impl Gossip {
         self.timers.add(now.checked_add(after).unwrap_or(now), task);
     }
 
-    /// Random part of an interval.
-    fn random_part(&mut self, interval: Duration) -> Duration {
+    /// A random fraction of an interval.
+    fn jitter(&mut self, interval: Duration) -> Duration {
         interval.mul_f64(self.rng.random_range(0.0..1.0))
     }
 

@@ -1,10 +1,10 @@
 //! Partitions: which part of the cluster this node is in, and from which members it was cut off.
 //!
 //! * In the **larger part**, nodes keep their addresses and take over those of the others.
-//! * A node from the **smaller part** gives everything up when the partition heals.
-//! * Of **two halves**, neither can tell by numbers which one served. A node whose own network was down is the one that
-//!   was cut off, and gives everything up. Otherwise each address stays with, or goes back to, the owner from before the
-//!   partition: see [`claims`](super::claims).
+//! * A node from the **smaller part** gives up all its addresses when the partition heals.
+//! * Of **two halves**, neither can decide by its size which one served the clients. A node whose own network was down
+//!   is the one that was cut off, and gives up all its addresses. Otherwise each address stays with, or goes back to,
+//!   the owner from before the partition: see [`claims`](super::claims).
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,11 +15,11 @@ use super::readiness;
 use crate::identity::Identity;
 
 /// Time for which a partition still matters after it has healed. By then all members have found each other again. Also
-/// the time for which a node that loses members suspects its own network, after that was down.
-const HEALING: Duration = Duration::from_secs(10);
+/// the time after an outage of its own network in which a node attributes lost members to that outage.
+const HEALING_TIME: Duration = Duration::from_secs(10);
 
 /// Time after which a node in the larger part no longer counts the members that it has lost.
-const FORGET: Duration = Duration::from_secs(60);
+const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// Part of the cluster that a node is in contact with, itself included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,8 +31,8 @@ enum Part {
     Smaller,
 }
 
-/// When contact with a member was lost and regained, if ever. A member that restarted in the meantime is no part that was cut off: it remembers
-/// nothing, and so was never absent.
+/// When contact with a member was lost and regained, if ever. A member that restarted in the meantime has no absence:
+/// it has no state from the partition, so it does not count as cut off.
 #[derive(Clone, Copy, Debug, Default)]
 struct Absence {
     /// Boot stamp of the member when it was last alive.
@@ -41,7 +41,7 @@ struct Absence {
     back: Option<Instant>,
 }
 
-/// Compares the members that are alive with all that were.
+/// Detects partitions by comparing the live members with all members seen so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PartitionDetector {
     /// Addresses of the members so far that did not leave. Nodes without a speaker do not count.
@@ -54,21 +54,21 @@ pub(super) struct PartitionDetector {
     healed: Option<(Part, Instant)>,
     /// This node's own network is down.
     network_down: bool,
-    /// Time at which it came back.
+    /// Time at which this node's own network came back up.
     network_back: Option<Instant>,
-    /// The same, until a fresh start.
-    listens_since: Option<Instant>,
+    /// Like `network_back`, but cleared by a fresh start.
+    waiting_since: Option<Instant>,
 }
 
 // === impl PartitionDetector ===
 
 impl PartitionDetector {
-    /// Takes the members that are alive.
+    /// Updates the set of live members.
     pub(super) fn update_members<'a>(&mut self, now: Instant, alive: impl Iterator<Item = &'a Identity>) {
         let alive: BTreeMap<SocketAddr, u64> = alive.map(|member| (member.addr, member.boot)).collect();
         let in_larger_part = self.part == Part::Larger;
         self.seen.retain(|addr, absence| {
-            let forgotten = in_larger_part && absence.lost.is_some_and(|lost| !is_recent(now, lost, FORGET));
+            let forgotten = in_larger_part && absence.lost.is_some_and(|lost| !is_recent(now, lost, FORGET_AFTER));
             alive.contains_key(addr) || !(forgotten || self.removed.contains(addr))
         });
         self.removed.retain(|addr| alive.contains_key(addr));
@@ -88,12 +88,14 @@ impl PartitionDetector {
             }
         }
         // While a cluster forms or grows, few members are alive as well, but none was lost.
-        let concerned = self.part != Part::Larger || alive.len() < self.alive;
+        let lost_members = self.part != Part::Larger || alive.len() < self.alive;
         self.alive = alive.len();
         let part = match alive.len().saturating_mul(2).cmp(&self.seen.len()) {
-            Ordering::Less if concerned => Part::Smaller,
-            Ordering::Equal if concerned && (self.part == Part::Smaller || self.network_failed(now)) => Part::Smaller,
-            Ordering::Equal if concerned => Part::Half,
+            Ordering::Less if lost_members => Part::Smaller,
+            Ordering::Equal if lost_members && (self.part == Part::Smaller || self.network_failed(now)) => {
+                Part::Smaller
+            }
+            Ordering::Equal if lost_members => Part::Half,
             Ordering::Less | Ordering::Equal | Ordering::Greater => Part::Larger,
         };
         if self.part != Part::Larger && part == Part::Larger {
@@ -102,7 +104,7 @@ impl PartitionDetector {
         self.part = part;
     }
 
-    /// Takes the addresses of the cluster's nodes, before and after a change.
+    /// Records which nodes were removed from the cluster, given the addresses of its nodes before and after a change.
     pub(super) fn update_nodes(&mut self, before: &BTreeSet<SocketAddr>, after: &BTreeSet<SocketAddr>) {
         self.removed.extend(before);
         self.removed.retain(|addr| !after.contains(addr));
@@ -121,7 +123,7 @@ impl PartitionDetector {
         let returns = up && self.network_down;
         if returns {
             self.network_back = Some(now);
-            self.listens_since = Some(now);
+            self.waiting_since = Some(now);
         }
         self.network_down = !up;
         returns
@@ -129,7 +131,7 @@ impl PartitionDetector {
 
     /// Whether this node's own network is down, or was a moment ago.
     fn network_failed(&self, now: Instant) -> bool {
-        self.network_down || self.network_back.is_some_and(|back| is_recent(now, back, HEALING))
+        self.network_down || self.network_back.is_some_and(|back| is_recent(now, back, HEALING_TIME))
     }
 
     /// Forgets all members, but not the state of this node's own network.
@@ -144,25 +146,27 @@ impl PartitionDetector {
         self.was_in(now, Part::Smaller)
     }
 
-    /// Whether this node was cut off by its own network, and still listens for others. Any member that it meets then knows more than it does, even a
-    /// member that has just started.
+    /// Whether this node was cut off by its own network, and is still waiting for other members. Any member that it
+    /// then meets has newer state, even one that has just started.
     pub(super) fn is_returning(&self, now: Instant) -> bool {
-        self.part == Part::Smaller && self.listens_since.is_some_and(|since| is_recent(now, since, readiness::ALONE))
+        self.part == Part::Smaller
+            && self.waiting_since.is_some_and(|since| is_recent(now, since, readiness::ALONE_TIMEOUT))
     }
 
     fn was_in(&self, now: Instant, part: Part) -> bool {
-        self.part == part || self.healed.is_some_and(|(was, since)| was == part && is_recent(now, since, HEALING))
+        self.part == part || self.healed.is_some_and(|(was, since)| was == part && is_recent(now, since, HEALING_TIME))
     }
 
     /// Time at which the cluster was split into two halves and this node lost contact with a member of the other one.
     /// `None` once the member has been back for a while.
     pub(super) fn lost_at(&self, now: Instant, member: SocketAddr) -> Option<Instant> {
         let absence = self.seen.get(&member).filter(|_| self.was_in(now, Part::Half))?;
-        absence.lost.filter(|_| absence.back.is_none_or(|back| is_recent(now, back, HEALING)))
+        absence.lost.filter(|_| absence.back.is_none_or(|back| is_recent(now, back, HEALING_TIME)))
     }
 
-    /// Whether `member` is down here since a split into halves that had `witness` in the other half, too. The witness knows better whether the
-    /// member lives, and would take over its addresses if it believed this node.
+    /// Whether this node has had `member` down since a split into halves that also put `witness` in the other half. The
+    /// witness knows better whether the member is alive, and would take over its addresses if it accepted this node's
+    /// update.
     pub(super) fn lost_together(&self, now: Instant, member: SocketAddr, witness: SocketAddr) -> bool {
         let back = |addr| self.seen.get(&addr).and_then(|absence| absence.back);
         let both = self.lost_at(now, member).filter(|_| member != witness && self.lost_at(now, witness).is_some());
@@ -248,14 +252,14 @@ mod tests {
         let restarted: Vec<Identity> = nodes(1..2).into_iter().map(|node| Identity { boot: 2, ..node }).collect();
         let alive = || nodes(0..1).into_iter().chain(restarted.clone()).collect::<Vec<_>>();
         partition.update_members(at(2), alive().iter());
-        assert!(!partition.is_cut_off(at(2)), "2 of 3, and nobody knows more than this node");
+        assert!(!partition.is_cut_off(at(2)), "2 of 3, and no member has newer state");
         assert!(!partition.is_returning(at(2)));
 
         partition.update_members(at(3), nodes(0..1).iter());
         partition.update_network(at(3), false);
         partition.update_network(at(4), true);
         assert!(partition.is_returning(at(4)), "it was its own network");
-        assert!(!partition.is_returning(at(7)), "it has heard nobody, and announces again");
+        assert!(!partition.is_returning(at(7)), "it has found no member, and announces again");
         partition.update_members(at(5), alive().iter());
         assert!(!partition.is_returning(at(5)));
     }
@@ -308,7 +312,7 @@ mod tests {
         let mut soon = partition.clone();
         soon.update_members(now + Duration::from_secs(59), nodes(0..1).iter());
         assert!(soon.is_cut_off(now + Duration::from_secs(59)), "1 of 3");
-        partition.update_members(now + FORGET, nodes(0..1).iter());
-        assert!(!partition.is_cut_off(now + FORGET), "1 of 2");
+        partition.update_members(now + FORGET_AFTER, nodes(0..1).iter());
+        assert!(!partition.is_cut_off(now + FORGET_AFTER), "1 of 2");
     }
 }

@@ -20,16 +20,16 @@ use crate::wire::{Batch, Cursor, Digest, Message, Page};
 /// Interval at which the digest of the whole state is compared with that of one random member.
 pub(super) const DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most transfers at the same time, each from another member.
+/// Maximum number of concurrent transfers, each from another member.
 const MAX_PULLS: usize = 3;
 
 /// Number of requests for one page before the transfer is given up.
 const MAX_TRIES: u8 = 8;
 
-/// Number of requests for the facts of all nodes, which a node needs that has just started.
+/// Number of requests for the facts of all nodes, which a node needs after its start.
 const FACTS_TRIES: u8 = 4;
 
-/// Bytes of a page beside members and claims: two cursors with an IPv6 address and a port each, and a TLV item.
+/// Bytes of a page other than members and claims: two cursors with an IPv6 address and a port each, and a TLV item.
 const PAGE_OVERHEAD: usize = 48;
 
 /// Transfers under way, by sender.
@@ -131,7 +131,8 @@ impl Gossip {
 
     pub(super) fn receive_page(&mut self, now: Instant, from: SocketAddr, page: Page) {
         let Some(pull) = self.pulls.open.get_mut(&from).filter(|pull| pull.after == page.after) else { return };
-        // Of members as well as of lost nodes: a member may be lost the next moment, and still announce its addresses.
+        // A new node needs the facts of members as well as of lost nodes: a member may be lost at any moment, and still
+        // announce its addresses.
         let known = |member: &&Member<Identity>| {
             let Identity { name, boot, .. } = member.id();
             member.state() == State::Down || self.facts.facts(name, *boot).is_some()
@@ -144,7 +145,7 @@ impl Gossip {
                 self.send(from, &Message::LostNodesRequest);
             }
             self.send_inventory(from);
-            // The page again, behind the answer.
+            // Request the page again, so that it arrives after the facts.
             return self.request_page(now, from);
         }
         // A node that is just joining learns what all members know already.
@@ -167,7 +168,7 @@ impl Gossip {
         self.check_readiness(now);
     }
 
-    /// Sends as much of the state behind `after` as one datagram holds.
+    /// Sends as much of the state after the cursor `after` as one datagram holds.
     pub(super) fn send_page(&mut self, now: Instant, to: SocketAddr, after: Cursor) {
         self.forget_recently_down(now);
         let mut members = Batch::new(MAX_BODY.saturating_sub(PAGE_OVERHEAD));
@@ -198,8 +199,9 @@ impl Gossip {
         self.send(to, &Message::Page(Page { after, next, members, claims, lost_nodes }));
     }
 
-    /// The members behind `after` by address, this node included. Of those that are down only the latest, which others
-    /// may have missed: an older one may stem from a partition, and would spread to members that know better.
+    /// The members after the cursor `after`, by address, this node included. Down members are included only if they
+    /// went down recently, which others may have missed: an older down state may stem from a partition, and would
+    /// spread to members that have newer state.
     fn members_after(&self, after: Cursor) -> Vec<Member<Identity>> {
         let is_after = |addr: SocketAddr| match after {
             Cursor::Start => true,

@@ -1,13 +1,13 @@
-//! Readiness: whether this node knows enough to claim addresses. It has received the state of a member, or there is
-//! none.
+//! Readiness: whether this node knows enough to claim addresses. A node is ready once it has received the state of a
+//! member, or has found no member.
 
 use std::time::{Duration, Instant};
 
 /// Time without any member after which a node is ready.
-pub(super) const ALONE: Duration = Duration::from_secs(3);
+pub(super) const ALONE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time after the first member for which a node waits for the other seeds.
-pub(super) const SEEDS: Duration = Duration::from_millis(500);
+pub(super) const SEED_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Knowledge about the other members since the start or fresh start of this node.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +19,7 @@ pub(super) struct Readiness {
     alone_since: Option<Instant>,
     /// Time without any member after which this node is ready.
     alone_for: Duration,
-    /// Time until which members may object.
+    /// Earliest time of readiness: until then a member may report that it declared this node down.
     not_before: Instant,
 }
 
@@ -33,17 +33,18 @@ impl Readiness {
             has_state: false,
             first_member: None,
             alone_since: Some(now),
-            alone_for: ALONE,
+            alone_for: ALONE_TIMEOUT,
             not_before: now,
         }
     }
 
-    /// Readiness at the fresh start of a node that had no members: one that came meanwhile answers at once.
+    /// Readiness at the fresh start of a node that had no members: a node that started meanwhile answers at once.
     pub(super) const fn alone_before(now: Instant) -> Self {
-        Self { alone_for: SEEDS, ..Self::new(now) }
+        Self { alone_for: SEED_TIMEOUT, ..Self::new(now) }
     }
 
-    /// Readiness after a stall of a node that has members: within a round trip they say whether they declared it down.
+    /// Readiness after a stall of a node that has members: within a round trip they report whether they declared it
+    /// down.
     pub(super) fn after_stall(now: Instant, round_trip: Duration) -> Self {
         let not_before = now.checked_add(round_trip).unwrap_or(now);
         Self { first_member: Some(now), alone_since: None, not_before, ..Self::new(now) }
@@ -77,7 +78,8 @@ impl Readiness {
     pub(super) fn update(&mut self, now: Instant, complete: bool) -> bool {
         let passed =
             |since: Option<Instant>, time| since.is_some_and(|since| now.saturating_duration_since(since) >= time);
-        let informed = self.has_state && now >= self.not_before && (complete || passed(self.first_member, SEEDS));
+        let informed =
+            self.has_state && now >= self.not_before && (complete || passed(self.first_member, SEED_TIMEOUT));
         let became_ready = !self.ready && (informed || passed(self.alone_since, self.alone_for));
         self.ready |= became_ready;
         became_ready
@@ -94,7 +96,7 @@ mod tests {
         let now = origin();
         let mut readiness = Readiness::new(now);
         assert!(!readiness.update(now + Duration::from_millis(2999), true));
-        assert!(readiness.update(now + ALONE, true));
+        assert!(readiness.update(now + ALONE_TIMEOUT, true));
         assert!(readiness.is_ready());
     }
 
@@ -103,7 +105,7 @@ mod tests {
         let now = origin();
         let mut readiness = Readiness::alone_before(now);
         assert!(!readiness.update(now + Duration::from_millis(499), false));
-        assert!(readiness.update(now + SEEDS, false));
+        assert!(readiness.update(now + SEED_TIMEOUT, false));
     }
 
     #[test]
@@ -111,7 +113,7 @@ mod tests {
         let now = origin();
         let round_trip = Duration::from_millis(40);
         let mut readiness = Readiness::after_stall(now, round_trip);
-        assert!(!readiness.update(now + ALONE, true), "no state yet");
+        assert!(!readiness.update(now + ALONE_TIMEOUT, true), "no state yet");
         readiness.state_received();
         assert!(!readiness.update(now + round_trip / 2, true));
         assert!(readiness.update(now + round_trip, true));
@@ -122,7 +124,7 @@ mod tests {
         let now = origin();
         let mut readiness = Readiness::new(now);
         readiness.member_joined(now);
-        assert!(!readiness.update(now + ALONE, true), "no state yet");
+        assert!(!readiness.update(now + ALONE_TIMEOUT, true), "no state yet");
         readiness.state_received();
         assert!(readiness.update(now, true));
     }
@@ -134,7 +136,7 @@ mod tests {
         readiness.member_joined(now);
         readiness.state_received();
         assert!(!readiness.update(now + Duration::from_millis(499), false));
-        assert!(readiness.update(now + SEEDS, false));
+        assert!(readiness.update(now + SEED_TIMEOUT, false));
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! Rejoin, fresh start and leave.
 //!
 //! The state "down" is final for an identity of SWIM. After a partition both sides have declared each other down, so
-//! each node that the other side knew renews its identity and rejoins. That says nothing about its claims: in the
-//! larger part no other node took over its addresses. But a node from the smaller part has lost its addresses, and took
-//! over those of others that are alive: it makes a fresh start. Its new boot stamp voids its claims, as that of a
-//! restarted process would.
+//! each node that the other side knew renews its identity and rejoins. That does not affect its claims: in the larger
+//! part no other node took over its addresses. But a node from the smaller part has lost its addresses, and took over
+//! those of others that are alive: it makes a fresh start. Its new boot stamp voids its claims, as that of a restarted
+//! process would.
 //!
-//! A node that stalled for longer than the others tolerate may have been declared down as well, and falls silent. It asks
-//! all members, and keeps its claims if it is down for none of them. Otherwise it makes a fresh start.
+//! A node that stalled for longer than the others tolerate may have been declared down as well, and stops announcing.
+//! It asks all members, and keeps its claims if none of them has declared it down. Otherwise it makes a fresh start.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ use crate::identity::Identity;
 use crate::swim::new_swim;
 use crate::wire::Message;
 
-/// Rounds of gossip that spread this node's departure, beside the messages to all members.
+/// Rounds of gossip that spread this node's departure, in addition to the messages to all members.
 const LEAVE_ROUNDS: u8 = 3;
 
 /// Multiple of the tolerated stall after which the others have declared a node down: two probe periods, a round trip and
@@ -41,7 +41,7 @@ impl Gossip {
         self.stalled(now, late);
     }
 
-    /// Reacts to a stall: this node did not run for `late`, and the others may have.
+    /// Reacts to a stall: this node did not run for `late`, while the others may have kept running.
     pub(super) fn stalled(&mut self, now: Instant, late: Duration) {
         if late > self.profile.probe_period {
             // Refutations may wait in the socket, or were never sent because this node's probes were not.
@@ -77,7 +77,7 @@ impl Gossip {
         if returns && self.other_members().is_empty() && !self.is_only_node() {
             self.readiness = Readiness::new(now);
             self.view_changed = true;
-            self.schedule(now, readiness::ALONE, Task::CheckReadiness);
+            self.schedule(now, readiness::ALONE_TIMEOUT, Task::CheckReadiness);
         }
     }
 
@@ -87,19 +87,19 @@ impl Gossip {
     }
 
     /// Makes this node unready until the others have confirmed that it is alive, and it has received their claims. A
-    /// member that has declared it down answers the announcement with that.
+    /// member that has declared it down reports that in its answer to the announcement.
     fn confirm_claims(&mut self, now: Instant) {
         let members = self.other_members();
         self.pulls.clear();
         let (readiness, wait) = if members.is_empty() {
-            (Readiness::alone_before(now), readiness::SEEDS)
+            (Readiness::alone_before(now), readiness::SEED_TIMEOUT)
         } else {
             (Readiness::after_stall(now, self.profile.probe_rtt), self.profile.probe_rtt)
         };
         self.readiness = readiness;
         self.view_changed = true;
         self.schedule(now, wait, Task::CheckReadiness);
-        self.schedule(now, readiness::SEEDS, Task::CheckReadiness);
+        self.schedule(now, readiness::SEED_TIMEOUT, Task::CheckReadiness);
         let asked = if members.is_empty() { self.seeds.iter().copied().collect() } else { members };
         self.announce_to_each(now, &asked);
         self.pull_from_any(now);
@@ -107,7 +107,8 @@ impl Gossip {
 
     /// Introduces this node's renewed identity after it was declared down. Its claims stay valid.
     pub(super) fn rejoined(&mut self, now: Instant) {
-        // A renewed identity leaves foca disconnected until the next datagram; the members are known, so go on.
+        // A renewed identity leaves foca disconnected until the next datagram; the members are known, so reconnect it
+        // now.
         self.call_swim(|swim, effects| swim.apply_many(std::iter::empty(), false, effects));
         let members = self.other_members();
         self.introduce_self(&members);
@@ -128,7 +129,7 @@ impl Gossip {
     pub(super) fn fresh_start(&mut self, now: Instant, after: u64) {
         self.counters.fresh_starts += 1;
         let known = self.other_members();
-        // A member that does not come back may live and announce its addresses.
+        // A member that does not come back may still be running and announcing its addresses.
         for member in self.members.values().filter(|member| member.name != self.me.name) {
             self.facts.node_lost(now, &member.name, member.boot);
         }
@@ -140,16 +141,16 @@ impl Gossip {
         self.timers.cancel_swim();
         self.recently_down.clear();
         self.down.clear();
-        self.doubtful.clear();
+        self.unconfirmed_down.clear();
         self.lost_claims.clear();
         self.pulls.clear();
         self.partition.reset();
         self.last_contact = now;
         self.ring = HeartbeatRing::new(now);
         let (readiness, wait) = if known.is_empty() {
-            (Readiness::alone_before(now), readiness::SEEDS)
+            (Readiness::alone_before(now), readiness::SEED_TIMEOUT)
         } else {
-            (Readiness::new(now), readiness::ALONE)
+            (Readiness::new(now), readiness::ALONE_TIMEOUT)
         };
         self.readiness = readiness;
         self.schedule(now, wait, Task::CheckReadiness);
@@ -164,7 +165,7 @@ impl Gossip {
         }
     }
 
-    /// Leaves the cluster and tells all members.
+    /// Leaves the cluster and notifies all members.
     pub(super) fn leave(&mut self, now: Instant) {
         if self.left {
             return;

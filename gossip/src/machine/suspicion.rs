@@ -4,10 +4,10 @@
 //! contact with the member after the suspicion began counts as a refutation here. If the member is down after all, the
 //! next probe of it fails and starts a new suspicion.
 //!
-//! **Isolation.** A node whose receiver is broken finds that no member answers, and takes all others for down and their
-//! addresses for free. The state "down" is final for an identity, so an isolated node does not spread its suspicions:
-//! it goes on probing, but with bare headers, and sends no claims. If in truth the others are down, no member misses
-//! the update. Push-pull spreads the rest once the node receives again.
+//! **Isolation.** A node that cannot receive finds that no member answers, and considers all others down and their
+//! addresses free. The state "down" is final for an identity, so an isolated node does not spread its suspicions: it
+//! goes on probing, but with bare headers, and sends no claims. If the others really are down, no member needs the
+//! update. Push-pull spreads the rest once the node receives again.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ impl SuspectContacts {
         self.0.get(&suspect).is_some_and(|last| *last > since)
     }
 
-    /// Removes those that are no members any more.
+    /// Removes the suspects that are no longer members.
     pub(super) fn retain(&mut self, is_member: impl Fn(SocketAddr) -> bool) {
         self.0.retain(|addr, _| is_member(*addr));
     }
@@ -64,7 +64,7 @@ impl Gossip {
         self.suspects.record(now, member);
     }
 
-    /// Tells a member that this node suspects it, and reminds it until the suspicion is refuted or over.
+    /// Notifies a member that this node suspects it, and reminds it until the suspicion is refuted or over.
     pub(super) fn remind_suspect(&mut self, now: Instant, suspect: Identity, left: u8) {
         let Some(member) = self.swim.iter_members().find(|member| *member.id() == suspect).cloned() else { return };
         if member.state() != State::Suspect {
@@ -103,15 +103,15 @@ impl Gossip {
         now.saturating_duration_since(self.last_contact) >= limit
     }
 
-    /// Whether an update is kept from a member: it is about a [doubtful](Self::is_doubtful) one, or accuses one of that member's own half of a
-    /// split cluster.
+    /// Whether an update must not be sent to the member `to`: the update is about a member whose down state is
+    /// [unconfirmed](Self::is_unconfirmed_down), or it accuses a member in `to`'s own half of a split cluster.
     pub(super) fn withholds(&self, now: Instant, update: &Member<Identity>, to: SocketAddr) -> bool {
-        self.is_doubtful(update.id())
+        self.is_unconfirmed_down(update.id())
             || update.state() != State::Alive && self.partition.lost_together(now, update.id().addr, to)
     }
 
-    /// The part of a datagram of foca that this node may send: all of it but what it [withholds](Self::withholds). If this node is isolated,
-    /// the header of a probe.
+    /// The part of a datagram of foca that this node may send: all of it but what it [withholds](Self::withholds). An
+    /// isolated node sends only the headers of probes.
     pub(super) fn without_suspicions<'a>(
         &self,
         now: Instant,
@@ -119,14 +119,14 @@ impl Gossip {
         datagram: &'a [u8],
     ) -> Option<Cow<'a, [u8]>> {
         if !self.is_isolated(now) {
-            let doubtful =
-                Some(datagram).filter(|_| !self.doubtful.is_empty() || self.partition.lost_at(now, to).is_some());
-            let sure =
-                doubtful.and_then(|datagram| without_updates(datagram, |update| self.withholds(now, update, to)));
-            return Some(sure.map_or(Cow::Borrowed(datagram), Cow::Owned));
+            let to_filter = Some(datagram)
+                .filter(|_| !self.unconfirmed_down.is_empty() || self.partition.lost_at(now, to).is_some());
+            let filtered =
+                to_filter.and_then(|datagram| without_updates(datagram, |update| self.withholds(now, update, to)));
+            return Some(filtered.map_or(Cow::Borrowed(datagram), Cow::Owned));
         }
         let (header, updates) = split_header(datagram)?;
-        // The others declare their receiver down, or serve to carry updates only.
+        // The other message types declare their receiver down, or only carry updates.
         let is_probe = !matches!(
             header.message,
             foca::Message::TurnUndead | foca::Message::Gossip | foca::Message::Feed | foca::Message::Broadcast

@@ -276,7 +276,7 @@ fn only_members_that_announce_support_get_compact_headers() {
         assert!(messages.iter().any(|message| matches!(message, Message::Swim(_))), "{messages:?}");
         assert!(!messages.iter().any(|message| matches!(message, Message::CompactSwim(_))), "{messages:?}");
     }
-    // Nor does one get them that announces support to an earlier identity of this node.
+    // Nor does a member get compact headers if it announces support to an earlier identity of this node.
     let before = Identity { boot: 1, ..me.clone() };
     send(now, &mut gossip, &mut peer, &Message::Swim(announce_compact_support(&ping(&before, &[0, 0]))));
     send(now, &mut gossip, &mut peer, &Message::Swim(ping(&me, &[0, 0])));
@@ -309,7 +309,7 @@ fn a_compact_ping_is_answered_if_its_sender_is_known_and_with_an_announcement_if
     let (header, _): (foca::Header<Identity>, _) = postcard::take_from_bytes(announcement).unwrap();
     assert_eq!(header.message, foca::Message::Announce);
 
-    // One to an earlier identity of this node is ignored.
+    // A compact ping to an earlier identity of this node is ignored.
     let past = Identity { boot: 1, ..me };
     let compact = CompactSwim::new(&ping(&past, &[]), &Identity { rejoins: 0, ..unknown }, &past).unwrap();
     send(now, &mut gossip, &mut peer, &Message::CompactSwim(compact));

@@ -13,7 +13,7 @@ use crate::identity::Identity;
 pub(super) enum Task {
     /// Returns an expired timer to foca, the SWIM implementation.
     Swim(Timer<Identity>),
-    /// Tells a member again that this node suspects it, so that it can refute the suspicion.
+    /// Reminds a member that this node suspects it, so that it can refute the suspicion.
     RemindSuspect {
         /// The suspect.
         suspect: Identity,
@@ -86,13 +86,13 @@ impl Timers {
         self.queue.len()
     }
 
-    /// Takes the first task that is due.
+    /// Removes and returns the first task that is due.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Task> {
         let first = self.queue.first_entry().filter(|entry| entry.key().0 <= now)?;
         Some(first.remove())
     }
 
-    /// Cancels foca's timers and all tasks of probes and suspicions, before foca starts anew.
+    /// Cancels foca's timers and all tasks of probes and suspicions, before foca is restarted.
     pub(super) fn cancel_swim(&mut self) {
         self.queue.retain(|_, task| {
             !matches!(task, Task::Swim(_) | Task::RemindSuspect { .. } | Task::ProbeSuccessor { .. })

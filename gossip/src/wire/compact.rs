@@ -4,8 +4,8 @@
 //! compact header refers to both by their [boot](BootTag) only; the receiver completes it from its list of members.
 //! Probes are most of what a node sends, so their length decides how much bandwidth gossip takes.
 //!
-//! A member that decodes compact headers says so with the broadcast
-//! [`CompactSupported`](crate::swim::Broadcast::CompactSupported) on its pings and acks. Others, who skip that
+//! A member that decodes compact headers signals that with the broadcast
+//! [`CompactSupported`](crate::swim::Broadcast::CompactSupported) on its pings and acks. Other members, which skip that
 //! broadcast as unknown, get full headers.
 
 use foca::Header;
@@ -15,14 +15,14 @@ use crate::channel::MAX_BODY;
 use crate::identity::Identity;
 use crate::swim;
 
-/// The updates of a datagram that carries none: their number.
+/// The update count of a datagram without updates.
 const NO_UPDATES: [u8; 2] = [0, 0];
 
 /// The broadcast [`CompactSupported`](crate::swim::Broadcast::CompactSupported) as foca frames it: its length, then its
 /// tag.
 const COMPACT_SUPPORTED: [u8; 3] = [0, 1, 3];
 
-/// Start and rejoins of a member whose name and address are known.
+/// Boot stamp and rejoins of a member whose name and address are known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BootTag {
     /// Lower half of [`Identity::boot`]: the upper one differs only between starts that are weeks apart.
@@ -38,7 +38,7 @@ pub(crate) struct CompactSwim {
     pub(crate) dst: BootTag,
     src_incarnation: u16,
     message: foca::Message<Identity>,
-    /// Updates and broadcasts, as they are. Nothing when there are none.
+    /// Updates and broadcasts, unchanged. Empty when there are none.
     #[serde(skip)]
     pub(super) rest: Vec<u8>,
 }

@@ -140,7 +140,7 @@ fn sent_by_this_build() -> Vec<Vec<u8>> {
             while let Some(output) = node.poll() {
                 let Output::Send { to, bytes } = output else { continue };
                 let cut_off = (*from == addresses[2] || to == addresses[2]) && (ms(1_200)..ms(2_100)).contains(&now);
-                // The others do not receive the first any more, and it learns that it was declared down.
+                // The others no longer receive datagrams from the first node, and it learns that it was declared down.
                 let muted = *from == addresses[0] && (ms(2_500)..ms(2_850)).contains(&now);
                 if !cut_off && !muted {
                     sent += 1;
@@ -204,7 +204,7 @@ fn messages_of_this_build_are_decoded_or_ignored_by_the_version_before_facts() {
 }
 
 #[test]
-fn items_behind_a_digest_are_ignored_by_the_version_before() {
+fn items_after_a_digest_are_ignored_by_the_version_before() {
     let digest = super::Digest { state: [7; 16], answer: true, facts: Some(9) };
     let mut message = Message::Digest(digest.clone()).encode().unwrap();
     let (old, rest) = postcard::take_from_bytes::<Digest>(&message[1..]).unwrap();
@@ -216,7 +216,7 @@ fn items_behind_a_digest_are_ignored_by_the_version_before() {
 }
 
 #[test]
-fn facts_on_datagrams_of_foca_are_no_claims_to_the_version_before() {
+fn the_version_before_does_not_decode_piggybacked_facts_as_claims() {
     for text in [BEFORE_FACTS, WITH_FACTS, WITH_COMPACT_HEADERS] {
         for message in recorded(text) {
             let Ok(Message::Facts(fragments)) = Message::decode(&message) else { continue };

@@ -1,10 +1,10 @@
 //! Messages inside encrypted datagrams.
 //!
 //! A message is a postcard record whose first byte is its kind: the index of the variant of [`Message`]. Kind 0 is a
-//! datagram of foca as it is, with [custom broadcasts](crate::swim::Broadcast) behind its updates; kind 12 is one with
-//! a [compact header](compact). [TLV items](crate::tlv) may follow the other records. A reader ignores kinds,
-//! broadcasts and tags that it does not know, so that later versions can add to each. Nothing that exists ever changes:
-//! kinds, fields and tags keep their place and their meaning.
+//! datagram of foca as it is, with [custom broadcasts](crate::swim::Broadcast) after its updates; kind 12 is one with a
+//! [compact header](compact). [TLV items](crate::tlv) may follow the other records. A reader ignores kinds, broadcasts
+//! and tags that it does not know, so that later versions can add to each. Nothing that exists ever changes: kinds,
+//! fields and tags keep their place and their meaning.
 
 mod batch;
 mod compact;
@@ -25,10 +25,10 @@ use crate::tlv;
 pub(crate) use self::batch::{Batch, batches};
 pub(crate) use self::compact::{BootTag, CompactSwim, announce_compact_support};
 
-/// TLV tag behind a digest: [`Digest::facts`].
+/// TLV tag after a digest: [`Digest::facts`].
 const FACTS_DIGEST: u8 = 1;
 
-/// TLV tag behind a page: [`Page::lost_nodes`].
+/// TLV tag after a page: [`Page::lost_nodes`].
 const LOST_NODES: u8 = 1;
 
 /// Message of one node to another. The order of the variants and of their fields is the wire format.
@@ -52,7 +52,7 @@ pub(crate) enum Message {
     Claims(Vec<Claim>),
     /// Kind 5: digest of the sender's whole state.
     Digest(Digest),
-    /// Kind 6: request for the page of the state behind the cursor.
+    /// Kind 6: request for the page of the state after the cursor.
     Pull(Cursor),
     /// Kind 7: one page of the state.
     Page(Page),
@@ -72,7 +72,7 @@ pub(crate) enum Message {
     LostNodes(Vec<FactsFragment>),
 }
 
-/// Kinds that this version knows.
+/// Number of message kinds that this version knows.
 const KINDS: u8 = 15;
 
 /// Reason why a message is ignored.
@@ -120,8 +120,8 @@ pub(crate) struct Digest {
     pub(crate) facts: Option<u64>,
 }
 
-/// The facts that the sender knows, by their hashes, within a range of hashes. The receiver answers with those that are
-/// missing.
+/// The facts that the sender knows, by their hashes, within a range of hashes. The receiver answers with the facts that
+/// the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FactsInventory {
     /// First hash of the range.
@@ -139,9 +139,9 @@ pub(crate) struct FactsInventory {
 pub(crate) enum Cursor {
     /// The beginning.
     Start,
-    /// Behind this member.
+    /// After this member.
     Member(SocketAddr),
-    /// Behind the claim to this address.
+    /// After the claim to this address.
     Claim(IpAddr),
 }
 
@@ -181,14 +181,14 @@ impl Message {
         if bytes.first().is_none_or(|kind| *kind >= KINDS) {
             return Err(DecodeError::UnknownKind);
         }
-        let (mut message, behind) = postcard::take_from_bytes(bytes).or(Err(DecodeError::Malformed))?;
+        let (mut message, trailer) = postcard::take_from_bytes(bytes).or(Err(DecodeError::Malformed))?;
         if let Self::Swim(rest) | Self::CompactSwim(CompactSwim { rest, .. }) = &mut message {
-            *rest = behind.to_vec();
+            *rest = trailer.to_vec();
         } else if let Self::Digest(digest) = &mut message {
-            let facts = tlv::items(behind).find(|(tag, _)| *tag == FACTS_DIGEST);
+            let facts = tlv::items(trailer).find(|(tag, _)| *tag == FACTS_DIGEST);
             digest.facts = facts.and_then(|(_, item)| item.first_chunk()).map(|hash| u64::from_be_bytes(*hash));
         } else if let Self::Page(page) = &mut message {
-            let lost_nodes = tlv::items(behind).find(|(tag, _)| *tag == LOST_NODES);
+            let lost_nodes = tlv::items(trailer).find(|(tag, _)| *tag == LOST_NODES);
             let count = lost_nodes.and_then(|(_, item)| item.first_chunk());
             page.lost_nodes = count.map_or(0, |count| u16::from_be_bytes(*count));
         }

@@ -94,7 +94,7 @@ fn crashes_at_the_same_moment_are_detected_soon_after_each_other() {
 }
 
 #[test]
-fn the_news_of_a_crash_and_of_a_leave_reaches_all_members_in_one_trip() {
+fn a_crash_and_a_leave_are_known_to_all_members_after_one_trip() {
     for seed in 0..5 {
         let mut sim = Sim::cluster(seed, 64);
         sim.run_for(secs(1));
@@ -103,12 +103,12 @@ fn the_news_of_a_crash_and_of_a_leave_reaches_all_members_in_one_trip() {
         sim.run_until_or(secs(2), |sim| sim.nodes().iter().any(|node| detected(sim, *node)))
             .expect("one node detects the crash");
         let all = sim.run_until_or(secs(2), Sim::converged).expect("all others know");
-        assert!(all < ms(1), "seed {seed}: the news of the crash took {all:?}");
+        assert!(all < ms(1), "seed {seed}: the update about the crash took {all:?}");
 
         sim.input(Node(20), Input::Leave);
         sim.crash(Node(20));
         let all = sim.run_until_or(secs(2), Sim::converged).expect("all others know");
-        assert!(all < ms(1), "seed {seed}: the news of the leave took {all:?}");
+        assert!(all < ms(1), "seed {seed}: the update about the leave took {all:?}");
     }
 }
 

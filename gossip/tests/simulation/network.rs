@@ -21,7 +21,7 @@ use rand::{RngExt, SeedableRng};
 /// Gossip encryption key of all simulated clusters.
 pub(crate) const KEY: [u8; 32] = [42; 32];
 
-/// Their cluster id.
+/// Cluster id of all simulated clusters.
 pub(crate) const CLUSTER: &str = "test";
 
 /// 2023-11-14, in milliseconds.
@@ -70,7 +70,7 @@ struct Machine {
     socket: Vec<(SocketAddr, Vec<u8>)>,
     /// Time of the next wake-up.
     wake_at: Option<Instant>,
-    /// Number of members that it had declared down at its last step.
+    /// Number of members that the machine had declared down at its last step.
     downs: u64,
 }
 
@@ -112,7 +112,7 @@ pub(crate) struct Sim {
     machines: BTreeMap<Node, Machine>,
     all: BTreeSet<Node>,
     side: BTreeMap<Node, u8>,
-    /// Nodes that receive nothing, although the others receive them.
+    /// Nodes that receive nothing, although the others receive their datagrams.
     pub(crate) deaf: BTreeSet<Node>,
     queue: BinaryHeap<Reverse<(Instant, u64, Event)>>,
     events: u64,
@@ -127,7 +127,7 @@ impl Sim {
         Self::quiet(seed)
     }
 
-    /// The same, without printing the seed.
+    /// Like `new`, without printing the seed.
     #[expect(clippy::disallowed_methods, reason = "an arbitrary origin of virtual time")]
     pub(crate) fn quiet(seed: u64) -> Self {
         let start = Instant::now() + secs(86_400);

@@ -1,4 +1,4 @@
-//! Partitions into two halves: the half that served goes on.
+//! Partitions into two halves: the half that served keeps its addresses.
 
 use std::net::IpAddr;
 
@@ -34,7 +34,7 @@ fn all_own(sim: &Sim, vips: &[IpAddr]) -> bool {
 }
 
 #[test]
-fn after_a_split_into_two_halves_each_address_belongs_to_its_owner_from_before() {
+fn after_a_split_into_two_halves_each_address_returns_to_its_previous_owner() {
     for seed in 0..100 {
         for size in [2, 4] {
             let (mut sim, vips) = split(seed, size);
@@ -74,7 +74,7 @@ fn a_node_that_was_alone_announces_nothing_of_others_once_it_has_members_again()
 }
 
 #[test]
-fn a_half_whose_own_network_was_down_gives_everything_up() {
+fn a_half_whose_own_network_was_down_gives_up_all_addresses() {
     for seed in 0..50 {
         for cut_off in [Node(0), Node(1)] {
             let (mut sim, vips) = split(seed, 2);

@@ -51,10 +51,10 @@ pub struct Announcer {
     vips: BTreeMap<IpAddr, Vip>,
     watched: Arc<BTreeSet<IpAddr>>,
     peers: Peers,
-    /// Addresses that this node announced until it stalled: no other host had them before.
-    had: BTreeSet<IpAddr>,
+    /// Addresses that this node announced when it stalled. They do not count as fresh: no other host had them before.
+    announced_before_stall: BTreeSet<IpAddr>,
     gateways: BTreeMap<u32, Vec<Gateway>>,
-    /// Between [`Input::Stalled`] and [`Input::Confirmed`].
+    /// Whether all announcements are suspended: between [`Input::Stalled`] and [`Input::Confirmed`].
     silent: bool,
     outputs: VecDeque<Output>,
     revision: u64,
@@ -71,7 +71,7 @@ impl Announcer {
             vips: BTreeMap::new(),
             watched: Arc::default(),
             peers: Peers::default(),
-            had: BTreeSet::new(),
+            announced_before_stall: BTreeSet::new(),
             gateways: BTreeMap::new(),
             silent: false,
             outputs: VecDeque::new(),
@@ -80,13 +80,13 @@ impl Announcer {
         }
     }
 
-    /// Handles `input`; [`poll`](Self::poll) returns the consequences.
+    /// Handles `input`; [`poll`](Self::poll) returns the resulting outputs.
     pub fn handle(&mut self, now: Instant, input: Input<'_>) {
         match input {
             Input::Interfaces(interfaces) => self.set_interfaces(now, interfaces),
             Input::Announce(announcements) => self.announce(announcements),
             Input::Watch(watched) => {
-                self.had.retain(|vip| watched.contains(vip));
+                self.announced_before_stall.retain(|vip| watched.contains(vip));
                 self.watched = watched;
             }
             Input::Peers(peers) => {
@@ -107,7 +107,7 @@ impl Announcer {
                 self.revision += 1;
                 let states = self.interfaces.values();
                 let announced = |vip: &&IpAddr| states.clone().any(|state| state.schedule.contains(**vip));
-                self.had.extend(self.vips.keys().filter(announced));
+                self.announced_before_stall.extend(self.vips.keys().filter(announced));
                 for state in self.interfaces.values_mut() {
                     state.retain(|_| false);
                 }
@@ -194,7 +194,7 @@ impl Announcer {
         self.interfaces.get(&index).is_some_and(|state| state.schedule.contains(vip))
     }
 
-    /// Whether a frame that had to wait is still to be sent.
+    /// Whether a queued frame should still be sent.
     pub fn is_current(&self, transmit: &Transmit) -> bool {
         let Transmit { index, vip, purpose, .. } = transmit;
         match purpose {
@@ -234,7 +234,7 @@ impl Announcer {
                 Some(known) => {
                     known.interfaces.merge(announcement.interfaces);
                     known.reasserted = known.reasserted.wrapping_add(announcement.reasserted);
-                    // An entry that knows of an earlier owner knows better.
+                    // An entry that knows of an earlier owner takes precedence.
                     known.fresh &= announcement.fresh;
                     known.expected &= announcement.expected;
                     known.handing_over &= announcement.handing_over;
@@ -247,7 +247,7 @@ impl Announcer {
         let mut changed = self.vips.len() != known;
         let mut new = Vec::new();
         for (vip, Announcement { interfaces, reasserted, fresh, expected, handing_over, .. }) in desired {
-            let fresh = fresh && !self.had.contains(&vip);
+            let fresh = fresh && !self.announced_before_stall.contains(&vip);
             let with = |status| Vip { interfaces, reasserted, fresh, expected, handing_over, status };
             match self.vips.get_mut(&vip) {
                 Some(known) => {
@@ -258,7 +258,7 @@ impl Announcer {
             }
         }
         changed |= !new.is_empty();
-        // All at once, since a map that is added to in order is half empty.
+        // Added in bulk: sorted insertion leaves the nodes of a B-tree half empty.
         self.vips.append(&mut new.into_iter().collect());
         self.revision += u64::from(changed);
     }
@@ -279,7 +279,8 @@ impl Announcer {
         }
     }
 
-    /// Returns whether the event changes anything: each change of a filter is reported.
+    /// Handles a socket event. Returns whether it changes anything; the driver also reports `Open` after each filter
+    /// change.
     fn socket(&mut self, index: u32, family: Family, event: SocketEvent) -> bool {
         let Some(state) = self.interfaces.get_mut(&index) else { return false };
         let socket = state.socket(family);

@@ -5,7 +5,7 @@
 //! answer. Desired and observed state are passed as the latest value, never as a queue:
 //!
 //! ```text
-//!   Handle ──Desired──> worker ──Observed──────> any number of readers
+//!   Handle ──desired──> worker ──ObservedState─> any number of readers
 //!                         │ └────AddressClaim──> one receiver, bounded
 //!                         v
 //!                 Announcer <──> packet sockets
@@ -42,7 +42,7 @@ use crate::interface::Interface;
 use crate::sysctl::SysctlWarning;
 use crate::wire::Family;
 
-/// Claims that may wait for the receiver. A node that takes over 1,000 addresses sends 2,000 in the first second. When the
+/// Capacity of the queue of claims. A node that takes over 1,000 addresses sends 2,000 in the first second. When the
 /// queue is full, the newest are dropped and counted in [`ObservedState::claims_dropped`].
 pub const CLAIM_CAPACITY: usize = 4096;
 
@@ -50,7 +50,7 @@ pub const CLAIM_CAPACITY: usize = 4096;
 /// announced or watched.
 ///
 /// # Errors
-/// [`SpawnError`] if the operating system grants no thread or no event loop; nothing was started then.
+/// [`SpawnError`] if the thread or its event loop cannot be created; nothing was started then.
 pub fn spawn(config: Config) -> Result<(Handle, mpsc::Receiver<AddressClaim>), SpawnError> {
     let runtime = runtime::Builder::new_current_thread().enable_io().build().map_err(SpawnError::Runtime)?;
     let cancel = CancellationToken::new();
@@ -70,8 +70,8 @@ pub fn spawn(config: Config) -> Result<(Handle, mpsc::Receiver<AddressClaim>), S
     Ok((Handle::new(desired, observed, turns, cancel), claims))
 }
 
-/// [`sysctl_warnings`](crate::sysctl_warnings) for the settings of this network namespace. Reads some ten small files of
-/// `/proc` per interface, which is too much for an event loop to do all the time.
+/// [`sysctl_warnings`](crate::sysctl_warnings) for the settings of this network namespace. Reads about ten small files
+/// of `/proc` per interface, which is too much for an event loop to do all the time.
 pub fn sysctl_warnings(interfaces: &[Interface], families: &BTreeSet<Family>) -> Vec<SysctlWarning> {
     crate::sysctl::sysctl_warnings(interfaces, families, |path| {
         fs::read_to_string(format!("/proc/sys/net/{path}")).ok()

@@ -61,7 +61,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// Smallest budget that [`program`](Self::program) can keep: two single ranges and what is around them.
+    /// Smallest budget that [`program`](Self::program) can keep: two single ranges and the fixed instructions.
     pub(crate) fn min_budget(family: Family) -> usize {
         match family {
             Family::Ipv4 => 16,
@@ -69,8 +69,9 @@ impl Filter {
         }
     }
 
-    /// Program of at most `budget` instructions, or [`min_budget`](Self::min_budget) if that is more. Exact if the budget
-    /// allows, but for collisions of 32 bits with IPv6. Otherwise of coarser ranges, so that it accepts more.
+    /// Program of at most `budget` instructions, or [`min_budget`](Self::min_budget) if that is more. The program is
+    /// exact if the budget allows, except for collisions of the 32-bit fold of IPv6 addresses. Otherwise it uses
+    /// coarser ranges and accepts more.
     pub(crate) fn program(&self, budget: usize) -> Vec<BpfInstruction> {
         let assemble = match self.family {
             Family::Ipv4 => arp::assemble,
@@ -89,7 +90,7 @@ impl Filter {
     }
 }
 
-/// Those of `addresses` that are of `family`, as the numbers that programs compare.
+/// The `addresses` of `family`, as ranges of the numbers that programs compare.
 pub(crate) fn ranges(family: Family, addresses: impl IntoIterator<Item = IpAddr>) -> Vec<Range> {
     let of_family = addresses.into_iter().filter(|address| Family::of(*address) == family);
     let mut numbers: Vec<u32> = of_family
@@ -120,9 +121,9 @@ mod code {
     pub(super) const JUMP: u16 = 0x05;
     /// Is the accumulator equal to `k`?
     pub(super) const JUMP_EQUAL: u16 = 0x15;
-    /// Is it greater?
+    /// Is the accumulator greater than `k`?
     pub(super) const JUMP_GREATER: u16 = 0x25;
-    /// Is it greater or equal?
+    /// Is the accumulator greater than or equal to `k`?
     pub(super) const JUMP_AT_LEAST: u16 = 0x35;
     /// Accept `k` bytes of the frame, none for 0.
     pub(super) const RETURN: u16 = 0x06;

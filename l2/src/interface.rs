@@ -85,16 +85,16 @@ impl FromIterator<Arc<str>> for InterfaceNames {
     }
 }
 
-/// A router behind an interface. Routers keep entries for hours, and some ignore what is sent to all stations. So each
+/// A router behind an interface. Routers keep entries for hours, and some ignore broadcasts and multicasts. So each
 /// round of an announcement goes to the routers of its family as well: by ARP as a request for the router's own address
 /// from the VIP, which every implementation learns from (RFC 826, packet reception); by NDP as a unicast advertisement
-/// (RFC 4861 §7.2.6). No solicitation is sent: its answer would go to the VIP, which the kernel does not have, and a node
-/// that forwards would look for the VIP.
+/// (RFC 4861 §7.2.6). No solicitation is sent: its answer would go to the VIP, which the kernel does not have, and a
+/// node that forwards would try to resolve the VIP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gateway {
     /// Index of the interface that leads to the router.
     pub index: u32,
-    /// Protocol address.
+    /// IP address of the router.
     pub address: IpAddr,
     /// Hardware address. Without one the ARP request is broadcast, and no advertisement is sent.
     pub mac: Option<MacAddr>,

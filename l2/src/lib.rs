@@ -1,16 +1,18 @@
-//! Layer 2 announcement: answers ARP requests and neighbor solicitations for the addresses that this node owns, and tells
-//! its neighbours when an address has moved here. No address is ever configured on the node: the kernel stays silent about
-//! a VIP, and this crate answers for it.
+//! Layer 2 announcement: answers ARP requests and neighbor solicitations for the addresses that this node owns, and
+//! notifies its neighbours when an address has moved here. No address is ever configured on the node: the kernel stays
+//! silent about a VIP, and this crate answers for it.
 //!
 //! | noun | what it is | where it comes from |
 //! | --- | --- | --- |
 //! | [`Announcer`] | the state machine: what to answer, what to send when | |
-//! | [`Announcement`] | an address that this node answers for | ARP Announcement, RFC 5227 §2.3; unsolicited Neighbor Advertisement, RFC 4861 §7.2.6 |
+//! | [`Announcement`] | an address that this node answers for, and announces by gratuitous ARP or NDP | RFC 5227 §2.3, RFC 4861 §7.2.6 |
 //! | [`Interface`], [`Gateway`] | where addresses are announced, and the routers there | |
 //! | probe | request that finds out whether another host uses an address | RFC 5227 §2.1, RFC 4862 §5.4 |
 //! | [`AddressInUse`] | conflict that a probe found | RFC 5227 §2.1.1 |
 //! | [`AddressClaim`] | packet in which another host uses an address as its own | RFC 5227 §2.4 |
-//! | defence | announcement against such a packet | RFC 5227 §2.4 (b) |
+//! | burst, round | the gratuitous frames for a new address: seven rounds within 5 s, then periodic refreshes | |
+//! | lost node | a node that gossip has declared down; it may still announce its addresses | |
+//! | defence | announcement against an [`AddressClaim`] | RFC 5227 §2.4 (b) |
 //! | [`BpfInstruction`] | part of a filter that drops frames about other addresses in the kernel | `SO_ATTACH_FILTER` |
 //! | [`SysctlWarning`] | kernel setting with which an announced address is not reached | Linux `ip-sysctl.rst` |
 //!

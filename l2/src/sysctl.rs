@@ -20,19 +20,18 @@ pub struct SysctlWarning {
     pub message: String,
 }
 
-/// Kind of a [`SysctlWarning`]. Operators see the names: they stay.
+/// Kind of a [`SysctlWarning`]. The names of the variants are shown to operators and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SysctlKind {
     /// The kernel answers ARP for addresses of Services on every node: kube-proxy's IPVS mode without strict ARP.
     StrictArp,
     /// The kernel answers ARP for every address it has a route to (`proxy_arp`).
     ProxyArp,
-    /// Packets that do not come from where the way back leads are dropped, and there are several interfaces
-    /// (`rp_filter`, RFC 3704 §2.2).
+    /// Strict reverse path filtering is on, and there are several interfaces (`rp_filter`, RFC 3704 §2.2).
     ReversePath,
     /// Packets for pods are not forwarded.
     Forwarding,
-    /// The kernel takes no IPv6 packets on the interface.
+    /// IPv6 is disabled on the interface (`disable_ipv6`).
     Ipv6Disabled,
 }
 
@@ -74,7 +73,7 @@ fn ipv4(
     number: &dyn Fn(&str) -> Option<u32>,
     warn: &mut dyn FnMut(SysctlKind, String),
 ) {
-    // The greater of the values for all interfaces and for one is in force with most settings (Linux
+    // For most settings the kernel uses the greater of the value for `all` and that for the interface (Linux
     // `Documentation/networking/ip-sysctl.rst`).
     let greater = |setting: &str| {
         let of = |device: &str| number(&format!("ipv4/conf/{device}/{setting}"));
@@ -131,7 +130,7 @@ fn ipv6(name: &str, number: &dyn Fn(&str) -> Option<u32>, warn: &mut dyn FnMut(S
             ),
         );
     }
-    // The value for all interfaces alone is in force.
+    // Only the value for `all` takes effect.
     if number("ipv6/conf/all/forwarding") == Some(0) {
         warn(
             SysctlKind::Forwarding,
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_and_families_that_are_not_used_are_passed_over() {
+    fn unreadable_settings_and_unused_families_are_skipped() {
         assert_eq!(sysctl_warnings(&[interface("eth0")], &Family::BOTH.into(), |_| None), []);
         let zero = |_: &str| Some("0".to_owned());
         let only = |family| {

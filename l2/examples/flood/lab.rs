@@ -1,4 +1,4 @@
-//! Two namespaces with a cable between them, and what the announcer's thread costs.
+//! Two namespaces joined by a veth pair, and what the announcer's thread costs.
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -14,7 +14,7 @@ const MAC: MacAddr = MacAddr(2, 0xfe, 0, 0, 0, 1);
 /// Delay that a fast membership protocol tolerates.
 pub(crate) const TOLERANCE: Duration = Duration::from_millis(400);
 
-/// Removed when dropped.
+/// The two namespaces, which are removed on drop.
 pub(crate) struct Lab {
     inside: String,
     outside: String,
@@ -110,7 +110,7 @@ pub(crate) struct Cost {
     pub(crate) wake_ups: u64,
 }
 
-/// Looks at the thread called `l2` of this process (`proc_pid_schedstat(5)`, `proc_pid_status(5)`).
+/// Reads the cost of the thread called `l2` of this process (`proc_pid_schedstat(5)`, `proc_pid_status(5)`).
 pub(crate) fn thread_cost() -> Cost {
     let tasks = fs::read_dir("/proc/self/task").expect("the own threads");
     let task = tasks.filter_map(Result::ok).map(|task| task.path());

@@ -1,5 +1,5 @@
-//! Benchmark of announcements in two network namespaces (needs root): the processor time and wake-ups of
-//! the announcer's thread while others ask for addresses that are none of ours, and the time from the call of
+//! Benchmark of announcements in two network namespaces (needs root): the processor time and wake-ups of the
+//! announcer's thread while others ask for addresses that this node does not own, and the time from the call of
 //! `announce()` to the first gratuitous frame on the wire.
 #![expect(clippy::expect_used, reason = "a bench ends where it cannot go on")]
 #![expect(clippy::print_stdout, reason = "a bench prints its figures")]
@@ -31,7 +31,7 @@ const OWNED: u16 = 500;
 /// Addresses that are announced one after the other for each row of the second table.
 const ROUNDS: u16 = 300;
 
-const STRANGER: MacAddr = MacAddr(2, 0xfe, 0, 0, 0, 0x99);
+const OTHER_HOST: MacAddr = MacAddr(2, 0xfe, 0, 0, 0, 0x99);
 
 fn v4(n: u16) -> Ipv4Addr {
     let [high, low] = n.to_be_bytes();
@@ -48,21 +48,25 @@ fn main() {
     cost(&lab, &handle);
     latency(&lab, &handle);
     println!();
-    println!("standstills of more than {TOLERANCE:?}: {}", handle.observed().borrow().stalls);
+    println!("stalls of more than {TOLERANCE:?}: {}", handle.observed().borrow().stalls);
 }
 
-/// The first table.
+/// Prints the first table: cost of the announcer's thread.
 fn cost(lab: &Lab, handle: &Handle) {
     let owned = (0..OWNED).flat_map(|n| [IpAddr::V4(v4(n)), IpAddr::V6(v6(n))]);
     handle.announce(owned.map(Announcement::everywhere).collect());
     Lab::settle(handle, usize::from(2 * OWNED));
     println!("{} addresses announced, requests by others for {DURATION:?}:", 2 * OWNED);
     println!("{:<16} {:>10} {:>12} {:>10} {:>14}", "requests", "sent", "CPU", "of a core", "wake-ups");
-    let request = ArpFrame { target_ip: v4(40_000), ..arp::announcement(STRANGER, v4(60_000)) };
+    let request = ArpFrame { target_ip: v4(40_000), ..arp::announcement(OTHER_HOST, v4(60_000)) };
     let requests: Vec<Vec<u8>> =
         (0..1_000).map(|n| ArpFrame { target_ip: v4(40_000 + n), ..request }.encode()).collect();
     let solicitations: Vec<Vec<u8>> = (0..1_000)
-        .map(|n| NdpFrame { source_ip: v6(60_000), link_layer: Some(STRANGER), ..ndp::probe(STRANGER, v6(40_000 + n)) })
+        .map(|n| NdpFrame {
+            source_ip: v6(60_000),
+            link_layer: Some(OTHER_HOST),
+            ..ndp::probe(OTHER_HOST, v6(40_000 + n))
+        })
         .map(|solicitation| solicitation.encode())
         .collect();
     let ours: Vec<Vec<u8>> =
@@ -89,7 +93,7 @@ fn cost(lab: &Lab, handle: &Handle) {
     }
 }
 
-/// The second table.
+/// Prints the second table: time to the first gratuitous frame.
 fn latency(lab: &Lab, handle: &Handle) {
     println!();
     println!("from announce() to the first gratuitous frame, {ROUNDS} addresses one after the other:");

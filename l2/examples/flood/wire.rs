@@ -1,4 +1,4 @@
-//! The other end of the cable: sends requests, and watches.
+//! The other end of the veth pair: sends requests and captures announcements.
 
 use std::io::Read as _;
 use std::net::IpAddr;
@@ -58,7 +58,7 @@ impl Flood {
     }
 }
 
-/// A host that watches.
+/// A host that captures announcements.
 pub(crate) struct Sniffer {
     seen: Receiver<(Instant, IpAddr)>,
 }

@@ -11,13 +11,16 @@
 //!                                └──────────── another host ───────────┘
 //! ```
 //!
-//! While nodes are declared down, an address that another node had is probed likewise, and announced after 5 ms unless one of them
-//! answers: it lives, and only its gossip does not arrive. It keeps the address, which is probed again likewise.
+//! A lost node is one that gossip has declared down. While there are lost nodes, an address that another node had is
+//! probed too, and announced after 5 ms unless a lost node answers. Such a node is running, and only its gossip does
+//! not arrive: it keeps the address, which is probed again like any address in use.
 //!
-//! Two nodes that have declared each other down may both announce an address that neither had before. A second after one of them
-//! hears of it, it probes the address, and yields to an older process. The older one may not even know the other.
+//! Two nodes that have declared each other down may both announce an address that neither had before. One second after
+//! a node notices that, it probes the address, and yields if the other process is older. The older one may not even
+//! know the other.
 //!
-//! An address that is expected to be announced soon is probed already; it is announced when that is over and it is due.
+//! An address that is expected to be announced soon is probed in advance; it is announced once probing has cleared it
+//! and it is due.
 //!
 //! Deviation: RFC 5227 §2.1.1 waits for four to seven seconds before the first announcement. A neighbour on a LAN answers
 //! within a millisecond. One that answers later makes the announcement stop, and one that answers after 600 ms is a
@@ -37,8 +40,9 @@ use super::timers::Timers;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Mean time until an address in use is probed again, for up to 50 of them, each ±10 %; more take this time each.
-const PROBE_AGAIN: (Duration, Duration) = (Duration::from_secs(1), MS.saturating_mul(20));
+/// Mean time until an address in use is probed again (±10 %): the minimum, and the time per address, which applies
+/// above 50 addresses.
+const REPROBE_INTERVAL: (Duration, Duration) = (Duration::from_secs(1), MS.saturating_mul(20));
 
 /// A step of the detection, the more urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +54,7 @@ pub(super) enum Step {
 }
 
 /// Steps for an address without a known conflict, with their times since the first one.
-const FIRST_TIME: &[(Duration, Step)] = &[
+const FRESH_STEPS: &[(Duration, Step)] = &[
     (Duration::ZERO, Step::Probe),
     (MS, Step::Clear),
     (MS.saturating_mul(200), Step::Probe),
@@ -58,9 +62,10 @@ const FIRST_TIME: &[(Duration, Step)] = &[
     (MS.saturating_mul(600), Step::Clear),
 ];
 
-/// Steps for an address that a node may have that was declared down. One that lives may have other work for a moment. After the first, a probe
-/// comes before each round of announcements: if this node was cut off, the first thing that others hear of it is a question.
-const LOST: &[(Duration, Step)] = &[
+/// Steps for an address that a lost node may still have. A busy node may need a moment to answer. After the first
+/// probe, one more precedes each round of announcements: if this node was the one cut off, others receive a probe from
+/// it before any announcement.
+const LOST_NODE_STEPS: &[(Duration, Step)] = &[
     (Duration::ZERO, Step::Probe),
     (MS.saturating_mul(5), Step::Clear),
     (MS.saturating_mul(30), Step::Probe),
@@ -72,11 +77,12 @@ const LOST: &[(Duration, Step)] = &[
     (MS.saturating_mul(5_180), Step::Clear),
 ];
 
-/// Steps before a refresh of an address that a node may have that was declared down.
-const BEFORE_REFRESH: &[(Duration, Step)] = &[(Duration::ZERO, Step::Probe), (MS.saturating_mul(200), Step::Clear)];
+/// Steps before the refresh of an address that a lost node may still have.
+const REFRESH_STEPS: &[(Duration, Step)] = &[(Duration::ZERO, Step::Probe), (MS.saturating_mul(200), Step::Clear)];
 
-/// Steps for an address that this node announces, and another one that was declared down: it may be about to yield.
-const ANNOUNCED_BY_TWO: &[(Duration, Step)] = &[
+/// Steps for an address that both this node and a lost node announce. They start late, since the other node may be
+/// about to yield.
+const DUPLICATE_STEPS: &[(Duration, Step)] = &[
     (MS.saturating_mul(1_000), Step::Probe),
     (MS.saturating_mul(1_200), Step::Probe),
     (MS.saturating_mul(1_400), Step::Probe),
@@ -85,7 +91,7 @@ const ANNOUNCED_BY_TWO: &[(Duration, Step)] = &[
 ];
 
 /// Steps for an address that another host used. Its answers may have been lost: more probes follow the announcement.
-const AGAIN: &[(Duration, Step)] = &[
+const REPROBE_STEPS: &[(Duration, Step)] = &[
     (Duration::ZERO, Step::Probe),
     (MS.saturating_mul(200), Step::Probe),
     (MS.saturating_mul(400), Step::Probe),
@@ -96,18 +102,18 @@ const AGAIN: &[(Duration, Step)] = &[
     (MS.saturating_mul(1_200), Step::Clear),
 ];
 
-/// Time for the cluster to decide who yields, when a node that was declared down and uses the address is a member again. Until then that one
-/// answers.
-const DECIDED_WITHIN: Duration = Duration::from_millis(200);
+/// Time for gossip to resolve the conflict when a lost node that uses the address becomes a member again. Until then
+/// that node answers.
+const RESOLUTION_TIME: Duration = Duration::from_millis(200);
 
-/// The hosts that have a conflict with this node, and keep the address, if they answer a probe.
+/// Hosts whose answer to a probe counts as an address conflict, so that they keep the address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConflictingHosts {
-    /// All but the members: no node of the cluster had the address.
+    /// Any host that is not a member: no node of the cluster had the address.
     Any,
-    /// Nodes that were declared down: one of them may have the address.
+    /// Lost nodes: one of them may have the address.
     Lost,
-    /// Nodes that were declared down and are older than this one, which has the address, too.
+    /// Lost nodes whose process is older than this one. This node announces the address too.
     Older,
 }
 
@@ -119,7 +125,7 @@ struct Entry {
     steps: Option<&'static [(Duration, Step)]>,
     /// [`Announcement::reasserted`](super::Announcement::reasserted); an address in use is probed again when it changes.
     reasserted: u32,
-    /// Not to be announced at present.
+    /// Whether the address must not be announced at present.
     silent: bool,
     /// Host that uses the address.
     owner: Option<MacAddr>,
@@ -133,7 +139,7 @@ pub(super) struct ConflictDetection {
     announce_in_use: bool,
     /// Addresses that are probed or in use.
     addresses: Timers<Step, Entry>,
-    /// Addresses found free. Those announced by now are removed: in the end that is all of them.
+    /// Addresses found free. Each is removed once it is announced.
     free: BTreeSet<IpAddr>,
 }
 
@@ -145,15 +151,15 @@ impl Entry {
         step.map(|step| (step, self.due))
     }
 
-    /// Takes the step that is due as done. Returns whether another follows; after the last one the address is free.
+    /// Marks the due step as done. Returns whether another follows; after the last one the address is free.
     fn advance(&mut self, now: Instant) -> bool {
-        let Some(((offset, step), rest)) = self.steps.unwrap_or(AGAIN).split_first() else { return false };
+        let Some(((offset, step), rest)) = self.steps.unwrap_or(REPROBE_STEPS).split_first() else { return false };
         if *step == Step::Clear {
             self.silent = false;
         }
         let Some((next, _)) = rest.first() else { return false };
         self.steps = Some(rest);
-        // From now: whatever delayed this step, an answer to a probe has its time.
+        // Counted from now, so that a delayed probe still gets its full time for an answer.
         self.due = now + next.saturating_sub(*offset);
         true
     }
@@ -164,8 +170,8 @@ impl ConflictDetection {
         Self { announce_in_use, addresses: Timers::new(Entry::timer), free: BTreeSet::new() }
     }
 
-    /// Looks after exactly the addresses of `desired`: probes those that are not `announced` and may have an owner, and probes those in
-    /// use again that are reasserted. Returns whether anything changed.
+    /// Tracks exactly the addresses of `desired`: probes those that are not `announced` and may have an owner, and
+    /// probes reasserted addresses in use again. Returns whether anything changed.
     pub(super) fn assign(
         &mut self,
         now: Instant,
@@ -179,9 +185,11 @@ impl ConflictDetection {
             let &Vip { reasserted, fresh, .. } = desired;
             let (steps, conflicting) = match self.addresses.get(vip) {
                 None if announced(vip) || self.free.contains(&vip) => continue,
-                None if fresh => (FIRST_TIME, ConflictingHosts::Any),
-                None if !peers.lost.is_empty() => (LOST, ConflictingHosts::Lost),
-                Some(entry) if entry.reasserted != reasserted && entry.steps.is_none() => (AGAIN, entry.conflicting),
+                None if fresh => (FRESH_STEPS, ConflictingHosts::Any),
+                None if !peers.lost.is_empty() => (LOST_NODE_STEPS, ConflictingHosts::Lost),
+                Some(entry) if entry.reasserted != reasserted && entry.steps.is_none() => {
+                    (REPROBE_STEPS, entry.conflicting)
+                }
                 Some(_) => {
                     self.addresses.change(vip, |entry| entry.reasserted = reasserted);
                     continue;
@@ -196,10 +204,10 @@ impl ConflictDetection {
         changed
     }
 
-    /// Probes an announced address before it is refreshed, unless it is probed already: a node that was declared down may have it.
+    /// Probes an announced address before it is refreshed, unless it is probed already: a lost node may have it.
     pub(super) fn before_refresh(&mut self, now: Instant, vip: IpAddr, reasserted: u32) {
         if !self.addresses.contains(vip) {
-            let (steps, conflicting) = (Some(BEFORE_REFRESH), ConflictingHosts::Lost);
+            let (steps, conflicting) = (Some(REFRESH_STEPS), ConflictingHosts::Lost);
             self.addresses.insert(vip, Entry { due: now, steps, reasserted, silent: false, owner: None, conflicting });
         }
     }
@@ -235,8 +243,8 @@ impl ConflictDetection {
         self.addresses.iter().filter_map(|(vip, entry)| entry.owner.map(|owner| (vip, owner)))
     }
 
-    /// Takes new peers into account. An address is probed anew if the host that was found to use it turns out to be a member, and
-    /// free if that was lost and turns out to have left. Returns whether there were any.
+    /// Applies a change of the peers. An address in use is probed again if its host turns out to be a member, and is
+    /// free if its host was a lost node that turns out to have left. Returns whether any address was affected.
     pub(super) fn update_peers(&mut self, now: Instant, peers: &Peers) -> bool {
         let used = |of: &dyn Fn(&Entry, MacAddr) -> bool| -> BTreeSet<IpAddr> {
             let used = self.addresses.iter().filter(|(_, entry)| entry.owner.is_some_and(|owner| of(entry, owner)));
@@ -252,8 +260,8 @@ impl ConflictDetection {
             self.addresses.change(*vip, |entry| {
                 let (reasserted, conflicting) = (entry.reasserted, ConflictingHosts::Any);
                 let was_lost = entry.conflicting != ConflictingHosts::Any;
-                let due = if was_lost { now + DECIDED_WITHIN } else { now };
-                let steps = Some(FIRST_TIME);
+                let due = if was_lost { now + RESOLUTION_TIME } else { now };
+                let steps = Some(FRESH_STEPS);
                 *entry = Entry { due, steps, reasserted, silent: true, owner: None, conflicting };
             });
         }
@@ -267,7 +275,7 @@ impl ConflictDetection {
     /// Notes that the host `mac` uses `vip`. Returns whether that changes anything.
     pub(super) fn conflict(&mut self, now: Instant, vip: IpAddr, mac: MacAddr, rng: &mut StdRng) -> bool {
         let silent = !self.announce_in_use;
-        // Where another node had the address, a host outside the cluster counts only if that node gave way to it.
+        // Where another node had the address, a host outside the cluster counts only if that node yielded to it.
         if self
             .addresses
             .get(vip)
@@ -275,7 +283,7 @@ impl ConflictDetection {
         {
             return false;
         }
-        let due = now + self.probe_again(rng);
+        let due = now + self.reprobe_interval(rng);
         let changed = self.addresses.change(vip, |entry| {
             let changed = entry.steps.is_some() || entry.owner != Some(mac);
             entry.owner = Some(mac);
@@ -289,8 +297,8 @@ impl ConflictDetection {
         changed.unwrap_or(false)
     }
 
-    /// Notes that a node that was declared down uses `vip`, and its hardware address; `older`: its process started before this one;
-    /// `answer`: it has answered this node. Returns whether that changes anything.
+    /// Notes that the lost node `mac` uses `vip`. `older`: its process started before this one; `answer`: the frame was
+    /// a unicast answer to this node. Returns whether that changes anything.
     pub(super) fn lost_node(
         &mut self,
         now: Instant,
@@ -301,14 +309,14 @@ impl ConflictDetection {
     ) -> bool {
         match self.addresses.get(vip).map(|entry| (entry.conflicting, entry.steps.is_some())) {
             None => {
-                let first = ANNOUNCED_BY_TWO.first().map_or(Duration::ZERO, |(first, _)| *first);
-                let (steps, conflicting) = (Some(ANNOUNCED_BY_TWO), ConflictingHosts::Older);
+                let first = DUPLICATE_STEPS.first().map_or(Duration::ZERO, |(first, _)| *first);
+                let (steps, conflicting) = (Some(DUPLICATE_STEPS), ConflictingHosts::Older);
                 let entry = Entry { due: now + first, steps, reasserted, silent: false, owner: None, conflicting };
                 self.addresses.insert(vip, entry);
                 true
             }
             Some((conflicting, true)) if answer && (conflicting != ConflictingHosts::Older || older) => {
-                let due = now + self.probe_again(rng);
+                let due = now + self.reprobe_interval(rng);
                 self.free.remove(&vip);
                 let conflicting = match conflicting {
                     ConflictingHosts::Any | ConflictingHosts::Lost => ConflictingHosts::Lost,
@@ -324,8 +332,8 @@ impl ConflictDetection {
     }
 
     /// Time until an address that was found in use now is probed again.
-    fn probe_again(&self, rng: &mut StdRng) -> Duration {
-        let (least, each) = PROBE_AGAIN;
+    fn reprobe_interval(&self, rng: &mut StdRng) -> Duration {
+        let (least, each) = REPROBE_INTERVAL;
         let all = u32::try_from(self.addresses.len()).unwrap_or(u32::MAX);
         least.max(each.saturating_mul(all)).mul_f64(rng.random_range(0.9..=1.1))
     }

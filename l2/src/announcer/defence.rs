@@ -14,7 +14,7 @@ const DEFEND_INTERVAL: Duration = Duration::from_secs(10);
 /// them, so that neighbours do not overwrite it at once.
 const DEFEND_DELAY: Duration = Duration::from_millis(350);
 
-/// Defences on one interface: those sent lately, and those to send.
+/// Defences on one interface: recent ones and pending ones.
 #[derive(Debug, Default)]
 pub(super) struct Defences {
     /// For each address, the time of the last conflict that led to a defence.

@@ -1,4 +1,4 @@
-//! Frames that are sent without a request.
+//! Unsolicited frames: announcements, probes and defences.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Instant;

@@ -17,7 +17,7 @@ pub(super) enum Frame {
 }
 
 impl Frame {
-    /// Reads a frame of either family; `None` if it breaks a rule.
+    /// Reads a frame of either family; `None` if it is malformed.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         ArpFrame::parse(bytes).map(Self::Arp).ok().or_else(|| NdpFrame::parse(bytes).map(Self::Ndp).ok())
     }
@@ -37,7 +37,7 @@ impl Frame {
         }
     }
 
-    /// The station that sent the frame.
+    /// Ethernet source address.
     pub(super) fn source(&self) -> MacAddr {
         match self {
             Self::Arp(frame) => frame.source,
@@ -65,11 +65,11 @@ impl Frame {
     pub(super) fn is_probe(&self) -> bool {
         match self {
             Self::Arp(frame) => frame.operation == ArpOperations::Request && frame.sender_ip.is_unspecified(),
-            Self::Ndp(frame) => frame.message == Message::Solicitation && frame.source_ip.is_unspecified(),
+            Self::Ndp(frame) => frame.is_probe(),
         }
     }
 
-    /// Whether the frame was sent to the station `mac` alone, as answers are and announcements are not.
+    /// Whether the frame was sent to `mac` by unicast: answers are, announcements are not.
     pub(super) fn is_unicast_to(&self, mac: MacAddr) -> bool {
         match self {
             Self::Arp(frame) => frame.destination == mac,
@@ -77,9 +77,9 @@ impl Frame {
         }
     }
 
-    /// Address that is requested or solicited from all stations, a group, or the station `mac`. A probe counts: its answer
-    /// defends the address (RFC 5227 §2.1.1, RFC 4862 §5.4.3). An ARP Announcement has the form of a request and is none
-    /// (RFC 5227 §2.3).
+    /// Target address of a request or solicitation that was sent by broadcast, by multicast or to `mac`. A probe
+    /// counts: its answer defends the address (RFC 5227 §2.1.1, RFC 4862 §5.4.3). An ARP Announcement has the form of a
+    /// request but does not count (RFC 5227 §2.3).
     pub(super) fn requested(&self, mac: MacAddr) -> Option<IpAddr> {
         match self {
             Self::Arp(frame) => {
@@ -94,7 +94,8 @@ impl Frame {
         }
     }
 
-    /// Answer from the station `mac`. An advertisement comes from `source`, or else from the target.
+    /// Builds the answer with the hardware address `mac`. An advertisement comes from `source`, or else from the
+    /// target.
     pub(super) fn answer(&self, mac: MacAddr, source: Option<Ipv6Addr>) -> Vec<u8> {
         match self {
             Self::Arp(frame) => arp::reply(frame, mac).encode(),
@@ -119,7 +120,7 @@ mod tests {
     const CLIENT6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 3);
 
     #[test]
-    fn arp_is_judged_by_operation_destination_and_addresses() {
+    fn arp_is_classified_by_operation_destination_and_addresses() {
         let all = MacAddr::broadcast();
         let group = MacAddr(1, 0, 0x5e, 0, 0, 1);
         let zero = Ipv4Addr::UNSPECIFIED;
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn ndp_is_judged_by_message_and_destination() {
+    fn ndp_is_classified_by_message_and_destination() {
         let probe = ndp::probe(OTHER, VIP6);
         let solicitation = NdpFrame { source_ip: CLIENT6, link_layer: Some(OTHER), ..probe };
         let announcement = ndp::unsolicited_advertisement(OTHER, CLIENT6, VIP6);

@@ -74,7 +74,7 @@ pub(super) struct Socket {
     pub(super) state: SocketState,
     /// Filter in place.
     filter: Option<Filter>,
-    /// Instructions for which the kernel is known to have memory, as far as that was tried.
+    /// Maximum number of filter instructions. Lowered when the kernel has no memory for a filter.
     budget: usize,
 }
 
@@ -97,13 +97,13 @@ impl Socket {
         Some(self.filter.insert(filter).program(self.budget))
     }
 
-    /// Has the next filter attached even if it is the same.
+    /// Forces the next filter to be attached even if it is unchanged.
     pub(super) fn forget_filter(&mut self) {
         self.filter = None;
     }
 
-    /// Halves the budget after the kernel refused the filter. The next filter follows it, unless the budget was the
-    /// smallest.
+    /// Halves the budget after the kernel refused the filter. A smaller filter is attached next, unless the budget was
+    /// already at its minimum.
     pub(super) fn shrink_filter(&mut self, family: Family) {
         let smaller = (self.budget / 2).max(Filter::min_budget(family));
         if smaller < self.budget {

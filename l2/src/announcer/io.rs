@@ -14,18 +14,18 @@ use crate::wire::Family;
 /// Settings that stay the same while an announcer runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Mean time between two refreshes of an announcement after its burst, each ±10 %; zero = none. Default 60 s, well below
-    /// the 300 s after which a switch forgets a station (IEEE 802.1Q §8.8.3). With more than 1,500 addresses on an
-    /// interface the limit of 50 frames a second stretches it.
+    /// Mean time between two refreshes of an announcement after its burst, each ±10 %; zero = none. Default 60 s, well
+    /// below the 300 s after which a switch ages out a MAC address (IEEE 802.1Q §8.8.3). With more than 1,500 addresses
+    /// on an interface the limit of 50 frames a second stretches it.
     pub refresh: Duration,
     /// Seed of the jitter; any number that differs from node to node. Default 0.
     pub seed: u64,
     /// Whether a [fresh](Announcement::fresh) address is announced although another host uses it. The conflict is reported
     /// all the same. Default false.
     pub announce_in_use: bool,
-    /// Longest standstill of this process after which its addresses are surely still its own: the time in which the
-    /// membership protocol declares a silent node dead. After a longer one the driver reports [`Input::Stalled`]. Default
-    /// `None`: no standstill matters.
+    /// Longest stall of this process after which it certainly still owns its addresses: the time that gossip needs to
+    /// declare a silent node down. After a longer one the driver reports [`Input::Stalled`]. Default `None`: stalls are
+    /// ignored.
     pub stall_tolerance: Option<Duration>,
 }
 
@@ -40,19 +40,19 @@ impl Default for Config {
 pub struct Announcement {
     /// The address.
     pub vip: IpAddr,
-    /// Interfaces on which it is announced.
+    /// Interfaces on which the address is announced.
     pub interfaces: Interfaces,
     /// Any number; a change restarts the burst, and probes an address in use again at once. For instance when a partition
     /// healed and others may have announced the address meanwhile.
     pub reasserted: u32,
-    /// Whether no node of this cluster is known to have had the address. It is probed before it is announced, and announced
-    /// a millisecond later unless a host answers that is no peer (see [`AddressInUse`]). A change has no effect on an
-    /// address that is announced already.
+    /// Whether no node of this cluster is known to have had the address. It is probed before it is announced, and
+    /// announced a millisecond later unless a host other than a peer answers (see [`AddressInUse`]). A change has no
+    /// effect on an address that is announced already.
     pub fresh: bool,
-    /// Whether the address is not to be announced yet, but most likely in a moment. A [fresh](Self::fresh) one is probed
-    /// already, so that the millisecond may be over by then.
+    /// Whether the address is not announced yet, but probably will be in a moment. A [fresh](Self::fresh) address is
+    /// probed in advance, which saves the millisecond of waiting later.
     pub expected: bool,
-    /// Whether the address is announced only until another node does. That one may probe it first, and gets no answer.
+    /// Whether the address is announced only until another node does. That node may probe it first, and gets no answer.
     pub handing_over: bool,
 }
 
@@ -66,13 +66,15 @@ impl Announcement {
 /// Hardware addresses of the other announcers of this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Peers {
-    /// Those of the members. Their claims are reported like any others, but no address is defended against them: the cluster decides
-    /// who yields.
+    /// Hardware addresses of the members. Their claims are reported like any others, but no address is defended against
+    /// them: gossip decides which node yields.
     pub members: BTreeSet<MacAddr>,
-    /// Those of nodes that were declared down. One that still uses an address lives, and the cluster does not hear it: the address is
-    /// left to it. As long as there are such nodes, each address is probed before it is announced.
+    /// Hardware addresses of lost nodes, which gossip has declared down. A lost node that still uses an address is
+    /// running although gossip does not reach it: it keeps the address. As long as there are such nodes, each address
+    /// is probed before it is announced.
     pub lost: BTreeSet<MacAddr>,
-    /// Those of `lost` whose process started before this one. An address that both announce is left to them.
+    /// The subset of `lost` whose process started before this one. Such a node keeps an address that this node
+    /// announces too.
     pub older: BTreeSet<MacAddr>,
 }
 
@@ -83,19 +85,19 @@ pub enum Input<'a> {
     /// The interfaces on which addresses may be announced. An interface that comes up, or has a new hardware address or
     /// index, gets a new burst for everything announced on it.
     Interfaces(Vec<Interface>),
-    /// The addresses to announce; several entries for one address are united. A lost address is withdrawn silently: from
-    /// now on requests for it get no answer.
+    /// The addresses to announce; several entries for one address are merged. An address that is no longer listed is
+    /// withdrawn silently: from now on requests for it get no answer.
     Announce(Vec<Announcement>),
     /// Addresses whose use by other hosts is reported, announced here or not.
     Watch(Arc<BTreeSet<IpAddr>>),
     /// The other announcers of this cluster.
     Peers(Peers),
-    /// Routers to which each round goes as well.
+    /// Routers that get a frame of their own in each round of announcements.
     Gateways(Vec<Gateway>),
-    /// The process stood still for longer than [`Config::stall_tolerance`]: its addresses may have another owner by now.
+    /// The process stalled for longer than [`Config::stall_tolerance`]: its addresses may have another owner by now.
     /// Nothing is announced or answered until [`Input::Confirmed`].
     Stalled,
-    /// After a standstill, this node was found to own the addresses still: all are announced anew.
+    /// Gossip has confirmed after a stall that this node still owns its addresses: all are announced again.
     Confirmed,
     /// A frame was received.
     Frame {
@@ -115,7 +117,7 @@ pub enum Input<'a> {
     },
     /// The kernel accepted a frame of [`Output::Send`].
     Sent(&'a Transmit),
-    /// A frame of [`Output::Send`] was refused, or it was too late for it.
+    /// A frame of [`Output::Send`] was refused by the kernel, or was outdated before it could be sent.
     Dropped(&'a Transmit),
 }
 
@@ -124,10 +126,10 @@ pub enum Input<'a> {
 pub enum SocketEvent {
     /// The socket is bound and its filter attached: frames can be sent and received.
     Open,
-    /// The socket failed. Nothing is announced there until it is open again, then everything anew.
+    /// The socket failed. Nothing is announced there until it is open again, then everything is announced again.
     Closed,
-    /// The kernel has not enough memory for the filter; the previous one, if any, is still in place. A smaller one
-    /// follows unless it was the smallest.
+    /// The kernel does not have enough memory for the filter; the previous one, if any, is still in place. A smaller
+    /// one follows unless it was the smallest.
     FilterRefused,
 }
 
@@ -225,7 +227,7 @@ pub struct AddressClaim {
 /// Counters of one address since it was announced.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Requests and solicitations for it, probes included.
+    /// Requests and solicitations for the address, probes included.
     pub requests_received: u64,
     /// Answers sent.
     pub responses_sent: u64,
@@ -248,16 +250,16 @@ pub struct Counters {
 pub struct InterfaceCounters {
     /// Frames that the filter accepted.
     pub frames_received: u64,
-    /// Frames among them that break a rule of ARP or NDP.
+    /// Accepted frames that are not valid ARP or NDP.
     pub malformed: u64,
-    /// Frames among them about no address that is announced there or watched, and own ones.
+    /// Accepted frames that concern no address announced on the interface or watched, and this node's own frames.
     pub ignored: u64,
 }
 
 /// Status of an announced address.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct VipStatus {
-    /// Interfaces on which it is answered for and its first gratuitous frame has been sent.
+    /// Interfaces on which requests for the address are answered and its first gratuitous frame has been sent.
     pub interfaces: InterfaceNames,
     /// Counters.
     pub counters: Counters,

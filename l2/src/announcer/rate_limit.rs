@@ -35,15 +35,16 @@ impl RateLimiter {
     }
 }
 
-/// 2,000 frames a second: switches police what they hand to their own processor. Ten at once, for timers that tick in
-/// milliseconds.
+/// Overall limit of 2,000 frames a second: switches rate-limit the frames that they punt to their CPU. Ten at once, for
+/// timers that tick in milliseconds.
 const FRAMES: (Duration, u32) = (Duration::from_micros(500), 10);
 
-/// 1,000 first frames at once, replenished by 200 a second, that is within the duration of a burst. As many probes. First
-/// frames move clients; a later round makes up for one that a switch drops, at the rate of rounds.
+/// 1,000 first frames at once, replenished by 200 a second, that is within the duration of a burst. Probes have a
+/// reserve of the same size. The first frame moves the clients to this node; if a switch drops it, a later round at the
+/// normal rate makes up for that.
 const RESERVE: (Duration, u32) = (Duration::from_millis(5), 1_000);
 
-/// 50 frames a second.
+/// Limit of refreshes: 50 frames a second.
 const REFRESHES: (Duration, u32) = (Duration::from_millis(20), 1);
 
 /// Rate limits of all frames that are sent without a request on one interface, both families together.
@@ -97,7 +98,7 @@ impl RateLimits {
         self.refreshes.take(now, frames);
     }
 
-    /// Earliest time for a first frame; `None`: any time. The same holds for the others.
+    /// Earliest time for a first frame; `None`: any time. The methods below do the same for the other kinds of frame.
     pub(super) fn first_at(&self) -> Option<Instant> {
         // `None` sorts first: an unused limiter is always ready.
         self.frames.ready_at().min(self.first_frames.ready_at())
@@ -147,7 +148,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "an arbitrary origin for virtual time")]
-    fn what_exceeds_the_rate_is_paid_back() {
+    fn frames_above_the_rate_delay_the_next_one() {
         let start = Instant::now();
         let mut limiter = RateLimiter::new((10 * MS, 1));
         limiter.take(start, 5);

@@ -28,7 +28,7 @@ impl Announcer {
         let requested = frame.requested(state.interface.mac).filter(answers);
         let claim = frame.claim().filter(|(vip, _)| self.vips.contains_key(vip) || self.watched.contains(vip));
         state.counters.ignored += u64::from(requested.is_none() && claim.is_none());
-        // A node that was declared down and probes for an address lives, and may announce it, too.
+        // A lost node that probes for an address is running, and may announce the address too.
         if let Some(vip) = requested
             && frame.is_probe()
             && self.peers.older.contains(&frame.source())
@@ -51,7 +51,8 @@ impl Announcer {
         }
     }
 
-    /// Handles that the host `mac` uses `vip`, an announced or watched address, as its own; `answer`: it says so to this node alone.
+    /// Handles a frame in which the host `mac` uses `vip`, an announced or watched address, as its own. `answer`: the
+    /// frame was unicast to this node.
     fn claim(&mut self, now: Instant, index: u32, (vip, mac): (IpAddr, MacAddr), answer: bool) {
         let Some(state) = self.interfaces.get_mut(&index) else { return };
         let announced = state.schedule.contains(vip);
@@ -61,7 +62,7 @@ impl Announcer {
         let mut defended = false;
         if announced && let Some(desired) = self.vips.get_mut(&vip) {
             desired.counters().conflicts += 1;
-            // A younger node that was lost yields as soon as it hears of this one.
+            // A younger node that was lost yields as soon as it receives a frame from this node.
             let yields = member || self.peers.older.contains(&mac);
             defended = !yields && !detecting && state.defences.request(now, vip);
         }

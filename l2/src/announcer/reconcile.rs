@@ -12,12 +12,12 @@ use crate::wire::Family;
 use crate::wire::ndp::solicited_node;
 
 impl Announcer {
-    /// Filters come first, so that what is announced can also be answered.
+    /// Reconciles all interfaces. Filters come first, so that what is announced can also be answered.
     pub(super) fn reconcile(&mut self, now: Instant) {
         let addresses: BTreeSet<IpAddr> = self.vips.keys().chain(&*self.watched).copied().collect();
         let senders = Family::BOTH.map(|family| (family, ranges(family, addresses.iter().copied())));
-        // Also of addresses that this node may announce one day: as it is a member already, the switch forwards
-        // solicitations from the first moment.
+        // Includes the groups of addresses that this node may announce later: since it has joined them already, the
+        // switch forwards solicitations from the first moment.
         let groups: BTreeSet<Ipv6Addr> = addresses
             .into_iter()
             .filter_map(|address| match address {

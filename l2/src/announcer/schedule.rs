@@ -8,11 +8,11 @@
 //! gained ─> first frame ─> rest of the round ─> rounds at 50, 200, 500 ms, 1.1, 2.2, 5 s ─> refreshes, every 60 s ± 10 %
 //! ```
 //!
-//! The repeats make up for lost frames; those after 1 s also for stacks that guard a young entry for a second.
+//! The repeats make up for lost frames; those after 1 s also for stacks that lock a new neighbour entry for a second.
 //!
-//! Three queues, the earlier first: first frames (every address gets its own before any gets a second frame), bursts,
-//! refreshes. A queue holds an address once; rounds that became due while an address waited for its turn are sent as one,
-//! so that the work that can pile up is bounded by the number of addresses.
+//! There are three queues, in order of priority: first frames (every address gets its own before any gets a second
+//! frame), bursts, refreshes. A queue holds an address once; rounds that became due while an address waited for its
+//! turn are sent as one, so that the work that can pile up is bounded by the number of addresses.
 //!
 //! The families share the queues, and so the rate limits, of an interface.
 
@@ -37,7 +37,7 @@ const ROUNDS: [Duration; 7] = [
     Duration::from_secs(5),
 ];
 
-/// The last of them, after which the refreshes begin.
+/// The last round of a burst, after which the refreshes begin.
 const LAST_ROUND: Stage = Stage::Round(6);
 
 /// Time from a probe to the refresh that waits for its answer.
@@ -50,7 +50,7 @@ pub(super) enum Stage {
     First,
     /// The rest of the first round.
     Rest,
-    /// The round at this place in [`ROUNDS`].
+    /// The round at this index in [`ROUNDS`].
     Round(u8),
     /// A round after the burst.
     Refresh,
@@ -142,7 +142,7 @@ impl Schedule {
         self.addresses.remove(vip);
     }
 
-    /// Starts every burst anew, as if all addresses were just gained.
+    /// Restarts every burst, as if all addresses were just gained.
     pub(super) fn restart(&mut self, now: Instant) {
         let desired = self.addresses.iter().map(|(vip, entry)| (vip, entry.reasserted)).collect();
         self.retain(|_| false);
@@ -218,7 +218,7 @@ impl Schedule {
 
     /// Stage after round `number` of a burst that began at `origin`, with its time.
     fn after(&self, (number, origin): (usize, Instant), now: Instant, rng: &mut StdRng) -> (Stage, Instant) {
-        // Of the rounds that are due already the last stands for all.
+        // If several rounds are overdue, only the last one is sent.
         let mut following = (0u8..).zip(ROUNDS).skip(number + 1).map(|(number, offset)| (number, origin + offset));
         let Some(mut next) = following.next() else { return self.refresh_after(now, rng) };
         for later in following.take_while(|(_, at)| *at <= now) {

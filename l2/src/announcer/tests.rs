@@ -89,7 +89,7 @@ impl Event {
 }
 
 /// An announcer with a driver that opens every socket and sends every frame at once.
-pub(super) struct Bench {
+pub(super) struct Fixture {
     pub(super) announcer: Announcer,
     start: Instant,
     now: Instant,
@@ -104,7 +104,7 @@ pub(super) struct Bench {
     pub(super) filter_memory: usize,
 }
 
-impl Bench {
+impl Fixture {
     #[expect(clippy::disallowed_methods, reason = "an arbitrary origin for virtual time")]
     pub(super) fn new(config: Config) -> Self {
         let start = Instant::now();
@@ -122,12 +122,12 @@ impl Bench {
         }
     }
 
-    /// One that announces `vips` on eth0 from time zero on.
+    /// A fixture that announces `vips` on eth0 from time zero on.
     pub(super) fn announcing(vips: impl IntoIterator<Item = IpAddr>) -> Self {
-        let mut bench = Self::new(Config { refresh: Duration::ZERO, seed: SEED, ..Config::default() });
-        bench.handle(Input::Interfaces(vec![interface(ETH0)]));
-        bench.announce(vips);
-        bench
+        let mut fixture = Self::new(Config { refresh: Duration::ZERO, seed: SEED, ..Config::default() });
+        fixture.handle(Input::Interfaces(vec![interface(ETH0)]));
+        fixture.announce(vips);
+        fixture
     }
 
     pub(super) fn announce(&mut self, vips: impl IntoIterator<Item = IpAddr>) {
@@ -202,7 +202,7 @@ impl Bench {
         of.map(|event| event.at.as_millis()).collect()
     }
 
-    /// The same for every address.
+    /// [`times`](Self::times) for every address.
     pub(super) fn all_times(&self, purpose: Purpose) -> BTreeMap<IpAddr, Vec<u128>> {
         let mut times: BTreeMap<IpAddr, Vec<u128>> = BTreeMap::new();
         for event in self.sent.iter().filter(|event| event.purpose == purpose) {

@@ -5,10 +5,10 @@ use std::io;
 /// Reason why no announcer could be started.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// No event loop.
+    /// The event loop could not be created.
     #[error("cannot create the event loop of the layer 2 announcer")]
     Runtime(#[source] io::Error),
-    /// No thread.
+    /// The thread could not be started.
     #[error("cannot start the thread of the layer 2 announcer")]
     Thread(#[source] io::Error),
 }
@@ -29,7 +29,7 @@ pub enum SocketError {
         source: io::Error,
     },
     /// The interface does not exist any more.
-    #[error("interface {interface}: it has vanished; waiting for it to come back")]
+    #[error("interface {interface}: vanished (no such device); waiting for it to come back")]
     Vanished {
         /// Name of the interface.
         interface: String,
@@ -38,7 +38,7 @@ pub enum SocketError {
         source: io::Error,
     },
     /// The interface is administratively down.
-    #[error("interface {interface}: it is down; waiting for it to come up")]
+    #[error("interface {interface}: link is down; waiting for it to come up")]
     Down {
         /// Name of the interface.
         interface: String,
@@ -56,7 +56,7 @@ pub enum SocketError {
         #[source]
         source: io::Error,
     },
-    /// Anything else.
+    /// Any other error of a system call.
     #[error("interface {interface}: cannot {operation}")]
     Socket {
         /// Name of the interface.
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn system_errors_are_reported_with_interface_and_remedy() {
-        for (errno, says) in [
+        for (errno, expected) in [
             (libc::EPERM, "CAP_NET_RAW"),
             (libc::ENODEV, "vanished"),
             (libc::ENXIO, "vanished"),
@@ -102,7 +102,7 @@ mod tests {
         ] {
             let error = SocketError::new("eth7", "receive", io::Error::from_raw_os_error(errno));
             let text = error.to_string();
-            assert!(text.contains("interface eth7") && text.contains(says), "{text}");
+            assert!(text.contains("interface eth7") && text.contains(expected), "{text}");
             assert!(std::error::Error::source(&error).is_some());
         }
     }

@@ -27,7 +27,8 @@ pub(super) struct Groups {
     received: BTreeSet<Ipv6Addr>,
     /// Groups that MLD reports, with the number of their socket in `reporters`.
     reported: BTreeMap<Ipv6Addr, usize>,
-    /// More than one where the kernel grants each only so many groups (`net.core.optmem_max`).
+    /// UDP sockets whose groups MLD reports. There may be several, since the kernel limits the groups of one socket
+    /// (`net.core.optmem_max`).
     reporters: Vec<Socket>,
     /// Whether there may be something to join or leave.
     pending: bool,
@@ -62,16 +63,16 @@ impl Groups {
         self.pending = true;
     }
 
-    /// Reports all groups anew, after the interface got or lost its link-local address: earlier reports were sent from `::`,
-    /// which switches may ignore, or not at all (RFC 3590).
-    pub(super) fn report_anew(&mut self) {
+    /// Reports all groups again, after the interface got or lost its link-local address: earlier reports were sent from
+    /// `::`, which switches may ignore, or not at all (RFC 3590).
+    pub(super) fn report_again(&mut self) {
         self.reporters.clear();
         self.reported.clear();
         self.retry = None;
         self.pending = true;
     }
 
-    /// Time of the next [`work`](Self::work); `None`: no group is left to join or leave.
+    /// Time of the next [`reconcile`](Self::reconcile); `None`: no group is left to join or leave.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         self.pending.then(|| self.retry.unwrap_or(now))
     }
@@ -81,7 +82,7 @@ impl Groups {
     }
 
     /// Joins and leaves up to [`BATCH`] groups.
-    pub(super) fn work(&mut self, now: Instant, interface: &str, socket: &Socket) {
+    pub(super) fn reconcile(&mut self, now: Instant, interface: &str, socket: &Socket) {
         if self.retry.is_some_and(|at| at > now) {
             return;
         }
@@ -118,7 +119,7 @@ impl Groups {
         for group in leave {
             let reporter = self.reported.remove(&group).and_then(|number| self.reporters.get(number));
             if let Some(reporter) = reporter {
-                // An error says that the socket is no member any more.
+                // An error means that the socket has left the group already.
                 drop(reporter.leave_multicast_v6(&group, self.index));
             }
         }
@@ -131,7 +132,7 @@ impl Groups {
         Ok(())
     }
 
-    /// Joins with the newest socket, or with a new one if the kernel grants that no more groups.
+    /// Joins with the newest socket, or with a new one if the newest has reached the kernel's limit.
     fn join(&mut self, group: Ipv6Addr) -> io::Result<usize> {
         if let Some(newest) = self.reporters.len().checked_sub(1)
             && let Some(reporter) = self.reporters.last()
@@ -148,7 +149,7 @@ impl Groups {
         Ok(self.reporters.len() - 1)
     }
 
-    /// Announcing goes on meanwhile: most networks forward all groups to all stations.
+    /// Schedules another attempt. Announcements continue meanwhile: most networks flood multicast to all ports.
     fn postpone(&mut self, now: Instant, interface: &str, error: &io::Error) {
         self.retry = Some(now + RETRY);
         if !self.refused {

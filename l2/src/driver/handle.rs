@@ -20,7 +20,7 @@ pub(super) struct Spec {
     pub(super) watched: Arc<BTreeSet<IpAddr>>,
     pub(super) peers: Arc<Peers>,
     pub(super) gateways: Arc<Vec<Gateway>>,
-    /// Number of the last standstill after which ownership was confirmed.
+    /// Number of the last stall after which ownership was confirmed.
     pub(super) confirmed: u64,
     /// Number of calls of [`Handle::silencer`]'s function.
     pub(super) silenced: u64,
@@ -81,26 +81,27 @@ impl Handle {
         });
     }
 
-    /// Sets the routers to which each round goes as well; see [`Input::Gateways`](crate::Input::Gateways).
+    /// Sets the routers that get a frame of their own in each round; see [`Input::Gateways`](crate::Input::Gateways).
     pub fn gateways(&self, gateways: Vec<Gateway>) {
         self.desired.send_modify(|desired| desired.gateways = Arc::new(gateways));
     }
 
-    /// Confirms that this node still owns the addresses to announce after standstill number `stalls` of
-    /// [`ObservedState::stalls`], so that they are announced again. To be called after [`announce`](Self::announce), and only
-    /// after contact with other members: the caller stood still too, and its view from before is out of date.
+    /// Confirms that this node still owns the addresses to announce after stall number `stalls` of
+    /// [`ObservedState::stalls`], so that they are announced again. Call it after [`announce`](Self::announce), and
+    /// only after contact with other members: the caller stalled too, and its earlier view is out of date.
     pub fn confirm(&self, stalls: u64) {
         self.desired.send_modify(|desired| desired.confirmed = desired.confirmed.max(stalls));
     }
 
-    /// Function that makes the announcer fall silent as after a standstill, until [`confirm`](Self::confirm), on any thread: for the case
-    /// that the owner of this handle hangs, or whatever tells it which addresses it owns.
+    /// Returns a function that suspends all announcements as after a stall, until [`confirm`](Self::confirm). Any
+    /// thread can call it when the task that holds this handle hangs, or gossip does.
     pub fn silencer(&self) -> impl Fn() + Send + 'static {
         let desired = self.desired.clone();
         move || desired.send_modify(|desired| desired.silenced += 1)
     }
 
-    /// Number of turns of the announcer's loop, which rises every second unless its thread hangs. Gone when the thread has ended.
+    /// Iteration count of the announcer's loop. Rises every second unless its thread hangs; dropped when the thread
+    /// ends.
     pub fn turns(&self) -> Weak<AtomicU64> {
         Weak::clone(&self.turns)
     }
@@ -110,7 +111,7 @@ impl Handle {
         self.observed.clone()
     }
 
-    /// Waits until the announcer has ended. Without [`shutdown`](Self::shutdown) that is a defect.
+    /// Waits until the announcer has ended. Without [`shutdown`](Self::shutdown) that is a bug.
     pub async fn closed(&self) {
         self.desired.closed().await;
     }

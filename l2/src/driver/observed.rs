@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::error::SocketError;
 use crate::announcer::{AddressInUse, InterfaceCounters, VipStatus};
 
-/// Observed state of an announcer. Published within 20 ms and 10 µs for each address when more than counters changed, for
-/// counters alone within a second and a millisecond for each address.
+/// Observed state of an announcer. A change is published within 20 ms plus 10 µs per address; a change of counters
+/// alone within 1 s plus 1 ms per address.
 #[derive(Debug, Clone, Default)]
 pub struct ObservedState {
     /// Every address to announce.
@@ -20,8 +20,8 @@ pub struct ObservedState {
     /// Addresses that are not announced because other hosts use them, or are announced nevertheless
     /// ([`Config::announce_in_use`](crate::Config::announce_in_use)).
     pub in_use: Vec<AddressInUse>,
-    /// Standstills of this process that were longer than [`Config::stall_tolerance`](crate::Config::stall_tolerance), and calls of
-    /// [`Handle::silencer`](super::Handle::silencer)'s function.
+    /// Stalls of this process that were longer than [`Config::stall_tolerance`](crate::Config::stall_tolerance), and
+    /// calls of [`Handle::silencer`](super::Handle::silencer)'s function.
     pub stalls: u64,
     /// Whether nothing is announced until [`Handle::confirm`](super::Handle::confirm) is called.
     pub stalled: bool,

@@ -27,7 +27,7 @@ const ETH_P_IPV6: u16 = 0x86dd;
 /// Length of the longest frame that a filter accepts.
 const FRAME_MAX: usize = NDP_SNAP_LEN as usize;
 
-/// Most batches that [`PacketSocket::drain`] reads: more than any receive buffer holds.
+/// Maximum number of batches that [`PacketSocket::drain`] reads: more than any receive buffer holds.
 const DRAIN_BATCHES: usize = 4096;
 
 /// Frames that are read from a socket before the next socket is read.
@@ -41,7 +41,7 @@ const SEND_QUEUE: usize = 2048;
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
-/// A packet socket, or the error because of which there is none.
+/// A packet socket, or the error that prevents opening it.
 #[derive(Debug)]
 pub(super) struct PacketSocket {
     index: u32,
@@ -76,12 +76,12 @@ impl PacketSocket {
         }
     }
 
-    /// Takes over the name and link-local address of the interface.
+    /// Copies the name and link-local address of the interface.
     pub(super) fn update(&mut self, interface: &Interface) {
         self.name.clone_from(&interface.name);
         if self.link_local != interface.link_local {
             self.link_local = interface.link_local;
-            self.groups.report_anew();
+            self.groups.report_again();
         }
     }
 
@@ -95,7 +95,7 @@ impl PacketSocket {
         if self.join_at(now).is_some_and(|at| at <= now)
             && let Some(socket) = &self.socket
         {
-            self.groups.work(now, &self.name, socket.get_ref());
+            self.groups.reconcile(now, &self.name, socket.get_ref());
         }
     }
 
@@ -166,7 +166,8 @@ impl PacketSocket {
         }
     }
 
-    /// Waits until the socket is readable, has an error, or has room for queued frames. For ever without a socket.
+    /// Waits until the socket is readable, has an error, or has room for queued frames. Never returns while there is no
+    /// socket.
     pub(super) async fn ready(&self) {
         let mut interest = Interest::READABLE | Interest::ERROR;
         if !self.queue.is_empty() {
@@ -269,14 +270,14 @@ impl PacketSocket {
         SocketEvent::Open
     }
 
-    /// Without memory for a filter the announcer makes a smaller one.
+    /// Handles a refused filter. After `ENOMEM` the announcer builds a smaller one.
     fn filter_refused(&mut self, now: Instant, error: io::Error) -> SocketEvent {
         if error.raw_os_error() != Some(libc::ENOMEM) {
             return self.fail(now, "attach a filter", error);
         }
         self.report(SocketError::FilterMemory { interface: self.name.clone(), source: error });
         if self.socket.is_none() {
-            self.later(now);
+            self.schedule_retry(now);
         }
         SocketEvent::FilterRefused
     }
@@ -286,11 +287,11 @@ impl PacketSocket {
         self.groups.socket_closed();
         self.queue.clear();
         self.report(SocketError::new(&self.name, operation, error));
-        self.later(now);
+        self.schedule_retry(now);
         SocketEvent::Closed
     }
 
-    fn later(&mut self, now: Instant) {
+    fn schedule_retry(&mut self, now: Instant) {
         self.retry = Some(now + self.backoff);
         self.backoff = (self.backoff * 2).min(RETRY_MAX);
     }

@@ -1,13 +1,13 @@
-//! Detection of standstills: the process was stopped, got no processor time, or was suspended with the machine.
+//! Detection of stalls: the process was stopped, got no processor time, or was suspended with the machine.
 
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 
-/// Detects a standstill by the time between two calls of [`check`](Self::check).
+/// Detects a stall by the time between two calls of [`check`](Self::check).
 #[derive(Debug)]
 pub(super) struct Watchdog {
-    /// Without a tolerance no standstill is detected.
+    /// Longest tolerated stall; `None` disables the detection.
     tolerance: Option<Duration>,
     checked: Duration,
 }
@@ -17,19 +17,19 @@ impl Watchdog {
         Self { tolerance, checked: since_boot() }
     }
 
-    /// Longest time until the next check, so that an idle process is not taken for one that stood still.
+    /// Longest time until the next check, so that an idle process is not mistaken for a stalled one.
     pub(super) fn interval(&self) -> Option<Duration> {
         self.tolerance.map(|tolerance| tolerance / 2)
     }
 
-    /// Duration of a standstill that has just ended. Each is returned once.
+    /// Duration of a stall that has just ended. Each is returned once.
     pub(super) fn check(&mut self) -> Option<Duration> {
         let now = since_boot();
         let gap = now.saturating_sub(std::mem::replace(&mut self.checked, now));
         (self.tolerance? < gap).then_some(gap)
     }
 
-    /// Whether the last check is longer ago than tolerated.
+    /// Whether more than the tolerance has passed since the last check.
     pub(super) fn is_late(&self) -> bool {
         self.tolerance.is_some_and(|tolerance| since_boot().saturating_sub(self.checked) > tolerance)
     }

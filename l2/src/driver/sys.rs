@@ -28,12 +28,12 @@ pub(super) fn bind(socket: &Socket, protocol: u16, index: u32) -> io::Result<()>
     socket.bind(&address)
 }
 
-/// Makes `socket` (`AF_PACKET`) a member of the group `mac` on the interface `index`, or ends that, for the network card to
-/// receive the group. See `packet(7)`.
+/// Joins or leaves the multicast group `mac` with `socket` (`AF_PACKET`) on the interface `index`, so that the network
+/// card receives the group. See `packet(7)`.
 pub(super) fn receive_group(socket: &Socket, index: u32, mac: MacAddr, member: bool) -> io::Result<()> {
     let mut mr_address = [0; 8];
-    for (place, octet) in mr_address.iter_mut().zip(mac.octets()) {
-        *place = octet;
+    for (byte, octet) in mr_address.iter_mut().zip(mac.octets()) {
+        *byte = octet;
     }
     let request = libc::packet_mreq {
         mr_ifindex: kernel_index(index)?,

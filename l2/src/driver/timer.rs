@@ -1,5 +1,5 @@
-//! Timer with microseconds: that of tokio rounds up to whole milliseconds, and the first announcement of an address waits
-//! for just one.
+//! Timer with microsecond resolution: tokio's timer rounds up to whole milliseconds, and the first announcement of an
+//! address waits for just one.
 
 use std::future;
 use std::io;
@@ -28,7 +28,7 @@ impl Timer {
         Ok(Self { timer, ready })
     }
 
-    /// Waits for `delay`, or for ever. May be dropped and called anew at any time.
+    /// Waits for `delay`, or for ever. Cancel-safe.
     pub(super) async fn sleep(&self, delay: Option<Duration>) {
         let set = match delay {
             // Zero would unset the timer.
@@ -40,7 +40,7 @@ impl Timer {
         };
         if let Err(error) = set {
             // Every delay is valid.
-            tracing::error!(error = &error as &dyn std::error::Error, "cannot set the timer");
+            tracing::error!(error = &error as &dyn std::error::Error, "cannot set the timer of the layer 2 announcer");
         }
         loop {
             let Ok(mut guard) = self.ready.readable().await else { return future::pending().await };

@@ -19,15 +19,17 @@ use super::timer::Timer;
 use crate::announcer::{AddressClaim, Announcer, Config, Input, Output};
 use crate::wire::Family;
 
-/// Least time between two publications, and what each address adds to it, since all addresses are published. So a burst of
-/// 1,000 addresses is not published 1,000 times.
+/// Minimum time between two publications of the observed state, and the extra time per address, since all addresses are
+/// published. So a burst of 1,000 addresses is not published 1,000 times.
 const PUBLISH_GAP: (Duration, Duration) = (Duration::from_millis(20), Duration::from_micros(10));
 
-/// The same for publications that differ only in counters: the refreshes of ten thousand addresses change some all the time.
+/// Replaces [`PUBLISH_GAP`] when only counters changed: the refreshes of ten thousand addresses change counters all the
+/// time.
 const COUNTERS_GAP: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(1));
 
-/// Longest time between two turns of the loop, by which an idle thread differs from one that hangs.
-const TURN_WITHIN: Duration = Duration::from_secs(1);
+/// Longest time between two iterations of the loop, so that the speaker's watchdog can distinguish an idle thread from
+/// a hung one.
+const MAX_IDLE: Duration = Duration::from_secs(1);
 
 /// Owner of the announcer and its sockets. Ends when cancelled or when the handle is gone; every await in
 /// [`run`](Self::run) can be dropped without loss, since nothing is consumed before it is complete.
@@ -37,9 +39,9 @@ pub(super) struct Worker {
     sockets: BTreeMap<(u32, Family), PacketSocket>,
     timer: Timer,
     watchdog: Watchdog,
-    /// Standstills so far.
+    /// Number of stalls so far.
     stalls: u64,
-    /// Number of turns of the loop.
+    /// Iteration count of the loop.
     turns: Arc<AtomicU64>,
     desired: watch::Receiver<Spec>,
     applied: Spec,
@@ -103,12 +105,12 @@ impl Worker {
                 () = self.timer.sleep(delay) => {}
             }
             let now = now();
-            self.check(now);
+            self.check_stall(now);
             self.apply(now);
             self.retry(now);
             self.receive(now);
             self.announcer.handle_deadline(now);
-            self.act(now);
+            self.handle_outputs(now);
             self.sockets.values_mut().for_each(|socket| socket.join(now));
             self.publish(now);
         }
@@ -125,23 +127,24 @@ impl Worker {
 
     fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let sockets = self.sockets.values().flat_map(|socket| [socket.retry_at(), socket.join_at(now)]).flatten().min();
-        // A standstill matters only to a node that announces addresses.
+        // A stall matters only to a node that announces addresses.
         let owns = !self.applied.announcements.is_empty();
         let check = self.watchdog.interval().filter(|_| owns).map(|interval| now + interval);
-        let turn = Some(now + TURN_WITHIN);
+        let turn = Some(now + MAX_IDLE);
         [self.announcer.next_deadline(), sockets, check, self.publish_at(), turn].into_iter().flatten().min()
     }
 
-    /// Falls silent after a standstill.
-    fn check(&mut self, now: Instant) {
+    /// Suspends all announcements if the process has stalled.
+    fn check_stall(&mut self, now: Instant) {
         let Some(gap) = self.watchdog.check() else { return };
         if !self.applied.announcements.is_empty() {
-            tracing::warn!(?gap, "this process stood still: no address is announced until ownership is confirmed");
+            tracing::warn!(?gap, "speaker process stalled: no address is announced until ownership is confirmed");
             self.silence(now);
         }
     }
 
-    /// Discards what waits, since requests were meant for the owner of that time, and announces nothing until ownership is confirmed.
+    /// Discards all queued frames, since the addresses may have another owner by now, and announces nothing until
+    /// ownership is confirmed.
     fn silence(&mut self, now: Instant) {
         self.stalls += 1;
         for socket in self.sockets.values_mut() {
@@ -158,7 +161,7 @@ impl Worker {
         let desired = self.desired.borrow_and_update().clone();
         let applied = std::mem::replace(&mut self.applied, desired);
         if applied.silenced != self.applied.silenced {
-            tracing::warn!("part of this process hangs: no address is announced until ownership is confirmed");
+            tracing::warn!("part of the speaker process hangs: no address is announced until ownership is confirmed");
             self.silence(now);
         }
         let desired = &self.applied;
@@ -172,7 +175,7 @@ impl Worker {
         if !Arc::ptr_eq(&applied.announcements, &desired.announcements) {
             self.announcer.handle(now, Input::Announce((*desired.announcements).clone()));
         }
-        // After the announcements, so that no address is announced anew that is given up.
+        // After the announcements, so that an address that was given up is not announced again.
         if applied.confirmed < self.stalls && desired.confirmed >= self.stalls {
             self.announcer.handle(now, Input::Confirmed);
         }
@@ -214,7 +217,7 @@ impl Worker {
     }
 
     /// Carries out the outputs of the announcer until there are no more.
-    fn act(&mut self, now: Instant) {
+    fn handle_outputs(&mut self, now: Instant) {
         loop {
             let Some(output) = self.announcer.poll() else {
                 if self.flush(now) {
@@ -261,7 +264,7 @@ impl Worker {
         let (mut sent, mut dropped, mut events) = (Vec::new(), Vec::new(), Vec::new());
         let Self { sockets, announcer, watchdog, .. } = self;
         for (&(index, family), socket) in sockets {
-            // A standstill is looked into before another frame is sent.
+            // After a stall, no frame is sent until the stall has been handled.
             let current = |transmit: &_| !watchdog.is_late() && announcer.is_current(transmit);
             let event = socket.flush(now, current, &mut sent, &mut dropped);
             events.extend(event.map(|event| Input::Socket { index, family, event }));
@@ -323,7 +326,7 @@ impl Worker {
         }));
     }
 
-    /// Number that changes whenever more than counters does.
+    /// Number that changes whenever anything but a counter changes.
     fn revision(&self) -> u64 {
         self.announcer.revision() + self.socket_revision
     }

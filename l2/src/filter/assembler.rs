@@ -8,9 +8,9 @@
 use super::{BpfInstruction, code};
 
 /// Farthest target of a conditional jump, less the one instruction that reaching the other target may insert.
-const REACH: usize = 254;
+const MAX_JUMP: usize = 254;
 
-/// A place in the program, counted from its end.
+/// A position in the program, counted from its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Label(usize);
 
@@ -34,11 +34,11 @@ impl Assembler {
         self.push(BpfInstruction { code, jt: 0, jf: 0, k: offset })
     }
 
-    /// Compares and goes on at `yes` or `no`. Both labels are moved to the stepping stone if one was needed, so that the
-    /// next jump to the same place can use it too.
+    /// Compares and goes on at `yes` or `no`. A label that needed a trampoline is moved to it, so that the next jump to
+    /// the same target can use it too.
     pub(super) fn branch(&mut self, code: u16, k: u32, yes: &mut Label, no: &mut Label) -> Label {
-        self.approach(yes);
-        self.approach(no);
+        self.bring_in_range(yes);
+        self.bring_in_range(no);
         let (jt, jf) = (self.distance(*yes), self.distance(*no));
         self.push(BpfInstruction {
             code,
@@ -59,8 +59,8 @@ impl Assembler {
         self.reversed.len() - label.0 - 1
     }
 
-    fn approach(&mut self, label: &mut Label) {
-        if self.distance(*label) > REACH {
+    fn bring_in_range(&mut self, label: &mut Label) {
+        if self.distance(*label) > MAX_JUMP {
             *label = self.jump(*label);
         }
     }

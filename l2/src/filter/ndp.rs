@@ -8,9 +8,9 @@
 //!                                    -> drop
 //! ```
 //!
-//! A program compares 32 bits at a time. So it folds the target into 32 bits ([`fold`]) and looks those up as with IPv4:
-//! one foreign address in some millions passes, and is sorted out in user space. The fold adds the last word unchanged,
-//! so that a gapless pool is a gapless range.
+//! A program compares 32 bits at a time. So it folds the target into 32 bits ([`fold`]) and looks those up as with
+//! IPv4: one foreign address in a few million passes, and is dropped in user space. The fold adds the last word
+//! unchanged, so that a gapless pool is a gapless range.
 
 use std::net::Ipv6Addr;
 
@@ -30,10 +30,10 @@ const MAX_HOPS: u32 = 255;
 const SOLICITATION: u32 = 135;
 const ADVERTISEMENT: u32 = 136;
 
-/// Odd, with ones and zeros all over: the 32 bits of the golden ratio.
+/// Multiplier of the fold: odd and with well-mixed bits (the golden ratio in 32 bits).
 const FACTOR: u32 = 0x9e37_79b1;
 
-/// The words of `address` as coefficients of a polynomial, at [`FACTOR`].
+/// Hashes `address` into 32 bits: evaluates the polynomial whose coefficients are its four words at [`FACTOR`].
 pub(super) fn fold(address: Ipv6Addr) -> u32 {
     let bits = u128::from(address);
     let words = [96, 64, 32, 0].map(|shift| u32::try_from((bits >> shift) & u128::from(u32::MAX)).unwrap_or_default());

@@ -8,13 +8,12 @@
 //! | [`reply`] | requester | reply | requester | requester |
 //! | [`probe`] | broadcast | request | zero | VIP |
 //!
-//! The sender fields hold the own hardware address and the VIP; a probe has 0.0.0.0 instead of the VIP, so that no neighbour
-//! learns from it (RFC 5227 §2.1.1). The announcement is that of RFC 5227 §2.3. The gratuitous reply is that of RFC 5944
-//! §4.6 with the own address as target, because Linux takes a reply as gratuitous only then and otherwise keeps an entry
-//! younger than its lock time of one second.
+//! The sender fields hold this node's hardware address and the VIP; a probe has 0.0.0.0 instead of the VIP, so that no
+//! neighbour learns from it (RFC 5227 §2.1.1). The announcement is that of RFC 5227 §2.3. The gratuitous reply is that
+//! of RFC 5944 §4.6 with this node's hardware address as target, because Linux takes a reply as gratuitous only then
+//! and otherwise keeps an entry younger than its lock time of one second.
 //!
-//! Frames are padded with zeros to [`FRAME_LEN`], the Ethernet minimum without checksum, so that drivers that do not pad
-//! need not.
+//! Frames are padded with zeros to [`FRAME_LEN`], the Ethernet minimum without checksum, since some drivers do not pad.
 
 use std::net::Ipv4Addr;
 
@@ -55,7 +54,7 @@ pub struct ArpFrame {
     pub target_ip: Ipv4Addr,
 }
 
-/// Reason why bytes are no [`ArpFrame`].
+/// Reason why bytes are not a valid [`ArpFrame`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ArpError {
     /// The frame ends before the packet does.
@@ -78,8 +77,8 @@ pub enum ArpError {
         /// `ar$pln`
         protocol_len: u8,
     },
-    /// No station sends from such an address, and a reply to it would reach all stations.
-    #[error("sender hardware address {0} is not that of a station")]
+    /// The sender hardware address is zero or multicast; a reply to it would reach all hosts.
+    #[error("sender hardware address {0} is not a unicast address")]
     SenderHardware(MacAddr),
 }
 

@@ -36,7 +36,7 @@ const MESSAGE_LEN: usize = 24;
 /// Length in bytes of an option with an Ethernet address.
 const LINK_LAYER_OPTION_LEN: usize = 8;
 
-/// Hop limit that no router can leave on a packet, so that its sender is on this link (RFC 4861 §11.2).
+/// Hop limit that proves that the sender is on this link, since every router decrements it (RFC 4861 §11.2).
 const HOP_LIMIT: u8 = 255;
 
 const SOLICITATION: u8 = 135;
@@ -85,7 +85,7 @@ pub struct NdpFrame {
     pub link_layer: Option<MacAddr>,
 }
 
-/// Reason why bytes are no [`NdpFrame`].
+/// Reason why bytes are not a valid [`NdpFrame`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NdpError {
     /// The frame ends before the message does.
@@ -116,17 +116,17 @@ pub enum NdpError {
     /// The checksum is wrong.
     #[error("the checksum is wrong")]
     Checksum,
-    /// A group has no hardware address to ask for.
-    #[error("target {0} is a group")]
+    /// The target is a multicast address, which cannot be resolved.
+    #[error("target {0} is a multicast address")]
     Target(Ipv6Addr),
     /// An option without length, longer than the message, or with an address that is not Ethernet's.
     #[error("option of type {0} has a wrong length")]
     Option(u8),
-    /// No station sends from such an address, and an answer to it would reach all stations.
-    #[error("hardware address {0} is not that of a station")]
+    /// The sender's hardware address is zero or multicast; an answer to it would reach all hosts.
+    #[error("hardware address {0} is not a unicast address")]
     SenderHardware(MacAddr),
-    /// A group sends nothing.
-    #[error("source {0} is a group")]
+    /// The source is a multicast address.
+    #[error("source {0} is a multicast address")]
     Source(Ipv6Addr),
     /// A probe that is not sent to the solicited-node group, or that has a hardware address (RFC 4861 §7.1.1).
     #[error("a solicitation from :: must go to a solicited-node group and have no link-layer address")]
@@ -235,8 +235,8 @@ impl NdpFrame {
         }
         let checksum = Icmpv6Packet::new(&message)
             .map(|packet| icmpv6::checksum(&packet, &self.source_ip, &self.destination_ip).to_be_bytes());
-        if let (Some(place), Some(checksum)) = (message.get_mut(2..4), checksum) {
-            place.copy_from_slice(&checksum);
+        if let (Some(field), Some(checksum)) = (message.get_mut(2..4), checksum) {
+            field.copy_from_slice(&checksum);
         }
         let mut frame = vec![0; ETHERNET_LEN + IPV6_LEN];
         let (header, packet) = frame.split_at_mut(ETHERNET_LEN);
@@ -328,8 +328,8 @@ pub fn probe(mac: MacAddr, vip: Ipv6Addr) -> NdpFrame {
     }
 }
 
-/// Solicitation from `source` that finds out whether the node that had `vip` answers for it still: by unicast, so that the answer
-/// differs from an announcement.
+/// Solicitation from `source` that finds out whether the node that had `vip` still answers for it. Unlike the answer to
+/// a probe, the answer is unicast, and so differs from an announcement.
 pub fn solicitation(mac: MacAddr, source: Ipv6Addr, vip: Ipv6Addr) -> NdpFrame {
     NdpFrame { source_ip: source, link_layer: Some(mac), ..probe(mac, vip) }
 }

@@ -1,4 +1,4 @@
-//! An announcer that is fed with them.
+//! Feeds mutated frames to an announcer.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,8 +12,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::corpus::{LOST, OWN, PEER, corpus, mutated, v4, v6};
 
-/// Answers, reports and what a frame may start: no frame leads to more.
-const MOST_OUTPUTS: usize = 4;
+/// Maximum number of outputs for one frame: answers, reports and what the frame may trigger.
+const MAX_OUTPUTS: usize = 4;
 
 /// Addresses 1 to 3 of each family are announced, 3 for the first time; 4 is watched, 5 is neither.
 fn announcements() -> Vec<Announcement> {
@@ -22,13 +22,13 @@ fn announcements() -> Vec<Announcement> {
 }
 
 /// An announcer, its sockets and the time.
-struct Fuzzed {
+struct Target {
     announcer: Announcer,
     now: Instant,
     announced: BTreeSet<IpAddr>,
 }
 
-impl Fuzzed {
+impl Target {
     fn handle(&mut self, input: Input<'_>) -> Vec<Output> {
         self.announcer.handle(self.now, input);
         self.settle()
@@ -51,7 +51,7 @@ impl Fuzzed {
     }
 
     fn check(&self, index: u32, bytes: &[u8], outputs: &[Output]) {
-        assert!(outputs.len() <= MOST_OUTPUTS, "{} outputs", outputs.len());
+        assert!(outputs.len() <= MAX_OUTPUTS, "{} outputs", outputs.len());
         for output in outputs {
             match output {
                 Output::Send(transmit) => {
@@ -84,10 +84,10 @@ impl Fuzzed {
 }
 
 #[expect(clippy::disallowed_methods, reason = "an arbitrary origin for virtual time")]
-fn fuzzed(seed: u64) -> Fuzzed {
+fn fuzzed(seed: u64) -> Target {
     let announced = announcements().into_iter().map(|announcement| announcement.vip).collect();
     let announcer = Announcer::new(Config { seed, ..Config::default() });
-    let mut fuzzed = Fuzzed { announcer, now: Instant::now(), announced };
+    let mut fuzzed = Target { announcer, now: Instant::now(), announced };
     let interface = |n: u32| Interface {
         name: format!("eth{n}"),
         index: 2 + n,

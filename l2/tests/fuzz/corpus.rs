@@ -1,4 +1,4 @@
-//! Frames, and how they are spoilt.
+//! The corpus of frames, and its mutations.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 pub(crate) const OWN: [MacAddr; 2] = [MacAddr(2, 0, 0, 0, 0, 1), MacAddr(2, 0, 0, 0, 0, 2)];
 pub(crate) const PEER: MacAddr = MacAddr(2, 0, 0, 0, 0, 3);
 pub(crate) const LOST: MacAddr = MacAddr(2, 0, 0, 0, 0, 5);
-pub(crate) const STRANGER: MacAddr = MacAddr(2, 0, 0, 0, 0, 4);
+pub(crate) const OTHER_HOST: MacAddr = MacAddr(2, 0, 0, 0, 0, 4);
 
 pub(crate) fn v4(last: u8) -> Ipv4Addr {
     Ipv4Addr::new(192, 0, 2, last)
@@ -24,7 +24,7 @@ pub(crate) fn v6(last: u16) -> Ipv6Addr {
 /// Well-formed frames of every kind, for every address, from every station.
 pub(crate) fn corpus() -> Vec<Vec<u8>> {
     let mut frames = Vec::new();
-    for mac in [OWN[0], PEER, LOST, STRANGER] {
+    for mac in [OWN[0], PEER, LOST, OTHER_HOST] {
         for n in 1..=5_u8 {
             let (old, new) = (v4(n), v6(n.into()));
             let request = ArpFrame { target_ip: old, ..arp::announcement(mac, v4(200)) };
@@ -56,8 +56,8 @@ pub(crate) fn corpus() -> Vec<Vec<u8>> {
     frames
 }
 
-/// Makes the checksum of an ICMPv6 message right, so that what is behind it is looked at.
-fn mend(frame: &mut [u8]) {
+/// Recomputes the checksum of an ICMPv6 message, so that the later checks run.
+fn fix_checksum(frame: &mut [u8]) {
     if frame.len() < 78 || frame[12..14] != [0x86, 0xdd] {
         return;
     }
@@ -76,7 +76,7 @@ fn mend(frame: &mut [u8]) {
     frame[56..58].copy_from_slice(&checksum.to_be_bytes());
 }
 
-/// A frame of the corpus, spoilt in some ways.
+/// A frame of the corpus with random mutations.
 pub(crate) fn mutated(corpus: &[Vec<u8>], rng: &mut StdRng) -> Vec<u8> {
     let mut frame = corpus[rng.random_range(0..corpus.len())].clone();
     for _ in 0..rng.random_range(0..4) {
@@ -97,7 +97,7 @@ pub(crate) fn mutated(corpus: &[Vec<u8>], rng: &mut StdRng) -> Vec<u8> {
         }
     }
     if rng.random() {
-        mend(&mut frame);
+        fix_checksum(&mut frame);
     }
     frame
 }

@@ -23,7 +23,7 @@ fn address_that_a_host_holds_is_reported_and_left_to_it_until_it_is_gone() {
         client.add_address("2001:db8::3/64");
         client.ask(&VIPS);
         for vip in VIPS {
-            eventually("the client knows the other", || client.believes(vip, other.mac)).await;
+            eventually("the client knows the other", || client.has_neighbour(vip, other.mac)).await;
         }
         let announcer = a.announcer();
         announcer.handle.announce(fresh(0));
@@ -40,13 +40,13 @@ fn address_that_a_host_holds_is_reported_and_left_to_it_until_it_is_gone() {
             })
             .await;
         for vip in VIPS {
-            eventually("announced", || client.believes(vip, a.mac)).await;
+            eventually("announced", || client.has_neighbour(vip, a.mac)).await;
         }
     });
 }
 
 #[test]
-fn address_that_a_host_holds_is_announced_where_the_operator_wants_it() {
+fn address_that_a_host_holds_is_announced_if_so_configured() {
     run(async {
         let mut lab = Lab::new();
         let (a, other) = (lab.host("a", None), lab.host("other", Some("192.0.2.100/24")));

@@ -48,16 +48,16 @@ fn entries_of_a_client_move_to_the_new_owner_reachable_or_stale() {
         let (a, b) = (lab.host("a", None), lab.host("b", None));
         let client = lab.host("client", Some(client));
         let announcers = [(a.announcer(), &a), (b.announcer(), &b)];
-        // Nothing makes the client ask: only what the new owner says of its own accord can move an entry.
+        // Nothing makes the client ask: only the new owner's gratuitous frames can move an entry.
         for (round, state) in ["reachable", "stale", "delay", "stale", "reachable"].into_iter().enumerate() {
             let (old, old_host) = &announcers[round % 2];
             let (new, new_host) = &announcers[(round + 1) % 2];
             old.announce(&[vip]).await;
             old.announce::<IpAddr>(&[]).await;
             client.ip(&format!("neigh replace {vip} lladdr {} nud {state} dev eth0", old_host.mac));
-            assert!(client.believes(vip, old_host.mac));
+            assert!(client.has_neighbour(vip, old_host.mac));
             new.announce(&[vip]).await;
-            eventually(state, || client.believes(vip, new_host.mac)).await;
+            eventually(state, || client.has_neighbour(vip, new_host.mac)).await;
         }
     });
 }
@@ -73,7 +73,7 @@ fn requests_are_answered_for_owned_addresses_only_and_after_the_end_for_none() {
         announcer.handle.watch(BTreeSet::from([other]));
         announcer.announce(&[vip]).await;
         client.ask(&[other, vip]);
-        eventually("the owned address is resolved", || client.believes(vip, host.mac)).await;
+        eventually("the owned address is resolved", || client.has_neighbour(vip, host.mac)).await;
         eventually("the other is not", || client.neighbour(other).contains("FAILED")).await;
         let answered = announcer
             .observe("the answer is counted", |observed| {
@@ -100,7 +100,7 @@ fn neighbour_unreachability_probe_is_answered() {
         let announcer = host.announcer();
         announcer.announce(&[vip]).await;
         let before = announcer.handle.observed().borrow().vips[&vip].counters.requests_received;
-        // The kernel is about to look whether the neighbour is still there: by unicast, to the address it knows.
+        // The kernel is about to check whether the neighbour is still there: by unicast, to the address it knows.
         client.ip(&format!("neigh replace {vip} lladdr {} nud probe dev eth0", host.mac));
         eventually("reachable", || client.neighbour(vip).contains("REACHABLE")).await;
         announcer
@@ -121,7 +121,7 @@ fn requests_for_foreign_addresses_do_not_wake_the_process() {
         let foreign: Vec<IpAddr> = (0x200..0x280).map(nth).collect();
         client.ask(&foreign);
         client.ask(&[vip]);
-        eventually("the owned address is resolved", || client.believes(vip, host.mac)).await;
+        eventually("the owned address is resolved", || client.has_neighbour(vip, host.mac)).await;
         assert!(host.statistic("rx_packets") >= before + 129, "every request came to the interface");
         let observed = announcer
             .observe("the request is counted", |observed| observed.vips[&vip].counters.requests_received > 0)
@@ -151,7 +151,7 @@ fn successor_is_reported_for_a_watched_address_and_a_foreign_claim_is_defended_a
 }
 
 #[test]
-fn filter_for_a_thousand_scattered_addresses_is_taken_by_the_kernel_and_exact() {
+fn filter_for_a_thousand_scattered_addresses_is_accepted_by_the_kernel_and_exact() {
     for_each_family(async |Network { client, nth, .. }| {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -165,7 +165,7 @@ fn filter_for_a_thousand_scattered_addresses_is_taken_by_the_kernel_and_exact() 
         client.ask(&between);
         client.ask(&asked);
         for vip in &asked {
-            eventually("every owned address is resolved", || client.believes(*vip, host.mac)).await;
+            eventually("every owned address is resolved", || client.has_neighbour(*vip, host.mac)).await;
         }
         assert!(host.statistic("rx_packets") >= before + 2 * u64::try_from(asked.len()).expect("a few"));
         let observed = announcer
@@ -181,7 +181,7 @@ fn filter_for_a_thousand_scattered_addresses_is_taken_by_the_kernel_and_exact() 
 }
 
 #[test]
-fn gateway_that_nothing_for_everybody_reaches_is_told_in_person() {
+fn gateway_that_gets_no_broadcast_or_multicast_is_updated_by_unicast() {
     for_each_family(async |Network { client, nth, .. }| {
         let (mut lab, vip) = (Lab::new(), nth(100));
         let host = lab.host("a", None);
@@ -193,11 +193,11 @@ fn gateway_that_nothing_for_everybody_reaches_is_told_in_person() {
         announcer.announce(&[vip]).await;
         let observed =
             announcer.observe("the second round", |observed| observed.vips[&vip].counters.gratuitous_sent >= 4).await;
-        assert!(gateway.believes(vip, WRONG_MAC), "broadcasts do not arrive");
+        assert!(gateway.has_neighbour(vip, WRONG_MAC), "broadcasts do not arrive");
         assert_eq!(observed.vips[&vip].counters.gateway_sent, 0);
         announcer.handle.gateways(vec![Gateway { index: host.index(), address, mac: Some(gateway.mac) }]);
         announcer.announce::<IpAddr>(&[]).await;
         announcer.announce(&[vip]).await;
-        eventually("announced", || gateway.believes(vip, host.mac)).await;
+        eventually("announced", || gateway.has_neighbour(vip, host.mac)).await;
     });
 }

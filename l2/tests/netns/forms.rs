@@ -44,7 +44,7 @@ fn each_form_moves_the_entry_of_a_client_by_itself() {
             // More than once: for a second after a change, Linux takes another one from nothing but gratuitous ARP.
             eventually(form, || {
                 socket.send(&frame).expect("it is sent");
-                client.believes(vip, host.mac)
+                client.has_neighbour(vip, host.mac)
             })
             .await;
         }

@@ -20,8 +20,8 @@ fn client(lab: &mut Lab) -> Host {
     client
 }
 
-/// Has the client believe that all of `addresses` are at a station that is not there.
-fn mislead(client: &Host, addresses: &[IpAddr]) {
+/// Points the client's neighbour entries for `addresses` at a MAC address that no host has.
+fn set_wrong_neighbours(client: &Host, addresses: &[IpAddr]) {
     let commands: Vec<String> = addresses
         .iter()
         .map(|address| format!("neigh replace {address} lladdr {WRONG_MAC} nud reachable dev eth0\n"))
@@ -30,7 +30,7 @@ fn mislead(client: &Host, addresses: &[IpAddr]) {
 }
 
 #[test]
-fn new_hardware_address_is_told_at_once() {
+fn new_hardware_address_is_announced_at_once() {
     run(async {
         let mut lab = Lab::new();
         let mut host = lab.host("a", None);
@@ -39,21 +39,21 @@ fn new_hardware_address_is_told_at_once() {
         announcer.announce(&VIPS).await;
         host.mac = MacAddr(2, 0xfe, 0xff, 0, 0, 1);
         host.ip(&format!("link set eth0 address {}", host.mac));
-        mislead(&client, &VIPS);
+        set_wrong_neighbours(&client, &VIPS);
         announcer.handle.interfaces(vec![host.interface()]);
         for vip in VIPS {
-            eventually("announced", || client.believes(vip, host.mac)).await;
+            eventually("announced", || client.has_neighbour(vip, host.mac)).await;
             client.ip(&format!("neigh del {vip} dev eth0"));
         }
         client.ask(&VIPS);
         for vip in VIPS {
-            eventually("answered", || client.believes(vip, host.mac)).await;
+            eventually("answered", || client.has_neighbour(vip, host.mac)).await;
         }
     });
 }
 
 #[test]
-fn carrier_that_is_lost_and_found_is_announced_on_anew() {
+fn addresses_are_announced_again_when_the_carrier_returns() {
     run(async {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -63,17 +63,17 @@ fn carrier_that_is_lost_and_found_is_announced_on_anew() {
         host.cable(&lab, "down");
         announcer.handle.interfaces(vec![Interface { up: false, ..host.interface() }]);
         announcer.observe("withdrawn", |observed| observed.vips.values().all(|vip| vip.interfaces.is_empty())).await;
-        mislead(&client, &VIPS);
+        set_wrong_neighbours(&client, &VIPS);
         host.cable(&lab, "up");
         announcer.handle.interfaces(vec![host.interface()]);
         for vip in VIPS {
-            eventually("announced", || client.believes(vip, host.mac)).await;
+            eventually("announced", || client.has_neighbour(vip, host.mac)).await;
         }
     });
 }
 
 #[test]
-fn renamed_interface_goes_on_and_is_found_by_its_new_name() {
+fn renamed_interface_keeps_announcing_and_is_found_by_its_new_name() {
     run(async {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -88,7 +88,7 @@ fn renamed_interface_goes_on_and_is_found_by_its_new_name() {
             })
             .await;
         let old = host.interface();
-        mislead(&client, &VIPS);
+        set_wrong_neighbours(&client, &VIPS);
         host.ip("link set eth0 down");
         host.ip("link set eth0 name uplink");
         host.ip("link set uplink up");
@@ -99,7 +99,7 @@ fn renamed_interface_goes_on_and_is_found_by_its_new_name() {
             })
             .await;
         for vip in VIPS {
-            eventually("announced", || client.believes(vip, host.mac)).await;
+            eventually("announced", || client.has_neighbour(vip, host.mac)).await;
         }
     });
 }
@@ -122,7 +122,7 @@ fn two_hundred_addresses_of_each_family_move_at_once() {
             })
             .filter(|vip| *vip != IpAddr::V4(Ipv4Addr::new(10, 77, 0, 0)))
             .collect();
-        mislead(&client, &vips);
+        set_wrong_neighbours(&client, &vips);
         announcer.announce(&vips).await;
         eventually("every entry moves", || {
             let entries = client.ip("-4 neigh show dev eth0") + &client.ip("-6 neigh show dev eth0");
@@ -153,8 +153,8 @@ fn settings_of_the_kernel_are_read_where_they_count() {
         host.sysctl("net.ipv4.conf.eth0.forwarding", "0");
         host.sysctl("net.ipv4.conf.all.proxy_arp", "1");
         host.sysctl("net.ipv6.conf.eth0.disable_ipv6", "1");
-        // kube-proxy creates this interface in IPVS mode. Another kind, which every kernel has, does here: only the
-        // name matters.
+        // kube-proxy creates this interface in IPVS mode. A bridge, which every kernel supports, is enough here: only
+        // the name matters.
         host.ip("link add kube-ipvs0 type bridge");
         let expected = [SysctlKind::StrictArp, SysctlKind::ProxyArp, SysctlKind::Forwarding, SysctlKind::Ipv6Disabled];
         assert_eq!(found(), expected);

@@ -145,7 +145,7 @@ impl Host {
         command
     }
 
-    /// Plugs the cable out at the switch, or in again.
+    /// Sets the host's port on the switch down or up.
     pub(crate) fn cable(&self, lab: &Lab, state: &str) {
         command("ip", &["-n", &format!("{}-switch", lab.prefix), "link", "set", &self.port, state]);
     }
@@ -203,12 +203,12 @@ impl Host {
         self.ip(&format!("neigh show {} dev eth0", address.into()))
     }
 
-    /// Whether the client believes that `address` is at `mac`.
-    pub(crate) fn believes(&self, address: impl Into<IpAddr>, mac: MacAddr) -> bool {
+    /// Whether the client's neighbour table maps `address` to `mac`.
+    pub(crate) fn has_neighbour(&self, address: impl Into<IpAddr>, mac: MacAddr) -> bool {
         self.neighbour(address).contains(&mac.to_string())
     }
 
-    /// Makes the kernel ask for each of `addresses`, by sending something to it.
+    /// Makes the kernel resolve each of `addresses`, by sending something to it.
     pub(crate) fn ask<T: Into<IpAddr> + Copy + Sync>(&self, addresses: &[T]) {
         self.inside(|| {
             let bind = |address| UdpSocket::bind(address).expect("a socket");
@@ -216,7 +216,7 @@ impl Host {
             for address in addresses {
                 let address: IpAddr = (*address).into();
                 let socket = if address.is_ipv4() { &v4 } else { &v6 };
-                // A full neighbour queue or an earlier failure is no matter: the request is out.
+                // A full neighbour queue or an earlier failure does not matter: the request was sent.
                 drop(socket.send_to(b"?", (address, 9)));
             }
         });
@@ -227,7 +227,7 @@ impl Host {
         self.announcer_with(Config::default())
     }
 
-    /// One with a configuration of its own.
+    /// An announcer on `eth0` with this configuration.
     pub(crate) fn announcer_with(&self, config: Config) -> Announcer {
         let (handle, claims) = self.inside(|| spawn(config)).expect("an announcer");
         handle.interfaces(vec![self.interface()]);

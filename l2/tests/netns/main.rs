@@ -1,5 +1,5 @@
 //! The announcer against real kernels: announcers and a client on a bridge, each in a network namespace of its own.
-//! Skipped, and saying so, without the rights to make namespaces.
+//! Skipped with a message without the privileges to create namespaces.
 
 #[cfg(test)]
 mod detection;
@@ -31,7 +31,7 @@ const VIP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);
 const WRONG_MAC: MacAddr = MacAddr(2, 0, 0, 0, 0, 0x99);
 
 #[test]
-fn interface_that_goes_down_and_up_is_announced_anew() {
+fn interface_that_goes_down_and_up_is_announced_again() {
     run(async {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -59,7 +59,7 @@ fn interface_that_goes_down_and_up_is_announced_anew() {
             if reported {
                 announcer.handle.interfaces(vec![host.interface()]);
             }
-            eventually("announced again", || client.believes(VIP, host.mac)).await;
+            eventually("announced again", || client.has_neighbour(VIP, host.mac)).await;
             announcer
                 .observe("no error is left", |observed| {
                     observed.interfaces.get("eth0").is_some_and(|status| status.open && status.error.is_none())
@@ -70,7 +70,7 @@ fn interface_that_goes_down_and_up_is_announced_anew() {
 }
 
 #[test]
-fn interface_that_is_replaced_is_announced_on_with_its_new_index_and_address() {
+fn replaced_interface_announces_with_its_new_index_and_address() {
     run(async {
         let mut lab = Lab::new();
         let mut host = lab.host("a", None);
@@ -88,10 +88,10 @@ fn interface_that_is_replaced_is_announced_on_with_its_new_index_and_address() {
         lab.attach(&mut host);
         assert_ne!((old_mac, old_index), (host.mac, host.index()));
         announcer.handle.interfaces(vec![host.interface()]);
-        eventually("announced with the new address", || client.believes(VIP, host.mac)).await;
+        eventually("announced with the new address", || client.has_neighbour(VIP, host.mac)).await;
         client.ip(&format!("neigh del {VIP} dev eth0"));
         client.ask(&[VIP]);
-        eventually("answered with the new address", || client.believes(VIP, host.mac)).await;
+        eventually("answered with the new address", || client.has_neighbour(VIP, host.mac)).await;
     });
 }
 
@@ -110,7 +110,7 @@ fn peer_is_reported_and_not_defended_against() {
 }
 
 #[test]
-fn filter_that_the_kernel_has_no_memory_for_gives_way_to_a_smaller_one() {
+fn filter_that_the_kernel_has_no_memory_for_is_replaced_by_a_smaller_one() {
     run(async {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -128,7 +128,7 @@ fn filter_that_the_kernel_has_no_memory_for_gives_way_to_a_smaller_one() {
         client.ask(&between);
         client.ask(&[last, first]);
         for vip in [first, last] {
-            eventually("resolved", || client.believes(vip, host.mac)).await;
+            eventually("resolved", || client.has_neighbour(vip, host.mac)).await;
         }
         let observed = announcer
             .observe("no error is left, both requests are counted", |observed| {

@@ -12,7 +12,7 @@ const VIP: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x100);
 const OTHER: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x101);
 
 #[test]
-fn host_that_wants_the_address_for_itself_is_told_that_it_is_taken() {
+fn duplicate_address_detection_of_another_host_fails_for_an_announced_address() {
     run(async {
         let mut lab = Lab::new();
         let host = lab.host("a", None);
@@ -56,10 +56,10 @@ fn node_without_ipv6_of_its_own_announces_and_answers_all_the_same() {
         let announcer = host.announcer();
         client.ip(&format!("neigh replace {VIP} lladdr {} nud stale dev eth0", MacAddr(2, 0, 0, 0, 0, 0x99)));
         announcer.announce(&[VIP]).await;
-        eventually("announced", || client.believes(VIP, host.mac)).await;
+        eventually("announced", || client.has_neighbour(VIP, host.mac)).await;
         client.ip(&format!("neigh del {VIP} dev eth0"));
         client.ask(&[VIP]);
-        eventually("answered", || client.believes(VIP, host.mac)).await;
+        eventually("answered", || client.has_neighbour(VIP, host.mac)).await;
         // With IPv6 it gets a link-local address, and reports its groups from there.
         host.sysctl("net.ipv6.conf.eth0.disable_ipv6", "0");
         eventually("an address", || host.interface().link_local.is_some()).await;

@@ -1,4 +1,4 @@
-//! A process that is stopped and goes on (`SIGSTOP`, `SIGCONT`) does not answer what was asked meanwhile.
+//! A process that is stopped and resumed (`SIGSTOP`, `SIGCONT`) does not answer the requests that arrived meanwhile.
 
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,14 +14,14 @@ use crate::lab::{Host, Lab, eventually, run};
 
 const VIP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);
 
-/// Less than the three seconds after which the client's kernel gives up asking, more than a busy machine delays a thread
-/// for. Should it do so nevertheless, that is confirmed like the other.
+/// Less than the three seconds after which the client's kernel gives up asking, more than a busy machine delays a
+/// thread for. If such a delay happens anyway, it is confirmed like the intended stall.
 const TOLERANCE: Duration = Duration::from_secs(1);
 
 /// Mark of the lines of the process under test, to tell them from those of the test harness.
 const MARK: &str = "announcer:";
 
-/// Tells the process under test which interface is its own.
+/// Environment variable that names the interface of the process under test.
 const INTERFACE: &str = "FERROLB_TEST_INTERFACE";
 
 /// The process under test: carries out a command per line, and answers each with its state.
@@ -42,7 +42,7 @@ fn process_under_test() {
                 let stalls = observed.borrow().stalls;
                 handle.confirm(stalls);
             }
-            // Like a caller that does not know of the standstill.
+            // Like a caller that does not know of the stall.
             "announce" => handle.announce(vec![Announcement::everywhere(VIP.into())]),
             _ => {}
         }
@@ -83,16 +83,17 @@ impl Process {
 
     fn command(&mut self, command: &str) -> State {
         writeln!(self.input, "{command}").expect("it reads");
-        let said = self.output.find_map(|line| line.expect("text").split_once(MARK).map(|(_, said)| said.to_owned()));
-        let said = said.expect("it lives");
-        let words: Vec<&str> = said.split_whitespace().collect();
-        let [stalls, stalled, announced] = words[..] else { panic!("{said}") };
+        let reply =
+            self.output.find_map(|line| line.expect("text").split_once(MARK).map(|(_, reply)| reply.to_owned()));
+        let reply = reply.expect("the process is running");
+        let words: Vec<&str> = reply.split_whitespace().collect();
+        let [stalls, stalled, announced] = words[..] else { panic!("{reply}") };
         State { stalls: stalls.parse().expect("a number"), stalled: stalled == "true", announced: announced == "true" }
     }
 
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.child.id().try_into().expect("a process id"));
-        kill(pid, signal).expect("it lives");
+        kill(pid, signal).expect("the process is running");
     }
 }
 
@@ -113,7 +114,7 @@ fn process_that_was_stopped_answers_nothing_until_ownership_is_confirmed() {
         let mut process = Process::start(&host);
         eventually("announced", || process.command("confirm").announced).await;
         client.ask(&[VIP]);
-        eventually("answered", || client.believes(VIP, host.mac)).await;
+        eventually("answered", || client.has_neighbour(VIP, host.mac)).await;
 
         let before = process.command("").stalls;
         process.signal(Signal::SIGSTOP);
@@ -121,13 +122,13 @@ fn process_that_was_stopped_answers_nothing_until_ownership_is_confirmed() {
         client.ask(&[VIP]);
         eventually("no answer", || client.neighbour(VIP).contains("FAILED")).await;
         process.signal(Signal::SIGCONT);
-        eventually("the standstill is noticed", || process.command("").stalls > before).await;
+        eventually("the stall is noticed", || process.command("").stalls > before).await;
         let state = process.command("announce");
         assert!(state.stalled && !state.announced, "{state:?}");
-        // The requests that waited were discarded before the standstill was published: an answer would be here.
-        assert!(!client.believes(VIP, host.mac));
+        // The requests that waited were discarded before the stall was published: an answer would be here.
+        assert!(!client.has_neighbour(VIP, host.mac));
 
-        // A request after the standstill is not answered either.
+        // A request after the stall is not answered either.
         client.ip(&format!("neigh del {VIP} dev eth0"));
         client.ask(&[VIP]);
         eventually("no answer yet", || client.neighbour(VIP).contains("FAILED")).await;
@@ -137,7 +138,7 @@ fn process_that_was_stopped_answers_nothing_until_ownership_is_confirmed() {
         eventually("announced again", || process.command("confirm").announced).await;
         client.ip(&format!("neigh del {VIP} dev eth0"));
         client.ask(&[VIP]);
-        eventually("answered again", || client.believes(VIP, host.mac)).await;
+        eventually("answered again", || client.has_neighbour(VIP, host.mac)).await;
     });
 }
 
@@ -150,7 +151,7 @@ fn announcer_that_is_silenced_answers_nothing_until_ownership_is_confirmed() {
         let announcer = host.announcer();
         announcer.announce(&[VIP]).await;
         client.ask(&[VIP]);
-        eventually("answered", || client.believes(VIP, host.mac)).await;
+        eventually("answered", || client.has_neighbour(VIP, host.mac)).await;
 
         announcer.handle.silencer()();
         let stalls = announcer.observe("silent", |observed| observed.stalled).await.stalls;
@@ -162,6 +163,6 @@ fn announcer_that_is_silenced_answers_nothing_until_ownership_is_confirmed() {
         announcer.handle.confirm(stalls);
         announcer.observe("announced again", |observed| !observed.stalled).await;
         client.ask(&[VIP]);
-        eventually("answered again", || client.believes(VIP, host.mac)).await;
+        eventually("answered again", || client.has_neighbour(VIP, host.mac)).await;
     });
 }

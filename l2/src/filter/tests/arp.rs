@@ -1,4 +1,4 @@
-//! ARP.
+//! Tests of the ARP filter.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

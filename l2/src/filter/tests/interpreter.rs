@@ -1,5 +1,5 @@
-//! A second opinion for tests: runs the subset of classic BPF used here as the kernel's documentation describes it, and
-//! checks what the kernel's verifier checks (`bpf_check_classic`).
+//! Reference interpreter for tests: runs the subset of classic BPF used here as the kernel's documentation describes
+//! it, and checks what the kernel's verifier checks (`bpf_check_classic`).
 
 use super::super::{BpfInstruction, MAX_INSTRUCTIONS, PACKET_TYPE, code};
 

@@ -1,4 +1,4 @@
-//! NDP.
+//! Tests of the NDP filter.
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;

@@ -123,7 +123,7 @@ fn other_hardware_protocols_and_lengths_are_refused() {
 }
 
 #[test]
-fn sender_that_is_no_station_is_refused() {
+fn sender_that_is_not_unicast_is_refused() {
     for mac in [MacAddr::zero(), MacAddr::broadcast(), MacAddr(0x01, 0, 0x5e, 0, 0, 1)] {
         let mut frame = REQUEST;
         frame[22..28].copy_from_slice(&mac.octets());
@@ -148,7 +148,7 @@ fn mac() -> impl Strategy<Value = MacAddr> {
 
 proptest! {
     #[test]
-    fn what_is_encoded_is_parsed_again(
+    fn encoding_and_parsing_round_trip(
         source in mac(), destination in mac(), sender_mac in mac(), target_mac in mac(),
         code: u16, sender_ip: Ipv4Addr, target_ip: Ipv4Addr,
     ) {

@@ -10,7 +10,7 @@ const LINK_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0xff, 0xfe00, 0x0
 const VIP: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0x12, 0x3456);
 const CLIENT_IP: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 3);
 
-/// Without its checksum.
+/// An unsolicited advertisement without its checksum.
 #[rustfmt::skip]
 const ANNOUNCEMENT: [u8; 86] = [
     0x33, 0x33, 0, 0, 0, 1,  0x02, 0, 0, 0, 0, 0x0a,  0x86, 0xdd,
@@ -103,7 +103,7 @@ fn padding_after_the_packet_is_no_part_of_it() {
 }
 
 #[test]
-fn other_options_are_passed_over_and_the_first_address_counts() {
+fn other_options_are_skipped_and_the_first_address_counts() {
     let nonce = [14, 1, 1, 2, 3, 4, 5, 6];
     let first = [1, 1, 2, 0, 0, 0, 0, 0x0c];
     let second = [1, 1, 2, 0, 0, 0, 0, 0x0d];
@@ -168,7 +168,7 @@ fn truncated_frames_are_refused_at_every_length() {
 
 proptest! {
     #[test]
-    fn what_is_encoded_is_parsed_again(
+    fn encoding_and_parsing_round_trip(
         target in any::<u128>(), source in any::<u128>(), last in 1_u8..,
         option in any::<bool>(), [router, overriding, solicitation] in any::<[bool; 3]>(),
     ) {

@@ -6,7 +6,7 @@
 //! | [`Session`] | the state machine of one session: states, Poll Sequences, transmission, detection | 6 |
 //! | [`State`], [`Diagnostic`] | session state, and the reason for the last change from Up | 4.1 |
 //! | [`Timers`] | intervals and detection time that both ends have negotiated | 6.8.2 to 6.8.4 |
-//! | `driver::Peer` | address, interface, VRF and hops of a session | RFC 5881, 5883 |
+//! | `driver::Peer` | address, source address, interface and VRF of a session | RFC 5881, 5883 |
 //!
 //! | layer | module |
 //! | --- | --- |

@@ -17,7 +17,8 @@ pub const MULTIHOP_PORT: u16 = 4784;
 /// TTL or hop limit of every packet sent, and of every single-hop packet received (RFC 5881 section 5).
 pub const TTL: u8 = 255;
 
-/// Session state as one end sees it (RFC 5880 section 4.1). Operators see the names: they stay.
+/// Session state as one end sees it (RFC 5880 section 4.1). The names of the variants are shown to operators and must
+/// not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum State {
     /// Held down administratively; says nothing about the path.
@@ -124,7 +125,7 @@ pub struct Packet {
     pub is_final: bool,
     /// C: the sender's BFD does not share the fate of its control plane (RFC 5882 section 4.3).
     pub control_plane_independent: bool,
-    /// D: the sender is in Demand mode and wants no periodic packets while both ends are Up.
+    /// D: the sender is in Demand mode and requests no periodic packets while both ends are Up.
     pub demand: bool,
     /// Detect Mult: lost packets in a row after which the sender is down. Never zero.
     pub detect_multiplier: u8,
@@ -132,11 +133,11 @@ pub struct Packet {
     pub my_discriminator: u32,
     /// Discriminator of the session at the receiver; zero if the sender does not know it.
     pub your_discriminator: u32,
-    /// Interval at which the sender would like to send.
+    /// Desired Min TX Interval: shortest interval at which the sender would like to send.
     pub desired_min_tx: u32,
-    /// Shortest interval at which the sender accepts packets; zero: it wants none.
+    /// Required Min RX Interval: shortest interval at which the sender accepts packets; zero: no periodic packets.
     pub required_min_rx: u32,
-    /// Shortest interval at which the sender loops echo packets back; zero: never.
+    /// Required Min Echo RX Interval: shortest interval at which the sender loops echo packets back; zero: never.
     pub required_min_echo_rx: u32,
 }
 
@@ -167,13 +168,13 @@ pub enum PacketError {
     /// Your Discriminator zero in the state Init or Up.
     #[error("Your Discriminator is 0 in the state Init or Up")]
     YourDiscriminator,
-    /// P and F together, which must not be (RFC 5880 section 6.8.7).
+    /// P and F together, which is forbidden (RFC 5880 section 6.8.7).
     #[error("packet has both Poll and Final")]
     PollAndFinal,
 }
 
 impl Packet {
-    /// Reads the payload of a datagram. Bytes behind the length field's length are ignored.
+    /// Reads the payload of a datagram. Bytes beyond the length in the Length field are ignored.
     ///
     /// # Errors
     /// [`PacketError`] names the rule for which the packet is discarded.
@@ -242,8 +243,8 @@ impl Packet {
             self.required_min_rx,
             self.required_min_echo_rx,
         ];
-        for (place, word) in bytes.chunks_exact_mut(4).zip(words) {
-            place.copy_from_slice(&word.to_be_bytes());
+        for (chunk, word) in bytes.chunks_exact_mut(4).zip(words) {
+            chunk.copy_from_slice(&word.to_be_bytes());
         }
         bytes
     }

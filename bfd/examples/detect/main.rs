@@ -1,8 +1,9 @@
-//! How fast a neighbour is missed, beside FRR's bfdd in the same run, and whether full load makes us see ghosts (needs
-//! root and frr): `detect [TRIALS] [SECONDS OF LOAD]`.
+//! Time to detect a failed neighbour, compared with FRR's bfdd in the same run, and whether full load causes false
+//! failures (needs root and frr): `detect [TRIALS] [SECONDS OF LOAD]`.
 //!
-//! First table: one bfdd has two sessions with the same settings, one with ours and one with another bfdd; it is stopped by
-//! `SIGSTOP`, and both say when they miss it: ours when the watcher of the driver sees it, bfdd by its log.
+//! First table: one bfdd has two sessions with the same settings, one with ferrolb and one with another bfdd. It is
+//! stopped by `SIGSTOP`, and both report when they detect that: ferrolb through the driver's observed state, bfdd in
+//! its log.
 //!
 //! Second table: sessions at once under one busy loop per processor and two more.
 #![expect(clippy::expect_used, reason = "a bench ends where it cannot go on")]
@@ -23,7 +24,7 @@ use ferrolb_bfd::Config;
 use ferrolb_bfd::driver::{Options, Peer};
 use nix::sys::signal::Signal;
 
-use lab::{BFDD, Bfdd, Host, Lab, Ours, config, eventually, run};
+use lab::{BFDD, Bfdd, Driver, Host, Lab, config, eventually, run};
 
 const INTERVALS: [u64; 4] = [300, 100, 50, 20];
 
@@ -41,7 +42,7 @@ fn main() {
     });
 }
 
-fn three(interval: u64) -> Config {
+fn config_with_multiplier_3(interval: u64) -> Config {
     Config { detect_multiplier: 3, ..config(interval) }
 }
 
@@ -55,7 +56,7 @@ fn frr(us: IpAddr, peer: IpAddr, interface: &str, interval: u64) -> String {
     )
 }
 
-/// A cable with the net 10.77.`net`.0/24; the first host is .1, the second .2.
+/// A veth pair with the network 10.77.`net`.0/24; the first host is .1, the second .2.
 fn cable(net: u8, first: &Host, second: &Host) {
     let name = format!("v{net}");
     first.cable(&name, second, &name);
@@ -76,11 +77,11 @@ async fn detect(interval: u64, trials: u32) {
         frr(address(2, 2), address(2, 1), "v2", interval)
     ));
     let (ours, peer) = (ours.ours(), Peer::new(address(1, 2)).from(address(1, 1)));
-    ours.set(&peer, three(interval));
+    ours.set(&peer, config_with_multiplier_3(interval));
     let (mut mine, mut theirs) = (Vec::new(), Vec::new());
     for trial in 1..=u64::from(trials) {
         ours.agreed(&peer, interval, interval).await;
-        other.says("Status: up").await;
+        other.shows("Status: up").await;
         // Past the poll sequences, and not in step with anything.
         thread::sleep(Duration::from_millis(700 + 37 * (trial % 8)));
         let seen = downs(&other).len();
@@ -88,7 +89,7 @@ async fn detect(interval: u64, trials: u32) {
         stopped.signal(Signal::SIGSTOP);
         ours.failed(&peer, trial).await;
         mine.push(at.elapsed().expect("time goes on"));
-        eventually("bfdd misses it", || downs(&other).len() > seen).await;
+        eventually("bfdd detects the failure", || downs(&other).len() > seen).await;
         let day = Duration::from_secs(86_400);
         let since = at.duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let since = Duration::from_nanos(u64::try_from(since.as_nanos() % day.as_nanos()).unwrap_or_default());
@@ -128,7 +129,7 @@ fn row(interval: u64, who: &str, mut times: Vec<Duration>) {
 struct Pair {
     name: &'static str,
     interval: u64,
-    ends: Vec<(Ours, Peer)>,
+    ends: Vec<(Driver, Peer)>,
     _bfdd: Option<Bfdd>,
 }
 
@@ -154,7 +155,7 @@ async fn load(time: Duration) {
             None => bfdd = Some(b.bfdd(&frr(address(net, 2), address(net, 1), &format!("v{net}"), interval))),
         }
         for (end, peer) in &ends {
-            end.set(peer, three(interval));
+            end.set(peer, config_with_multiplier_3(interval));
         }
         pairs.push(Pair { name, interval, ends, _bfdd: bfdd });
     }

@@ -70,7 +70,7 @@ pub(super) fn find<'a>(
     by_discriminator: impl FnOnce(u32) -> Option<&'a Endpoint>,
     all: impl Iterator<Item = (u32, &'a Endpoint)>,
 ) -> Result<(u32, Packet), Discard> {
-    // The cheapest check first: a packet from afar is not even read (RFC 5881 section 5).
+    // The cheapest check first: a packet from beyond the link is not even decoded (RFC 5881 section 5).
     if !info.multihop && info.ttl != Some(TTL) {
         return Err(Discard::Ttl);
     }
@@ -136,7 +136,7 @@ mod tests {
     /// Among sessions with the discriminators 1, 2, ...
     fn found(known: &[Endpoint], bytes: &[u8], info: &PacketInfo<'_>) -> Result<u32, Discard> {
         let all = || (1_u32..).zip(known);
-        let by = |wanted| all().find(|(number, _)| *number == wanted).map(|(_, endpoint)| endpoint);
+        let by = |discriminator| all().find(|(number, _)| *number == discriminator).map(|(_, endpoint)| endpoint);
         find(bytes, info, by, all()).map(|(discriminator, _)| discriminator)
     }
 

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 /// Reason why the driver could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// No thread.
+    /// A thread could not be started.
     #[error("cannot start a thread of BFD")]
     Thread(#[source] io::Error),
-    /// No event descriptor.
-    #[error("cannot create the event descriptor of BFD")]
+    /// The eventfd that wakes the thread could not be created.
+    #[error("cannot create the eventfd of the BFD thread")]
     Waker(#[source] io::Error),
 }
 
@@ -49,10 +49,10 @@ pub enum SocketError {
     /// The interface or source address does not fit the peer.
     #[error("{0}")]
     Misconfigured(&'static str),
-    /// Anything else.
+    /// Any other error of a system call.
     #[error("cannot {operation}: {source}")]
     Socket {
-        /// What failed.
+        /// The operation that failed.
         operation: &'static str,
         /// Error of the system call.
         #[source]

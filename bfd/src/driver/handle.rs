@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::observed::ObservedState;
 use super::peer::{Parameters, Peer};
 
-/// Desired state of the driver: its sessions, and whether it is to stop.
+/// Desired state of the driver: its sessions, and whether it should stop.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Spec {
     pub(super) sessions: Arc<BTreeMap<Peer, Parameters>>,

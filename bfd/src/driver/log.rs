@@ -5,7 +5,7 @@ use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-/// Messages that may wait to be written. The newest are dropped, and counted.
+/// Capacity of the queue. When it is full, new messages are dropped and counted.
 const CAPACITY: usize = 1024;
 
 /// Queue of the thread that writes log messages.
@@ -26,7 +26,7 @@ impl Log {
         Ok(Self { messages, lost: 0 })
     }
 
-    /// Has the thread call `write`, which logs a message.
+    /// Queues `write`, which logs a message, for the log thread.
     pub(super) fn log(&mut self, write: impl FnOnce() + Send + 'static) {
         self.lost += u64::from(self.messages.try_send(Box::new(write)).is_err());
     }

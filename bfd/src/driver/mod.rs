@@ -1,18 +1,19 @@
 //! Sockets, clock and thread around the [sessions](crate::Session).
 //!
-//! One operating system thread with a loop of its own and, where the system grants it, real-time priority: no peer may take
-//! a node for down because its speaker is busy. Desired and observed state are passed as the latest value, never as a queue:
+//! One operating system thread with a loop of its own and, where permitted, real-time priority: no peer should declare
+//! a node down just because its speaker is busy. Desired and observed state are passed as the latest value, never as a
+//! queue:
 //!
 //! ```text
-//!   Handle ──desired sessions──> worker ──Observed──> any number of readers
+//!   Handle ──desired sessions──> worker ──ObservedState──> any number of readers
 //!                                  │ └──messages──> log: a thread that may block
 //!                                  v
 //!                   Session <──> one socket per port, family and VRF to receive, one per session to send
 //! ```
 //!
-//! **Detection counts only packets that were read.** Each turn reads the clock, then all waiting packets, then has the
-//! sessions handle what was due at the time of the clock. So a thread that stood still takes no peer for down whose packets
-//! are there.
+//! **Detection counts only packets that were read.** Each iteration of the loop reads the clock, then all queued
+//! packets, and only then handles the deadlines that were due at that time. So a thread that stalled never declares a
+//! peer down whose packets are waiting in the socket.
 //!
 //! **Accepted packets** (RFC 5881 section 5, RFC 5883): the TTL or hop limit of each packet is checked here, since Linux
 //! enforces `IP_MINTTL` for TCP only. A packet belongs to the session that its Your Discriminator names, else to that of
@@ -52,7 +53,8 @@ use self::handle::Spec;
 use self::log::Log;
 use self::worker::Worker;
 
-/// Above the other real-time threads of the speaker, below those of the kernel for interrupts (50).
+/// `SCHED_FIFO` priority: above the other real-time threads of the speaker, below those of the kernel for interrupts
+/// (50).
 const PRIORITY: i32 = 10;
 
 /// Options of the driver.
@@ -71,7 +73,7 @@ impl Default for Options {
 /// Starts a driver without sessions, in the network namespace of the calling thread.
 ///
 /// # Errors
-/// [`SpawnError`] if the system grants no thread or descriptor; nothing was started then.
+/// [`SpawnError`] if a thread or the eventfd cannot be created; nothing was started then.
 pub fn spawn(options: Options) -> Result<Handle, SpawnError> {
     let waker = EventFd::from_flags(EfdFlags::EFD_NONBLOCK | EfdFlags::EFD_CLOEXEC);
     let waker = Arc::new(waker.map_err(|error| SpawnError::Waker(error.into()))?);
@@ -82,7 +84,7 @@ pub fn spawn(options: Options) -> Result<Handle, SpawnError> {
     thread::Builder::new()
         .name("bfd".to_owned())
         .spawn(move || {
-            worker.realtime = options.realtime && raise();
+            worker.realtime = options.realtime && request_realtime();
             worker.run();
         })
         .map_err(SpawnError::Thread)?;
@@ -90,7 +92,7 @@ pub fn spawn(options: Options) -> Result<Handle, SpawnError> {
 }
 
 /// Requests real-time priority for the calling thread. Returns whether it was granted.
-fn raise() -> bool {
+fn request_realtime() -> bool {
     let priority = ThreadPriority::from_posix(ScheduleParams { sched_priority: PRIORITY });
     let fifo = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::Fifo);
     let raised = set_thread_priority_and_policy(thread_native_id(), priority, fifo);
@@ -108,6 +110,6 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn system(error: nix::Error) -> io::Error {
+fn io_error(error: nix::Error) -> io::Error {
     io::Error::from(error)
 }

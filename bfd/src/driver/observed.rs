@@ -16,7 +16,7 @@ pub struct ObservedState {
     pub discarded: DiscardCounters,
     /// Whether the thread has real-time priority.
     pub realtime: bool,
-    /// Times that the thread woke up so late that the shortest detection time had passed meanwhile.
+    /// Number of times that the thread woke up so late that the shortest detection time had passed meanwhile.
     pub stalls: u64,
     /// Log messages that were lost because the log did not keep up.
     pub unlogged: u64,
@@ -27,7 +27,8 @@ pub struct ObservedState {
 pub struct SessionStatus {
     /// Status of the protocol.
     pub status: Status,
-    /// Whether the session is multihop (RFC 5883). Until the peer is heard, packets are sent both ways in turn.
+    /// Whether the session is multihop (RFC 5883). Until a packet arrives from the peer, packets go alternately to the
+    /// single-hop and the multihop port.
     pub multihop: bool,
     /// Reason why no packets can be sent or received at present.
     pub problem: Option<Arc<SocketError>>,

@@ -7,8 +7,8 @@ use crate::session::Config;
 
 /// Remote end of a BFD session. Sessions with the same address are distinct if source, interface or VRF differ.
 ///
-/// Whether a session is a single hop (RFC 5881) or multihop (RFC 5883) is up to the peer. Routers have different rules: BIRD and Junos go by the
-/// link, FRR by the TTL of the BGP session.
+/// The peer decides whether a session is single-hop (RFC 5881) or multihop (RFC 5883). Routers have different rules:
+/// BIRD and Junos go by the link, FRR by the TTL of the BGP session.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Peer {
     /// Address of the peer. A link-local one (fe80::/10) needs the interface.

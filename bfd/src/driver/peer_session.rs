@@ -10,11 +10,11 @@ use nix::net::if_::if_nametoindex;
 
 use super::demux::{Discard, Endpoint};
 use super::error::SocketError;
+use super::io_error;
 use super::log::Log;
 use super::peer::{Parameters, Peer};
 use super::receiver::ReceiverKey;
 use super::sender::Sender;
-use super::system;
 use crate::session::{DownCause, Input, Output, Session, Status};
 use crate::wire::{LEN, Packet, State};
 
@@ -22,7 +22,8 @@ use crate::wire::{LEN, Packet, State};
 #[derive(Debug)]
 pub(super) struct PeerSession {
     pub(super) endpoint: Endpoint,
-    /// Whether the session is multihop, as the peer has it. Packets are sent both ways in turn while the peer is not heard.
+    /// Whether the session is multihop, which the peer decides. While no packets arrive from the peer, packets go
+    /// alternately to the single-hop and the multihop port.
     pub(super) multihop: bool,
     /// The sockets that receive the packets of the peer: single hop, multihop.
     pub(super) receivers: [ReceiverKey; 2],
@@ -31,7 +32,7 @@ pub(super) struct PeerSession {
     pub(super) error: Option<Arc<SocketError>>,
     /// Whether `error` is that of the receiver.
     receiver_failed: bool,
-    /// Whether the session is not desired any more, and ends once the peer knows.
+    /// Whether the session is no longer desired, and is removed once AdminDown has been signalled.
     pub(super) ending: bool,
     sender: Option<Sender>,
 }
@@ -53,10 +54,11 @@ impl PeerSession {
         session
     }
 
-    /// Handles a packet of the peer. A session that is not up becomes what the packet says: `multihop` or a single hop.
+    /// Handles a packet of the peer. A session that is not up adopts the type of the packet: `multihop` or single-hop.
     ///
     /// # Errors
-    /// The session is up and not of that kind. Else a packet from afar could end a session on the link.
+    /// When the session is up and of the other type. Otherwise a packet from beyond the link could bring down a
+    /// single-hop session.
     pub(super) fn receive(&mut self, now: Instant, multihop: bool, packet: &Packet) -> Result<(), Discard> {
         if self.session.state() == State::Up && multihop != self.multihop {
             return Err(Discard::Mismatched);
@@ -101,9 +103,10 @@ impl PeerSession {
 
     /// Carries out the outputs of the session. Returns whether its state or error changed.
     ///
-    /// `port`: destination of packets; `None`: no answer could be received, and none are sent, as another daemon may have a session of its
-    /// own with the peer. `used_ports`: source ports of other sessions; `receiver_error`: reason why not all packets can be received.
-    pub(super) fn act(
+    /// `port`: destination port; `None` if this host cannot receive on that port. Nothing is sent then, since another
+    /// daemon may have its own session with the peer. `used_ports`: source ports of other sessions; `receiver_error`:
+    /// reason why not all packets can be received.
+    pub(super) fn handle_outputs(
         &mut self,
         port: Option<u16>,
         used_ports: &BTreeSet<u16>,
@@ -136,7 +139,7 @@ impl PeerSession {
         changed
     }
 
-    /// Notes and logs the present error. Returns whether it is another one than before.
+    /// Stores and logs the current error. Returns whether it differs from the previous one.
     fn set_error(&mut self, error: Option<Arc<SocketError>>, log: &mut Log) -> bool {
         let peer = Arc::clone(&self.endpoint.peer);
         match (&self.error, &error) {
@@ -159,7 +162,7 @@ impl PeerSession {
         let sender = if let Some(sender) = &self.sender {
             sender
         } else {
-            self.check()?;
+            self.validate_peer()?;
             let start = self.session.discriminator();
             let Endpoint { peer, interface, .. } = &self.endpoint;
             self.sender.insert(Sender::open(peer, *interface, used_ports, start)?)
@@ -170,17 +173,17 @@ impl PeerSession {
         })
     }
 
-    /// Finds errors in the configuration of the peer that no socket could have.
-    fn check(&self) -> Result<(), SocketError> {
+    /// Checks the peer's configuration for errors with which no socket can be opened.
+    fn validate_peer(&self) -> Result<(), SocketError> {
         let Peer { address, source, interface, .. } = &*self.endpoint.peer;
         let link_local = matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
         if source.is_some_and(|source| source.is_ipv4() != address.is_ipv4()) {
             return Err(SocketError::Misconfigured("the source address and the peer's are of different families"));
         }
         match interface {
-            None if link_local => Err(SocketError::Misconfigured("a link-local peer needs the interface it is at")),
+            None if link_local => Err(SocketError::Misconfigured("a link-local peer needs an interface")),
             Some(name) if self.endpoint.interface.is_none() => {
-                let source = system(nix::Error::ENODEV);
+                let source = io_error(nix::Error::ENODEV);
                 Err(SocketError::NoInterface { interface: name.clone(), source })
             }
             _ => Ok(()),

@@ -1,4 +1,4 @@
-//! Sockets that receive: one for each port, family and VRF, for all addresses of the host, so that another BFD daemon is
+//! Receive sockets: one for each port, family and VRF, for all addresses of the host, so that another BFD daemon is
 //! noticed and does not receive packets in place of this one.
 
 use std::io::{self, IoSliceMut};
@@ -16,14 +16,15 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::demux::PacketInfo;
 use super::error::SocketError;
+use super::io_error;
 use super::peer::Peer;
-use super::system;
 
-/// Receive buffer in bytes that is asked for: some 1,000 packets, which 100 sessions send at 50 ms in half a second.
+/// Requested size of the receive buffer in bytes: about 1,000 packets, which 100 sessions send at 50 ms in half a
+/// second.
 const BUFFER: usize = 1 << 20;
 
 /// Length of the longest packet that the length field can name.
-const LONGEST: usize = 256;
+const MAX_PACKET_LEN: usize = 256;
 
 /// Port, family and VRF of a socket.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,11 +41,11 @@ impl ReceiverKey {
     }
 }
 
-/// A socket that receives, with its buffers.
+/// A receive socket with its buffers.
 #[derive(Debug)]
 pub(super) struct Receiver {
     socket: Socket,
-    payload: [u8; LONGEST],
+    payload: [u8; MAX_PACKET_LEN],
     control: Vec<u8>,
 }
 
@@ -61,13 +62,13 @@ impl Receiver {
         }
         let any: IpAddr = if key.ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
         match socket.bind(&SocketAddr::new(any, port).into()) {
-            Ok(()) => Ok(Self { socket, payload: [0; LONGEST], control: cmsg_space!(in6_pktinfo, i32) }),
+            Ok(()) => Ok(Self { socket, payload: [0; MAX_PACKET_LEN], control: cmsg_space!(in6_pktinfo, i32) }),
             Err(source) if source.kind() == io::ErrorKind::AddrInUse => Err(SocketError::PortInUse { port, source }),
             Err(source) => Err(failed(source)),
         }
     }
 
-    /// Reads one datagram; `None` if none waits.
+    /// Reads one datagram; `None` if none is queued.
     pub(super) fn receive<'a>(&'a mut self, key: &'a ReceiverKey) -> io::Result<Option<(&'a [u8], PacketInfo<'a>)>> {
         // Without control messages a datagram is discarded for its TTL.
         let mut info = PacketInfo {
@@ -84,7 +85,7 @@ impl Receiver {
             let message = match recvmsg::<SockaddrStorage>(socket, &mut parts, control, MsgFlags::empty()) {
                 Ok(message) => message,
                 Err(Errno::EAGAIN) => return Ok(None),
-                Err(error) => return Err(system(error)),
+                Err(error) => return Err(io_error(error)),
             };
             if let Some(address) = &message.address {
                 let v4 = address.as_sockaddr_in().map(|address| IpAddr::V4(address.ip()));
@@ -109,10 +110,10 @@ fn configure(socket: &Socket, key: &ReceiverKey) -> io::Result<()> {
     if key.ipv6 {
         socket.set_only_v6(true)?;
         socket.set_recv_hoplimit_v6(true)?;
-        setsockopt(socket, Ipv6RecvPacketInfo, &true).map_err(system)
+        setsockopt(socket, Ipv6RecvPacketInfo, &true).map_err(io_error)
     } else {
-        setsockopt(socket, Ipv4RecvTtl, &true).map_err(system)?;
-        setsockopt(socket, Ipv4PacketInfo, &true).map_err(system)
+        setsockopt(socket, Ipv4RecvTtl, &true).map_err(io_error)?;
+        setsockopt(socket, Ipv4PacketInfo, &true).map_err(io_error)
     }
 }
 

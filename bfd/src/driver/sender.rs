@@ -16,16 +16,16 @@ use crate::wire::{LEN, TTL};
 const FIRST_PORT: u16 = 49152;
 const PORTS: u16 = 16384;
 
-/// Source ports that are tried.
+/// Maximum number of source ports that are tried.
 const ATTEMPTS: u16 = 256;
 
 /// DSCP CS6, internetwork control (RFC 4594), which congested networks drop last.
 const CS6: u32 = 0xc0;
 
-/// Priority in the queues of this host that goes with CS6.
+/// Socket priority (`SO_PRIORITY`) that corresponds to CS6.
 const PRIORITY: u32 = 6;
 
-/// An open socket.
+/// The send socket of a session.
 #[derive(Debug)]
 pub(super) struct Sender {
     socket: Socket,
@@ -35,8 +35,8 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    /// `scope` is the index of the peer's interface, `used_ports` are source ports of other sessions, `start` decides which
-    /// port is tried first.
+    /// Opens the socket. `scope` is the index of the peer's interface, `used_ports` are source ports of other sessions,
+    /// `start` decides which port is tried first.
     pub(super) fn open(
         peer: &Peer,
         scope: Option<u32>,
@@ -63,7 +63,8 @@ impl Sender {
         Ok(Self { socket, target, port })
     }
 
-    /// Sends a packet to a port of the peer. After an error the socket must be opened anew. `Ok(false)`: the packet was lost.
+    /// Sends a packet to a port of the peer. After an error the socket must be reopened. `Ok(false)`: the packet was
+    /// lost.
     pub(super) fn send(&self, packet: &[u8; LEN], port: u16) -> io::Result<bool> {
         let mut target = self.target;
         target.set_port(port);

@@ -25,7 +25,8 @@ use super::receiver::{Receiver, ReceiverKey};
 use crate::session::Session;
 use crate::wire::{MULTIHOP_PORT, SINGLE_HOP_PORT, State};
 
-/// Datagrams read from one socket per turn: more than its buffer holds, so that all that arrived before is read.
+/// Maximum number of datagrams read from one socket per iteration: more than its buffer holds, so that all that arrived
+/// before is read.
 const READ_LIMIT: usize = 4096;
 
 /// Interval at which counters are published, and failed sockets are opened again.
@@ -51,7 +52,7 @@ pub(super) struct Worker {
     stalls: u64,
     /// End of the shutdown that is under way.
     stop_at: Option<Instant>,
-    /// Time at which the thread wanted to wake up.
+    /// Time at which the thread planned to wake up.
     wake_at: Option<Instant>,
     last_tick: Instant,
     published: Instant,
@@ -92,14 +93,14 @@ impl Worker {
         while self.turn() {
             self.wait();
         }
-        // In this order: who observes the end finds all sockets closed.
+        // In this order, so that all sockets are closed by the time the end can be observed.
         let Self { desired, observed, receivers, sessions, .. } = self;
         drop((receivers, sessions));
         observed.send_replace(Arc::default());
         drop(desired);
     }
 
-    /// One turn of the loop. Returns false after the last one.
+    /// Runs one iteration of the loop. Returns false after the last one.
     pub(super) fn turn(&mut self) -> bool {
         // Deadlines are handled as of this moment: all packets that arrived before it are read below.
         let now = (self.clock)();
@@ -110,7 +111,7 @@ impl Worker {
         for session in self.sessions.values_mut() {
             session.session.handle_deadline(now);
         }
-        self.act();
+        self.handle_outputs();
         self.publish(now);
         self.stop_at.is_none_or(|until| now < until && !self.sessions.is_empty())
     }
@@ -123,7 +124,7 @@ impl Worker {
         waiting.push(PollFd::new(self.waker.as_fd(), PollFlags::POLLIN));
         let open = self.receivers.values().filter_map(|receiver| receiver.as_ref().ok());
         waiting.extend(open.map(|receiver| PollFd::new(receiver.as_fd(), PollFlags::POLLIN)));
-        // After an error (a signal) an extra turn does no harm.
+        // After an error (a signal) an extra iteration does no harm.
         let _interrupted = ppoll(&mut waiting, timeout, None);
     }
 
@@ -142,7 +143,7 @@ impl Worker {
             self.stalls += 1;
             self.changed = true;
             self.log.log(move || {
-                tracing::warn!(?late, "the BFD thread woke up late: peers may have taken this node for down");
+                tracing::warn!(?late, "the BFD thread woke up late: peers may have declared their BFD sessions down");
             });
         }
     }
@@ -240,7 +241,7 @@ impl Worker {
                 let all = self.sessions.iter().map(|(discriminator, session)| (*discriminator, &session.endpoint));
                 let by_discriminator = |number| self.sessions.get(&number).map(|session| &session.endpoint);
                 let received = demux::find(bytes, &info, by_discriminator, all).and_then(|(discriminator, packet)| {
-                    // Not the time of the turn: this thread may have stood still since.
+                    // Read the clock again: this thread may have stalled since the iteration began.
                     let now = (self.clock)();
                     let session = self.sessions.get_mut(&discriminator).ok_or(Discard::UnknownDiscriminator)?;
                     session.receive(now, key.multihop, &packet)
@@ -256,7 +257,7 @@ impl Worker {
     }
 
     /// Carries out the outputs of the sessions, and removes those that have ended.
-    fn act(&mut self) {
+    fn handle_outputs(&mut self) {
         let mut used_ports: BTreeSet<u16> = BTreeSet::new();
         if self.sessions.values().any(|session| session.source_port().is_none()) {
             used_ports = self.sessions.values().filter_map(PeerSession::source_port).collect();
@@ -266,9 +267,10 @@ impl Worker {
                 session.receivers.each_ref().map(|key| self.receivers.get(key).and_then(|open| open.as_ref().err()));
             let (port, own) =
                 if session.multihop { (self.multihop_port, multihop) } else { (self.single_hop_port, single_hop) };
-            // Which port a session takes is not known before it is up.
+            // Which port a session uses is not known before it is up.
             let error = if session.session.state() == State::Up { own } else { single_hop.or(multihop) };
-            self.changed |= session.act(Some(port).filter(|_| own.is_none()), &used_ports, error, &mut self.log);
+            self.changed |=
+                session.handle_outputs(Some(port).filter(|_| own.is_none()), &used_ports, error, &mut self.log);
             used_ports.extend(session.source_port());
         }
         self.sessions.retain(|_, session| !(session.ending && session.session.is_over()));

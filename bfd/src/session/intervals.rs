@@ -1,6 +1,6 @@
 //! Intervals in force while the peer does not know the new ones yet (RFC 5880 sections 6.5 and 6.8.3).
 
-/// Microseconds: no end sends faster before the session is up (RFC 5880 section 6.8.3).
+/// Minimum transmit interval in microseconds while the session is not up (RFC 5880 section 6.8.3).
 const SLOW: u32 = 1_000_000;
 
 /// Minimum intervals of both directions, in microseconds.
@@ -18,8 +18,8 @@ impl MinIntervals {
     }
 }
 
-/// Local intervals, and the Poll Sequence that announces new ones to the peer. One sequence runs at a time: what changes
-/// meanwhile begins the next one, so that a Final never confirms what was not polled.
+/// Local intervals, and the Poll Sequence that announces new ones to the peer. One sequence runs at a time: a change in
+/// the meantime starts the next one, so that a Final never confirms what was not polled.
 #[derive(Debug)]
 pub(super) struct Intervals {
     configured: MinIntervals,
@@ -79,7 +79,7 @@ impl Intervals {
         self.is_polling()
     }
 
-    /// Intervals in packets.
+    /// Intervals that packets advertise.
     pub(super) fn advertised(&self) -> MinIntervals {
         self.polled.unwrap_or(self.confirmed)
     }

@@ -13,8 +13,8 @@ pub struct Config {
     pub transmit_interval: Duration,
     /// Required Min RX Interval: the shortest interval at which packets are accepted. Range and default as above.
     pub receive_interval: Duration,
-    /// Detect Mult: lost packets in a row after which the peer takes this end for down, 1 to 255. Default 3. The peer's own
-    /// multiplier says how many packets the peer may lose.
+    /// Detect Mult: lost packets in a row after which the peer declares the session down, 1 to 255. Default 3. The
+    /// peer's own multiplier determines how many packets the peer may lose.
     pub detect_multiplier: u8,
     /// Passive role: no packet is sent before the first one of the peer (RFC 5880 section 6.1). Default false.
     pub passive: bool,
@@ -52,7 +52,7 @@ pub enum Input<'a> {
 pub enum Output {
     /// Send this packet.
     Send([u8; LEN]),
-    /// The state has changed from this one.
+    /// The state has changed; holds the previous state.
     StateChanged(State),
 }
 
@@ -107,7 +107,7 @@ pub struct Timers {
     pub detection_time: Duration,
     /// Desired Min TX Interval of the peer.
     pub remote_transmit_interval: Duration,
-    /// Required Min RX Interval of the peer; zero: it wants no packets.
+    /// Required Min RX Interval of the peer; zero: the peer requests no periodic packets.
     pub remote_receive_interval: Duration,
     /// Required Min Echo RX Interval of the peer; zero: no echo packets.
     pub remote_echo_receive_interval: Duration,

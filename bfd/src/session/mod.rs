@@ -21,12 +21,12 @@ use self::intervals::Intervals;
 pub use self::io::{Config, Counters, DownCause, Input, Output, Status, Timers};
 use crate::wire::{Diagnostic, Packet, State};
 
-/// Packets that changes of state may add to the periodic ones within [`EXTRA_WINDOW`]: enough for the way to Up and back. A
-/// peer that causes more changes does not work properly.
+/// Maximum number of packets that state changes may add to the periodic ones within [`EXTRA_WINDOW`]: enough to go Up
+/// and Down again. A peer that causes more changes does not work properly.
 const EXTRA_PACKETS: u8 = 4;
 const EXTRA_WINDOW: Duration = Duration::from_secs(1);
 
-/// Stands for the last packet of a peer while none has arrived: initial values of RFC 5880 section 6.8.1.
+/// Placeholder for the last packet of a peer while none has arrived: initial values of RFC 5880 section 6.8.1.
 const NO_PACKET: Packet = Packet {
     diagnostic: Diagnostic::None,
     state: State::Down,
@@ -60,7 +60,7 @@ pub struct Session {
     due: Option<Instant>,
     /// Arrival of the last packet. `None`: none arrived, or the detection time has passed since.
     last_received: Option<Instant>,
-    /// Until when AdminDown is signalled.
+    /// Time until which AdminDown is signalled.
     signal_until: Option<Instant>,
     /// Start of the current [`EXTRA_WINDOW`], and the extra packets sent in it.
     extra: (Option<Instant>, u8),
@@ -105,8 +105,8 @@ impl Session {
         }
     }
 
-    /// Does what is due. Every packet that arrived before `now` must have been handled: otherwise a peer may be taken for
-    /// down whose packets are there.
+    /// Handles expired timers. Every packet that arrived before `now` must have been handled: otherwise a peer may be
+    /// declared down although its packets are waiting.
     pub fn handle_deadline(&mut self, now: Instant) {
         if self.expires().is_some_and(|at| at <= now) {
             self.expire(now);
@@ -183,7 +183,7 @@ impl Session {
         }
     }
 
-    /// RFC 5880 section 6.8.6, after the session has been found.
+    /// Receives a packet (RFC 5880 section 6.8.6), after the session has been found.
     fn receive(&mut self, now: Instant, packet: &Packet) {
         if packet.your_discriminator != 0 && packet.your_discriminator != self.discriminator {
             return;
@@ -198,8 +198,8 @@ impl Session {
             return;
         }
         let interval = self.transmit_interval();
-        // FRR 8 ends a session whenever the BGP session comes up that uses it. It signals Down then, not AdminDown, with a
-        // diagnostic that this end has signalled Down, which it has not.
+        // FRR 8 ends a BFD session whenever the BGP session that uses it comes up. It then signals Down, not AdminDown,
+        // with the diagnostic "neighbor signaled session down", although this end has not signalled Down.
         let ended = self.remote.my_discriminator != packet.my_discriminator
             || packet.diagnostic == Diagnostic::NeighborSignaledDown;
         self.remote = *packet;
@@ -231,7 +231,7 @@ impl Session {
         } else if self.state != before {
             self.transmit_extra(now);
         }
-        // RFC 5880 section 6.8.3: a faster rate that the peer wants is in force at once, not after the next packet.
+        // RFC 5880 section 6.8.3: a faster rate that the peer requests takes effect at once, not after the next packet.
         if self.transmit_interval() < interval || self.due.is_none() || !self.is_periodic() {
             self.schedule(now);
         }
@@ -253,8 +253,8 @@ impl Session {
         }
         let known = self.remote.my_discriminator != 0 && self.remote.required_min_rx != 0;
         let remote_detection = micros(self.transmit_interval()) * u32::from(self.config.detect_multiplier);
-        // Deviation: section 6.8.3 wants no more than a packet a second from now on. The few that are left keep the interval,
-        // so that the loss of one does not make the peer detect a failure.
+        // Deviation: section 6.8.3 allows at most one packet a second from now on. The few remaining packets keep the
+        // interval, so that the loss of one does not make the peer detect a failure.
         self.enter(now, State::AdminDown, Diagnostic::AdministrativelyDown, Some(DownCause::Disabled));
         self.last_received = None;
         self.due = None;
@@ -276,10 +276,11 @@ impl Session {
         self.schedule(now);
     }
 
-    /// RFC 5880 section 6.8.4, and 6.8.1 for the variables that are reset.
+    /// Handles the expiry of the detection time (RFC 5880 section 6.8.4; section 6.8.1 for the variables that are
+    /// reset).
     fn expire(&mut self, now: Instant) {
         self.last_received = None;
-        // The C bit stays: it says what the failure means (RFC 5882 section 4.3).
+        // The C bit stays: it determines what the failure means (RFC 5882 section 4.3).
         self.remote = Packet { control_plane_independent: self.remote.control_plane_independent, ..NO_PACKET };
         if matches!(self.state, State::Init | State::Up) {
             let cause = Some(DownCause::DetectionTimeExpired);

@@ -1,5 +1,6 @@
-//! Two sessions over a link that loses, delays and doubles, with other settings on each side. It keeps the order, as links
-//! do: BFD numbers nothing, so that an old packet behind a new one takes a change back until the next one comes.
+//! Two sessions over a link that loses, delays and duplicates packets, with different settings on each side. The link
+//! does not reorder, like real links: BFD has no sequence numbers, so an old packet after a new one would revert a
+//! change until the next one comes.
 //!
 //! `SEED` runs one seed, `SEEDS` that many.
 
@@ -7,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-/// Both ends and what is under way between them.
+/// Both ends and the packets in flight between them.
 struct World {
     rng: StdRng,
     now: Instant,
@@ -94,7 +95,7 @@ fn run(seed: u64) {
     let mut world = World::new(seed);
     world.pass(Duration::from_secs(10));
     assert!(world.both(State::Up), "seed {seed}: a good link comes up");
-    // Settings change at any time on either side, and no session falls.
+    // Settings change at any time on either side, and no session goes down.
     for _ in 0..6 {
         let end = world.rng.random_range(0..2);
         let config = config(&mut world.rng);

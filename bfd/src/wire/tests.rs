@@ -58,14 +58,14 @@ fn short_packets_are_refused_at_every_length() {
 }
 
 #[test]
-fn bytes_behind_the_packet_are_ignored() {
+fn bytes_after_the_packet_are_ignored() {
     let mut long = UP.to_vec();
     long.extend([0xff; 40]);
     assert_eq!(Packet::decode(&long), Packet::decode(&UP));
 }
 
 #[test]
-fn what_the_rfc_says_to_discard_is_refused_with_its_reason() {
+fn packets_that_rfc_5880_discards_are_refused_with_their_reason() {
     assert_eq!(Packet::decode(&altered(0, 0x00)), Err(PacketError::Version));
     assert_eq!(Packet::decode(&altered(0, 0x40)), Err(PacketError::Version));
     assert_eq!(Packet::decode(&altered(2, 0)), Err(PacketError::Multiplier));
@@ -89,12 +89,12 @@ fn only_down_and_admin_down_may_lack_the_receivers_discriminator() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_back(packet in packet()) {
+    fn encoded_packet_decodes_to_itself(packet in packet()) {
         prop_assert_eq!(Packet::decode(&packet.encode()), Ok(packet));
     }
 
     #[test]
-    fn what_is_read_is_written_back(bytes in any::<[u8; LEN]>()) {
+    fn decoded_packet_encodes_to_the_same_bytes(bytes in any::<[u8; LEN]>()) {
         let mut bytes = bytes;
         bytes[0] = 0x20 | bytes[0] & 0x1f;
         bytes[1] &= 0xfa;

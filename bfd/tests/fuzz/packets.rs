@@ -1,4 +1,4 @@
-//! A session that is fed with spoilt packets.
+//! Feeds mutated packets to a session.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 const OWN: u32 = 0x0102_0304;
 
-/// From each state of a handshake, with P, F and a longer datagram among them.
+/// Packets from each state of a handshake, with P, F and a longer datagram among them.
 fn corpus() -> Vec<Vec<u8>> {
     let plain = |flags: u8, your: u32| {
         let mut bytes = vec![0x20, flags, 3, 24, 0, 0, 0, 9];
@@ -59,7 +59,7 @@ fn drain(session: &mut Session) -> usize {
 fn one(session: &mut Session, now: Instant, bytes: &[u8]) -> bool {
     let Ok(packet) = Packet::decode(bytes) else { return false };
     let mut same = bytes[..LEN].to_vec();
-    // What the length says of the bytes behind is not kept.
+    // The Length field of a longer packet is not preserved.
     same[3] = 24;
     assert_eq!(packet.encode()[..], same[..]);
     session.handle(now, Input::Received(&packet));
@@ -73,7 +73,7 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "how long to run, and a moment to begin with")]
-fn whatever_arrives_does_no_harm() {
+fn mutated_packets_do_no_harm() {
     let seed = number("SEED").unwrap_or(1);
     let until = number("FUZZ_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
     let iterations = if until.is_some() { u64::MAX } else { number("FUZZ_ITERATIONS").unwrap_or(100_000) };

@@ -7,21 +7,21 @@ use ferrolb_bfd::driver::{ObservedState, Peer};
 use ferrolb_bfd::wire::{LEN, Packet};
 use ferrolb_bfd::{Diagnostic, DownCause, State};
 
-use crate::lab::{DEADLINE, Host, Lab, Ours, run};
+use crate::lab::{DEADLINE, Driver, Host, Lab, run};
 
 fn peer() -> Peer {
     Peer::new(IpAddr::from([192, 0, 2, 1]))
 }
 
-/// A peer made by hand.
-struct Crafted {
+/// A fake peer that sends crafted packets.
+struct FakePeer {
     receive: UdpSocket,
     send: UdpSocket,
     /// Another address of the same host.
     other: UdpSocket,
 }
 
-impl Crafted {
+impl FakePeer {
     fn new(host: &Host) -> Self {
         Self::listening(host, 3784)
     }
@@ -41,7 +41,7 @@ impl Crafted {
         }
     }
 
-    /// The next packet from ours, and the port it came from.
+    /// The next packet from ferrolb, and the port it came from.
     fn next(&self) -> (Packet, u16) {
         let mut bytes = [0; 64];
         let (len, from) = loop {
@@ -55,8 +55,8 @@ impl Crafted {
         (Packet::decode(&bytes[..len]).expect("a valid packet"), from.port())
     }
 
-    fn say(&self, state: State, your_discriminator: u32) {
-        say(&self.send, &packet(state, your_discriminator));
+    fn send_state(&self, state: State, your_discriminator: u32) {
+        send_bytes(&self.send, &packet(state, your_discriminator));
     }
 }
 
@@ -65,7 +65,7 @@ fn passive_peer_is_found_at_either_port() {
     run(&[], async {
         for (port, multihop) in [(3784, false), (4784, true)] {
             let (_lab, host, router) = Lab::pair();
-            let crafted = Crafted::listening(&router, port);
+            let crafted = FakePeer::listening(&router, port);
             let ours = host.ours();
             ours.watch(&peer(), 100);
             let (first, _) = crafted.next();
@@ -77,11 +77,11 @@ fn passive_peer_is_found_at_either_port() {
     });
 }
 
-fn say(socket: &UdpSocket, bytes: &[u8]) {
+fn send_bytes(socket: &UdpSocket, bytes: &[u8]) {
     socket.send_to(bytes, "192.0.2.2:3784").expect("it is sent");
 }
 
-/// Slow, so that no time matters.
+/// A packet with long intervals, so that timing does not matter.
 fn packet(state: State, your_discriminator: u32) -> [u8; LEN] {
     Packet {
         diagnostic: Diagnostic::None,
@@ -100,7 +100,7 @@ fn packet(state: State, your_discriminator: u32) -> [u8; LEN] {
     .encode()
 }
 
-async fn discarded(ours: &Ours, what: &str, count: impl Fn(&ObservedState) -> u64) {
+async fn discarded(ours: &Driver, what: &str, count: impl Fn(&ObservedState) -> u64) {
     ours.observe(what, |observed| count(observed) > 0).await;
 }
 
@@ -110,39 +110,39 @@ fn each_kind_of_foreign_packet_is_refused_and_counted() {
         let (_lab, host, router) = Lab::pair();
         let ours = host.ours();
         ours.watch(&peer(), 100);
-        let crafted = Crafted::new(&router);
+        let crafted = FakePeer::new(&router);
         let (first, port) = crafted.next();
         assert_eq!((first.state, first.your_discriminator), (State::Down, 0));
         assert!(port >= 49152, "{port}");
         let number = first.my_discriminator;
-        crafted.say(State::Init, number);
+        crafted.send_state(State::Init, number);
         ours.up(&peer()).await;
 
-        // Each of these would tear the session down if it were taken.
+        // Each of these would tear the session down if it were accepted.
         crafted.send.set_ttl(254).expect("an option");
-        crafted.say(State::Down, number);
+        crafted.send_state(State::Down, number);
         discarded(&ours, "TTL", |observed| observed.discarded.ttl).await;
         crafted.send.set_ttl(255).expect("an option");
-        crafted.say(State::Down, number.wrapping_add(1).max(1));
+        crafted.send_state(State::Down, number.wrapping_add(1).max(1));
         discarded(&ours, "unknown discriminator", |observed| observed.discarded.unknown_discriminator).await;
-        say(&crafted.other, &packet(State::Down, number));
+        send_bytes(&crafted.other, &packet(State::Down, number));
         discarded(&ours, "not from the peer", |observed| observed.discarded.mismatched).await;
-        say(&crafted.other, &packet(State::Down, 0));
+        send_bytes(&crafted.other, &packet(State::Down, 0));
         discarded(&ours, "unknown peer", |observed| observed.discarded.unknown_peer).await;
         let mut authenticated = packet(State::Down, number);
         authenticated[1] |= 0x04;
-        say(&crafted.send, &authenticated);
+        send_bytes(&crafted.send, &authenticated);
         discarded(&ours, "authentication", |observed| observed.discarded.authentication).await;
-        say(&crafted.send, &packet(State::Down, number)[..23]);
+        send_bytes(&crafted.send, &packet(State::Down, number)[..23]);
         discarded(&ours, "too short", |observed| observed.discarded.invalid).await;
         assert_eq!(ours.up(&peer()).await.status.counters.downs, 0);
 
-        // A peer that was started anew knows no number; that is for real.
-        crafted.say(State::Down, 0);
+        // A restarted peer does not know the discriminator, so this packet is valid.
+        crafted.send_state(State::Down, 0);
         let down = ours.failed(&peer(), 1).await.status;
         assert_eq!(down.cause, Some(DownCause::NeighborSignaled));
         assert!(down.remote_control_plane_independent);
-        // One source port for all of the session's life.
+        // One source port for the lifetime of the session.
         assert_eq!(crafted.next().1, port);
     });
 }
@@ -154,7 +154,7 @@ fn packets_leave_with_ttl_255() {
     run(&[], async {
         let (_lab, host, router) = Lab::pair();
         let ours = host.ours();
-        let crafted = Crafted::new(&router);
+        let crafted = FakePeer::new(&router);
         setsockopt(&crafted.receive, Ipv4RecvTtl, &true).expect("an option");
         ours.watch(&peer(), 100);
         assert_eq!(ttl_of_next(&crafted.receive), 255);

@@ -11,23 +11,23 @@ use ferrolb_bfd::driver::{Parameters, Peer};
 use ferrolb_bfd::{Config, DownCause, State};
 use nix::sys::signal::Signal;
 
-use crate::lab::{BFDD, BIRD, Bfdd, Bird, Host, Lab, Ours, config, obstacle, run};
+use crate::lab::{BFDD, BIRD, Bfdd, Bird, Driver, Host, Lab, config, run, skip_reason};
 
-/// bfdd's name of us.
-const US: &str = "peer 192.0.2.2 local-address 192.0.2.1 interface eth0";
+/// ferrolb as a peer in bfdd's configuration.
+const FERROLB_PEER: &str = "peer 192.0.2.2 local-address 192.0.2.1 interface eth0";
 
 fn peer() -> Peer {
     Peer::new(IpAddr::from([192, 0, 2, 1])).from(IpAddr::from([192, 0, 2, 2]))
 }
 
-/// Whose daemon it is.
+/// A BFD implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Frr,
     Bird,
 }
 
-/// A running one with a session for us.
+/// A running daemon with a session to ferrolb.
 enum Daemon {
     Frr(Bfdd),
     Bird(Bird),
@@ -36,7 +36,7 @@ enum Daemon {
 /// A row of the table.
 struct Feature {
     what: &'static str,
-    /// Why it cannot be with a daemon.
+    /// Reason why the feature cannot be tested with a daemon.
     cannot: fn(Kind) -> Option<&'static str>,
     run: fn(Kind),
 }
@@ -46,12 +46,12 @@ const FEATURES: &[Feature] = &[
     row("The session comes up", up),
     row("Passive role of ferrolb", passive),
     row("The router is on the link and has the session as multihop: so does ferrolb", multihop),
-    row("Intervals of ferrolb changed while the session is up (Poll Sequence): no flap", changed_here),
-    row("Intervals of the router changed while the session is up: no flap", changed_there),
-    row("The router is suspended: down; resumed: up again", stands_still),
-    row("The router is killed: down; restarted: up again", started_anew),
+    row("Intervals of ferrolb changed while the session is up (Poll Sequence): no flap", local_intervals_changed),
+    row("Intervals of the router changed while the session is up: no flap", remote_intervals_changed),
+    row("The router is suspended: down; resumed: up again", suspended),
+    row("The router is killed: down; restarted: up again", restarted),
     row("Packets of ferrolb are lost: the router signals Down; up again after that", lost),
-    row("Session removed from ferrolb: AdminDown at the router", removed_here),
+    row("Session removed from ferrolb: AdminDown at the router", session_removed),
     Feature { what: "The router signals AdminDown: no failure", cannot: cannot_hold_down, run: held_down },
 ];
 
@@ -72,32 +72,32 @@ impl Daemon {
     fn start(kind: Kind, host: &Host, interval: u64) -> Self {
         match kind {
             Kind::Frr => Self::Frr(host.bfdd(&format!(
-                "{US}\nreceive-interval {interval}\ntransmit-interval {interval}\ndetect-multiplier 20\nno shutdown"
+                "{FERROLB_PEER}\nreceive-interval {interval}\ntransmit-interval {interval}\ndetect-multiplier 20\nno shutdown"
             ))),
             Kind::Bird => Self::Bird(host.bird(&bird(interval))),
         }
     }
 
-    async fn says_up(&self) {
+    async fn wait_up(&self) {
         match self {
-            Self::Frr(bfdd) => bfdd.says("Status: up").await,
-            Self::Bird(bird) => bird.says("Up").await,
+            Self::Frr(bfdd) => bfdd.shows("Status: up").await,
+            Self::Bird(bird) => bird.shows("Up").await,
         }
     }
 
-    async fn says_down(&self) {
+    async fn wait_down(&self) {
         match self {
-            Self::Frr(bfdd) => bfdd.says("Status: down").await,
-            Self::Bird(bird) => bird.says("Down").await,
+            Self::Frr(bfdd) => bfdd.shows("Status: down").await,
+            Self::Bird(bird) => bird.shows("Down").await,
         }
     }
 
-    /// Takes another interval, for both directions.
+    /// Changes the interval of both directions.
     fn change(&self, interval: u64) {
         match self {
             Self::Frr(bfdd) => {
-                bfdd.configure(US, &format!("transmit-interval {interval}"));
-                bfdd.configure(US, &format!("receive-interval {interval}"));
+                bfdd.configure(FERROLB_PEER, &format!("transmit-interval {interval}"));
+                bfdd.configure(FERROLB_PEER, &format!("receive-interval {interval}"));
             }
             Self::Bird(daemon) => daemon.configure(&bird(interval)),
         }
@@ -138,26 +138,26 @@ fn needs(kind: Kind) -> &'static [&'static str] {
     }
 }
 
-/// Ours and a daemon whose session is up at 100 ms, as both say.
-struct Stage {
+/// ferrolb and a daemon, both of which report their session up at 100 ms.
+struct Setup {
     daemon: Daemon,
-    ours: Ours,
+    ours: Driver,
     host: Host,
     _lab: Lab,
 }
 
-async fn stage(kind: Kind) -> Stage {
+async fn setup(kind: Kind) -> Setup {
     let (lab, host, router) = Lab::pair();
     let daemon = Daemon::start(kind, &router, 100);
     let ours = host.ours();
     ours.watch(&peer(), 100);
     ours.agreed(&peer(), 100, 100).await;
-    daemon.says_up().await;
-    Stage { daemon, ours, host, _lab: lab }
+    daemon.wait_up().await;
+    Setup { daemon, ours, host, _lab: lab }
 }
 
 fn up(kind: Kind) {
-    run(needs(kind), async { drop(stage(kind).await) });
+    run(needs(kind), async { drop(setup(kind).await) });
 }
 
 fn passive(kind: Kind) {
@@ -169,11 +169,11 @@ fn passive(kind: Kind) {
         assert_eq!(waiting.counters.sent, 0);
         let daemon = Daemon::start(kind, &router, 100);
         ours.up(&peer()).await;
-        daemon.says_up().await;
+        daemon.wait_up().await;
     });
 }
 
-/// As FRR has it with `ttl-security` and `ebgp-multihop`, and BIRD within an AS.
+/// A multihop session on the link, as FRR uses with `ttl-security` and `ebgp-multihop`, and BIRD within an AS.
 fn multihop(kind: Kind) {
     run(needs(kind), async {
         let (_lab, host, router) = Lab::pair();
@@ -190,7 +190,7 @@ fn multihop(kind: Kind) {
         // BIRD sends with the system's TTL of 64.
         ours.handle.set([(peer(), Parameters { session: config(100), minimum_ttl: 64 })].into());
         assert!(ours.up(&peer()).await.multihop);
-        daemon.says_up().await;
+        daemon.wait_up().await;
         daemon.signal(Signal::SIGSTOP);
         ours.failed(&peer(), 1).await;
         daemon.signal(Signal::SIGCONT);
@@ -198,9 +198,9 @@ fn multihop(kind: Kind) {
     });
 }
 
-fn changed_here(kind: Kind) {
+fn local_intervals_changed(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, .. } = &stage(kind).await;
+        let Setup { daemon, ours, .. } = &setup(kind).await;
         // Slower, one way only, faster.
         ours.watch(&peer(), 250);
         ours.agreed(&peer(), 250, 250).await;
@@ -209,13 +209,13 @@ fn changed_here(kind: Kind) {
         ours.watch(&peer(), 100);
         let status = ours.agreed(&peer(), 100, 100).await.status;
         assert_eq!((status.counters.downs, status.counters.ups), (0, 1));
-        daemon.says_up().await;
+        daemon.wait_up().await;
     });
 }
 
-fn changed_there(kind: Kind) {
+fn remote_intervals_changed(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, .. } = &stage(kind).await;
+        let Setup { daemon, ours, .. } = &setup(kind).await;
         for interval in [400, 200] {
             daemon.change(interval);
             let status = ours.agreed(&peer(), interval, interval).await.status;
@@ -227,60 +227,60 @@ fn changed_there(kind: Kind) {
     });
 }
 
-fn stands_still(kind: Kind) {
+fn suspended(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, .. } = &stage(kind).await;
+        let Setup { daemon, ours, .. } = &setup(kind).await;
         daemon.signal(Signal::SIGSTOP);
         let failed = ours.failed(&peer(), 1).await.status;
         assert_eq!(failed.cause, Some(DownCause::DetectionTimeExpired));
         daemon.signal(Signal::SIGCONT);
         ours.up(&peer()).await;
-        daemon.says_up().await;
+        daemon.wait_up().await;
     });
 }
 
-fn started_anew(kind: Kind) {
+fn restarted(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, .. } = &mut stage(kind).await;
+        let Setup { daemon, ours, .. } = &mut setup(kind).await;
         daemon.crash();
         let failed = ours.failed(&peer(), 1).await.status;
         assert_eq!(failed.cause, Some(DownCause::DetectionTimeExpired));
         daemon.start_again();
         ours.up(&peer()).await;
-        daemon.says_up().await;
+        daemon.wait_up().await;
     });
 }
 
 fn lost(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, host, .. } = &stage(kind).await;
-        // A machine may drop by default what comes from where it has no way to.
+        let Setup { daemon, ours, host, .. } = &setup(kind).await;
+        // A host may by default drop packets from a source to which it has no route (`rp_filter`).
         for place in ["all", "eth0"] {
             host.sysctl(&format!("net.ipv4.conf.{place}.rp_filter=0"));
         }
         host.ip("route add blackhole 192.0.2.1/32");
         let failed = ours.failed(&peer(), 1).await.status;
         assert_eq!(failed.cause, Some(DownCause::NeighborSignaled), "the router's own packets still come");
-        daemon.says_down().await;
+        daemon.wait_down().await;
         host.ip("route del blackhole 192.0.2.1/32");
         ours.up(&peer()).await;
-        daemon.says_up().await;
+        daemon.wait_up().await;
     });
 }
 
-fn removed_here(kind: Kind) {
+fn session_removed(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon, ours, host: _host, _lab } = stage(kind).await;
+        let Setup { daemon, ours, host: _host, _lab } = setup(kind).await;
         let receives = async || match &daemon {
-            Daemon::Frr(bfdd) => bfdd.says("Remote diagnostics: administratively down").await,
-            Daemon::Bird(bird) => bird.says("Down").await,
+            Daemon::Frr(bfdd) => bfdd.shows("Remote diagnostics: administratively down").await,
+            Daemon::Bird(bird) => bird.shows("Down").await,
         };
         ours.handle.set([].into());
         receives().await;
         ours.watch(&peer(), 100);
         ours.up(&peer()).await;
-        daemon.says_up().await;
-        // So is the end of all of it.
+        daemon.wait_up().await;
+        // A shutdown of the driver is signalled in the same way.
         ours.handle.shutdown().await;
         receives().await;
     });
@@ -292,23 +292,23 @@ fn cannot_hold_down(kind: Kind) -> Option<&'static str> {
 
 fn held_down(kind: Kind) {
     run(needs(kind), async {
-        let Stage { daemon: Daemon::Frr(bfdd), ours, .. } = &stage(kind).await else {
+        let Setup { daemon: Daemon::Frr(bfdd), ours, .. } = &setup(kind).await else {
             panic!("BIRD has no command for it")
         };
-        bfdd.configure(US, "shutdown");
+        bfdd.configure(FERROLB_PEER, "shutdown");
         let down = ours.session(&peer(), "held down", |session| session.status.cause.is_some()).await.status;
         assert_eq!((down.cause, down.counters.failures), (Some(DownCause::NeighborAdminDown), 0));
         assert_eq!(down.remote_state, Some(State::AdminDown));
-        bfdd.configure(US, "no shutdown");
+        bfdd.configure(FERROLB_PEER, "no shutdown");
         ours.up(&peer()).await;
-        bfdd.says("Status: up").await;
+        bfdd.shows("Status: up").await;
     });
 }
 
 #[test]
 fn every_feature_of_bfd_works_with_every_router_that_has_it() {
-    if let Some(obstacle) = obstacle(BFDD).or_else(|| obstacle(BIRD)) {
-        println!("skipped: {obstacle}");
+    if let Some(skip_reason) = skip_reason(BFDD).or_else(|| skip_reason(BIRD)) {
+        println!("skipped: {skip_reason}");
         return;
     }
     let cells = FEATURES.iter().flat_map(|feature| [Kind::Frr, Kind::Bird].map(|kind| (feature, kind)));

@@ -1,4 +1,4 @@
-//! Network namespaces with a cable between them, real BFD daemons in one and ours in another.
+//! Network namespaces joined by veth pairs, with real BFD daemons in one and ferrolb's driver in another.
 
 use std::fs::{self, File};
 use std::future::Future;
@@ -23,8 +23,8 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 const FRR: &str = "/usr/lib/frr";
 
-/// Why nothing can be tried here, if so: the rights to make namespaces, or a program that it `needs`.
-pub(crate) fn obstacle(needs: &[&str]) -> Option<String> {
+/// Reason to skip a test, if any: no privileges to create namespaces, or a program of `needs` is missing.
+pub(crate) fn skip_reason(needs: &[&str]) -> Option<String> {
     let status = fs::read_to_string("/proc/self/status").expect("the own status");
     let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:")).expect("effective capabilities");
     let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
@@ -36,19 +36,19 @@ pub(crate) fn obstacle(needs: &[&str]) -> Option<String> {
     Some(format!("{missing} is not installed (lab/setup.sh bgp)"))
 }
 
-/// Runs `test` in an event loop, unless there is an obstacle.
+/// Runs `test` in an event loop, unless it has to be skipped.
 pub(crate) fn run(needs: &[&str], test: impl Future<Output = ()>) {
-    if let Some(obstacle) = obstacle(needs) {
-        println!("skipped: {obstacle}");
+    if let Some(skip_reason) = skip_reason(needs) {
+        println!("skipped: {skip_reason}");
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("an event loop");
     runtime.block_on(test);
 }
 
-/// What FRR's tests need.
+/// Programs that tests with FRR need.
 pub(crate) const BFDD: &[&str] = &["/usr/lib/frr/bfdd", "/usr/bin/vtysh"];
-/// What BIRD's need.
+/// Programs that tests with BIRD need.
 pub(crate) const BIRD: &[&str] = &["/usr/sbin/bird", "/usr/sbin/birdc"];
 
 /// Waits until `condition` holds.
@@ -87,8 +87,8 @@ impl Lab {
         Host { namespace }
     }
 
-    /// Two hosts with a cable between their `eth0`, as most tests want them: ours has .2 and ::2, the peer .1 and ::1; the
-    /// link-local addresses end likewise.
+    /// Two hosts with a veth pair between their `eth0`, as most tests need: ferrolb's has .2 and ::2, the peer .1 and
+    /// ::1; the link-local addresses end likewise.
     pub(crate) fn pair() -> (Self, Host, Host) {
         let mut lab = Self::new();
         let (ours, peers) = (lab.host("ours"), lab.host("peer"));
@@ -121,7 +121,7 @@ impl Host {
         ip(&format!("-n {} {arguments}", self.namespace));
     }
 
-    /// A cable to another host.
+    /// Adds a veth pair to another host.
     pub(crate) fn cable(&self, own: &str, other: &Self, name: &str) {
         self.ip(&format!("link add {own} type veth peer name {name} netns {}", other.namespace));
         for (host, name) in [(self, own), (other, name)] {
@@ -162,14 +162,14 @@ impl Host {
         Daemon(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a program"))
     }
 
-    /// Ours.
-    pub(crate) fn ours(&self) -> Ours {
+    /// Starts ferrolb's driver here.
+    pub(crate) fn ours(&self) -> Driver {
         self.ours_with(Options::default())
     }
 
-    /// Ours with options.
-    pub(crate) fn ours_with(&self, options: Options) -> Ours {
-        Ours { handle: self.inside(|| spawn(options)).expect("a driver") }
+    /// Starts ferrolb's driver here with these options.
+    pub(crate) fn ours_with(&self, options: Options) -> Driver {
+        Driver { handle: self.inside(|| spawn(options)).expect("a driver") }
     }
 
     /// FRR's bfdd with `peers` as its configuration below `bfd`.
@@ -227,7 +227,7 @@ impl Drop for Daemon {
     }
 }
 
-/// FRR's.
+/// A running bfdd of FRR.
 pub(crate) struct Bfdd {
     folder: TempDir,
     daemon: Option<Daemon>,
@@ -236,7 +236,7 @@ pub(crate) struct Bfdd {
 }
 
 impl Bfdd {
-    /// Starts it; killed by [`crash`](Self::crash) before or not.
+    /// Starts bfdd, for the first time or after [`crash`](Self::crash).
     pub(crate) fn start(&mut self) {
         let path = self.folder.path().display();
         let arguments = format!(
@@ -253,7 +253,7 @@ impl Bfdd {
         self.daemon.as_ref().expect("it runs").signal(signal);
     }
 
-    /// What it says to commands.
+    /// Output of vtysh for these commands.
     pub(crate) fn vtysh(&self, commands: &[&str]) -> String {
         let path = self.folder.path().display().to_string();
         let mut command = Command::new("vtysh");
@@ -264,23 +264,23 @@ impl Bfdd {
         String::from_utf8_lossy(&command.output().expect("vtysh runs").stdout).into_owned()
     }
 
-    /// What it has written down.
+    /// Content of bfdd's log.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
-    /// Changes its only peer.
+    /// Changes the configuration of bfdd's only peer.
     pub(crate) fn configure(&self, peer: &str, line: &str) {
         self.vtysh(&["configure terminal", "bfd", peer, line]);
     }
 
-    /// Waits until it says so about its peers.
-    pub(crate) async fn says(&self, what: &str) {
-        eventually(&format!("bfdd says {what}"), || self.vtysh(&["show bfd peers"]).contains(what)).await;
+    /// Waits until `show bfd peers` contains `what`.
+    pub(crate) async fn shows(&self, what: &str) {
+        eventually(&format!("bfdd shows {what}"), || self.vtysh(&["show bfd peers"]).contains(what)).await;
     }
 }
 
-/// BIRD.
+/// A running BIRD.
 pub(crate) struct Bird {
     folder: TempDir,
     daemon: Option<Daemon>,
@@ -295,7 +295,7 @@ impl Bird {
         String::from_utf8_lossy(&output.expect("birdc runs").stdout).into_owned()
     }
 
-    /// Takes another configuration while it runs.
+    /// Reloads BIRD with another configuration.
     pub(crate) fn configure(&self, bfd: &str) {
         fs::write(self.folder.path().join("bird.conf"), bird_configuration(bfd)).expect("a file");
         self.control("configure");
@@ -313,18 +313,18 @@ impl Bird {
         self.daemon = Some(self.host.start("/usr/sbin/bird", &self.arguments));
     }
 
-    /// Waits until it says so about its sessions.
-    pub(crate) async fn says(&self, what: &str) {
-        eventually(&format!("bird says {what}"), || self.control("show bfd sessions").contains(what)).await;
+    /// Waits until `show bfd sessions` contains `what`.
+    pub(crate) async fn shows(&self, what: &str) {
+        eventually(&format!("bird shows {what}"), || self.control("show bfd sessions").contains(what)).await;
     }
 }
 
-/// A running driver of ours.
-pub(crate) struct Ours {
+/// A running BFD driver of ferrolb.
+pub(crate) struct Driver {
     pub(crate) handle: Handle,
 }
 
-impl Ours {
+impl Driver {
     /// Watches exactly `peer`, at this interval.
     pub(crate) fn watch(&self, peer: &Peer, interval: u64) {
         self.set(peer, config(interval));
@@ -342,7 +342,7 @@ impl Ours {
         found.expect("the driver runs").clone()
     }
 
-    /// Waits until the session with `peer` is so.
+    /// Waits until the session with `peer` meets a condition.
     pub(crate) async fn session(
         &self,
         peer: &Peer,
@@ -357,7 +357,7 @@ impl Ours {
         self.session(peer, "up", |session| session.status.state == State::Up).await
     }
 
-    /// Waits until it has failed `failures` times.
+    /// Waits until the session has failed `failures` times.
     pub(crate) async fn failed(&self, peer: &Peer, failures: u64) -> SessionStatus {
         self.session(peer, "failed", |session| session.status.counters.failures >= failures).await
     }
@@ -375,7 +375,8 @@ impl Ours {
     }
 }
 
-/// What tests use: patient enough for a busy machine, on which daemons without real-time priority wait for their turn.
+/// Session settings for tests: tolerant enough for a busy machine, on which daemons without real-time priority wait for
+/// their turn.
 pub(crate) fn config(interval: u64) -> Config {
     let interval = Duration::from_millis(interval);
     Config { transmit_interval: interval, receive_interval: interval, detect_multiplier: 20, passive: false }

@@ -1,5 +1,5 @@
-//! The driver against real daemons and against packets that no daemon would send, in network namespaces. Skipped, and
-//! saying so, without the rights to make them or without the daemons.
+//! The driver against real daemons and against packets that no daemon would send, in network namespaces. Skipped with a
+//! message without the privileges to create namespaces or without the daemons.
 
 #[cfg(test)]
 mod crafted;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 use ferrolb_bfd::driver::{Parameters, Peer, SocketError};
 use ferrolb_bfd::{Config, State};
 
-use crate::lab::{BFDD, BIRD, Host, Lab, Ours, config, run};
+use crate::lab::{BFDD, BIRD, Driver, Host, Lab, config, run};
 
 fn v4(n: u8) -> IpAddr {
     IpAddr::from([192, 0, 2, n])
@@ -19,8 +19,8 @@ fn frr(peer: &str) -> String {
     format!("{peer}\nreceive-interval 100\ntransmit-interval 100\ndetect-multiplier 20\nno shutdown")
 }
 
-/// Ours, with a session over the global address and one over the link-local one, both up.
-async fn both_up(host: &Host) -> Ours {
+/// ferrolb's driver with a session over the global address and one over the link-local one, both up.
+async fn both_up(host: &Host) -> Driver {
     let ours = host.ours();
     let peers = [Peer::new(v6("2001:db8::1")).from(v6("2001:db8::2")), Peer::new(v6("fe80::1")).on("eth0")];
     let parameters = Parameters { session: config(100), ..Parameters::default() };
@@ -39,7 +39,7 @@ fn ipv6_and_link_local_sessions_come_up_with_bfdd_beside_each_other() {
         let local = frr("peer fe80::2 local-address fe80::1 interface eth0");
         let bfdd = router.bfdd(&format!("{global}\n!\n{local}"));
         let _ours = both_up(&ours).await;
-        bfdd.says("Status: up").await;
+        bfdd.shows("Status: up").await;
     });
 }
 
@@ -51,11 +51,11 @@ fn ipv6_session_comes_up_with_bird() {
             "interface \"eth0\" { interval 100 ms; multiplier 20; };\nneighbor 2001:db8::2 dev \"eth0\" local 2001:db8::1;\nneighbor fe80::2 dev \"eth0\" local fe80::1;",
         );
         let _ours = both_up(&ours).await;
-        bird.says("Up").await;
+        bird.shows("Up").await;
     });
 }
 
-/// Ours, a router, and the peer behind it.
+/// ferrolb's host, a router, and the peer behind it.
 fn routed() -> (Lab, [Host; 3]) {
     let mut lab = Lab::new();
     let (near, router, far) = (lab.host("near"), lab.host("router"), lab.host("far"));
@@ -86,11 +86,11 @@ fn multihop_session_comes_up_through_a_router_and_the_minimum_ttl_holds() {
         let bfdd = far_host.bfdd(&frr("peer 192.0.2.2 multihop local-address 198.51.100.1"));
         let ours = near.ours();
         ours.handle.set([(far(), minimum_ttl(255))].into());
-        // A router has taken one off.
+        // The router has decremented the TTL.
         ours.observe("refused for the TTL", |observed| observed.discarded.ttl > 0).await;
         ours.handle.set([(far(), minimum_ttl(254))].into());
         ours.up(&far()).await;
-        bfdd.says("Status: up").await;
+        bfdd.shows("Status: up").await;
     });
 }
 
@@ -104,12 +104,12 @@ fn multihop_session_comes_up_with_bird() {
         // BIRD sends with the system's TTL of 64.
         ours.handle.set([(far(), minimum_ttl(63))].into());
         ours.up(&far()).await;
-        bird.says("Up").await;
+        bird.shows("Up").await;
     });
 }
 
 #[test]
-fn two_of_ours_find_each_other_once_address_and_interface_are_there() {
+fn two_drivers_come_up_once_address_and_interface_exist() {
     run(&[], async {
         let mut lab = Lab::new();
         let (a, b) = (lab.host("a"), lab.host("b"));
@@ -135,7 +135,7 @@ fn two_of_ours_find_each_other_once_address_and_interface_are_there() {
                     end.session(peer, "up", |session| session.status.state == State::Up && session.problem.is_none());
                 up.await;
             }
-            // The cable goes, and comes back as another one.
+            // The veth pair is deleted and created again.
             a.ip("link del eth0");
             ours.session(&to_b, "down", |session| session.status.state == State::Down).await;
             theirs.session(&to_a, "down", |session| session.status.state == State::Down).await;
@@ -144,7 +144,7 @@ fn two_of_ours_find_each_other_once_address_and_interface_are_there() {
 }
 
 #[test]
-fn port_that_another_daemon_holds_is_named_and_taken_once_it_is_free() {
+fn port_that_another_daemon_holds_is_reported_and_bound_once_it_is_free() {
     run(&[], async {
         let (_lab, a, b) = Lab::pair();
         let other = a.inside(|| UdpSocket::bind("0.0.0.0:3784")).expect("a socket");
@@ -164,7 +164,7 @@ fn port_that_another_daemon_holds_is_named_and_taken_once_it_is_free() {
 }
 
 #[test]
-fn nonsense_is_named() {
+fn invalid_peer_configuration_is_reported() {
     run(&[], async {
         let (_lab, a, _b) = Lab::pair();
         let ours = a.ours();

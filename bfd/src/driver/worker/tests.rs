@@ -1,4 +1,4 @@
-//! The loop with a clock of the test's own, turn by turn.
+//! The worker's loop with a fake clock, one iteration at a time.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use crate::wire::{Diagnostic, Packet};
 
 const PEER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-struct Bench {
+struct Fixture {
     worker: Worker,
     desired: watch::Sender<Spec>,
     observed: watch::Receiver<Arc<ObservedState>>,
@@ -25,7 +25,7 @@ struct Bench {
     ours_multihop: SocketAddr,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         // Two ports that are free.
         let free = [(); 2].map(|()| UdpSocket::bind("0.0.0.0:0").expect("a socket"));
@@ -52,7 +52,8 @@ impl Bench {
         }
     }
 
-    /// Sends a packet of a peer that sends every 100 ms and wants no packets, so that only its own are there to read.
+    /// Sends a packet of a peer that sends every 100 ms and requests no packets, so that only its own packets are in
+    /// the sockets.
     fn send(&self, state: State) {
         self.send_to(state, self.ours);
     }
@@ -91,77 +92,77 @@ impl Bench {
     }
 
     fn up() -> Self {
-        let mut bench = Self::waiting();
-        bench.send(State::Init);
-        assert!(bench.worker.turn());
-        assert_eq!(bench.state(), Some(State::Up));
-        bench
+        let mut fixture = Self::waiting();
+        fixture.send(State::Init);
+        assert!(fixture.worker.turn());
+        assert_eq!(fixture.state(), Some(State::Up));
+        fixture
     }
 
-    /// With a session that waits for the first packet.
+    /// A fixture with a session that waits for the first packet.
     fn waiting() -> Self {
-        let mut bench = Self::new();
+        let mut fixture = Self::new();
         let session = Config { passive: true, ..Config::default() };
         let parameters = Parameters { session, ..Parameters::default() };
         let peer = Peer::new(IpAddr::V4(PEER));
-        bench.desired.send_modify(|desired| desired.sessions = Arc::new([(peer, parameters)].into()));
-        assert!(bench.worker.turn());
-        bench
+        fixture.desired.send_modify(|desired| desired.sessions = Arc::new([(peer, parameters)].into()));
+        assert!(fixture.worker.turn());
+        fixture
     }
 }
 
 #[test]
-fn session_is_multihop_if_the_peer_has_it_so_and_stays_that_while_it_is_up() {
-    let mut bench = Bench::waiting();
-    bench.send_to(State::Init, bench.ours_multihop);
-    assert!(bench.worker.turn());
-    let seen = |bench: &Bench| bench.status().map(|session| (session.status.state, session.multihop));
-    assert_eq!(seen(&bench), Some((State::Up, true)));
-    bench.send(State::Down);
-    assert!(bench.worker.turn());
-    assert_eq!((seen(&bench), bench.worker.discarded.mismatched), (Some((State::Up, true)), 1));
+fn session_is_multihop_if_the_peer_is_and_stays_so_while_up() {
+    let mut fixture = Fixture::waiting();
+    fixture.send_to(State::Init, fixture.ours_multihop);
+    assert!(fixture.worker.turn());
+    let seen = |fixture: &Fixture| fixture.status().map(|session| (session.status.state, session.multihop));
+    assert_eq!(seen(&fixture), Some((State::Up, true)));
+    fixture.send(State::Down);
+    assert!(fixture.worker.turn());
+    assert_eq!((seen(&fixture), fixture.worker.discarded.mismatched), (Some((State::Up, true)), 1));
     // The peer is silent, and comes back as a single hop.
-    bench.pass(10_000);
-    assert!(bench.worker.turn());
-    assert_eq!(bench.state(), Some(State::Down));
-    bench.send(State::Init);
-    assert!(bench.worker.turn());
-    assert_eq!(seen(&bench), Some((State::Up, false)));
+    fixture.pass(10_000);
+    assert!(fixture.worker.turn());
+    assert_eq!(fixture.state(), Some(State::Down));
+    fixture.send(State::Init);
+    assert!(fixture.worker.turn());
+    assert_eq!(seen(&fixture), Some((State::Up, false)));
 }
 
 #[test]
-fn thread_that_stood_still_reads_waiting_packets_before_it_takes_a_peer_for_down() {
-    let mut bench = Bench::up();
-    // It plans to wake up in time, and does not.
-    bench.worker.wake_at = bench.worker.next_deadline();
-    bench.send(State::Up);
-    bench.pass(10_000);
-    assert!(bench.worker.turn());
-    assert_eq!(bench.state(), Some(State::Up));
-    assert_eq!(bench.observed.borrow().stalls, 1);
+fn stalled_thread_reads_queued_packets_before_it_declares_a_peer_down() {
+    let mut fixture = Fixture::up();
+    // The thread plans to wake up in time, but stalls.
+    fixture.worker.wake_at = fixture.worker.next_deadline();
+    fixture.send(State::Up);
+    fixture.pass(10_000);
+    assert!(fixture.worker.turn());
+    assert_eq!(fixture.state(), Some(State::Up));
+    assert_eq!(fixture.observed.borrow().stalls, 1);
     // Now nothing waits: it is the peer that is silent.
-    bench.pass(10_000);
-    assert!(bench.worker.turn());
-    let status = bench.status().expect("a session").status;
+    fixture.pass(10_000);
+    assert!(fixture.worker.turn());
+    let status = fixture.status().expect("a session").status;
     assert_eq!((status.state, status.cause), (State::Down, Some(DownCause::DetectionTimeExpired)));
     assert_eq!(status.counters.failures, 1);
 }
 
 #[test]
 fn detection_time_is_kept_to_the_millisecond() {
-    let mut bench = Bench::up();
-    // The worker accepts a packet in 300 ms, so that the peer's three are worth 900.
-    bench.pass(899);
-    assert!(bench.worker.turn());
-    assert_eq!(bench.state(), Some(State::Up));
-    bench.pass(1);
-    assert!(bench.worker.turn());
-    assert_eq!(bench.state(), Some(State::Down));
+    let mut fixture = Fixture::up();
+    // The worker accepts a packet in 300 ms, so that the peer's multiplier of 3 gives 900 ms.
+    fixture.pass(899);
+    assert!(fixture.worker.turn());
+    assert_eq!(fixture.state(), Some(State::Up));
+    fixture.pass(1);
+    assert!(fixture.worker.turn());
+    assert_eq!(fixture.state(), Some(State::Down));
 }
 
 #[test]
 fn stop_ends_at_once_without_a_peer_to_signal() {
-    let mut bench = Bench::up();
-    bench.desired.send_modify(|desired| desired.stop = true);
-    assert!(!bench.worker.turn(), "a peer that wants no packets gets none");
+    let mut fixture = Fixture::up();
+    fixture.desired.send_modify(|desired| desired.stop = true);
+    assert!(!fixture.worker.turn(), "a peer that wants no packets gets none");
 }

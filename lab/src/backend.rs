@@ -15,10 +15,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::error::{Error, system};
 
-/// Connections that wait to be accepted; a probe of 500 a second must never fill it.
+/// Length of the listen queue; a probe of 500 connections a second must never fill it.
 const BACKLOG: u32 = 4096;
 /// Timeout for the request on a connection.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time without a byte after which an echoed connection is closed.
 const IDLE: Duration = Duration::from_secs(60);
 /// Request for a connection that stays open.
@@ -77,7 +77,7 @@ fn response(answer: &str) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Answers one request. A caller that hangs up, or never asks, gets nothing.
+/// Answers one request. A client that disconnects or sends no request gets no response.
 async fn respond(mut stream: TcpStream, response: Arc<[u8]>) {
     let conversation = async {
         let mut head: Vec<u8> = Vec::new();
@@ -95,13 +95,13 @@ async fn respond(mut stream: TcpStream, response: Arc<[u8]>) {
         }
         stream.shutdown().await.map(|()| false)
     };
-    // A conversation that took too long or broke off is over either way.
-    if let Ok(Ok::<bool, std::io::Error>(true)) = timeout(PATIENCE, conversation).await {
+    // After a timeout or an error, the connection is simply closed.
+    if let Ok(Ok::<bool, std::io::Error>(true)) = timeout(REQUEST_TIMEOUT, conversation).await {
         echo(stream).await;
     }
 }
 
-/// Returns every byte until the caller hangs up or falls silent.
+/// Echoes every byte until the client disconnects or is idle for too long.
 async fn echo(mut stream: TcpStream) {
     let mut bytes = [0; 1024];
     while let Ok(Ok(count @ 1..)) = timeout(IDLE, stream.read(&mut bytes)).await {

@@ -18,7 +18,7 @@ use crate::error::{Error, system};
 const TRIES: u32 = 600;
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The child process; dropping it lets it remove everything, and waits for that.
+/// The cleanup process; dropping this value triggers the removal and waits for it.
 #[derive(Debug)]
 pub(crate) struct Cleanup(Child);
 
@@ -41,14 +41,14 @@ impl Cleanup {
 impl Drop for Cleanup {
     fn drop(&mut self) {
         drop(self.0.stdin.take());
-        // If it was killed there is no error to handle.
+        // If the child was killed, there is no error to handle.
         self.0.wait().ok();
     }
 }
 
 /// Waits for the end of standard input, then tries until `remove` succeeds.
 pub(crate) fn after_stdin(remove: impl Fn() -> io::Result<()>) -> Result<u8, Error> {
-    // An error of the pipe is its end, too.
+    // A read error counts as the end of input.
     while io::stdin().read(&mut [0; 64]).is_ok_and(|count| count > 0) {}
     for _try in 1..TRIES {
         if remove().is_ok() {

@@ -8,14 +8,13 @@ use crate::error::{Error, system};
 use crate::protocol::{Reply, Request};
 use crate::up::control_address;
 
-/// The longest wish is a thousand objects for an API server on a machine that does other things, too; a lab that takes longer than this
-/// hangs.
+/// Timeout of a request; only a hang reaches it. The slowest request applies a thousand objects to an API server on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(300);
 
-/// Asks the lab called `name`.
+/// Sends a request to the lab called `name` and returns the reply.
 ///
 /// # Errors
-/// [`Error::NotUp`] when there is none, [`Error::Refused`] when it says no.
+/// [`Error::NotUp`] when no such lab runs, [`Error::Refused`] when it refuses the request.
 pub(crate) fn ask(name: &str, request: &Request) -> Result<Reply, Error> {
     let address = control_address(name).map_err(system("name the control socket"))?;
     let mut stream = UnixStream::connect_addr(&address).map_err(|_refused| Error::NotUp { name: name.to_owned() })?;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::error::Error;
 
-/// The monotonic clock's present moment.
+/// The current time of the monotonic clock.
 #[expect(clippy::disallowed_methods, reason = "the lab is all edge; nothing in it runs on virtual time")]
 pub(crate) fn now() -> Instant {
     Instant::now()
@@ -17,13 +17,13 @@ pub(crate) fn unix_nanoseconds() -> u64 {
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Sleeps the calling thread: between two looks at a lab whose state cannot be awaited from outside.
+/// Sleeps on the calling thread, between two polls of a lab whose state cannot be awaited from outside.
 #[expect(clippy::disallowed_methods, reason = "the synchronous handle polls; its deadline is the caller's")]
 pub(crate) fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// Looks again and again, with that pause between two looks, until one finds something.
+/// Calls `check` every `between` until it returns a value.
 ///
 /// # Errors
 /// [`Error::TimedOut`] naming `what` when nothing was found within `deadline`.
@@ -31,11 +31,11 @@ pub(crate) fn until<T>(
     what: &str,
     deadline: Duration,
     between: Duration,
-    mut look: impl FnMut() -> Option<T>,
+    mut check: impl FnMut() -> Option<T>,
 ) -> Result<T, Error> {
     let began = now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = check() {
             return Ok(found);
         }
         if began.elapsed() > deadline {

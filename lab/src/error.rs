@@ -24,7 +24,7 @@ pub enum Error {
         /// The name.
         name: String,
     },
-    /// The machine refused something.
+    /// A system call failed.
     #[error("{what}")]
     System {
         /// The operation that failed.
@@ -50,7 +50,7 @@ pub enum Error {
         #[source]
         source: Box<kube::Error>,
     },
-    /// A process ended that was meant to run on.
+    /// A process exited unexpectedly.
     #[error("{process} ended with {status}; the end of its log:\n{log}")]
     Exited {
         /// The process.
@@ -60,13 +60,13 @@ pub enum Error {
         /// The last lines of its log.
         log: String,
     },
-    /// The lab did not do what it was asked, and says why. The lab is as it was before.
+    /// The lab refused a request; its state is unchanged.
     #[error("{reason}")]
     Refused {
         /// The reason.
         reason: String,
     },
-    /// The lab ended while it was asked, or before it was ready.
+    /// The lab ended during a request, or before it was ready.
     #[error("the lab ended: {reason}")]
     Ended {
         /// Its last message.
@@ -80,13 +80,13 @@ pub enum Error {
     Violated {
         /// The seed of the run.
         seed: u64,
-        /// The invariant, and how it came to that.
+        /// The invariant, and the history that violated it.
         violation: String,
         /// Lines of the controllers' logs.
         logs: String,
     },
     /// An expected event did not happen in time.
-    #[error("waited {after:?} in vain until {what}")]
+    #[error("timed out after {after:?} waiting until {what}")]
     TimedOut {
         /// The expected event.
         what: String,
@@ -95,24 +95,24 @@ pub enum Error {
     },
 }
 
-/// An error of the operating system with what was tried.
+/// Wraps an error of the operating system, with the operation that failed.
 pub(crate) fn system<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> Error {
     let what = what.into();
     move |source| Error::System { what, source: source.into() }
 }
 
-/// An error of the API server with the request.
+/// Wraps an error of the API server, with the request that failed.
 pub(crate) fn api(what: impl Into<String>) -> impl FnOnce(kube::Error) -> Error {
     let what = what.into();
     move |source| Error::Api { what, source: Box::new(source) }
 }
 
-/// An error that only its text matters of.
+/// Turns an error and its causes into [`Error::Refused`].
 pub(crate) fn refused(what: &str, error: &dyn std::error::Error) -> Error {
     Error::Refused { reason: format!("{what}: {}", chain(error)) }
 }
 
-/// The error and everything beneath it, as one line.
+/// The error and all its causes, as one line.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -39,7 +39,7 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    /// A path in the image is no such path, or is longer than a header holds.
+    /// A path in the image is invalid, or too long for a tar header.
     #[error("{path:?} cannot be a path in an image")]
     Path {
         /// The path.
@@ -53,7 +53,7 @@ pub enum Error {
         "no image can be made for the target {0:?}; known are x86_64, aarch64, armv7, powerpc64le, s390x and riscv64gc on Linux"
     )]
     Target(String),
-    /// A time before or after all calendars.
+    /// A timestamp is out of range.
     #[error("{0} s is no time")]
     Time(i64),
 }
@@ -70,12 +70,12 @@ pub enum Source {
 /// Compression of the layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Compression {
-    /// For images that are sent around.
+    /// Best compression, for images that are distributed.
     #[default]
     Small,
-    /// For images of a test, which stay on this machine.
+    /// Fast compression, for test images, which stay on this machine.
     Fast,
-    /// For large images of a test: the layer is as it is.
+    /// No compression, for large test images.
     None,
 }
 
@@ -105,13 +105,13 @@ pub struct Contents {
     pub compression: Compression,
     /// Default command of a container (`Cmd`).
     pub command: Vec<String>,
-    /// User and group of its processes, as numbers. Default: 65534 (nobody).
+    /// User and group ID of a container's processes. Default: 65534 (`nobody`).
     pub user: String,
 }
 
 /// The finished image.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Written {
+pub struct ImageArchive {
     /// The archive.
     pub archive: Vec<u8>,
     /// Digest of the manifest, by which a registry knows the image: `sha256:...`.
@@ -125,10 +125,10 @@ pub struct Written {
 // === impl Platform ===
 
 impl Platform {
-    /// The platform that a target of the compiler stands for.
+    /// The platform of a compiler target.
     ///
     /// # Errors
-    /// [`Error::Target`] where it stands for none.
+    /// [`Error::Target`] for an unknown target.
     pub fn of(target: &str) -> Result<Self, Error> {
         let (processor, rest) = target.split_once('-').unwrap_or_default();
         let (architecture, variant) = match processor {
@@ -150,7 +150,7 @@ impl Platform {
 // === impl Contents ===
 
 impl Contents {
-    /// The programs of a folder as an image of this name, made at second 0.
+    /// An image called `name` with ferrolb's programs from `folder`, and creation time 0.
     pub fn new(folder: &Path, name: &str, platform: Platform) -> Self {
         let program = |name: &str| (format!("{PROGRAMS}/{name}"), Source::Program(folder.join(name)));
         Self {
@@ -169,8 +169,8 @@ impl Contents {
 /// Writes the image as an archive.
 ///
 /// # Errors
-/// A program cannot be read, or a path or time is none.
-pub fn archive(contents: &Contents) -> Result<Written, Error> {
+/// A program cannot be read, or a path or time is invalid.
+pub fn archive(contents: &Contents) -> Result<ImageArchive, Error> {
     let (layer, size) = layer(contents)?;
     let digest_of_layer = sha256(&layer);
     let (kind_of_layer, compressed) = compress(layer, contents.compression);
@@ -201,21 +201,21 @@ pub fn archive(contents: &Contents) -> Result<Written, Error> {
         }],
     });
     let saved = json!([{
-        "Config": place(&config), "RepoTags": [contents.name], "Layers": [place(&compressed)],
+        "Config": blob_path(&config), "RepoTags": [contents.name], "Layers": [blob_path(&compressed)],
     }]);
     let mut tar = Tar::new(contents.created);
     for blob in
-        [&config, &manifest, &compressed].map(|blob| (place(blob), blob)).into_iter().collect::<BTreeMap<_, _>>()
+        [&config, &manifest, &compressed].map(|blob| (blob_path(blob), blob)).into_iter().collect::<BTreeMap<_, _>>()
     {
         tar.file(&blob.0, 0o644, blob.1)?;
     }
     tar.file("index.json", 0o644, &to_bytes(&index))?;
     tar.file("manifest.json", 0o644, &to_bytes(&saved))?;
     tar.file("oci-layout", 0o644, &to_bytes(&json!({ "imageLayoutVersion": "1.0.0" })))?;
-    Ok(Written { archive: tar.finish(), digest, size, compressed: compressed.len() })
+    Ok(ImageArchive { archive: tar.finish(), digest, size, compressed: compressed.len() })
 }
 
-/// The layer, and the bytes of its files.
+/// The uncompressed layer, and the total size of its files.
 fn layer(contents: &Contents) -> Result<(Vec<u8>, usize), Error> {
     let mut tar = Tar::new(contents.created);
     let mut size = 0;
@@ -259,7 +259,7 @@ fn platform(platform: &Platform) -> Map<String, Value> {
     known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.into()))).collect()
 }
 
-/// A name as containerd has it: with Docker Hub where it names no registry.
+/// The fully qualified name, as containerd uses it: Docker Hub is the default registry.
 fn qualified(name: &str) -> String {
     match name.split_once('/') {
         None => format!("docker.io/library/{name}"),
@@ -269,14 +269,14 @@ fn qualified(name: &str) -> String {
 }
 
 /// Path of a blob in the archive.
-fn place(blob: &[u8]) -> String {
+fn blob_path(blob: &[u8]) -> String {
     format!("blobs/{}", sha256(blob).replace(':', "/"))
 }
 
 fn sha256(bytes: &[u8]) -> String {
     let mut text = "sha256:".to_owned();
     for byte in digest(&SHA256, bytes).as_ref() {
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         write!(text, "{byte:02x}").ok();
     }
     text
@@ -291,7 +291,7 @@ fn timestamp(seconds: i64) -> Result<String, Error> {
     Ok(time.to_string())
 }
 
-/// The layer, and of what type it is then. In memory, so nothing can fail.
+/// Returns the media type and the compressed layer. Writing to memory cannot fail.
 fn compress(bytes: Vec<u8>, compression: Compression) -> (&'static str, Vec<u8>) {
     let level = match compression {
         Compression::Small => flate2::Compression::best(),
@@ -307,7 +307,7 @@ fn compress(bytes: Vec<u8>, compression: Compression) -> (&'static str, Vec<u8>)
 struct Tar {
     builder: tar::Builder<Vec<u8>>,
     created: u64,
-    /// Folders that are there.
+    /// Folders that have been appended.
     folders: BTreeSet<String>,
 }
 
@@ -344,7 +344,7 @@ impl Tar {
         self.builder.append(&header, content).map_err(wrong)
     }
 
-    /// In memory, so nothing can fail.
+    /// Returns the archive. Writing to memory cannot fail.
     fn finish(self) -> Vec<u8> {
         self.builder.into_inner().unwrap_or_default()
     }

@@ -1,7 +1,7 @@
-//! A kind cluster in the place of a lab's namespaces: its nodes are containers, and docker makes the faults.
+//! A kind cluster instead of a lab's namespaces: its nodes are containers, and faults are injected with docker.
 //!
-//! `lab/kind/run.sh` makes it on the lab's own network, and the client: a container there that sees the machine's
-//! files, so that what runs on a lab's client runs there, too.
+//! `lab/kind/run.sh` creates it on the lab's network, together with the client: a container that sees the machine's files, so
+//! that it can run the same commands as a lab's client.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -14,7 +14,7 @@ use crate::protocol::{Fault, HostState, ProcessState, Reply, Request, State};
 
 /// Mount point of the machine's files in the client.
 const MACHINE: &str = "/machine";
-/// Of a container: its name, whether it runs, and, while it does, its hardware address and its addresses.
+/// Format for `docker inspect`: a container's name, whether it runs, and, if so, its MAC and IP addresses.
 const FACTS: &str = "{{.Name}} {{.State.Running}}\
                      {{range .NetworkSettings.Networks}} {{.MacAddress}} {{.IPAddress}} {{.GlobalIPv6Address}}{{end}}";
 /// Drops every frame of a node, both ways; its carrier stays.
@@ -27,9 +27,9 @@ const UNCUT: &str = "delete table netdev cut";
 #[derive(Debug)]
 pub(crate) struct KindCluster {
     name: String,
-    /// The nodes but that of the control plane.
+    /// The worker nodes.
     nodes: Vec<String>,
-    /// Those that are cut off.
+    /// The nodes that are cut off.
     cut: Mutex<BTreeSet<String>>,
 }
 
@@ -53,23 +53,23 @@ impl KindCluster {
         Ok(Self { name: name.to_owned(), nodes, cut: Mutex::default() })
     }
 
-    /// Hosts of its network.
+    /// The hosts of the cluster's network.
     pub(crate) fn layout(&self) -> Result<Layout, Error> {
         let state = self.state()?;
         Ok(Layout::of(state.family, state.hosts.into_iter().map(|state| state.host).collect(), state.learned_routes))
     }
 
-    /// Does what a lab would do.
+    /// Handles a request as a lab's supervisor would.
     ///
     /// # Errors
-    /// [`Error::Refused`] for what only a lab can.
+    /// [`Error::Refused`] for requests that only a lab supports.
     #[expect(clippy::wildcard_enum_match_arm, reason = "docker makes these faults; every other request is refused")]
     pub(crate) fn ask(&self, request: &Request) -> Result<Reply, Error> {
         match request {
             Request::State => return Ok(Reply::State { state: Box::new(self.state()?) }),
             Request::Fault(Fault::Kill { node }) => {
                 docker(&["kill", node])?;
-                // Its network ends with it, and so do the rules there.
+                // The container's network namespace ends with it, and so do the rules there.
                 self.cut.lock().remove(node);
             }
             Request::Fault(Fault::Heal { node: Some(node) }) => self.heal(node)?,
@@ -99,7 +99,7 @@ impl KindCluster {
     }
 
     fn heal(&self, node: &str) -> Result<(), Error> {
-        // It does nothing to one that runs.
+        // `docker start` does nothing to a running container.
         docker(&["start", node])?;
         self.uncut(node)
     }
@@ -117,7 +117,7 @@ impl KindCluster {
         Ok(())
     }
 
-    /// As of a lab: a container that runs is a machine that does.
+    /// The state in the form of a lab's: each container counts as a machine.
     fn state(&self) -> Result<State, Error> {
         let client = self.client();
         let containers = self.nodes.iter().chain([&client]).map(String::as_str);
@@ -131,7 +131,7 @@ impl KindCluster {
                 host.kind = HostKind::Client;
             }
             let (name, phase) = (format!("machine-{}", host.name), if runs { "running" } else { "ended" });
-            // Only whether there is one matters.
+            // Callers only check whether there is a PID.
             let pid = runs.then_some(1);
             processes.push(ProcessState { name, place: host.name.clone(), pid, phase: phase.to_owned() });
             let faults = cut.get(&host.name).map(|_| "cut off".to_owned()).into_iter().collect();
@@ -140,7 +140,7 @@ impl KindCluster {
         Ok(State {
             name: self.name.clone(),
             holder_pid: 1,
-            // All containers' processes are below it.
+            // The processes of all containers descend from PID 1.
             init_pid: 1,
             family: Family::Dual,
             learned_routes: None,
@@ -162,7 +162,7 @@ fn docker(arguments: &[&str]) -> Result<String, Error> {
     Err(Error::Command { command: format!("docker {}", arguments.join(" ")), message })
 }
 
-/// A node and whether it runs, from a line of [`FACTS`]. One that does not has no addresses.
+/// Parses a line of [`FACTS`] into a node and whether it runs. A stopped node has no addresses.
 fn host(facts: &str) -> Option<(Host, bool)> {
     let mut words = facts.split_whitespace();
     let name = words.next()?.trim_start_matches('/').to_owned();

@@ -14,21 +14,21 @@ use serde::{Deserialize, Serialize};
 pub(crate) const MAX_NODES: u8 = 80;
 /// Most services a lab can start with: as many as there are node ports for.
 pub(crate) const MAX_SERVICES: u16 = 2_000;
-/// The place of the bridge: no host, but commands can run there.
+/// Name of the bridge's network namespace: not a host, but commands can run there.
 pub(crate) const SWITCH: &str = "switch";
 /// The bridge in the switch.
 pub(crate) const BRIDGE: &str = "br0";
 /// The one interface of every host.
 pub(crate) const INTERFACE: &str = "eth0";
-/// The last octet of the bridge's own address, where there is an API server: it listens there.
+/// The last octet of the bridge's own address, on which the API server listens, if there is one.
 const API_NUMBER: u8 = 3;
-/// The bridge's hardware address then; else it would be that of some port, and change with the ports.
+/// The bridge's fixed hardware address; by default it would take that of a port, and change with the ports.
 pub(crate) const API_MAC: Mac = Mac([2, 0, 0, 0, 0xee, 3]);
 /// The AS of the nodes, in a lab with routers.
 pub(crate) const NODES_ASN: u32 = 64_512;
 /// Most routers a lab can have.
 pub(crate) const MAX_ROUTERS: usize = 4;
-/// The last octet of the first router's address less one: the API server's.
+/// Router N has this number plus N as the last octet of its address.
 const ROUTER_BASE: u8 = API_NUMBER;
 /// The port that every backend listens on.
 pub(crate) const BACKEND_PORT: u16 = 8080;
@@ -105,11 +105,11 @@ pub struct Host {
     pub name: String,
     /// Role of the host.
     pub kind: HostKind,
-    /// Its addresses in 10.10.0.0/16 and fd00:10:10::/64, one of each family of the lab, IPv4 first.
+    /// The host's addresses in 10.10.0.0/16 and fd00:10:10::/64, one of each family of the lab, IPv4 first.
     pub addresses: Vec<IpAddr>,
-    /// Hardware address of its `eth0`.
+    /// Hardware address of the host's `eth0`.
     pub mac: Mac,
-    /// Its pods, when it is a node.
+    /// The host's pods, if it is a node.
     pub pod: Option<Pod>,
 }
 
@@ -119,8 +119,8 @@ pub struct Layout {
     #[serde(default)]
     family: Family,
     hosts: Vec<Host>,
-    /// How speakers distribute the routes to pods, of which nodes have no static ones then. Outside of clusters, each node's pod is a host of its
-    /// own in that case: `pod-1` behind `node-1`.
+    /// How speakers distribute the routes to pods; `None`: nodes have static routes. With distribution, outside of clusters,
+    /// each node's pod is a separate host: `pod-1` behind `node-1`.
     #[serde(default)]
     learned_routes: Option<RouteMode>,
 }
@@ -142,7 +142,7 @@ impl Family {
         }
     }
 
-    /// Those of the two that exist in the lab, IPv4 first.
+    /// Selects `v4`, `v6` or both, by the lab's families; IPv4 first.
     pub(crate) fn of<T>(self, v4: T, v6: T) -> Vec<T> {
         match self {
             Self::Ipv4 => vec![v4],
@@ -165,7 +165,7 @@ impl fmt::Display for Family {
 // === impl Router ===
 
 impl Router {
-    /// Its name on the command line.
+    /// The daemon's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Self::Frr => "frr",
@@ -231,7 +231,7 @@ pub struct BadMac;
 // === impl Host ===
 
 impl Host {
-    /// Its first address.
+    /// The host's first address.
     pub fn address(&self) -> IpAddr {
         // Every host is made with one.
         self.addresses.first().copied().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
@@ -311,7 +311,7 @@ impl Layout {
         Self { family, hosts, learned_routes: None }
     }
 
-    /// The same network for a cluster, which has pods of its own.
+    /// A network for a cluster, which assigns the addresses of its pods itself.
     pub(crate) fn for_cluster(nodes: u8, family: Family) -> Self {
         let mut layout = Self::new(nodes, family);
         for pod in layout.hosts.iter_mut().filter_map(|host| host.pod.as_mut()) {
@@ -320,7 +320,7 @@ impl Layout {
         layout
     }
 
-    /// The same network with routers beside the gateway: `tor-1`, `tor-2`, ... (at most [`MAX_ROUTERS`] are made).
+    /// Adds routers beside the gateway: `tor-1`, `tor-2`, ... (at most [`MAX_ROUTERS`] are made).
     #[must_use]
     pub(crate) fn with_routers(mut self, routers: &[Router]) -> Self {
         let family = self.family;
@@ -334,7 +334,7 @@ impl Layout {
         self
     }
 
-    /// The same network with nodes that learn the routes to pods.
+    /// Sets how nodes learn the routes to pods.
     #[must_use]
     pub(crate) fn with_learned_routes(self, learned_routes: Option<RouteMode>) -> Self {
         Self { learned_routes, ..self }
@@ -355,7 +355,7 @@ impl Layout {
         self.learned_routes.is_some()
     }
 
-    /// Name of the host that the pod of a node is; `None`: the node has the pod's addresses.
+    /// Name of the separate host that is a node's pod; `None`: the node itself has the pod's addresses.
     pub fn pod_of(&self, node: &str) -> Option<String> {
         let own = |node: &&Host| node.pod.as_ref().is_some_and(|pod| !pod.addresses.is_empty());
         let number = self.node(node).filter(own).filter(|_| self.has_learned_routes())?.name.strip_prefix("node-")?;
@@ -369,7 +369,7 @@ impl Layout {
         hosts.chain(pods).chain([SWITCH.to_owned()]).collect()
     }
 
-    /// A network of these very hosts.
+    /// A network of the given hosts.
     pub(crate) fn of(family: Family, hosts: Vec<Host>, learned_routes: Option<RouteMode>) -> Self {
         Self { family, hosts, learned_routes }
     }
@@ -389,20 +389,20 @@ impl Layout {
         routed(self.family)
     }
 
-    /// Prefixes that the nodes may announce to the routers: the same, and where routes are learned the networks of pods.
+    /// Prefixes that the nodes may advertise to the routers: the routed pool and, with route distribution, the pod networks.
     pub(crate) fn advertised(&self) -> Vec<Vec<&'static str>> {
         let pods = self.family.of("10.244.0.0/16", "fd00:10:244::/48");
         let both = self.routed().into_iter().zip(pods);
         both.map(|(routed, pods)| if self.has_learned_routes() { vec![routed, pods] } else { vec![routed] }).collect()
     }
 
-    /// The address families of its hosts.
+    /// The address families of the hosts.
     pub fn family(&self) -> Family {
         self.family
     }
 
     /// An observer on the LAN, which is no host of the lab.
-    pub(crate) fn stranger(number: u8) -> Host {
+    pub(crate) fn observer(number: u8) -> Host {
         let host = Host::infrastructure("observer", HostKind::Client, number, Family::Dual);
         Host { mac: Mac([2, 0, 0, 0, 0xfe, decimal_digits(number)]), ..host }
     }

@@ -17,7 +17,7 @@
 //! | [`Lab`] | the handle to a running lab: faults, manifests, commands on hosts | |
 //! | [`Layout`], [`Host`] | the hosts with their names and addresses | |
 //! | supervisor | the process that makes the network and runs the daemons | |
-//! | [`Fault`] | a crash, cut, drain or pause, and what mends it | |
+//! | [`Fault`] | a crash, cut, drain or pause, or its repair | |
 //! | [`Probe`] | new TCP connections every few milliseconds; its figure is the [`Gap`] without a success | |
 //! | long-lived connection | a TCP connection that the probe keeps to each address of a Service; its end is a [`Reset`] | |
 //! | observer | sends ARP requests and neighbor solicitations, captures [`Announcement`]s | RFC 826, 5227, 4861 |

@@ -44,13 +44,13 @@ pub enum Missing {
         "the lab needs packet sockets (CONFIG_PACKET, CAP_NET_RAW): run it on a kernel and in a container that allow them"
     )]
     PacketSockets,
-    /// The programs of an API server cannot be had.
+    /// The programs of an API server are not available.
     #[error(
         "a lab on an API server needs etcd, kube-apiserver and kubectl: run `make kubernetes`, which needs Go 1.26, \
          or set KUBEBUILDER_ASSETS"
     )]
     Kubernetes,
-    /// The programs of a cluster cannot be had.
+    /// The programs of a cluster are not available.
     #[error("a cluster needs Kubernetes' programs and Helm: run `make kubernetes`, which needs Go 1.26")]
     Cluster,
     /// The `lab` binary is not where the library looks for it.
@@ -62,7 +62,7 @@ pub enum Missing {
     /// A binary of ferrolb is not beside `lab`.
     #[error("{} is not there: run `cargo build -p {package}`, or start the lab with `--no-daemons`", .path.display())]
     Daemon {
-        /// Its expected path.
+        /// The expected path of the binary.
         path: PathBuf,
         /// The package that builds it.
         package: &'static str,

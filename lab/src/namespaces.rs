@@ -41,13 +41,13 @@ pub(crate) const LAB_FOLDER: &str = "/run/lab";
 pub(crate) const SOURCE_FOLDER: &str = "/run/lab/source";
 /// Logs of the processes.
 pub(crate) const LOG_FOLDER: &str = "/run/lab/logs";
-/// The kubeconfig of one who may do everything, in a lab that has an API server.
+/// The administrator's kubeconfig, in a lab that has an API server.
 pub(crate) const KUBECONFIG: &str = "/run/lab/kubeconfig";
-/// kubectl, there.
+/// Path of kubectl in a lab that has an API server.
 pub(crate) const KUBECTL: &str = "/run/lab/kubectl";
 /// Path of the kubectl plugin in a cluster.
 pub(crate) const PLUGIN: &str = "/run/lab/kubectl-ferrolb";
-/// helm, in a cluster.
+/// Path of helm in a cluster.
 pub(crate) const HELM: &str = "/run/lab/helm";
 /// File with the number of the client's source ports that were used.
 pub(crate) const PORT_LEDGER: &str = "/run/lab/client-ports";
@@ -66,7 +66,7 @@ pub(crate) fn stream_to_lab_up() -> Result<UnixStream, Error> {
     Ok(UnixStream::from(fd))
 }
 
-/// Tells `lab up` that the namespaces are made, and waits until the user ids are written.
+/// Signals to `lab up` that the namespaces exist, and waits until it has written the ID maps.
 pub(crate) fn shake_hands_first(stream: &mut UnixStream) -> io::Result<()> {
     stream.write_all(&HANDSHAKE)?;
     stream.read_exact(&mut [0])
@@ -77,7 +77,7 @@ pub(crate) fn await_handshake(stream: &mut UnixStream) -> io::Result<()> {
     stream.read_exact(&mut [0])
 }
 
-/// Tells that process that its user ids are written.
+/// Signals to `make-namespaces` that its ID maps are written.
 pub(crate) fn answer_handshake(stream: &mut UnixStream) -> io::Result<()> {
     stream.write_all(&HANDSHAKE)
 }
@@ -91,7 +91,7 @@ pub(crate) fn make() -> Result<u8, Error> {
     unshare(flags).map_err(system("make the lab's namespaces"))?;
     // After unshare: a change of credentials clears the setting.
     die_with_parent()?;
-    shake_hands_first(&mut stream_to_lab_up()?).map_err(system("hear from `lab up`"))?;
+    shake_hands_first(&mut stream_to_lab_up()?).map_err(system("complete the handshake with `lab up`"))?;
     let mut init = own_command()?;
     let status = init.arg("init").status().map_err(system("start the lab's first process"))?;
     Ok(exit_code(status))
@@ -168,7 +168,7 @@ pub(crate) fn create_netns(place: &str, prepare: impl FnOnce() -> Result<(), Err
 pub(crate) fn inside(place: &str, die_with_parent: bool, command: &[String]) -> Result<u8, Error> {
     if die_with_parent {
         set_pdeathsig(Signal::SIGKILL).map_err(system("ask to die with the parent"))?;
-        // An orphan in a pid namespace belongs to pid 1: the parent died before it could be asked for.
+        // An orphan in a pid namespace belongs to pid 1: the parent died before the parent-death signal was set.
         if getppid() == Pid::from_raw(1) {
             return Ok(1);
         }
@@ -201,7 +201,7 @@ pub(crate) fn enter_and_run(init_pid: u32, place: &str, command: &[String]) -> R
     if let Ok(folder) = working_folder {
         env::set_current_dir(folder).or_else(|_covered| env::set_current_dir("/")).map_err(system("change folder"))?;
     }
-    // Ctrl-C is for the command; its end is ours. The mask is inherited: `inside` takes it off again.
+    // Ctrl-C goes to the command, and this process exits with it. The mask is inherited: `inside` clears it.
     let mut interactive = SigSet::empty();
     interactive.add(Signal::SIGINT);
     interactive.add(Signal::SIGQUIT);
@@ -214,7 +214,7 @@ pub(crate) fn enter_and_run(init_pid: u32, place: &str, command: &[String]) -> R
     Ok(exit_code(status))
 }
 
-/// The shell's idea of an exit status: a signal is 128 and its number.
+/// The exit code as a shell reports it: 128 plus the number of a fatal signal.
 pub(crate) fn exit_code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| signal.saturating_add(128)));
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)

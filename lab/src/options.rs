@@ -11,7 +11,7 @@ use crate::layout::{Family, Layout, MAX_NODES, MAX_SERVICES, NODES_ASN, RouteMod
 /// Options of a lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 pub struct Options {
-    /// Name of the lab; a new one every time when not given. Labs with different names run side by side.
+    /// Name of the lab; default: a new unique one. Labs with different names can run at the same time.
     #[arg(skip)]
     pub name: Option<String>,
     /// Number of nodes.
@@ -30,10 +30,10 @@ pub struct Options {
     /// Number of services: default/web, default/web-2, ..., all with the same endpoints.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_SERVICES)))]
     pub services: u16,
-    /// Gossip profile of the speakers; default: theirs.
+    /// Gossip profile of the speakers; default: the speakers' own default.
     #[arg(long)]
     pub profile: Option<String>,
-    /// Another flag of the speakers, for example --record=/run/lab/record/{node}; as often as wanted.
+    /// An additional flag for the speakers, for example --record=/run/lab/record/{node}; may be repeated.
     #[arg(long = "speaker-flag", value_name = "FLAG")]
     pub speaker_flags: Vec<String>,
     /// Source of the objects: a directory of manifests, or a real API server.
@@ -61,8 +61,8 @@ pub enum Api {
     #[default]
     #[value(name = "dir")]
     Directory,
-    /// On an API server: etcd and kube-apiserver run in the lab. [`apiserver::available`](crate::apiserver::available)
-    /// says beforehand whether they can be had.
+    /// On an API server: etcd and kube-apiserver run in the lab. [`apiserver::available`](crate::apiserver::available) checks
+    /// beforehand whether they are installed.
     Kube,
 }
 
@@ -91,7 +91,7 @@ pub(crate) fn read(file: &str) -> io::Result<String> {
     if file == "-" { ferrolb_text::read_from(io::stdin().lock()) } else { ferrolb_text::read(file) }
 }
 
-/// The values of a lab that was given none: what a legacy installation has, one pool with a range of each family.
+/// The default values of a lab: as in a legacy installation, one pool with a range of each family.
 ///
 /// With routers, a second pool is announced to them; a Service asks for it by the annotation `metallb.io/address-pool: routed`.
 pub(crate) fn default_values(family: Family, routers: &[Router], routes: Option<RouteMode>) -> String {

@@ -41,7 +41,7 @@ pub(crate) struct Setup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub(crate) enum Request {
-    /// Everything there is to know.
+    /// Get the state of the lab.
     State,
     /// Write a manifest.
     Apply { name: String, text: String },
@@ -53,7 +53,7 @@ pub(crate) enum Request {
     Logs { name: String },
     /// Choose the nodes that have ready endpoints of the default service.
     EndpointsOn { nodes: Vec<String> },
-    /// Make a fault, or mend one.
+    /// Inject or repair a fault.
     Fault(Fault),
     /// The client's neighbour entry for an address.
     ClientArp { address: IpAddr },
@@ -74,7 +74,7 @@ pub enum Fault {
         /// The node.
         node: String,
     },
-    /// Mend everything that was done to a node: cable, link, drain, processes; without a node, everything.
+    /// Repair all faults of a node: cable, link, drain, processes; without a node, all faults of the lab.
     Heal {
         /// The node; all when not given, and partition and loss end too.
         node: Option<String>,
@@ -96,20 +96,20 @@ pub enum Fault {
         /// The node.
         node: String,
     },
-    /// Take cordon and taint back.
+    /// Uncordon a node and remove its taint.
     Undrain {
         /// The node.
         node: String,
     },
-    /// Stop a node's speaker where it is (SIGSTOP).
+    /// Freeze a node's speaker (SIGSTOP).
     Pause {
         /// The node.
         node: String,
-        /// Let it go on after this time; without, until `resume`.
+        /// Resume the speaker after this time; default: not before `resume`.
         #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
         duration: Option<Duration>,
     },
-    /// Let a paused speaker go on (SIGCONT).
+    /// Resume a paused speaker (SIGCONT).
     Resume {
         /// The node.
         node: String,
@@ -130,9 +130,9 @@ pub enum Fault {
         #[arg(default_value = "")]
         groups: Groups,
     },
-    /// Lose that share of all frames, or of those on one host's cable; 0 ends it.
+    /// Drop a percentage of all frames, or of those on one host's cable; 0 ends the loss.
     Loss {
-        /// Of a hundred.
+        /// Percentage of frames to drop.
         #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
         percent: u8,
         /// The host.
@@ -196,19 +196,19 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "kebab-case")]
 pub(crate) enum Reply {
-    /// Done; there is nothing to say.
+    /// The request succeeded and has no result.
     Done,
-    /// To [`Request::State`].
+    /// Reply to [`Request::State`].
     State { state: Box<State> },
     /// Contents of a file; none when it is not there.
     Text { text: Option<String> },
-    /// To [`Request::ClientArp`] and [`Request::Owner`].
+    /// Reply to [`Request::ClientArp`] and [`Request::Owner`].
     Mac { mac: Option<Mac> },
-    /// To [`Request::Announcements`].
+    /// Reply to [`Request::Announcements`].
     Announcements { announcements: Vec<Announcements> },
-    /// To [`Fault::Stop`].
+    /// Reply to [`Fault::Stop`].
     Exited { exit: Exit },
-    /// It was not done.
+    /// The request was refused.
     Refused { reason: String },
 }
 
@@ -216,24 +216,24 @@ pub(crate) enum Reply {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Carrier {
-    /// It is: the interface has a carrier.
+    /// The interface has a carrier.
     Up,
-    /// It is not.
+    /// The interface has no carrier.
     Down,
 }
 
 /// Result of stopping a process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
-    /// Its exit status, in words.
+    /// The exit status, as text.
     pub status: String,
-    /// Its exit code; none when a signal ended it.
+    /// The exit code; `None` when a signal ended the process.
     pub code: Option<i32>,
-    /// Time from the signal to its end.
+    /// Time from the signal to the exit.
     pub took: Duration,
 }
 
-/// Everything there is to know about a lab.
+/// The state of a lab: hosts, processes and Services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Name of the lab.
@@ -264,9 +264,9 @@ pub struct State {
 pub struct HostState {
     /// The host, with the hardware address that it has now.
     pub host: Host,
-    /// Whether its port at the switch is up.
+    /// Whether the host's port at the switch is up.
     pub link_up: bool,
-    /// Its present faults, as text: `cut off`, `drained`, `loses 5 %`.
+    /// The host's current faults, as text: `cut off`, `drained`, `loses 5 %`.
     #[serde(default)]
     pub faults: Vec<String>,
 }
@@ -276,7 +276,7 @@ pub struct HostState {
 pub struct ProcessState {
     /// `speaker-node-1`, `backend-node-1`, `controller`.
     pub name: String,
-    /// The host that it runs on.
+    /// The host that the process runs on.
     pub place: String,
     /// Process id inside the lab; none when it does not run.
     pub pid: Option<u32>,
@@ -289,11 +289,11 @@ pub struct ProcessState {
 pub struct ServiceState {
     /// `namespace/name`.
     pub name: String,
-    /// Its addresses, as its status says.
+    /// The addresses in the Service's status.
     pub addresses: Vec<IpAddr>,
-    /// Its ports.
+    /// The Service's ports.
     pub ports: Vec<u16>,
-    /// Its ready endpoints.
+    /// The Service's ready endpoints.
     pub endpoints: Vec<SocketAddr>,
 }
 
@@ -316,14 +316,14 @@ pub enum Event {
     },
     /// The lab is up: every process was started.
     Ready {
-        /// Its hosts.
+        /// The lab's hosts.
         layout: Layout,
     },
     /// A process was started.
     Started {
         /// Name of the process.
         process: String,
-        /// Its process id inside the lab.
+        /// Process ID inside the lab.
         pid: u32,
     },
     /// A process ended.
@@ -339,15 +339,15 @@ pub enum Event {
     Addresses {
         /// `namespace/name`.
         service: String,
-        /// Its addresses now.
+        /// The Service's new addresses.
         addresses: Vec<IpAddr>,
     },
-    /// A fault was made or mended.
+    /// A fault was injected or repaired.
     Fault {
         /// The fault or repair, as text.
         text: String,
     },
-    /// Something is not as it should be; the lab goes on.
+    /// A problem that does not end the lab.
     Warning {
         /// Description.
         text: String,

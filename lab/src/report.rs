@@ -87,10 +87,10 @@ pub(crate) fn mebibytes(bytes: u64) -> String {
 pub struct Connections {
     /// Connections that were kept.
     pub kept: u64,
-    /// Times that one was reset.
+    /// Number of resets.
     pub reset: u64,
-    /// Of these, those that no design could have saved: the node that owned the address, or that of the backend, had died
-    /// or lost its network.
+    /// Number of resets that no design could have avoided: the node that owned the address, or that of the backend, had died or
+    /// lost its network.
     pub unavoidable: u64,
 }
 
@@ -210,8 +210,8 @@ pub(crate) fn figures(figures: &[Figure]) -> String {
     table(&rows)
 }
 
-/// A report that is printed while it comes about: numbered steps, what programs print, verdicts and their summary. Colours and
-/// the live line are for terminals.
+/// A report that is printed as it progresses: numbered steps, output of programs, checks and their summary. Colours and the
+/// live line are for terminals.
 #[derive(Debug)]
 pub(crate) struct Report {
     terminal: bool,
@@ -269,15 +269,15 @@ impl Report {
         Ok(holds)
     }
 
-    /// Prints all verdicts; whether every one held.
+    /// Prints a summary of all checks; returns whether all passed.
     pub(crate) fn summary(&mut self) -> Result<bool, Error> {
         self.step("Summary")?;
         self.say(&figures(&self.checks))?;
         let (all, failed) = (self.checks.len(), self.checks.iter().filter(|check| check.met == Some(false)).count());
         let took = self.began.elapsed().as_secs();
         let verdict = match failed {
-            0 => self.paint("1;32", &format!("All {all} promises held. ({took} s)")),
-            _ => self.paint("1;31", &format!("{failed} of {all} promises did not hold. ({took} s)")),
+            0 => self.paint("1;32", &format!("All {all} checks passed. ({took} s)")),
+            _ => self.paint("1;31", &format!("{failed} of {all} checks failed. ({took} s)")),
         };
         print(&format!("\n   {verdict}\n"))?;
         Ok(failed == 0)

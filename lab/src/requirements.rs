@@ -44,7 +44,7 @@ pub fn missing_routers(routers: &[Router]) -> Vec<Missing> {
         Router::Frr => ("/usr/lib/frr/bgpd", "frr"),
         Router::Bird => ("bird", "bird2"),
     };
-    // An absolute path stands for itself in any folder.
+    // Joining an absolute path ignores the folder.
     let is_there = |command: &str| env::split_paths(&path).any(|folder| folder.join(command).is_file());
     let lacking = routers.iter().map(needs).filter(|(command, _)| !is_there(command));
     lacking.map(|(command, package)| Missing::RouterCommand { command, package }).collect()

@@ -18,7 +18,7 @@ pub(crate) struct Usage {
     pub(crate) resident: u64,
     /// Resident memory that is no page of a file.
     pub(crate) anonymous: u64,
-    /// The most resident memory since its start.
+    /// Peak resident memory since the start of the process.
     pub(crate) peak: u64,
 }
 

@@ -13,7 +13,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A moment that every calendar knows: 2026-11-01T00:00:00Z.
+/// Creation time of the test images: 2026-11-01T00:00:00Z.
 const CREATED: i64 = 1_793_491_200;
 
 /// A folder with something for each program.
@@ -73,7 +73,7 @@ fn the_same_files_give_the_same_bytes_wherever_and_whenever_they_were_made() {
     assert!(one == other, "{} and {}", one.digest, other.digest);
     let mut later = contents(first.path());
     later.created += 1;
-    assert_ne!(archive(&later).unwrap().digest, one.digest, "the time is told");
+    assert_ne!(archive(&later).unwrap().digest, one.digest, "the creation time is part of the image");
 }
 
 #[test]

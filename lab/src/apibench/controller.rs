@@ -9,17 +9,17 @@ use ferrolb_api::DEFAULT_NAMESPACE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::stage::{POD, Stage, within};
+use super::fixture::{Fixture, POD, within};
 use crate::apiserver::Process;
 use crate::clock;
 use crate::error::{Error, system};
 use crate::usage::Usage;
 
-/// A controller that is not ready by then will not be.
+/// Timeout until the controller is ready.
 const READY: Duration = Duration::from_secs(120);
 /// Timeout of the controller's orderly shutdown.
 const END: Duration = Duration::from_secs(10);
-/// Between two looks at whether it is ready.
+/// Interval of the readiness checks.
 const POLL: Duration = Duration::from_millis(2);
 
 /// A running controller.
@@ -33,10 +33,10 @@ pub(super) struct Controller {
 // === impl Controller ===
 
 impl Controller {
-    pub(super) fn start(stage: &Stage, program: &Path) -> Result<Self, Error> {
+    pub(super) fn start(fixture: &Fixture, program: &Path) -> Result<Self, Error> {
         let health = free_port().map_err(system("find a free port"))?;
         let port = health.port().to_string();
-        let kubeconfig = stage.plane.admin_kubeconfig().to_string_lossy().into_owned();
+        let kubeconfig = fixture.plane.admin_kubeconfig().to_string_lossy().into_owned();
         let arguments = [
             "--source=kube",
             &format!("--kubeconfig={kubeconfig}"),
@@ -47,22 +47,22 @@ impl Controller {
             &format!("--health-probe-port={port}"),
         ];
         let began = clock::now();
-        let process = Process::start("ferrolb-controller", program, arguments, &[], stage.plane.folder())?;
+        let process = Process::start("ferrolb-controller", program, arguments, &[], fixture.plane.folder())?;
         Ok(Self { process, began, health })
     }
 
-    /// Time at which it was started.
+    /// Start time of the controller.
     pub(super) fn began(&self) -> Instant {
         self.began
     }
 
-    /// Processor time and memory that it has used so far.
+    /// Processor time and memory that the controller has used so far.
     pub(super) fn usage(&self) -> Result<Usage, Error> {
         Usage::of(self.process.pid())
     }
 
-    /// Something that it has to bring about; where it does not, its log may say why.
-    pub(super) async fn brings_about<T>(
+    /// Awaits `work` with a timeout; the error of a timeout includes the end of the controller's log.
+    pub(super) async fn await_with_log<T>(
         &self,
         after: Duration,
         what: impl Into<String>,
@@ -75,9 +75,9 @@ impl Controller {
         result
     }
 
-    /// Waits until it says that it is ready; how long that took from its start.
+    /// Waits until `/readyz` succeeds; returns the time since the controller's start.
     pub(super) async fn ready(&self) -> Result<Duration, Error> {
-        self.brings_about(READY, "the controller is ready", async {
+        self.await_with_log(READY, "the controller is ready", async {
             while !is_ready(self.health).await.unwrap_or(false) {
                 tokio::time::sleep(POLL).await;
             }
@@ -86,7 +86,7 @@ impl Controller {
         .await
     }
 
-    /// Ends it as a cluster would.
+    /// Terminates the controller with SIGTERM, as kubelet would.
     pub(super) async fn end(self) -> Result<(), Error> {
         self.process.terminate(END).await.map(drop)
     }

@@ -21,7 +21,7 @@ pub(super) struct Pass {
     pub(super) others: Duration,
 }
 
-/// All Services at once.
+/// Measurements of the bulk phase, in which all Services wait for an address at once.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Bulk {
     #[serde(flatten)]
@@ -36,15 +36,15 @@ pub(super) struct Bulk {
     pub(super) blocks: Vec<(usize, Duration)>,
 }
 
-/// All addresses held, and started again.
+/// Measurements of a controller restart while all Services have addresses.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Restart {
     #[serde(rename = "ready_seconds", serialize_with = "seconds")]
     pub(super) ready: Duration,
-    /// A Service created when it was ready has its address.
+    /// Time until a Service that was created after readiness has its address.
     #[serde(rename = "at_work_seconds", serialize_with = "seconds")]
     pub(super) at_work: Duration,
-    /// Services that were written.
+    /// Number of Services that were modified.
     pub(super) changed: usize,
     #[serde(rename = "cpu_seconds", serialize_with = "seconds")]
     pub(super) cpu: Duration,
@@ -52,18 +52,18 @@ pub(super) struct Restart {
     pub(super) peak_memory: u64,
 }
 
-/// Services one after the other; sorted.
+/// Assignment latencies of Services that are created one after the other.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Samples {
     count: usize,
-    /// From when the watch shows the Service until it shows its address.
+    /// From the watch event of the new Service to the event with its address.
     #[serde(rename = "from_sight")]
     pub(super) from_watch: Quantiles,
-    /// From before the request that creates it.
+    /// From the create request to the event with the address.
     pub(super) from_request: Quantiles,
 }
 
-/// Of a distribution.
+/// Quantiles of a latency distribution.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Quantiles {
     #[serde(rename = "p50_seconds", serialize_with = "seconds")]

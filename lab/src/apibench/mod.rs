@@ -9,15 +9,15 @@
 //!   5. the bar     once more, since a machine is not as fast at the end as at the beginning
 //! ```
 //!
-//! Between them all addresses are taken away again, by patches of the same kind. What is measured is seen by a watch of
-//! this process, on its clock.
+//! Between the phases, patches of the same kind remove all addresses. A watch in this process takes the measurements, on this
+//! process's clock.
 
 mod controller;
+mod fixture;
 mod measurements;
 mod observer;
 mod phases;
 mod report;
-mod stage;
 mod targets;
 
 use std::path::PathBuf;
@@ -33,10 +33,10 @@ use crate::report::{Format, print};
 /// The flags of `lab apibench`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ApiBenchOptions {
-    /// Services that wait at once.
+    /// Number of Services that wait for an address at once.
     #[arg(long, default_value_t = 10_000, value_parser = services())]
     services: usize,
-    /// Services that are created one after the other.
+    /// Number of Services that are created one after the other.
     #[arg(long, default_value_t = 500, value_parser = services())]
     samples: usize,
     /// The controller to measure; default: ferrolb-controller where `lab` is.
@@ -47,12 +47,12 @@ pub(crate) struct ApiBenchOptions {
     output: Format,
 }
 
-/// As many Services as the API server has cluster IPs for.
+/// Parser of a number of Services, limited by the API server's range of cluster IPs.
 fn services() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=60_000)
 }
 
-/// Measures and prints; whether all targets were met. Where no API server can run, that is said and nothing is missed.
+/// Runs the benchmark and prints the report. Returns whether all targets were met; true, with a notice, where no API server can run.
 pub(crate) fn apibench(options: &ApiBenchOptions) -> Result<bool, Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("make a runtime"))?;

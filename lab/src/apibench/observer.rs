@@ -15,7 +15,7 @@ use crate::error::{Error, api};
 /// The events of a watch of Services.
 type Events = Pin<Box<dyn Stream<Item = kube::Result<WatchEvent<ServiceFields>>> + Send>>;
 
-/// The parts of a Service that count; few, so that reading them costs little.
+/// The fields of a Service that the bench reads; few, so that decoding is cheap.
 #[derive(Debug, Clone, Deserialize)]
 struct ServiceFields {
     metadata: Metadata,
@@ -38,7 +38,7 @@ struct List {
     items: Vec<ServiceFields>,
 }
 
-/// A Service at a moment.
+/// The state of a Service at the time at which it was observed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Observation {
     pub(super) at: Instant,
@@ -51,7 +51,7 @@ pub(super) struct Observation {
 pub(super) struct Observer {
     client: Client,
     path: String,
-    /// The last version that was service.
+    /// The last `resourceVersion` received, from which the watch resumes.
     version: String,
     events: Option<Events>,
 }
@@ -59,7 +59,7 @@ pub(super) struct Observer {
 // === impl Observer ===
 
 impl Observer {
-    /// Shows what changes from now on.
+    /// Opens a watch for changes from now on.
     pub(super) async fn open(client: Client, namespace: &str) -> Result<Self, Error> {
         let path = core::Service::url_path(&(), Some(namespace));
         let list = list(&client, &path, &ListParams::default().limit(1)).await?;
@@ -76,7 +76,7 @@ impl Observer {
         Ok(())
     }
 
-    /// The next change of a Service that is there.
+    /// Waits until a Service is added or modified.
     pub(super) async fn next(&mut self) -> Result<Observation, Error> {
         loop {
             let Some(events) = &mut self.events else {
@@ -99,17 +99,17 @@ impl Observer {
         }
     }
 
-    /// The next change that is looked for.
-    pub(super) async fn until(&mut self, wanted: impl Fn(&Observation) -> bool) -> Result<Observation, Error> {
+    /// Waits for the next change that satisfies `matches`.
+    pub(super) async fn until(&mut self, matches: impl Fn(&Observation) -> bool) -> Result<Observation, Error> {
         loop {
             let seen = self.next().await?;
-            if wanted(&seen) {
+            if matches(&seen) {
                 return Ok(seen);
             }
         }
     }
 
-    /// The first sight of a Service with an address.
+    /// Waits until the Service `name` has an address.
     pub(super) async fn address_of(&mut self, name: &str) -> Result<Observation, Error> {
         self.until(|seen| seen.has_address && seen.name == name).await
     }

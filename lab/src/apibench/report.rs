@@ -1,4 +1,4 @@
-//! The figures, for people and for programs.
+//! The report of the benchmark, as tables and as JSON.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::report::{self, Figure, row, table};
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Report {
     pub(super) services: usize,
-    /// The least that any controller has to do, before and after.
+    /// The baseline: the status patches alone, before and after the controller's run.
     pub(super) bar: [Pass; 2],
-    /// Wall time of the bulk, by the mean of the bar's.
+    /// Wall time of the bulk phase, divided by the mean wall time of the baseline.
     pub(super) ratio: f64,
     pub(super) bulk: Bulk,
     pub(super) samples: Samples,

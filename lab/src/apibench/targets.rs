@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::measurements::{Bulk, Restart, Samples, rate};
 use crate::report::{Figure, mebibytes, seconds, tenths};
 
-/// Wall time of the bulk, by the bar's.
+/// Target for the wall time of the bulk phase, divided by that of the baseline.
 const RATIO: f64 = 1.25;
 const CPU: Duration = Duration::from_secs(5);
 const MEMORY: u64 = 32 * 1024 * 1024;
 const MEDIAN: Duration = Duration::from_millis(6);
-/// A rate that stays has this share of what it was, noise of the machine included.
-const STAYS: f64 = 0.75;
+/// Share of the initial rate that the final rate must reach; allows for noise of the machine.
+const MIN_RATE_SHARE: f64 = 0.75;
 
 /// The figures with their targets.
 pub(super) fn figures(ratio: f64, bulk: &Bulk, samples: &Samples, restart: &Restart) -> Vec<Figure> {
@@ -21,7 +21,7 @@ pub(super) fn figures(ratio: f64, bulk: &Bulk, samples: &Samples, restart: &Rest
         Figure::new("all at once: wall", seconds(bulk.pass.wall)).metallb("118 s"),
         Figure::new("  by the bar's wall", format!("{ratio:.2}")).target(format!("at most {RATIO}"), ratio <= RATIO),
         Figure::new("  rate, first third and last", format!("{first:.0}/s, {last:.0}/s"))
-            .target("does not fall", last >= first * STAYS),
+            .target("does not fall", last >= first * MIN_RATE_SHARE),
         Figure::new("  controller's CPU", seconds(bulk.cpu))
             .target(format!("at most {}", seconds(CPU)), bulk.cpu <= CPU)
             .metallb("132 s"),
@@ -45,7 +45,7 @@ pub(super) fn figures(ratio: f64, bulk: &Bulk, samples: &Samples, restart: &Rest
     ]
 }
 
-/// The rates of the first third and of the last, without the first Service, which waits for the start.
+/// The rates of the first and the last third, without the first Service, which waits for the controller's start.
 fn rates(blocks: &[(usize, Duration)]) -> (f64, f64) {
     let steps: Vec<(usize, Duration)> =
         blocks.windows(2).filter_map(|pair| Some((pair.get(1)?.0 - pair.first()?.0, pair.get(1)?.1))).collect();

@@ -1,4 +1,4 @@
-//! Ways into the control plane: kubeconfigs, clients, tokens, kubectl.
+//! Access to the control plane: kubeconfigs, clients, tokens, kubectl.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -97,7 +97,7 @@ impl Access {
         let pipe = child.stdin.take();
         let feed = async {
             if let Some(mut pipe) = pipe {
-                // It may end without having read all; its exit status tells.
+                // kubectl may exit before it has read everything; its exit status shows whether it failed.
                 pipe.write_all(stdin.as_bytes()).await.ok();
             }
         };
@@ -125,7 +125,7 @@ pub(crate) async fn client(kubeconfig: &Path) -> Result<Client, Error> {
     Client::try_from(config).map_err(api("make a client"))
 }
 
-/// The kubeconfig of one who is known to the API server at `server` by a certificate.
+/// A kubeconfig for the API server at `server`, with a client certificate.
 pub(super) fn kubeconfig_with_certificate(
     server: SocketAddr,
     certificates: &Certificates,

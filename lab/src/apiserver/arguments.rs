@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 pub(super) const AUDIT_LOG: &str = "audit.log";
 /// The file of the audit log's policy.
 pub(super) const AUDIT_POLICY: &str = "audit-policy.json";
-/// Every request, once it was answered (and watches also when they begin), without bodies.
+/// The audit policy: every request when it completes (watches also when they start), without bodies.
 pub(super) const AUDIT_POLICY_TEXT: &str = r#"{"apiVersion":"audit.k8s.io/v1","kind":"Policy","omitStages":["RequestReceived"],"rules":[{"level":"Metadata"}]}"#;
 /// Files of the keys and certificates.
 pub(crate) const CA_FILE: &str = "ca.crt";
@@ -23,13 +23,13 @@ const AUDIT_LOG_MEGABYTES: u32 = 10_000;
 
 /// The command line of etcd with one member.
 pub(crate) fn etcd() -> Vec<String> {
-    // The addresses that it advertises are for other members and for clients that ask for members; there are none of
-    // either, but etcd wants them to look like addresses.
+    // The advertised addresses are for other members and for clients that list members. There are none of either, but etcd
+    // requires valid URLs.
     const UNUSED: &str = "http://127.0.0.1:1";
     [
         "--name=etcd".to_owned(),
         "--data-dir=etcd".to_owned(),
-        // The machine's crash would lose what was written; a process's does not.
+        // Without fsync, data survives a crash of etcd, though not one of the machine.
         "--unsafe-no-fsync".to_owned(),
         "--listen-client-urls=unix://etcd.sock".to_owned(),
         format!("--advertise-client-urls={UNUSED}"),
@@ -47,13 +47,13 @@ pub(crate) fn api_server(listen: SocketAddr, advertise: IpAddr, service_ranges: 
         "--etcd-servers=unix://etcd.sock".to_owned(),
         format!("--bind-address={}", listen.ip()),
         format!("--secure-port={}", listen.port()),
-        // The port is held for it: see `port`.
+        // The port is reserved by a bound socket: see `port`.
         "--permit-port-sharing".to_owned(),
         // Address in the endpoints of default/kubernetes, where a loopback address is refused.
         format!("--advertise-address={advertise}"),
         format!("--service-cluster-ip-range={service_ranges}"),
         "--authorization-mode=Node,RBAC".to_owned(),
-        // OpenShift has it: who changes the owners of an object needs the right to delete it.
+        // Enabled in OpenShift: changing the owner references of an object requires the permission to delete it.
         "--enable-admission-plugins=OwnerReferencesPermissionEnforcement".to_owned(),
         format!("--client-ca-file={CA_FILE}"),
         format!("--tls-cert-file={SERVER_CERTIFICATE_FILE}"),

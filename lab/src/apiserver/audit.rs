@@ -1,4 +1,4 @@
-//! The audit log: who asked the API server for what, and what came of it.
+//! The API server's audit log: user, request and result.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::error::{Error, refused};
 pub struct AuditEntry {
     /// User of the request, e.g. `system:serviceaccount:ferrolb-system:controller`.
     pub user: String,
-    /// The program that asked.
+    /// User agent of the client.
     pub user_agent: String,
     /// The verb as RBAC knows it: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete`, `deletecollection`.
     pub verb: String,
@@ -21,7 +21,7 @@ pub struct AuditEntry {
     pub resource: String,
     /// `status`, `token`, ...; empty for the resource itself.
     pub subresource: String,
-    /// Namespace; empty for what is in none and for requests over all of them.
+    /// Namespace; empty for cluster-scoped objects and for requests across all namespaces.
     pub namespace: String,
     /// Name of the object; empty where a request names none (`list`, `watch`, `create`).
     pub name: String,
@@ -33,19 +33,18 @@ pub struct AuditEntry {
     pub allowed: bool,
 }
 
-/// Reads a log that may be written to at the same time: a last line without its end is left for the next look. A
-/// request that is there twice (a watch: when it begins, when it ends) is one entry, where it came first, with what
-/// was said last.
+/// Parses a log that may still be written to: an incomplete last line is ignored. A request that is logged twice (a watch, at
+/// its start and its end) yields one entry, at the position of the first line and with the content of the last.
 pub(super) fn parse(text: &str) -> Result<Vec<AuditEntry>, Error> {
-    let mut places: BTreeMap<String, usize> = BTreeMap::new();
+    let mut positions: BTreeMap<String, usize> = BTreeMap::new();
     let mut entries: Vec<AuditEntry> = Vec::new();
     let complete = text.rsplit_once('\n').map_or("", |(complete, _rest)| complete);
     for (index, line) in complete.lines().enumerate() {
         let event: Value = serde_json::from_str(line)
             .map_err(|error| refused(&format!("line {} of the audit log", index + 1), &error))?;
-        let place = *places.entry(field(&event, "/auditID")).or_insert(entries.len());
+        let position = *positions.entry(field(&event, "/auditID")).or_insert(entries.len());
         let entry = AuditEntry::of(&event);
-        match entries.get_mut(place) {
+        match entries.get_mut(position) {
             Some(earlier) => *earlier = entry,
             None => entries.push(entry),
         }
@@ -87,7 +86,7 @@ mod tests {
     const DENIED: &str = r#"{"auditID":"b","stage":"ResponseComplete","requestURI":"/apis/metallb.io/v1beta1/namespaces/n/ipaddresspools/p/status","verb":"patch","user":{"username":"u"},"userAgent":"x","objectRef":{"resource":"ipaddresspools","namespace":"n","name":"p","apiGroup":"metallb.io","apiVersion":"v1beta1","subresource":"status"},"responseStatus":{"metadata":{},"status":"Failure","code":403},"annotations":{"authorization.k8s.io/decision":"forbid"}}"#;
 
     #[test]
-    fn a_denied_request_is_told_with_everything_that_a_role_would_name() {
+    fn a_denied_request_has_every_field_of_an_rbac_rule() {
         let entries = parse(&format!("{DENIED}\n")).unwrap();
         let [entry] = entries.as_slice() else { panic!("{entries:?}") };
         assert_eq!(
@@ -107,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_being_written_waits() {
+    fn an_incomplete_last_line_is_ignored() {
         let half: String = WATCH.chars().take(30).collect();
         assert_eq!(parse(&format!("{DENIED}\n{half}")).unwrap().len(), 1);
         assert!(parse(&half).unwrap().is_empty());

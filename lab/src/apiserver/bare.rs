@@ -9,7 +9,7 @@ use super::control_plane::write_files;
 use super::folder::write_private;
 use crate::error::Error;
 
-/// Name of the administrator's kubeconfig among those of [`prepare`].
+/// Name of the administrator's kubeconfig, as [`prepare`] writes it.
 pub(crate) const ADMINISTRATOR: &str = "admin";
 
 /// Writes into `folder` what [`etcd`](super::etcd) and [`api_server`](super::api_server) read when they run there, and for

@@ -1,4 +1,4 @@
-//! The control plane's own certificate authority, and what it signs.
+//! The control plane's certificate authority and the certificates that it issues.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -9,7 +9,7 @@ use rcgen::{
 
 use crate::error::{Error, refused};
 
-/// The group that may do everything.
+/// The group with all permissions.
 const MASTERS: &str = "system:masters";
 
 /// A certificate with its key, in PEM.
@@ -30,27 +30,27 @@ pub(crate) struct Identity {
     pub(crate) group: Option<String>,
 }
 
-/// Everything that the control plane identifies itself and others with.
+/// The certificates and keys of a control plane.
 #[derive(Debug)]
 pub(super) struct Certificates {
     /// The authority's certificate, in PEM.
     pub(super) authority: String,
-    /// kube-apiserver's.
+    /// The serving certificate of kube-apiserver.
     pub(super) server: KeyedCertificate,
-    /// The administrator's, of group `system:masters`.
+    /// The administrator's client certificate, of group `system:masters`.
     pub(super) admin: KeyedCertificate,
-    /// Those of others, in the order in which they were asked for.
+    /// Client certificates of the other identities, in the order given.
     pub(super) others: Vec<KeyedCertificate>,
     /// The key that signs tokens, in PEM.
     pub(super) token_key: String,
-    /// Its public half, in PEM.
+    /// The public key that verifies tokens, in PEM.
     pub(super) token_public_key: String,
 }
 
 // === impl Certificates ===
 
 impl Certificates {
-    /// Makes them for a server at `addresses`, and for those who are to be known beside the administrator.
+    /// Generates certificates for a server at `addresses`, for the administrator and for `others`.
     pub(super) fn make(addresses: &[IpAddr], others: &[Identity]) -> Result<Self, Error> {
         let failed = |subject: &str| {
             let what = format!("make the certificate of {subject}");

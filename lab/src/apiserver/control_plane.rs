@@ -1,4 +1,4 @@
-//! etcd and kube-apiserver, from start to end.
+//! Lifecycle of etcd and kube-apiserver.
 
 use std::fs;
 use std::io;
@@ -13,7 +13,7 @@ use super::arguments;
 use super::audit::{self, AuditEntry};
 use super::certificates::Certificates;
 use super::folder::{Folder, write_private};
-use super::port::HeldPort;
+use super::port::ReservedPort;
 use super::process::Process;
 use super::readiness::ready;
 use crate::clock;
@@ -45,12 +45,12 @@ pub struct Options {
 /// A running control plane. Dropping it ends it and removes everything it wrote.
 #[derive(Debug)]
 pub struct ControlPlane {
-    // In the order in which they are to go: who uses etcd before etcd, the folder last.
+    // Fields are dropped in this order: the API server before etcd, the folder last.
     api_server: Option<Process>,
     etcd: Option<Process>,
     access: Access,
     options: Options,
-    port: HeldPort,
+    port: ReservedPort,
     folder: Folder,
 }
 
@@ -80,7 +80,7 @@ impl ControlPlane {
         let began = clock::now();
         progress("apiserver", "starting etcd and kube-apiserver ...");
         let folder = Folder::make()?;
-        let port = HeldPort::take(options.listen).map_err(system("hold a port for kube-apiserver"))?;
+        let port = ReservedPort::take(options.listen).map_err(system("hold a port for kube-apiserver"))?;
         let certificates = Certificates::make(&[options.listen, options.advertise], &[])?;
         write_files(folder.path(), &certificates)?;
         let access = Access::new(port.address(), &certificates, &options.programs, &folder)?;
@@ -96,17 +96,17 @@ impl ControlPlane {
         self.port.address()
     }
 
-    /// The folder of everything; processes that a test starts may write there, too.
+    /// The control plane's temporary folder; processes that a test starts may write there, too.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// The kubeconfig of one who may do everything.
+    /// The administrator's kubeconfig.
     pub fn admin_kubeconfig(&self) -> &Path {
         self.access.admin_kubeconfig()
     }
 
-    /// A client who may do everything. It belongs to the runtime it was made on, never retries, and has no read timeout.
+    /// A client with the administrator's credentials. It belongs to the current runtime, never retries, and has no read timeout.
     ///
     /// # Errors
     /// [`Error::Api`] when it cannot be made.
@@ -114,7 +114,7 @@ impl ControlPlane {
         access::client(self.admin_kubeconfig()).await
     }
 
-    /// A client that has `token`.
+    /// A client that authenticates with `token`.
     ///
     /// # Errors
     /// As [`client`](Self::client).
@@ -130,7 +130,7 @@ impl ControlPlane {
         self.access.token_for(namespace, service_account).await
     }
 
-    /// Writes a kubeconfig with `token`; it goes with the control plane.
+    /// Writes a kubeconfig with `token` into the control plane's folder.
     ///
     /// # Errors
     /// [`Error::System`] when it cannot be written.
@@ -138,16 +138,15 @@ impl ControlPlane {
         self.access.kubeconfig_with_token(&self.folder, token)
     }
 
-    /// Runs the real kubectl, as one who may do everything unless `arguments` name another `--kubeconfig`.
+    /// Runs kubectl as administrator, unless `arguments` name another `--kubeconfig`.
     ///
     /// # Errors
-    /// [`Error::TimedOut`] after two minutes. What kubectl itself complains of is in its output.
+    /// [`Error::TimedOut`] after two minutes. A failure of kubectl itself is reported in the output.
     pub async fn kubectl(&self, arguments: &[&str], stdin: &str) -> Result<Output, Error> {
         self.access.kubectl(&self.folder, arguments, stdin).await
     }
 
-    /// Kills the API server with SIGKILL; its port stays its own, and refuses connections. Nothing to do when it
-    /// does not run.
+    /// Kills the API server with SIGKILL, if it runs. Its port stays reserved and refuses connections.
     ///
     /// # Errors
     /// [`Error::System`] when the kernel refuses.
@@ -167,7 +166,7 @@ impl ControlPlane {
         self.ready().await
     }
 
-    /// Kills etcd with SIGKILL; what was written stays. Nothing to do when it does not run.
+    /// Kills etcd with SIGKILL, if it runs. Its data stays.
     ///
     /// # Errors
     /// [`Error::System`] when the kernel refuses.
@@ -187,8 +186,7 @@ impl ControlPlane {
         self.ready().await
     }
 
-    /// Every request so far, in the order in which they were answered. That of a request can come a moment after its
-    /// answer: wait for it.
+    /// All requests so far, in the order of their responses. An entry may appear shortly after its response: poll for it.
     ///
     /// # Errors
     /// [`Error::System`] and [`Error::Refused`] when the log cannot be read.

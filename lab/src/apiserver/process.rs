@@ -1,8 +1,8 @@
 //! Processes that die with the test process, however that ends.
 //!
-//! The kernel kills a child with its parent when the child asks for it (`PR_SET_PDEATHSIG`, prctl(2)), but "parent" is
-//! the thread that started it, and a test's thread ends with the test. So one thread, which lives as long as the
-//! process, starts them all; and the hidden verb `lab tethered` asks before it becomes the program.
+//! A child can have the kernel kill it when its parent dies (`PR_SET_PDEATHSIG`, prctl(2)), but "parent" is the thread that
+//! started it, and a test's thread ends with the test. So one thread, which lives as long as the process, spawns all children.
+//! The hidden subcommand `lab tethered` sets the signal and then executes the program.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, OpenOptions};
@@ -23,7 +23,7 @@ use crate::error::{Error, system};
 
 /// Number of log lines that an error shows.
 const TAIL_LINES: usize = 40;
-/// Between two looks at whether a process has ended.
+/// Interval of the checks whether a process has exited.
 const END_POLL: Duration = Duration::from_millis(10);
 
 /// A program that runs until it is stopped, or the test process ends. Dropping it kills it.
@@ -37,8 +37,8 @@ pub struct Process {
 // === impl Process ===
 
 impl Process {
-    /// Starts `program` with `arguments` and, beside the inherited ones, the variables of `environment`, in
-    /// `folder`. What it writes is appended to `NAME.log` there.
+    /// Starts `program` with `arguments` in `folder`, with `environment` added to the inherited variables. Its output is
+    /// appended to `NAME.log` there.
     ///
     /// # Errors
     /// [`Error::Missing`] without the binary `lab`, [`Error::System`] when it cannot be started.
@@ -68,21 +68,21 @@ impl Process {
             .stdin(Stdio::null())
             .stdout(file.0)
             .stderr(file.1);
-        let child = on_keeper(command).map_err(system(format!("start {name}")))?;
+        let child = spawn_on_lasting_thread(command).map_err(system(format!("start {name}")))?;
         Ok(Self { name: name.to_owned(), child, log })
     }
 
-    /// Its process id.
+    /// The process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Its log.
+    /// Path of the process's log.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// The last lines that it wrote.
+    /// The last lines of the process's log.
     pub fn log_tail(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -93,12 +93,12 @@ impl Process {
     /// Exit status, if the process has ended.
     ///
     /// # Errors
-    /// [`Error::System`] when the kernel does not say.
+    /// [`Error::System`] when `waitpid` fails.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>, Error> {
-        self.child.try_wait().map_err(system(format!("look after {}", self.name)))
+        self.child.try_wait().map_err(system(format!("get the exit status of {}", self.name)))
     }
 
-    /// Fails if it has ended.
+    /// Fails if the process has exited.
     pub(super) fn must_run(&mut self) -> Result<(), Error> {
         match self.ended()? {
             Some(status) => Err(Error::Exited { process: self.name.clone(), status, log: self.log_tail() }),
@@ -106,7 +106,7 @@ impl Process {
         }
     }
 
-    /// SIGKILL, and its end awaited.
+    /// Sends SIGKILL and waits for the exit.
     ///
     /// # Errors
     /// [`Error::System`] when the kernel refuses.
@@ -114,10 +114,10 @@ impl Process {
         self.child.kill().and_then(|()| self.child.wait()).map_err(system(format!("kill {}", self.name)))
     }
 
-    /// SIGTERM, and its end awaited for at most `deadline`.
+    /// Sends SIGTERM and waits at most `deadline` for the exit.
     ///
     /// # Errors
-    /// [`Error::TimedOut`] when it runs on; it is killed then.
+    /// [`Error::TimedOut`] when the process keeps running; it is killed then.
     pub async fn terminate(mut self, deadline: Duration) -> Result<ExitStatus, Error> {
         let pid = i32::try_from(self.pid()).map_err(|error| system("name a process")(io::Error::other(error)))?;
         kill(Pid::from_raw(pid), Signal::SIGTERM).map_err(system(format!("send SIGTERM to {}", self.name)))?;
@@ -153,37 +153,37 @@ impl Drop for Process {
 }
 
 /// A request to start a process.
-struct Order {
+struct SpawnRequest {
     command: Command,
     answer: SyncSender<io::Result<Child>>,
 }
 
 /// Starts a command on the thread that lives as long as the process.
-fn on_keeper(command: Command) -> io::Result<Child> {
-    static KEEPER: OnceLock<SyncSender<Order>> = OnceLock::new();
-    // Capacities: a caller waits for its answer, so one place each is enough.
-    let keeper = KEEPER.get_or_init(|| {
-        let (orders, inbox) = sync_channel(1);
-        std::thread::spawn(move || keep(&inbox));
-        orders
+fn spawn_on_lasting_thread(command: Command) -> io::Result<Child> {
+    static SPAWNER: OnceLock<SyncSender<SpawnRequest>> = OnceLock::new();
+    // A caller waits for its reply, so a capacity of one is enough for both channels.
+    let spawner = SPAWNER.get_or_init(|| {
+        let (requests, inbox) = sync_channel(1);
+        std::thread::spawn(move || serve_spawn_requests(&inbox));
+        requests
     });
     let (answer, started) = sync_channel(1);
     let gone = || io::Error::other("the thread that starts processes is gone");
-    keeper.send(Order { command, answer }).map_err(|_order| gone())?;
+    spawner.send(SpawnRequest { command, answer }).map_err(|_order| gone())?;
     started.recv().map_err(|_closed| gone())?
 }
 
-fn keep(inbox: &Receiver<Order>) {
-    for mut order in inbox {
-        // The caller waits for it.
-        order.answer.send(order.command.spawn()).ok();
+fn serve_spawn_requests(inbox: &Receiver<SpawnRequest>) {
+    for mut request in inbox {
+        // The caller is waiting for the reply.
+        request.answer.send(request.command.spawn()).ok();
     }
 }
 
-/// The hidden verb `tethered`: asks to die with the parent, then becomes `command`. Returns only when that fails.
+/// The hidden subcommand `tethered`: sets the parent-death signal, then executes `command`. Returns only on failure.
 pub(crate) fn become_tethered(parent: u32, command: &[OsString]) -> Result<u8, Error> {
     set_pdeathsig(Signal::SIGKILL).map_err(system("ask to die with the parent"))?;
-    // The parent may have died before it was asked for; then the process has another parent now.
+    // The parent may have died before the signal was set; then the process has been reparented.
     if u32::try_from(getppid().as_raw()) != Ok(parent) {
         return Ok(1);
     }

@@ -1,4 +1,4 @@
-//! Whether the API server serves.
+//! Readiness of the API server.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::error::chain;
 /// Timeout of the start, which takes about 4 s on an idle machine with two cores, and much longer on a busy one.
 const DEADLINE: Duration = Duration::from_secs(120);
 /// Timeout of one check.
-const LOOK_DEADLINE: Duration = Duration::from_secs(5);
-/// Between two looks.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval of the checks.
 const POLL: Duration = Duration::from_millis(50);
 
 /// Waits until `/readyz` says ok and default/kubernetes can be read from etcd. That Service is made by the API server
@@ -31,7 +31,7 @@ pub(super) async fn ready(admin: &Path, api_server: &mut Process, etcd: Option<&
         if let Some(etcd) = etcd.as_deref_mut() {
             etcd.must_run()?;
         }
-        let last = match timeout(LOOK_DEADLINE, look(&client)).await {
+        let last = match timeout(CHECK_TIMEOUT, check(&client)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(reason)) => reason,
             Err(_elapsed) => "no answer".to_owned(),
@@ -45,7 +45,7 @@ pub(super) async fn ready(admin: &Path, api_server: &mut Process, etcd: Option<&
     }
 }
 
-async fn look(client: &Client) -> Result<(), String> {
+async fn check(client: &Client) -> Result<(), String> {
     let request = http_get("/readyz")?;
     let answer = client.request_text(request).await.map_err(|error| chain(&error))?;
     if answer != "ok" {

@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use crate::layout::Mac;
 
-/// A fault of a target's nodes, or what mends it.
+/// A fault that is injected into a target, or the repair of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
     /// The node loses power: link and everything on it.
     Kill(String),
-    /// Nothing goes through the node's cable; its carrier stays.
+    /// The node's link drops all frames, while its carrier stays up.
     Cut(String),
     /// The node loses its carrier.
     Unplug(String),
     /// The node loses its carrier for a moment.
     Flap(String),
-    /// The node's speaker stands still (SIGSTOP).
+    /// The node's speaker is frozen (SIGSTOP).
     Pause(String),
-    /// It stands still for that long.
+    /// The node's speaker is frozen for that duration.
     Stall(String, Duration),
-    /// It is killed (SIGKILL) and started again at once.
+    /// The node's speaker is killed (SIGKILL) and restarted at once.
     Crash(String),
-    /// The speaker is shut down (SIGTERM) and stays away.
+    /// The speaker is shut down (SIGTERM) and not restarted.
     Stop(String),
     /// The speaker is shut down and started again.
     Restart(String),
@@ -31,27 +31,27 @@ pub enum Fault {
     Rolling(Vec<String>),
     /// The node is cordoned and tainted.
     Drain(String),
-    /// It is in use again.
+    /// The node is uncordoned and its taint removed.
     Undrain(String),
     /// The node's interface gets another name.
     Rename(String, String),
-    /// It gets another hardware address.
+    /// The node's interface gets another MAC address.
     ChangeMac(String, Mac),
     /// The node's own IP addresses are removed, and come back after that time.
     LoseAddress(String, Duration),
-    /// Nobody reads the log of the node's speaker, and the pipe to it is full.
+    /// The pipe of the speaker's log is full and no longer read.
     FillLog(String),
-    /// Gossip of others does not reach the node; its own reaches them.
+    /// Incoming gossip is dropped at the node; outgoing gossip passes.
     BlockGossip(String),
-    /// One node after the other, with that pause, gets a new gossip key in the place of the old one.
+    /// The gossip encryption key is replaced on one node after the other, with that pause in between.
     ReplaceKey(u8, Duration),
     /// The node lists its addresses in the other order of families, and its speaker is shut down and started again.
     ReorderFamilies(String),
-    /// These nodes and the client are cut off from the others and the gateway.
+    /// The first set of nodes and the client are cut off from the second set and the gateway.
     Partition(BTreeSet<String>, BTreeSet<String>),
     /// All hosts reach each other again.
     Reunite,
-    /// That share of all frames is lost.
+    /// That percentage of all frames is dropped.
     Lose(u8),
     /// No frame is lost any more.
     LoseNothing,
@@ -64,7 +64,7 @@ pub enum Fault {
 // === impl Fault ===
 
 impl Fault {
-    /// Its kind, for a table.
+    /// The name of the fault's kind, as in the report and in `--without`.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Kill(_) => "kill",
@@ -95,7 +95,7 @@ impl Fault {
         }
     }
 
-    /// The one node that it happens to.
+    /// The affected node, if the fault affects exactly one.
     pub fn node(&self) -> Option<&str> {
         if let Self::Kill(node)
         | Self::Cut(node)
@@ -121,7 +121,7 @@ impl Fault {
         None
     }
 
-    /// Whether it is planned, so that no connection may be lost.
+    /// Whether the fault is a planned operation, during which no connection may be lost.
     pub fn is_planned(&self) -> bool {
         matches!(
             self,
@@ -136,7 +136,7 @@ impl Fault {
         )
     }
 
-    /// The bound of the gap that clients see. Generous: a slow machine stays below it.
+    /// The longest gap that clients may see; generous enough for a slow machine.
     pub(super) fn bound(&self) -> Duration {
         if self.is_planned() { Duration::from_secs(2) } else { Duration::from_secs(6) }
     }

@@ -1,7 +1,7 @@
 //! A Kubernetes cluster as a target.
 //!
-//! Nodes, cables and speakers are harmed as those of a lab are. What a lab does to its own processes and files is done here
-//! as an operator of the cluster would: pods are deleted, nodes cordoned.
+//! Faults of nodes, links and speakers are injected as in a lab. Where a lab changes its own processes and files, this target
+//! acts as an operator would: it deletes pods and cordons nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -29,8 +29,8 @@ pub struct ClusterTarget<'a> {
 // === impl ClusterTarget ===
 
 impl<'a> ClusterTarget<'a> {
-    /// The kinds of faults that cannot be done to a cluster: its kubelets would mend what is paused or stopped and write a
-    /// node's addresses in their own order, and the routes of its pods hang on names of interfaces.
+    /// Kinds of faults that a cluster does not support: kubelets would restart what is paused or stopped and write a node's
+    /// addresses in their own order, and the routes to pods depend on interface names.
     pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
 
     /// The cluster with these Services of its namespace `default`, each made by [`web`](crate::cluster::web).
@@ -42,13 +42,13 @@ impl<'a> ClusterTarget<'a> {
     /// Deletes a node's speaker, which hands over first, and waits for the next one.
     fn replace_speaker(&self, node: &str) -> Result<(), Error> {
         let on_node = format!("--field-selector=spec.nodeName={node}");
-        // A node alone in its partition is no other node's member.
-        let known = is_counted(self.cluster, node) == Some(true);
+        // A node that is alone in its partition is in no other node's member list.
+        let known = is_member(self.cluster, node) == Some(true);
         self.cluster.kubectl(&["delete", "pod", "--namespace", NAMESPACE, "--selector", SPEAKERS, &on_node])?;
         self.speaker_is_back(node, known)
     }
 
-    /// Waits until a node's speaker is ready, and others count it as a member if they are to.
+    /// Waits until a node's speaker is ready and, if `known`, is in another node's member list.
     fn speaker_is_back(&self, node: &str, known: bool) -> Result<(), Error> {
         self.cluster.wait_for(&format!("the speaker of {node} is back"), |cluster| {
             let pods = cluster.get(&["pods", "--namespace", NAMESPACE, "--selector", SPEAKERS]).ok()?;
@@ -58,7 +58,7 @@ impl<'a> ClusterTarget<'a> {
                     && pod.pointer("/metadata/deletionTimestamp").is_none()
                     && is_ready(pod)
             });
-            (here && (!known || is_counted(cluster, node)?)).then_some(())
+            (here && (!known || is_member(cluster, node)?)).then_some(())
         })
     }
 
@@ -89,8 +89,8 @@ impl<'a> ClusterTarget<'a> {
     }
 }
 
-/// Whether another node counts this one as a member; `None` when no speaker answers.
-fn is_counted(cluster: &Cluster, node: &str) -> Option<bool> {
+/// Whether `node` is in another node's member list; `None` when no speaker answers.
+fn is_member(cluster: &Cluster, node: &str) -> Option<bool> {
     Some(cluster.members().ok()?.iter().any(|(by, members)| by != node && members.contains(node)))
 }
 

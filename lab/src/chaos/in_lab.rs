@@ -14,37 +14,37 @@ use crate::lab::{Lab, Probe};
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
 
-/// Longer than any fault takes to be seen through.
+/// Maximum duration of a probe, longer than the recovery from any fault.
 const LONGEST: Duration = Duration::from_secs(120);
-/// Between two connections: as many as a client has source ports for.
+/// Interval between two connections, limited by the client's source ports.
 const EVERY: Duration = Duration::from_millis(4);
-/// A speaker reads its gossip key again within this time.
+/// A speaker reloads its gossip encryption key within this time.
 pub(super) const KEY_READ: Duration = Duration::from_secs(3);
 /// The manifest of the nodes.
 const NODES: &str = "nodes.yaml";
-/// For how long a cable is out that is put in again.
+/// Time without carrier during a link flap.
 const FLAP: Duration = Duration::from_millis(100);
-/// Sets `speaker` to the process of a node's speaker, and `readers` to those that read its log.
+/// Script that sets `speaker` to the PID of a node's speaker, and `readers` to the PIDs of the processes that read its log.
 const FIND_READERS: &str = r#"
 speaker=$(pgrep --exact --ns $$ --nslist net ferrolb-speaker) || exit 0
 pipe=$(readlink /proc/$speaker/fd/2 | sed 's/[][]/\\&/g')
 readers=$(find /proc/[0-9]*/fd -lname "$pipe" 2>/dev/null | cut -d/ -f3 | sort -u | grep -vx $speaker)
 "#;
-/// Stops the readers, and writes until the pipe takes no more.
+/// Script that stops the readers and writes until the pipe is full.
 const FILL_LOG: &str = r"
 kill -STOP $readers || exit 1
 head -c 4M /dev/zero | tr '\0' ' ' |
     dd of=/proc/$speaker/fd/2 bs=4096 iflag=fullblock oflag=nonblock conv=notrunc 2>/dev/null
 exit 0
 ";
-/// Drops gossip that comes in.
+/// Script that drops incoming gossip.
 const BLOCK_GOSSIP: &str = "nft 'table inet lab_gossip { chain input { \
                             type filter hook input priority -200; udp dport 7946 drop; }; }'";
-/// Lets the readers go on.
+/// Script that resumes the readers.
 const CONTINUE: &str = "[ -z \"$readers\" ] || kill -CONT $readers";
-/// Lets gossip in again.
+/// Script that admits incoming gossip again.
 const ADMIT_GOSSIP: &str = "nft 'table inet lab_gossip; delete table inet lab_gossip'";
-/// Removes the addresses that are its arguments.
+/// Script that removes the addresses given as arguments.
 const REMOVE_ADDRESSES: &str = r#"
 for address; do
     set -- $(ip -oneline address show to "$address")
@@ -54,7 +54,7 @@ done
 /// Lines of each log that are shown when something went wrong.
 pub(super) const LOG_LINES: usize = 40;
 
-/// A lab whose services are all of its default ones.
+/// A lab as a chaos target; it has only its default Services.
 #[derive(Debug)]
 pub struct LabTarget<'a> {
     lab: &'a Lab,
@@ -64,7 +64,7 @@ pub struct LabTarget<'a> {
 // === impl LabTarget ===
 
 impl<'a> LabTarget<'a> {
-    /// The lab with so many services ([`Options::services`](crate::Options::services)).
+    /// A target for a lab with that number of Services ([`Options::services`](crate::Options::services)).
     pub fn new(lab: &'a Lab, services: u16) -> Self {
         Self { lab, services: usize::from(services) }
     }
@@ -75,7 +75,7 @@ impl<'a> LabTarget<'a> {
         let pid = state.processes.into_iter().find(|process| process.name == name).and_then(|process| process.pid);
         let Some(pid) = pid else { return Err(Error::Refused { reason: format!("{name} does not run") }) };
         self.lab.exec("switch", &["sh", "-c", &format!("kill -9 {pid}")])?;
-        // It is refused until the lab has seen the end.
+        // The start is refused until the supervisor has noticed the exit.
         self.lab.wait_for("the lab saw it end", |lab| lab.start(node).ok())
     }
 
@@ -94,7 +94,7 @@ impl<'a> LabTarget<'a> {
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         self.shell(node, REMOVE_ADDRESSES, &addresses.iter().map(String::as_str).collect::<Vec<_>>())?;
         crate::clock::pause(time);
-        // With them come the routes that went with them.
+        // Restores the addresses, and the routes that the kernel removed with them.
         self.lab.carrier(node, Carrier::Up)
     }
 
@@ -120,7 +120,7 @@ impl<'a> LabTarget<'a> {
     }
 }
 
-/// A gossip key of its own for each number: 32 bytes in base64.
+/// A distinct gossip encryption key for each number: 32 bytes in base64.
 pub(super) fn gossip_key(number: u8) -> String {
     format!("{number:0>42}A=")
 }
@@ -134,7 +134,7 @@ fn reordered(manifest: &str, node: &str) -> String {
     manifest.replace(&addresses.concat(), &turned)
 }
 
-/// A probe, and a look at the processes.
+/// A running probe, and a measurement of CPU starvation.
 #[derive(Debug)]
 pub struct LabMeasurement {
     probe: Probe,
@@ -238,7 +238,7 @@ impl Target for LabTarget<'_> {
     }
 }
 
-/// Adds what the lab did last.
+/// Appends the lab's latest events to `text`.
 pub(super) fn history(lab: &Lab, text: &mut String) {
     for event in lab.history().iter().rev().take(LOG_LINES).rev() {
         writeln!(text, "lab: {event}").ok();

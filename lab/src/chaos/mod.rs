@@ -1,17 +1,17 @@
-//! Faults at random, and after each: is everything as it should be, seen from outside?
+//! Chaos tests: injects random faults and checks invariants from outside after each.
 //!
-//! A seed decides what happens; the same seed does the same things to the same nodes, in the same order. After each fault
-//! the run waits for rest, and then holds:
+//! The same seed injects the same faults into the same nodes, in the same order. After each fault the run waits for convergence
+//! and then checks:
 //!
 //! - exactly one node answers for each address, on either side of a partition, and it is one that is alive, connected and
 //!   not drained while others are;
 //! - the client has got answers again within a bound, and a planned move lost no connection.
 //!
-//! Resets of long-lived connections are counted, not judged: for some minutes after a node has joined, addresses move so that
-//! all nodes own the same number.
+//! Resets of long-lived connections are counted but are no violation: for some minutes after a node has joined, addresses move
+//! so that all nodes own the same number.
 //!
-//! It looks from outside only: by ARP and NDP, and by connections. What it harms is a [`Target`]. Where the kernel says that
-//! a process of a target waited too long for a processor, connections may break: that is the machine's doing.
+//! The run observes its [`Target`] from outside only: by ARP and NDP, and by connections. Lost connections are no violation
+//! when the kernel reports that a process of the target waited too long for a processor.
 
 mod fault;
 mod in_cluster;
@@ -42,56 +42,56 @@ use crate::report::millis;
 /// For how long connections must have succeeded before a fault, and after it.
 const STEADY_BEFORE: Duration = Duration::from_millis(300);
 const STEADY_AFTER: Duration = Duration::from_secs(1);
-/// Timeout for the target to converge, the bound of a hang.
-const REST_DEADLINE: Duration = Duration::from_secs(30);
+/// Timeout for the target to converge; only a hang reaches it.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest stall that gossip tolerates with the default profile. A speaker that gets no processor for longer may be declared
 /// down.
 const TOLERATED: Duration = Duration::from_millis(250);
 /// Number of equal checks in a row after which the target has converged.
-const LOOKS: u32 = 2;
+const STABLE_CHECKS: u32 = 2;
 
-/// End of a run.
+/// The condition that ends a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Limit {
     /// After so many faults.
     Faults(usize),
-    /// After that time; the fault of that moment is seen through.
+    /// After that time; the current fault is completed first.
     Time(Duration),
 }
 
 /// Plan of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// Decides what happens.
+    /// Seed of the sequence of faults.
     pub seed: u64,
     /// End of the run.
     pub limit: Limit,
-    /// Kinds of faults ([`Fault::kind`]) that are left out. Default: none. Other faults are drawn in their place, so that a
-    /// seed belongs to what is left out.
+    /// Kinds of faults ([`Fault::kind`]) to leave out. Default: none. Other faults are drawn in their place, so a seed
+    /// reproduces a run only with the same set.
     pub without: BTreeSet<String>,
 }
 
 /// Hosts that answered for each address.
 type Answerers = BTreeMap<IpAddr, BTreeSet<String>>;
 
-/// A run at work.
+/// State of a run.
 struct Run<'a, T> {
     target: &'a T,
     model: Model,
     addresses: Vec<IpAddr>,
-    /// Of the first side, at the last rest.
+    /// Owners on the client's side when the target last converged.
     owners: Answerers,
 }
 
-/// Injects faults into `target` until the plan's limit is reached or an invariant is violated; `tell` receives every fault
-/// before it is injected, and its result.
+/// Injects faults into `target` until the plan's limit is reached or an invariant is violated. `progress` receives a line for
+/// every fault before it is injected, and one for its result.
 ///
 /// # Errors
 /// When faults cannot be injected or the target cannot be observed. A violation is no error: it is in the report.
 pub fn run<T: Target>(
     target: &T,
     plan: &Plan,
-    mut tell: impl FnMut(&str) -> Result<(), Error>,
+    mut progress: impl FnMut(&str) -> Result<(), Error>,
 ) -> Result<Report, Error> {
     let Plan { seed, limit, ref without } = *plan;
     let mut rng = StdRng::seed_from_u64(seed);
@@ -100,7 +100,7 @@ pub fn run<T: Target>(
     let nodes = target.nodes();
     target.serve_from(&nodes)?;
     let mut run = Run { target, model: Model::new(nodes), addresses, owners: Answerers::new() };
-    if let Err(violation) = run.wait_for_rest()? {
+    if let Err(violation) = run.wait_for_convergence()? {
         report.violation = Some(format!("before any fault: {violation}"));
         return Ok(report);
     }
@@ -115,10 +115,10 @@ pub fn run<T: Target>(
             return Ok(report);
         }
         let fault = run.model.draw(&mut rng, without);
-        tell(&format!("{:>4}  {fault}", number + 1))?;
+        progress(&format!("{:>4}  {fault}", number + 1))?;
         match run.step(&fault, number)? {
             Ok(outcome) => {
-                tell(&line(&outcome))?;
+                progress(&line(&outcome))?;
                 report.outcomes.push(outcome);
             }
             Err(violation) => {
@@ -152,7 +152,7 @@ fn line(outcome: &Outcome) -> String {
 // === impl Run ===
 
 impl<T: Target> Run<'_, T> {
-    /// Does one fault and sees it through; the inner error is what did not hold.
+    /// Injects one fault and waits for convergence; the inner error is the violation.
     fn step(&mut self, fault: &Fault, number: usize) -> Result<Result<Outcome, String>, Error> {
         self.target.serve_from(&self.model.backends(fault))?;
         let address = self.watched(fault, number);
@@ -165,11 +165,11 @@ impl<T: Target> Run<'_, T> {
         lossy |= self.model.is_lossy();
         let began = clock::now();
         match self.target.inject(fault) {
-            // A speaker that does not come back, say.
+            // For example, a speaker that does not come back.
             Err(error @ Error::TimedOut { .. }) => return Ok(Err(error.to_string())),
             injected => injected?,
         }
-        if let Err(violation) = self.wait_for_rest()? {
+        if let Err(violation) = self.wait_for_convergence()? {
             return Ok(Err(violation));
         }
         let rest = began.elapsed();
@@ -192,7 +192,7 @@ impl<T: Target> Run<'_, T> {
             alone,
             owners: [before, self.owner(&address)],
         };
-        Ok(judge(&outcome, address).map_or(Ok(outcome), Err))
+        Ok(violation_of(&outcome, address).map_or(Ok(outcome), Err))
     }
 
     /// The node that answered for the address when the target had last converged.
@@ -200,7 +200,7 @@ impl<T: Target> Run<'_, T> {
         self.owners.get(address).map(names).unwrap_or_default()
     }
 
-    /// An address of the node that the fault hits, where it has one; else one after the other.
+    /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn.
     fn watched(&self, fault: &Fault, number: usize) -> IpAddr {
         let hit = |address: &&IpAddr| {
             let owners = self.owners.get(*address);
@@ -214,12 +214,12 @@ impl<T: Target> Run<'_, T> {
     }
 
     /// Waits until exactly the expected nodes answer; the inner error is the difference.
-    fn wait_for_rest(&mut self) -> Result<Result<(), String>, Error> {
+    fn wait_for_convergence(&mut self) -> Result<Result<(), String>, Error> {
         let began = clock::now();
         let mut seen: Option<(Vec<Answerers>, u32)> = None;
         loop {
-            let looked = self.look()?;
-            let wrong = self.wrong(&looked);
+            let observed = self.observe()?;
+            let wrong = self.wrong(&observed);
             if let Some(wrong) = wrong {
                 seen = None;
                 if is_over(began) {
@@ -227,28 +227,28 @@ impl<T: Target> Run<'_, T> {
                 }
                 continue;
             }
-            let looks = seen.take().filter(|(before, _)| *before == looked).map_or(1, |(_, looks)| looks + 1);
-            if looks >= LOOKS {
-                self.owners = looked.into_iter().next().unwrap_or_default();
+            let checks = seen.take().filter(|(before, _)| *before == observed).map_or(1, |(_, checks)| checks + 1);
+            if checks >= STABLE_CHECKS {
+                self.owners = observed.into_iter().next().unwrap_or_default();
                 return Ok(Ok(()));
             }
             if is_over(began) {
-                return Ok(Err(format!("the owners change again and again: {looked:?}")));
+                return Ok(Err(format!("the owners change again and again: {observed:?}")));
             }
-            seen = Some((looked, looks));
+            seen = Some((observed, checks));
         }
     }
 
     /// Hosts that answer on each side of a partition.
-    fn look(&self) -> Result<Vec<Answerers>, Error> {
+    fn observe(&self) -> Result<Vec<Answerers>, Error> {
         let ask = |side: Side| self.target.answerers(side.vantage, &self.addresses);
         self.model.sides().into_iter().map(ask).collect()
     }
 
-    /// Addresses with wrong answers on any side, as text; `None`: all is well.
-    fn wrong(&self, looked: &[Answerers]) -> Option<String> {
+    /// Describes the addresses with unexpected answers on any side; `None` if there are none.
+    fn wrong(&self, observed: &[Answerers]) -> Option<String> {
         let mut wrong = Vec::new();
-        for (side, answerers) in self.model.sides().iter().zip(looked) {
+        for (side, answerers) in self.model.sides().iter().zip(observed) {
             for (address, who) in answerers {
                 let count = usize::from(!side.candidates.is_empty());
                 if who.len() != count || !who.is_subset(&side.candidates) {
@@ -267,11 +267,11 @@ fn names(nodes: &BTreeSet<String>) -> String {
 }
 
 fn is_over(began: Instant) -> bool {
-    began.elapsed() > REST_DEADLINE
+    began.elapsed() > CONVERGENCE_TIMEOUT
 }
 
 /// Checks the gap and the failed connections of a client; returns the violation.
-fn judge(outcome: &Outcome, address: IpAddr) -> Option<String> {
+fn violation_of(outcome: &Outcome, address: IpAddr) -> Option<String> {
     // Pauses of the client and of ferrolb's processes, which the machine has caused, extend the bound.
     let bound = outcome.fault.bound() + (outcome.pause + outcome.starved) * 2;
     let seen = format!("{address} was out of reach for {}", millis(outcome.gap));

@@ -17,15 +17,15 @@ use crate::layout::Mac;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Health {
     #[default]
-    Whole,
+    Healthy,
     /// Crashed, cut off or without carrier: no host reaches it.
-    Away,
-    /// Its speaker is stopped or paused; the node itself works.
-    Mute,
-    /// Nobody reads its speaker's log; the speaker has to do its work.
-    Unread,
-    /// Others' gossip does not reach its speaker, which may go on with the addresses that it has.
-    Deaf,
+    Unreachable,
+    /// The node's speaker is stopped or paused; the node itself works.
+    SpeakerDown,
+    /// The speaker's log is not read; the speaker must keep working.
+    LogBlocked,
+    /// The speaker receives no gossip; it may keep the addresses that it owns.
+    GossipBlocked,
 }
 
 /// Host from which ARP and NDP requests are sent.
@@ -33,7 +33,7 @@ enum Health {
 pub enum Vantage {
     /// The host of the clients.
     Client,
-    /// On the other side of a partition.
+    /// The gateway, which is on the other side of a partition.
     Gateway,
 }
 
@@ -46,11 +46,11 @@ impl fmt::Display for Vantage {
     }
 }
 
-/// The nodes on one side of a partition; all of them where there is none.
+/// The nodes on one side of a partition; all nodes if there is no partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Side {
     pub(super) vantage: Vantage,
-    /// Exactly one of these answers for each address; without any, no host does.
+    /// The nodes of which exactly one must answer for each address; if empty, no host may answer.
     pub(super) candidates: BTreeSet<String>,
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Model {
     health: BTreeMap<String, Health>,
     drained: BTreeSet<String>,
     /// The nodes on the gateway's side.
-    beyond: Option<BTreeSet<String>>,
+    gateway_side: Option<BTreeSet<String>>,
     loss: u8,
     /// Number of interface changes so far; makes each new name and address unique.
     changes: u8,
@@ -70,18 +70,18 @@ pub(super) struct Model {
     key_replaced: Option<usize>,
 }
 
-/// Speakers hold on to a replaced gossip key for minutes, and know one at a time. That many faults take longer.
+/// Minimum number of faults between two key rotations: speakers keep a replaced gossip key for minutes, and only one at a time.
 const FAULTS_PER_KEY: usize = 100;
 // === impl Model ===
 
 impl Model {
     pub(super) fn new(nodes: Vec<String>) -> Self {
-        let health = nodes.iter().map(|node| (node.clone(), Health::Whole)).collect();
+        let health = nodes.iter().map(|node| (node.clone(), Health::Healthy)).collect();
         Self {
             nodes,
             health,
             drained: BTreeSet::new(),
-            beyond: None,
+            gateway_side: None,
             loss: 0,
             changes: 0,
             faults: 0,
@@ -94,38 +94,38 @@ impl Model {
         self.loss > 0
     }
 
-    /// The next fault, of any kind but those.
+    /// Draws the next fault, of a kind that is not in `without`.
     pub(super) fn draw(&self, rng: &mut StdRng, without: &BTreeSet<String>) -> Fault {
         loop {
-            let mends = self.mends();
-            // The more is broken the likelier it is mended.
-            let mend = !mends.is_empty() && rng.random_range(0..mends.len() + 2) >= 2;
-            let drawn = if mend { mends.choose(rng).cloned() } else { self.break_something(rng) };
+            let repairs = self.repairs();
+            // The more faults are present, the likelier is a repair.
+            let repair = !repairs.is_empty() && rng.random_range(0..repairs.len() + 2) >= 2;
+            let drawn = if repair { repairs.choose(rng).cloned() } else { self.break_something(rng) };
             if let Some(fault) = drawn.filter(|fault| !without.contains(fault.kind()) && self.leaves_a_server(fault)) {
                 return fault;
             }
         }
     }
 
-    /// Notes that it was done.
+    /// Updates the model with an injected fault.
     pub(super) fn apply(&mut self, fault: &Fault) {
         self.faults += 1;
         let mut set = |node: &String, health| {
             self.health.insert(node.clone(), health);
         };
         match fault {
-            Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node) => set(node, Health::Away),
-            Fault::Pause(node) | Fault::Stop(node) => set(node, Health::Mute),
-            Fault::FillLog(node) => set(node, Health::Unread),
-            Fault::BlockGossip(node) => set(node, Health::Deaf),
+            Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node) => set(node, Health::Unreachable),
+            Fault::Pause(node) | Fault::Stop(node) => set(node, Health::SpeakerDown),
+            Fault::FillLog(node) => set(node, Health::LogBlocked),
+            Fault::BlockGossip(node) => set(node, Health::GossipBlocked),
             Fault::Heal(node) => {
-                set(node, Health::Whole);
+                set(node, Health::Healthy);
                 self.drained.remove(node);
             }
             Fault::Drain(node) => drop(self.drained.insert(node.clone())),
             Fault::Undrain(node) => drop(self.drained.remove(node)),
-            Fault::Partition(_, theirs) => self.beyond = Some(theirs.clone()),
-            Fault::Reunite => self.beyond = None,
+            Fault::Partition(_, theirs) => self.gateway_side = Some(theirs.clone()),
+            Fault::Reunite => self.gateway_side = None,
             Fault::Lose(percent) => self.loss = *percent,
             Fault::LoseNothing => self.loss = 0,
             Fault::Rename(..) | Fault::ChangeMac(..) => self.changes = self.changes.wrapping_add(1),
@@ -148,23 +148,23 @@ impl Model {
     pub(super) fn sides(&self) -> Vec<Side> {
         let of = |vantage, here: &dyn Fn(&String) -> bool| {
             let able: BTreeSet<String> =
-                self.nodes.iter().filter(|node| self.speaks(node) && here(node)).cloned().collect();
+                self.nodes.iter().filter(|node| self.can_announce(node) && here(node)).cloned().collect();
             // Drained nodes serve where no other node can, and a node without gossip knows of no other.
-            let stays = |node: &&String| !self.drained.contains(*node) || self.is(node, Health::Deaf);
+            let stays = |node: &&String| !self.drained.contains(*node) || self.is(node, Health::GossipBlocked);
             let staying: BTreeSet<String> = able.iter().filter(stays).cloned().collect();
             Side { vantage, candidates: if staying.is_empty() { able } else { staying } }
         };
-        match &self.beyond {
+        match &self.gateway_side {
             None => vec![of(Vantage::Client, &|_| true)],
-            Some(beyond) => vec![
-                of(Vantage::Client, &|node| !beyond.contains(node)),
-                of(Vantage::Gateway, &|node| beyond.contains(node)),
+            Some(gateway_side) => vec![
+                of(Vantage::Client, &|node| !gateway_side.contains(node)),
+                of(Vantage::Gateway, &|node| gateway_side.contains(node)),
             ],
         }
     }
 
-    /// Nodes for the endpoints, so that a probe during `fault` measures the move of an address and not the loss
-    /// of a backend: on nodes that the client's side reaches before and after.
+    /// Nodes for the endpoints: those that the client's side reaches before and after `fault`, so that a probe measures the
+    /// move of an address and not the loss of a backend.
     pub(super) fn backends(&self, fault: &Fault) -> Vec<String> {
         let mut after = self.clone();
         after.apply(fault);
@@ -172,8 +172,8 @@ impl Model {
             matches!(fault, Fault::Flap(_) | Fault::Rename(..) | Fault::ChangeMac(..) | Fault::LoseAddress(..))
         });
         let usable = |model: &Self, node: &String| {
-            let here = model.beyond.as_ref().is_none_or(|beyond| !beyond.contains(node));
-            here && !model.is(node, Health::Away)
+            let here = model.gateway_side.as_ref().is_none_or(|gateway_side| !gateway_side.contains(node));
+            here && !model.is(node, Health::Unreachable)
         };
         let fit = |node: &&String| usable(self, node) && usable(&after, node) && touched != Some(node.as_str());
         self.nodes.iter().filter(fit).cloned().collect()
@@ -184,23 +184,23 @@ impl Model {
     }
 
     /// Whether the node is able to announce addresses.
-    fn speaks(&self, node: &str) -> bool {
-        matches!(self.health.get(node), Some(Health::Whole | Health::Unread | Health::Deaf))
+    fn can_announce(&self, node: &str) -> bool {
+        matches!(self.health.get(node), Some(Health::Healthy | Health::LogBlocked | Health::GossipBlocked))
     }
 
-    fn mends(&self) -> Vec<Fault> {
-        let broken = self.nodes.iter().filter(|node| !self.is(node, Health::Whole)).cloned().map(Fault::Heal);
-        let drained = self.drained.iter().filter(|node| self.is(node, Health::Whole)).cloned().map(Fault::Undrain);
-        let reunite = self.beyond.as_ref().map(|_| Fault::Reunite);
+    fn repairs(&self) -> Vec<Fault> {
+        let broken = self.nodes.iter().filter(|node| !self.is(node, Health::Healthy)).cloned().map(Fault::Heal);
+        let drained = self.drained.iter().filter(|node| self.is(node, Health::Healthy)).cloned().map(Fault::Undrain);
+        let reunite = self.gateway_side.as_ref().map(|_| Fault::Reunite);
         let no_loss = (self.loss > 0).then_some(Fault::LoseNothing);
         // A node comes back when there is no partition, in which it would be on no side.
-        let broken = broken.filter(|_| self.beyond.is_none());
+        let broken = broken.filter(|_| self.gateway_side.is_none());
         broken.chain(drained).chain(reunite).chain(no_loss).collect()
     }
 
     fn break_something(&self, rng: &mut StdRng) -> Option<Fault> {
-        let whole: Vec<&String> = self.nodes.iter().filter(|node| self.is(node, Health::Whole)).collect();
-        let node = (*whole.choose(rng)?).clone();
+        let healthy: Vec<&String> = self.nodes.iter().filter(|node| self.is(node, Health::Healthy)).collect();
+        let node = (*healthy.choose(rng)?).clone();
         let number = rng.random_range(0..23);
         let stall = Duration::from_millis(rng.random_range(20..2_500));
         let away = Duration::from_millis(rng.random_range(300..=8_000));
@@ -216,25 +216,26 @@ impl Model {
             8 => Fault::Crash(node),
             9 => Fault::Stop(node),
             10 => Fault::Restart(node),
-            11 => Fault::Rolling(whole.into_iter().cloned().collect()),
+            11 => Fault::Rolling(healthy.into_iter().cloned().collect()),
             12 => {
-                let able = |node: &&String| self.speaks(node) && !self.drained.contains(*node);
+                let able = |node: &&String| self.can_announce(node) && !self.drained.contains(*node);
                 let able: Vec<&String> = self.nodes.iter().filter(able).collect();
                 Fault::Drain((*able.choose(rng)?).clone())
             }
             13 => Fault::Rename(node, format!("lan{}", self.changes)),
             14 => Fault::ChangeMac(node, self.new_mac()),
-            15 if self.beyond.is_none()
-                && !self.health.values().any(|of| matches!(of, Health::Unread | Health::Deaf)) =>
+            15 if self.gateway_side.is_none()
+                && !self.health.values().any(|of| matches!(of, Health::LogBlocked | Health::GossipBlocked)) =>
             {
                 self.partition(bits)?
             }
             16 if self.loss == 0 => Fault::Lose(percent),
-            // On a cluster new ones may be placed on nodes whose death Kubernetes has not noticed, and there they stay for minutes.
-            17 if whole.len() == self.nodes.len() => Fault::RestartController,
+            // On a cluster, new controllers may be scheduled to nodes whose failure Kubernetes has not noticed, and stay there
+            // for minutes.
+            17 if healthy.len() == self.nodes.len() => Fault::RestartController,
             18 => Fault::LoseAddress(node, away),
-            19 if self.beyond.is_none() => Fault::FillLog(node),
-            20 if self.beyond.is_none() => Fault::BlockGossip(node),
+            19 if self.gateway_side.is_none() => Fault::FillLog(node),
+            20 if self.gateway_side.is_none() => Fault::BlockGossip(node),
             21 if self.key_replaced.is_none_or(|at| self.faults - at >= FAULTS_PER_KEY) => {
                 Fault::ReplaceKey(self.changes, away)
             }
@@ -243,7 +244,7 @@ impl Model {
         })
     }
 
-    /// Two parts, neither of them empty.
+    /// A partition by the bits of `bits`; `None` if a side would be empty.
     fn partition(&self, bits: u64) -> Option<Fault> {
         let is_theirs = |index: usize| bits >> (index % 64) & 1 == 1;
         let part = |theirs: bool| -> BTreeSet<String> {
@@ -262,8 +263,8 @@ impl Model {
     fn leaves_a_server(&self, fault: &Fault) -> bool {
         let mut after = self.clone();
         after.apply(fault);
-        let whole = |side: &Side| side.candidates.iter().any(|node| after.is(node, Health::Whole));
-        let serves = |model: &Self| model.sides().first().is_some_and(whole);
+        let healthy = |side: &Side| side.candidates.iter().any(|node| after.is(node, Health::Healthy));
+        let serves = |model: &Self| model.sides().first().is_some_and(healthy);
         serves(&after) && !self.backends(fault).is_empty()
     }
 }
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_fault_is_drawn_and_mended() {
+    fn every_kind_of_fault_is_drawn_and_repaired() {
         let (_, faults) = drawn(1, 2_000);
         let kinds: BTreeSet<&str> = faults.iter().map(Fault::kind).collect();
         assert_eq!(kinds.len(), 25, "{kinds:?}");
@@ -323,7 +324,7 @@ mod tests {
         assert_eq!(model.sides()[0].candidates, BTreeSet::from(["a".to_owned(), "b".to_owned()]));
         assert!(!model.leaves_a_server(&Fault::Kill("b".to_owned())));
         assert!(!model.leaves_a_server(&Fault::FillLog("b".to_owned())));
-        assert_eq!(model.mends(), [Fault::Heal("a".to_owned())]);
+        assert_eq!(model.repairs(), [Fault::Heal("a".to_owned())]);
         assert!(model.leaves_a_server(&Fault::Drain("a".to_owned())));
         model.apply(&Fault::Drain("a".to_owned()));
         assert_eq!(model.sides()[0].candidates, BTreeSet::from(["a".to_owned(), "b".to_owned()]));

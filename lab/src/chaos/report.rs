@@ -14,15 +14,15 @@ pub struct Outcome {
     pub fault: Fault,
     /// The longest time between two successful connections.
     pub gap: Duration,
-    /// Connections that failed.
+    /// Number of failed connections.
     pub lost: u64,
     /// The failed connections by cause: `timeout`, `connection refused`.
     pub failures: BTreeMap<String, u64>,
-    /// Connections tried.
+    /// Number of connection attempts.
     pub attempts: u64,
     /// Long-lived connections to all addresses.
     pub connections: Connections,
-    /// From the fault until everything was as it should be.
+    /// Time from the fault until the target had converged.
     pub rest: Duration,
     /// Longest time in which the client did not run, because the machine stalled.
     pub pause: Duration,
@@ -36,12 +36,12 @@ pub struct Outcome {
     pub owners: [String; 2],
 }
 
-/// All of them.
+/// Result of a chaos run.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Decided what was done.
+    /// Seed of the sequence of faults.
     pub seed: u64,
-    /// In their order.
+    /// Outcomes in the order of the faults.
     pub outcomes: Vec<Outcome>,
     /// The violation that ended the run, with logs and states; the outcomes lack that of its fault.
     pub violation: Option<String>,

@@ -16,10 +16,10 @@ use crate::clock;
 use crate::error::{Error, system};
 use crate::usage::serving;
 
-/// Between two looks at the waits, and between two looks for new processes.
+/// Interval of reading the wait times, and of searching for new processes.
 const EVERY: Duration = Duration::from_millis(50);
 const SEARCH: Duration = Duration::from_millis(500);
-/// Waits within this time count as one: a processor for a moment in between does not help.
+/// Waits within this window are added up: getting a processor briefly in between does not help.
 const WINDOW: Duration = Duration::from_millis(300);
 
 /// A measurement that runs until it is finished or dropped.
@@ -39,7 +39,7 @@ struct Waits {
 // === impl Starvation ===
 
 impl Starvation {
-    /// Measures everything below the process `root` that serves connections.
+    /// Starts to measure all descendants of the process `root` that serve connections.
     pub(super) fn watch(root: u32) -> Result<Self, Error> {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
@@ -100,7 +100,7 @@ impl Waits {
         Self { total, recent: VecDeque::new() }
     }
 
-    /// Notes that it has waited for `total` by now, and returns the recent part of it. The kernel counts a wait when it ends.
+    /// Records the thread's new `total` and returns the sum of its recent waits. The kernel counts a wait when it ends.
     fn add(&mut self, now: Instant, total: Duration) -> Duration {
         let more = total.saturating_sub(self.total);
         self.total = total;

@@ -11,13 +11,13 @@ use crate::probe::ProbeReport;
 
 /// Nodes that announce addresses, with a client and a gateway beside them.
 pub trait Target {
-    /// A measurement at work.
+    /// The type of a running measurement.
     type Measurement: Measurement;
 
     /// The nodes, in a stable order.
     fn nodes(&self) -> Vec<String>;
 
-    /// All addresses that are to be announced, once they are assigned.
+    /// The addresses of all Services, once they are assigned.
     ///
     /// # Errors
     /// When they are not assigned in time.
@@ -26,42 +26,42 @@ pub trait Target {
     /// Makes the endpoints of all services those of `nodes`; returns when traffic goes there and nowhere else.
     ///
     /// # Errors
-    /// When that cannot be done.
+    /// When the endpoints cannot be changed.
     fn serve_from(&self, nodes: &[String]) -> Result<(), Error>;
 
-    /// Does it; returns when it is done, not when its consequences are.
+    /// Injects a fault; returns without waiting for its consequences.
     ///
     /// # Errors
-    /// When it cannot be done.
+    /// When the fault cannot be injected.
     fn inject(&self, fault: &Fault) -> Result<(), Error>;
 
-    /// The hosts that answer ARP or NDP for each address when asked from there.
+    /// The hosts that answer ARP or NDP requests from `from`, for each address.
     ///
     /// # Errors
-    /// When the question cannot be sent.
+    /// When the requests cannot be sent.
     fn answerers(&self, from: Vantage, addresses: &[IpAddr]) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error>;
 
     /// Begins to open connections from the client to an address.
     ///
     /// # Errors
-    /// When it cannot begin.
+    /// When the probe cannot be started.
     fn measure(&self, address: IpAddr) -> Result<Self::Measurement, Error>;
 
     /// Logs and states that help to find the cause of a violation.
     fn evidence(&self) -> String;
 }
 
-/// Connections that a client opens all the time.
+/// A running probe: a client that opens connections continuously.
 pub trait Measurement {
     /// Waits until connections have succeeded without a break for that long, counted from now.
     ///
     /// # Errors
-    /// When they do not.
+    /// When connections keep failing.
     fn wait_until_steady(&self, steady: Duration) -> Result<(), Error>;
 
-    /// Ends it; what it saw, and the longest that one of the target's processes waited for a processor meanwhile.
+    /// Stops the probe. Returns its report, and the longest time that a process of the target waited for a processor meanwhile.
     ///
     /// # Errors
-    /// When that is lost.
+    /// When the probe delivers no report.
     fn finish(self) -> Result<(ProbeReport, Duration), Error>;
 }

@@ -5,15 +5,15 @@ use parking_lot::Mutex;
 use super::*;
 use crate::probe::{Gap, ProbeReport, Reset};
 
-/// Nodes of which the first able one answers for everything; `broken` ones answer whatever happens to them.
+/// A target whose first usable node owns all addresses; if `broken`, a paused node keeps answering.
 #[derive(Default)]
-struct Puppet {
+struct FakeTarget {
     broken: bool,
     /// Connections that every measurement loses.
     loses: u64,
     /// Connections that are reset in every measurement.
     resets: Vec<Reset>,
-    /// For how long one of its processes waits for a processor.
+    /// Time for which a process is reported to have waited for a processor.
     starved: Duration,
     away: Mutex<BTreeSet<String>>,
     drained: Mutex<BTreeSet<String>>,
@@ -50,7 +50,7 @@ impl Measurement for FixedMeasurement {
     }
 }
 
-impl Target for Puppet {
+impl Target for FakeTarget {
     type Measurement = FixedMeasurement;
 
     fn nodes(&self) -> Vec<String> {
@@ -111,14 +111,14 @@ impl Target for Puppet {
     }
 }
 
-fn run_on(puppet: &Puppet, seed: u64, faults: usize) -> Report {
+fn run_on(fake: &FakeTarget, seed: u64, faults: usize) -> Report {
     let plan = Plan { seed, limit: Limit::Faults(faults), without: BTreeSet::new() };
-    run(puppet, &plan, |_| Ok(())).unwrap()
+    run(fake, &plan, |_| Ok(())).unwrap()
 }
 
 #[test]
-fn a_target_that_does_as_it_should_violates_nothing_and_a_seed_does_the_same_again() {
-    let (first, second) = (Puppet::default(), Puppet::default());
+fn a_correct_target_violates_nothing_and_a_seed_repeats_its_faults() {
+    let (first, second) = (FakeTarget::default(), FakeTarget::default());
     let report = run_on(&first, 3, 400);
     assert_eq!(report.violation, None);
     assert_eq!(report.outcomes.len(), 400);
@@ -127,18 +127,18 @@ fn a_target_that_does_as_it_should_violates_nothing_and_a_seed_does_the_same_aga
 }
 
 #[test]
-fn what_is_left_out_does_not_happen() {
-    let puppet = Puppet::default();
+fn excluded_kinds_of_faults_are_not_injected() {
+    let fake = FakeTarget::default();
     let without = BTreeSet::from(["kill".to_owned(), "drain".to_owned()]);
-    let report = run(&puppet, &Plan { seed: 1, limit: Limit::Faults(300), without }, |_| Ok(())).unwrap();
+    let report = run(&fake, &Plan { seed: 1, limit: Limit::Faults(300), without }, |_| Ok(())).unwrap();
     let kinds: BTreeSet<&str> = report.outcomes.iter().map(|outcome| outcome.fault.kind()).collect();
     assert!(kinds.contains("pause") && !kinds.contains("kill") && !kinds.contains("undrain"), "{kinds:?}");
 }
 
 #[test]
 fn a_planned_move_that_loses_connections_is_a_violation_and_an_unplanned_one_is_not() {
-    let puppet = Puppet { loses: 1, ..Puppet::default() };
-    let report = run_on(&puppet, 5, 100);
+    let fake = FakeTarget { loses: 1, ..FakeTarget::default() };
+    let report = run_on(&fake, 5, 100);
     let violation = report.violation.unwrap();
     assert!(violation.contains("a planned move lost 1 connections"), "{violation}");
     assert!(report.outcomes.iter().all(|outcome| outcome.lossy || !outcome.fault.is_planned()));
@@ -147,23 +147,23 @@ fn a_planned_move_that_loses_connections_is_a_violation_and_an_unplanned_one_is_
 #[test]
 fn what_is_lost_while_a_process_waited_for_a_processor_is_no_violation() {
     for (starved, is_one) in [(TOLERATED, true), (TOLERATED + Duration::from_millis(1), false)] {
-        let puppet = Puppet { loses: 1, starved, ..Puppet::default() };
-        assert_eq!(run_on(&puppet, 5, 100).violation.is_some(), is_one, "{starved:?}");
+        let fake = FakeTarget { loses: 1, starved, ..FakeTarget::default() };
+        assert_eq!(run_on(&fake, 5, 100).violation.is_some(), is_one, "{starved:?}");
     }
 }
 
 #[test]
-fn whoever_answers_and_should_not_is_named() {
-    let puppet = Puppet::default();
+fn a_violation_names_the_unexpected_answerer() {
+    let fake = FakeTarget::default();
     let mut run = Run {
-        target: &puppet,
-        model: Model::new(puppet.nodes()),
-        addresses: puppet.addresses().unwrap(),
+        target: &fake,
+        model: Model::new(fake.nodes()),
+        addresses: fake.addresses().unwrap(),
         owners: Answerers::new(),
     };
-    assert_eq!(run.wait_for_rest().unwrap(), Ok(()));
+    assert_eq!(run.wait_for_convergence().unwrap(), Ok(()));
     run.model.apply(&Fault::Pause("node-1".to_owned()));
-    let wrong = run.wrong(&run.look().unwrap()).unwrap();
+    let wrong = run.wrong(&run.observe().unwrap()).unwrap();
     assert!(wrong.starts_with("node-1 answers the client for 10.10.52.0, one of node-2, node-3, node-4"), "{wrong}");
     let both = BTreeSet::from(["node-2".to_owned(), "node-3".to_owned()]);
     let wrong = run.wrong(&[run.addresses.iter().map(|address| (*address, both.clone())).collect()]).unwrap();

@@ -1,4 +1,4 @@
-//! `lab answers`: who answers for an address; and the observers' own command lines.
+//! `lab answers`, which shows the hosts that answer for an address, and the hidden subcommands of the observers.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -18,9 +18,9 @@ use crate::report::{Format, print, print_json};
 /// Arguments of `lab answers`.
 #[derive(Debug, Args)]
 pub(super) struct AnswersArguments {
-    /// The addresses; default: those of every service.
+    /// The addresses; default: those of all Services.
     addresses: Vec<IpAddr>,
-    /// The host that asks.
+    /// The host that sends the requests.
     #[arg(long, default_value = "client")]
     from: String,
     /// For how long answers are collected.
@@ -68,19 +68,19 @@ pub(super) fn show(lab: &Lab, arguments: &AnswersArguments) -> Result<u8, Error>
     Ok(u8::from(named.values().any(Vec::is_empty)))
 }
 
-/// Asks from the host that this process is on.
+/// Sends ARP and NDP requests from the current network namespace.
 pub(super) fn ask_here(arguments: &AskHere) -> Result<u8, Error> {
     let answers = observer::ask(&arguments.addresses, arguments.number, arguments.duration)?;
     print_json(&answers)?;
     Ok(0)
 }
 
-/// Listens on the host that this process is on until standard input ends.
+/// Captures announcements in the current network namespace until standard input ends.
 pub(super) fn capture_here(protocol: observer::Protocol) -> Result<u8, Error> {
     let over = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&over);
     let listener = std::thread::Builder::new().name("stdin".to_owned()).spawn(move || {
-        // However it ends, it is over.
+        // A read error counts as the end of input.
         io::stdin().lock().read_to_end(&mut Vec::new()).ok();
         flag.store(true, Ordering::Relaxed);
     });

@@ -12,11 +12,11 @@ use crate::layout::{Family, MAX_NODES};
 use crate::options::{Api, Options};
 use crate::report::print;
 
-/// Faults of the version that a test has time for.
-const SHORT: usize = 10;
-/// Faults when nothing else is said.
-const USUAL: usize = 100;
-/// The Services of a cluster, and where their addresses come from.
+/// Number of faults with `--short`.
+const SHORT_FAULTS: usize = 10;
+/// Default number of faults.
+const DEFAULT_FAULTS: usize = 100;
+/// The Services of a cluster, and their address pool.
 const SERVICES: [&str; 2] = ["web", "shop"];
 const POOL: &str = "\
 configInline:
@@ -27,16 +27,16 @@ configInline:
 /// Arguments of `lab chaos`.
 #[derive(Debug, Args)]
 pub(super) struct ChaosArguments {
-    /// Decides what happens; printed.
+    /// Seed of the sequence of faults; default: random. It is printed.
     #[arg(long, env = "SEED")]
     seed: Option<u64>,
     /// Number of faults.
     #[arg(long, conflicts_with_all = ["minutes", "short"])]
     faults: Option<usize>,
-    /// Go on for that long.
+    /// Run for that many minutes.
     #[arg(long, conflicts_with = "short")]
     minutes: Option<u64>,
-    /// The few faults that a test has time for.
+    /// Inject only a few faults, as in a test.
     #[arg(long)]
     short: bool,
     /// Kinds of faults to leave out: `drain,loss`. Another sequence is drawn then.
@@ -51,7 +51,7 @@ pub(super) struct ChaosArguments {
     /// Address families.
     #[arg(long, value_enum, default_value_t)]
     family: Family,
-    /// Gossip profile of the speakers; default: theirs.
+    /// Gossip profile of the speakers; default: the speakers' own default.
     #[arg(long)]
     profile: Option<String>,
     /// Source of the objects: a directory of manifests, or a real API server.
@@ -64,13 +64,13 @@ impl ChaosArguments {
         match (self.faults, self.minutes) {
             (Some(count), _) => Limit::Faults(count),
             (None, Some(minutes)) => Limit::Time(Duration::from_secs(minutes.saturating_mul(60))),
-            (None, None) if self.short => Limit::Faults(SHORT),
-            (None, None) => Limit::Faults(USUAL),
+            (None, None) if self.short => Limit::Faults(SHORT_FAULTS),
+            (None, None) => Limit::Faults(DEFAULT_FAULTS),
         }
     }
 }
 
-/// Runs in a lab of its own; the exit code.
+/// Runs the chaos test in a new lab; returns the exit code.
 pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(rand::random);
     print(&format!("SEED={seed}\n"))?;
@@ -84,12 +84,12 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
     })?;
     let target = LabTarget::new(&lab, arguments.services);
     let without = arguments.without.iter().cloned().collect();
-    let code = harm(&target, &Plan { seed, limit: arguments.limit(), without })?;
+    let code = run_plan(&target, &Plan { seed, limit: arguments.limit(), without })?;
     lab.down()?;
     Ok(code)
 }
 
-/// Runs on a cluster of its own, with the chart installed and two Services; the exit code.
+/// Runs the chaos test on a new cluster, with the chart installed and two Services; returns the exit code.
 pub(super) fn on_cluster(seed: Option<u64>, faults: usize) -> Result<u8, Error> {
     let seed = seed.unwrap_or_else(rand::random);
     print(&format!("SEED={seed}\n"))?;
@@ -99,13 +99,14 @@ pub(super) fn on_cluster(seed: Option<u64>, faults: usize) -> Result<u8, Error> 
         cluster.apply(&cluster::web(service, "", "  ipFamilyPolicy: RequireDualStack\n"))?;
     }
     let without = ClusterTarget::WITHOUT.map(str::to_owned).into();
-    let code = harm(&ClusterTarget::new(&cluster, &SERVICES), &Plan { seed, limit: Limit::Faults(faults), without })?;
+    let code =
+        run_plan(&ClusterTarget::new(&cluster, &SERVICES), &Plan { seed, limit: Limit::Faults(faults), without })?;
     cluster.down()?;
     Ok(code)
 }
 
-/// Does it and prints what came of it; the exit code.
-fn harm(target: &impl Target, plan: &Plan) -> Result<u8, Error> {
+/// Runs the plan and prints the report; returns the exit code.
+fn run_plan(target: &impl Target, plan: &Plan) -> Result<u8, Error> {
     let report = chaos::run(target, plan, |line| print(&format!("{line}\n")))?;
     print(&format!("\n{report}\n"))?;
     if let Some(violation) = &report.violation {

@@ -16,7 +16,7 @@ use crate::options::Options;
 use crate::report::print;
 use crate::up::{self, UpOptions};
 
-/// Name of a cluster that is given none.
+/// Default name of a cluster.
 pub(super) const DEFAULT_NAME: &str = "cluster";
 
 /// Subcommands of `lab cluster`.
@@ -41,7 +41,7 @@ pub(super) enum ClusterVerb {
         /// The node.
         node: String,
     },
-    /// Start it again, with what its disk holds.
+    /// Boot a crashed node again; its disk is kept.
     Restore {
         /// The node.
         node: String,
@@ -51,15 +51,15 @@ pub(super) enum ClusterVerb {
         /// The host.
         host: String,
     },
-    /// Let them through again.
+    /// Undo `cut`: let frames pass again.
     Heal {
         /// The host.
         host: String,
     },
-    /// End a cluster, and remove what one that was killed has left.
+    /// Take a cluster down, and remove the leftovers of a killed one.
     Down,
     /// A tour: installation by helm, an address, the owner's crash, an upgrade under load, removal. Exits with 0 only if all
-    /// held.
+    /// checks pass.
     Demo {
         /// Mode of kube-proxy.
         #[arg(long, value_enum, default_value_t)]
@@ -68,9 +68,9 @@ pub(super) enum ClusterVerb {
         #[arg(long)]
         image: Option<PathBuf>,
     },
-    /// Faults at random on a cluster of its own, and after each: does everything hold, seen from outside?
+    /// Inject random faults into a new cluster, and check invariants from outside after each.
     Chaos {
-        /// Decides what happens; printed.
+        /// Seed of the sequence of faults; default: random. It is printed.
         #[arg(long, env = "SEED")]
         seed: Option<u64>,
         /// Number of faults.
@@ -94,7 +94,7 @@ pub(super) struct ClusterUpArguments {
     managed: bool,
 }
 
-/// Does it to the cluster called `name`; the exit code.
+/// Runs a subcommand on the cluster called `name`; returns the exit code.
 pub(super) fn run(name: &str, verb: ClusterVerb) -> Result<u8, Error> {
     match verb {
         ClusterVerb::Up(arguments) => return up(name, arguments),

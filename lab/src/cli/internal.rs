@@ -1,4 +1,4 @@
-//! The verbs with which `lab` starts itself; not for the keyboard.
+//! Hidden subcommands, with which `lab` starts its own processes.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -32,7 +32,7 @@ pub(super) enum Internal {
         #[arg(long)]
         init_pid: u32,
     },
-    /// Become a command in a place of the lab that this process is in.
+    /// Execute a command in a network namespace of the lab that this process is in.
     #[command(hide = true)]
     Inside {
         #[arg(long)]
@@ -50,16 +50,16 @@ pub(super) enum Internal {
         #[arg(long)]
         answer: String,
     },
-    /// Probe from where this process is.
+    /// Probe from the current network namespace.
     #[command(hide = true)]
     ProbeHere(ProbeArguments),
-    /// Ask who has addresses from where this process is.
+    /// Send ARP and NDP requests from the current network namespace.
     #[command(hide = true)]
     AskHere(AskHere),
-    /// Listen to announcements where this process is, until standard input ends.
+    /// Capture announcements in the current network namespace, until standard input ends.
     #[command(hide = true)]
     CaptureHere { protocol: Protocol },
-    /// Become a command that is killed when the thread that started this process ends.
+    /// Execute a command that is killed when the thread that started this process ends.
     #[command(hide = true)]
     Tethered {
         /// The process that starts this one.
@@ -74,7 +74,7 @@ pub(super) enum Internal {
     /// Be pid 1 of a cluster's node.
     #[command(hide = true)]
     FirstProcess(Machine),
-    /// Write the image of what serves in pods of a cluster, `ferrolb-lab.tar`.
+    /// Write the backend image for the pods of a cluster, `ferrolb-lab.tar`.
     #[command(hide = true)]
     WriteBackendImage { folder: PathBuf },
     /// Hold the namespaces of a pod.

@@ -27,14 +27,14 @@ use crate::options::{Api, Options};
 use crate::protocol::Fault;
 use crate::report::Format;
 
-/// Name of a lab that is given none.
+/// Default name of a lab.
 const DEFAULT_NAME: &str = "lab";
 
 /// Nodes, a client and a gateway as network namespaces, with real ferrolb processes in them.
 #[derive(Debug, Parser)]
 #[command(name = "lab", version, max_term_width = 120)]
 struct Cli {
-    /// Name of the lab; labs with different names run side by side. Default: `lab`, and `cluster` for a cluster.
+    /// Name of the lab; labs with different names can run at the same time. Default: `lab`, and `cluster` for a cluster.
     #[arg(long, global = true, env = "FERROLB_LAB", value_parser = lab_name)]
     name: Option<String>,
     #[command(subcommand)]
@@ -63,13 +63,13 @@ enum Verb {
     Apply {
         /// The file; `-` for standard input.
         file: PathBuf,
-        /// Its name in the directory, when not that of the file.
+        /// Name of the manifest in the directory; default: the file's name.
         #[arg(long = "as")]
         called: Option<String>,
     },
     /// Remove a manifest from the lab's directory; on an API server, delete its objects.
     Remove {
-        /// Its name.
+        /// Name of the manifest.
         manifest: String,
     },
     /// Run a command on a host (gateway, control, node-N, client) or in the switch.
@@ -88,46 +88,46 @@ enum Verb {
     },
     /// Open a new TCP connection every few milliseconds from the client; report the longest time without success.
     Probe(ProbeArguments),
-    /// Ask for an address by ARP or NDP and say who answers: every host that does, not only the first.
+    /// Send ARP or NDP requests for an address and list every host that answers, not only the first.
     Answers(AnswersArguments),
-    /// Print what a process wrote.
+    /// Print the log of a process.
     Logs {
         /// The process: controller, speaker-node-1, backend-node-1.
         process: String,
-        /// Go on printing.
+        /// Keep printing new lines.
         #[arg(long, short)]
         follow: bool,
     },
     /// Print the events that the daemons wrote.
     Events {
-        /// Go on printing.
+        /// Keep printing new events.
         #[arg(long, short)]
         follow: bool,
     },
     /// End a lab.
     Down,
-    /// A tour: assignment, owner, the owner's crash and the gap a client sees, return. Exits with 0 only if all held.
+    /// A tour: assignment, owner, the owner's crash and the gap a client sees, return. Exits with 0 only if all checks pass.
     Demo {
         /// Source of the objects: a directory of manifests, or a real API server.
         #[arg(long, value_enum, default_value_t)]
         api: Api,
     },
-    /// Measure what clients see of crashes (keepalived's beside) and planned moves, how fast new addresses are announced, and
-    /// what it takes to take over many.
+    /// Measure what clients see of crashes (compared with keepalived) and of planned moves, how fast new addresses are
+    /// announced, and the cost of taking over many.
     Bench(BenchOptions),
-    /// Harm nodes at random and see after each fault, from outside, that exactly one node answers for each address, that
-    /// clients are served, and that planned moves lose no new connection. Exits with 0 only if all held.
+    /// Inject random faults and check from outside, after each, that exactly one node answers for each address, that clients
+    /// are served, and that planned moves lose no new connection. Exits with 0 only if all checks pass.
     Chaos(ChaosArguments),
     /// Measure the controller on a real API server, beside a program that only patches. Exits with 0 only if all targets
     /// were met.
     Apibench(ApiBenchOptions),
-    /// Judge every change of a Service while clients change them and controllers and API server are killed: is an address
-    /// ever held twice, lost or changed without cause? Needs no lab, and no root. About an hour.
+    /// Check every change of a Service while clients modify Services and controllers and API server are killed: no address may
+    /// be assigned twice, lost or changed without cause. Needs no lab, and no root. About an hour.
     Churn {
-        /// Decides what happens; printed.
+        /// Seed of the workload and the faults; default: random. It is printed.
         #[arg(long, env = "SEED")]
         seed: Option<u64>,
-        /// The few faults that a test has time for.
+        /// Inject only a few faults, as in a test.
         #[arg(long)]
         short: bool,
     },
@@ -154,7 +154,7 @@ struct UpArguments {
     managed: bool,
 }
 
-/// The program.
+/// Entry point of `lab`.
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
     let default = if matches!(cli.verb, Verb::Cluster { .. }) { cluster::DEFAULT_NAME } else { DEFAULT_NAME };
@@ -167,7 +167,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Prints an error. A reader that went away (`lab status | head`) is none.
+/// Prints an error, except for a broken pipe (`lab status | head`).
 fn print_error(error: &Error) {
     if let Error::System { source, .. } = error
         && source.kind() == io::ErrorKind::BrokenPipe

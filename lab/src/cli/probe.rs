@@ -22,7 +22,7 @@ use crate::up::stdin_pipe;
 pub(super) struct ProbeArguments {
     #[command(flatten)]
     options: ProbeOptions,
-    /// Say this often how it stands.
+    /// Interval of progress reports.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     progress: Option<Duration>,
     /// Format of the output.
@@ -67,7 +67,7 @@ pub(super) fn here(arguments: &ProbeArguments) -> Result<u8, Error> {
                 Ok(()) = tokio::signal::ctrl_c() => {}
             }
         };
-        let tell = |line: ProbeLine| {
+        let emit = |line: ProbeLine| {
             if let ProbeLine::Report(report) = &line {
                 succeeded = report.successes > 0;
             }
@@ -76,7 +76,7 @@ pub(super) fn here(arguments: &ProbeArguments) -> Result<u8, Error> {
                 Format::Table => print(&text(&line)),
             }
         };
-        probe::run(options, ports.first(), arguments.progress, stop, tell).await
+        probe::run(options, ports.first(), arguments.progress, stop, emit).await
     })?;
     ports.keep_only(used)?;
     Ok(u8::from(!succeeded))

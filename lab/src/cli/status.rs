@@ -1,4 +1,4 @@
-//! `lab status`: what a person wants to see at a glance.
+//! `lab status`: an overview of hosts, processes and Services.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,21 +11,21 @@ use crate::layout::Mac;
 use crate::protocol::{HostState, ServiceState, State};
 use crate::report::{Format, print, row, table};
 
-/// Everything that is shown.
+/// The output of `lab status`.
 #[derive(Debug, Serialize)]
-struct Shown {
+struct Status {
     #[serde(flatten)]
     state: State,
-    /// For every address of a service.
-    addresses: BTreeMap<IpAddr, Seen>,
+    /// The state of each Service address.
+    addresses: BTreeMap<IpAddr, AddressStatus>,
     /// Speakers that could not be asked, and why.
     silent_speakers: BTreeMap<String, String>,
 }
 
 /// State of an address, as speakers and the client see it.
 #[derive(Debug, Default, Serialize)]
-struct Seen {
-    /// Nodes whose speakers say that they announce it.
+struct AddressStatus {
+    /// Nodes whose speakers report that they announce the address.
     announced_by: Vec<String>,
     /// The client's neighbour entry.
     client_arp: Option<Mac>,
@@ -34,17 +34,17 @@ struct Seen {
 /// Prints the status of the lab called `name`.
 pub(super) fn show(name: &str, format: Format) -> Result<u8, Error> {
     let lab = Lab::attach(name)?;
-    let shown = look(&lab)?;
+    let status = read_status(&lab)?;
     match format {
-        Format::Json => print(&(serde_json::to_string_pretty(&shown)? + "\n"))?,
-        Format::Table => print(&text(&shown))?,
+        Format::Json => print(&(serde_json::to_string_pretty(&status)? + "\n"))?,
+        Format::Table => print(&text(&status))?,
     }
     Ok(0)
 }
 
-fn look(lab: &Lab) -> Result<Shown, Error> {
+fn read_status(lab: &Lab) -> Result<Status, Error> {
     let state = lab.state()?;
-    let mut addresses = BTreeMap::<IpAddr, Seen>::new();
+    let mut addresses = BTreeMap::<IpAddr, AddressStatus>::new();
     for address in state.services.iter().flat_map(|service| &service.addresses) {
         addresses.entry(*address).or_default().client_arp = lab.client_arp(*address)?;
     }
@@ -59,17 +59,17 @@ fn look(lab: &Lab) -> Result<Shown, Error> {
             }
         }
     }
-    Ok(Shown { state, addresses, silent_speakers })
+    Ok(Status { state, addresses, silent_speakers })
 }
 
-fn text(shown: &Shown) -> String {
-    let mut text = hosts(&shown.state);
+fn text(status: &Status) -> String {
+    let mut text = hosts(&status.state);
     text.push('\n');
-    text.push_str(&services(shown));
-    if let Some(address) = shown.state.api_server {
+    text.push_str(&services(status));
+    if let Some(address) = status.state.api_server {
         text.push_str(&["API server at ", &address.to_string(), ": `cargo lab kubectl` asks it\n"].concat());
     }
-    for (node, reason) in &shown.silent_speakers {
+    for (node, reason) in &status.silent_speakers {
         let first_line = reason.lines().next().unwrap_or_default();
         text.push_str(&["the speaker of ", node, " does not say what it announces: ", first_line, "\n"].concat());
     }
@@ -97,24 +97,24 @@ fn hosts(state: &State) -> String {
     table(&rows)
 }
 
-/// Whether the cable is in, and what else is wrong with the host.
+/// The link state of a host, and its other faults.
 fn link(host: &HostState) -> String {
     let mut words = vec![if host.link_up { "up" } else { "DOWN" }.to_owned()];
     words.extend(host.faults.iter().map(|fault| fault.to_uppercase()));
     words.join(", ")
 }
 
-fn services(shown: &Shown) -> String {
+fn services(status: &Status) -> String {
     let mut rows = vec![row(["SERVICE", "ADDRESS", "PORTS", "ENDPOINTS", "ANNOUNCED BY", "CLIENT SENDS TO"])];
-    for service in &shown.state.services {
+    for service in &status.state.services {
         if service.addresses.is_empty() {
             rows.push(service_row(service, "none yet".to_owned(), String::new(), String::new()));
         }
         for address in &service.addresses {
-            let Some(seen) = shown.addresses.get(address) else { continue };
+            let Some(seen) = status.addresses.get(address) else { continue };
             let sends_to = match seen.client_arp {
                 None => "nobody yet".to_owned(),
-                Some(mac) => match shown.state.hosts.iter().find(|state| state.host.mac == mac) {
+                Some(mac) => match status.state.hosts.iter().find(|state| state.host.mac == mac) {
                     Some(state) => format!("{} ({mac})", state.host.name),
                     None => mac.to_string(),
                 },

@@ -73,7 +73,7 @@ fn kubectl(name: &str, arguments: Vec<String>) -> Result<u8, Error> {
             reason: "this lab has no API server: start one with `cargo lab up --api kube`".to_owned(),
         });
     }
-    // Its cache would otherwise be in the caller's home.
+    // kubectl's cache would otherwise be in the caller's home.
     let cache = format!("{LAB_FOLDER}/kubectl-cache");
     let mut command = [KUBECTL, "--kubeconfig", KUBECONFIG, "--cache-dir", &cache].map(str::to_owned).to_vec();
     command.extend(arguments);

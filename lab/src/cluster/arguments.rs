@@ -12,7 +12,7 @@ use crate::layout::{Family, Host, Layout};
 pub(super) const API_PORT: u16 = 6443;
 /// User name with which the API server authenticates at kubelets.
 pub(super) const KUBELET_CLIENT: &str = "kubelet-client";
-/// Pods of all nodes, each node has a part.
+/// The cluster's pod CIDRs; each node has a part.
 const PODS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
 const SERVICES: [&str; 2] = ["10.96.0.0/16", "fd00:10:96::/112"];
 
@@ -42,8 +42,8 @@ pub(crate) fn control_plane(setup: &Setup, layout: &Layout, address: SocketAddr)
     let second = vec![
         in_folder("kube-controller-manager", controller_manager(layout.family())),
         in_folder("kube-scheduler", scheduler()),
-        // So that the API server reaches the ClusterIP of a webhook. There is no Node of this host's name; it is another's,
-        // of whom nothing matters here.
+        // Lets the API server reach the ClusterIP of a webhook. No Node has this host's name, so kube-proxy borrows that of
+        // node-1, which has no effect here.
         ("kube-proxy", kube_proxy(&program("kube-proxy"), setup.proxy, layout.family(), "node-1")),
     ];
     [first, second]
@@ -67,7 +67,7 @@ fn api_server(family: Family, address: SocketAddr) -> Vec<String> {
 fn controller_manager(family: Family) -> Vec<String> {
     let mut arguments = identity("kube-controller-manager");
     arguments.extend([
-        // Its own user may little more than borrow the rights of each controller.
+        // The controller manager's own user may do little more than obtain each controller's ServiceAccount token.
         "--use-service-account-credentials".to_owned(),
         "--allocate-node-cidrs".to_owned(),
         // The usual place is outside the lab.

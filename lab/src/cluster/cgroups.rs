@@ -1,7 +1,8 @@
 //! The control groups of a cluster's pods, which are outside every namespace: made before, removed after.
 //!
-//! Their name has the process id of `lab cluster up`. A [`Cleanup`](crate::cleanup::Cleanup) removes them when that has ended, in
-//! whatever way. Should it be killed too, the next start of a cluster of that name removes them, and so does `lab cluster down`.
+//! Their name contains the process ID of `lab cluster up`. A [`Cleanup`](crate::cleanup::Cleanup) removes them when that
+//! process has ended, in whatever way. If the cleanup is killed too, the next start of a cluster of that name removes them, and
+//! so does `lab cluster down`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -49,8 +50,8 @@ fn make_in(root: &Path, name: &str, nodes: &[&str]) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the pods of all nodes the weight that they have on so many machines: there, all pods together weigh as much per
-/// processor as everything beside them, of which here is as much as on one machine.
+/// Gives the pods of all nodes the CPU weight that they would have on `nodes` separate machines. There, the pods weigh as much
+/// per processor as all other processes together; here, those other processes exist only once.
 fn weigh(group: &Path, nodes: usize) -> io::Result<()> {
     for (file, usual) in [("cpu.shares", 1024), ("cpu.weight", 100)] {
         let file = group.join(file);
@@ -70,19 +71,19 @@ fn prepare(parent: &Path, group: &Path) -> io::Result<()> {
             fs::write(group.join(file), value)?;
         }
     }
-    // Version 2: what is below gets the controllers that this one has.
+    // cgroup v2: delegate this group's controllers to its children.
     let Ok(controllers) = fs::read_to_string(group.join("cgroup.controllers")) else { return Ok(()) };
     for folder in [parent, group] {
         for controller in controllers.split_whitespace() {
-            // One that is in use elsewhere is refused; kubelet says which it misses.
+            // A controller that is in use elsewhere is refused; kubelet reports those that it lacks.
             fs::write(folder.join("cgroup.subtree_control"), format!("+{controller}")).ok();
         }
     }
     Ok(())
 }
 
-/// Removes what pods that were killed have left below the group of a node: a machine that boots has no groups, and kubelet
-/// spends seconds on each that is there.
+/// Removes the groups that killed pods have left below the group of a node: a machine that boots has no groups, and kubelet
+/// spends seconds on each leftover.
 pub(super) fn clear(group: &str) -> Result<(), Error> {
     let failed = || format!("clear the control group {group}");
     for root in hierarchies() {
@@ -94,25 +95,25 @@ pub(super) fn clear(group: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes the control groups of clusters called `name` whose `lab up` has ended; how many there were.
+/// Removes the control groups of clusters called `name` whose `lab up` has ended; returns their number.
 pub(crate) fn sweep(name: &str) -> usize {
     let prefix = format!("{PREFIX}{name}.");
     let left = found(|group| group.strip_prefix(&prefix).is_some_and(is_gone));
-    // One that cannot be removed is in use.
+    // A group that cannot be removed is in use.
     left.iter().filter(|group| remove(group).is_ok()).count()
 }
 
-/// Whether a process has ended; false for what is no process id.
+/// Whether a process has ended; false if `pid` is not a number.
 fn is_gone(pid: &str) -> bool {
     pid.parse::<u32>().is_ok_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
 }
 
-/// The groups of all hierarchies whose names satisfy `wanted`.
-fn found(wanted: impl Fn(&str) -> bool) -> BTreeSet<String> {
+/// The groups of all hierarchies whose names satisfy `filter`.
+fn found(filter: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for root in hierarchies() {
         for entry in fs::read_dir(root).into_iter().flatten().flatten() {
-            names.extend(entry.file_name().to_str().filter(|name| wanted(name)).map(str::to_owned));
+            names.extend(entry.file_name().to_str().filter(|name| filter(name)).map(str::to_owned));
         }
     }
     names

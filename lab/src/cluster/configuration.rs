@@ -15,7 +15,7 @@ pub(super) const PLUGINS: &str = "/usr/lib/cni";
 /// containerd's socket on every node.
 pub(super) const CONTAINERD_SOCKET: &str = "/run/containerd/containerd.sock";
 
-/// containerd's, whose paths are the usual ones: on a node they are its own.
+/// The configuration of containerd. Its paths are the usual ones, since each node has its own mounts there.
 pub(super) fn containerd(network: &Path) -> String {
     // Without CAP_SYS_RESOURCE, as in many containers, runc cannot lower the score of a process: `restrict_oom_score_adj`.
     format!(
@@ -45,7 +45,7 @@ disabled_plugins = [
     )
 }
 
-/// kubelet's, of a node whose pods are below the control group `cgroup`.
+/// The configuration of kubelet, for a node whose pods are below the control group `cgroup`.
 pub(super) fn kubelet(cgroup: &str) -> Value {
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -62,7 +62,7 @@ pub(super) fn kubelet(cgroup: &str) -> Value {
         "failSwapOn": false,
         "localStorageCapacityIsolation": false,
         "containerRuntimeEndpoint": format!("unix://{CONTAINERD_SOCKET}"),
-        // Nothing of the machine that the lab runs on ends pods or removes images.
+        // Resource pressure on the lab's machine must neither evict pods nor remove images.
         "evictionHard": {
             "memory.available": "0%", "nodefs.available": "0%", "nodefs.inodesFree": "0%", "imagefs.available": "0%",
         },
@@ -95,8 +95,8 @@ pub(super) fn network(node: &Host) -> Value {
     })
 }
 
-/// Kernel settings that kubelet would change, with the values that it expects. They are settings of the whole machine, and are
-/// to stay as they are. A node sees files with these values in their place.
+/// Kernel settings that kubelet would change, with the values that it expects. They apply to the whole machine and must not
+/// change, so a node sees files with these values in their place.
 pub(super) const SHADOWED: [(&str, &str); 6] = [
     ("vm/overcommit_memory", "1\n"),
     ("vm/panic_on_oom", "0\n"),
@@ -111,7 +111,7 @@ pub(super) const CONTAINERD_FILE: &str = "etc/containerd.toml";
 pub(super) const KUBELET_FILE: &str = "etc/kubelet.json";
 pub(super) const NETWORK_FOLDER: &str = "etc/network";
 
-/// All of them, by their path below the node's folder.
+/// The configuration files of a node, by their path below the node's folder.
 pub(super) fn all(node: &Host, node_folder: &Path, cgroup: &str) -> Vec<(String, String)> {
     vec![
         (CONTAINERD_FILE.to_owned(), containerd(&node_folder.join(NETWORK_FOLDER))),

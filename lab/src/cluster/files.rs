@@ -16,10 +16,10 @@ use crate::layout::{Host, Layout};
 const API_SERVICE: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0x10, 0x96, 0, 0, 0, 0, 1))];
 
-/// A Node as it is before its kubelet comes: with the part of the pods' range that the lab's routes lead to it.
+/// A Node object before its kubelet registers, with the podCIDRs that the lab routes to the node.
 pub(crate) type NodeObject = Value;
 
-/// Writes everything that the programs read. Where the API server will be.
+/// Writes all files that the programs read; returns the address of the API server.
 pub(crate) fn write(setup: &Setup, layout: &Layout) -> Result<SocketAddr, Error> {
     let control = layout.host("control").map(Host::address);
     let control =
@@ -44,7 +44,7 @@ pub(crate) fn write(setup: &Setup, layout: &Layout) -> Result<SocketAddr, Error>
     Ok(server)
 }
 
-/// Images and containers need more room than a lab has. In memory, too: it ends with the lab.
+/// Mounts a separate tmpfs, since images and containers need more space than a lab has. It disappears with the lab.
 fn make_disk() -> Result<(), Error> {
     let disk = disk();
     fs::create_dir_all(&disk).map_err(system(format!("make {}", disk.display())))?;
@@ -72,7 +72,7 @@ fn identities(layout: &Layout) -> Vec<Identity> {
     all
 }
 
-/// See [`NodeObject`].
+/// The initial Node objects of a layout.
 pub(crate) fn node_objects(layout: &Layout) -> Vec<NodeObject> {
     let object = |node: &Host| {
         let cidrs = node.pod.as_ref().map(|pod| pod.cidrs.clone()).unwrap_or_default();

@@ -18,19 +18,19 @@ use crate::layout::{Family, Router, SWITCH};
 
 /// The most nodes: each is a kubelet, a containerd and a kube-proxy on this machine.
 const MAX_NODES: i64 = 9;
-/// Timeout of [`Cluster::wait_for`], the bound of a hang.
+/// Timeout of [`Cluster::wait_for`]; only a hang reaches it.
 const WAIT_DEADLINE: Duration = Duration::from_secs(120);
-/// Interval of its checks.
+/// Polling interval of [`Cluster::wait_for`].
 const WAIT_POLL: Duration = Duration::from_millis(50);
-/// Seconds that a speaker has to answer: one whose node is dead never does.
-const SPEAKER_PATIENCE: &str = "5";
-/// The chart.
+/// Timeout of a request to a speaker, in seconds: a speaker on a failed node never answers.
+const SPEAKER_TIMEOUT: &str = "5";
+/// Path of the Helm chart.
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb");
 /// The project's folder.
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Namespace in which the chart is installed.
 pub const NAMESPACE: &str = "ferrolb-system";
-/// The release.
+/// Name of the Helm release.
 const RELEASE: &str = "ferrolb";
 
 /// Options of a cluster: the flags of `lab cluster up`.
@@ -66,7 +66,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Cluster {
     lab: Lab,
-    /// The beginning of a command line of kubectl, and of one of helm.
+    /// The command line prefixes of kubectl and helm.
     kubectl: Vec<String>,
     helm: Vec<String>,
 }
@@ -108,7 +108,7 @@ impl Cluster {
         Ok(Self { lab: Lab::on_kind(name)?, kubectl: vec!["kubectl".to_owned()], helm: vec!["helm".to_owned()] })
     }
 
-    /// The network below it: faults, probes, commands on hosts.
+    /// The lab that the cluster runs in: faults, probes, commands on hosts.
     pub fn lab(&self) -> &Lab {
         &self.lab
     }
@@ -124,12 +124,12 @@ impl Cluster {
     /// Runs kubectl as administrator and returns its output.
     ///
     /// # Errors
-    /// [`Error::Command`] with what it complains of.
+    /// [`Error::Command`] with kubectl's error output.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String, Error> {
         self.kubectl_with(arguments, "")
     }
 
-    /// The same with something on its standard input: `apply -f -`.
+    /// Runs kubectl with `stdin` as its standard input, as for `apply -f -`.
     ///
     /// # Errors
     /// As [`kubectl`](Self::kubectl).
@@ -153,7 +153,7 @@ impl Cluster {
         self.kubectl_with(&["apply", "-f", "-"], manifests).map(drop)
     }
 
-    /// An object, or a list of them, as kubectl knows it: `&["service", "web"]`, `&["nodes"]`.
+    /// Gets an object or a list with kubectl: `&["service", "web"]`, `&["nodes"]`.
     ///
     /// # Errors
     /// As [`kubectl`](Self::kubectl), and [`Error::Protocol`] when it prints no JSON.
@@ -165,7 +165,7 @@ impl Cluster {
     /// Runs helm and returns its output.
     ///
     /// # Errors
-    /// [`Error::Command`] with what it complains of.
+    /// [`Error::Command`] with helm's error output.
     pub fn helm(&self, arguments: &[&str], stdin: &str) -> Result<String, Error> {
         successful("helm", arguments, &self.run(&self.helm, arguments, stdin)?)
     }
@@ -174,7 +174,7 @@ impl Cluster {
     /// curl runs on the client. The first line that fails ends it.
     ///
     /// # Errors
-    /// [`Error::Command`] with what they complain of.
+    /// [`Error::Command`] with the shell's error output.
     pub fn paste(&self, lines: &str) -> Result<String, Error> {
         let curl = ["ip", "netns", "exec", "client", "curl"].map(str::to_owned).to_vec();
         let functions = [("kubectl", &self.kubectl), ("helm", &self.helm), ("curl", &curl)].map(|(name, line)| {
@@ -185,8 +185,8 @@ impl Cluster {
         successful("sh", &["-s"], &self.run(&["sh".to_owned()], &["-s"], &script)?)
     }
 
-    /// Installs the repository's chart with these values, or upgrades the release to it, and waits until all pods are ready. Where nodes
-    /// have no routes to the pods of others, speakers are to distribute them.
+    /// Installs the repository's chart with these values, or upgrades the release to it, and waits until all pods are ready.
+    /// Enables route distribution where nodes have no routes to each other's pods.
     ///
     /// # Errors
     /// As [`helm`](Self::helm).
@@ -196,7 +196,7 @@ impl Cluster {
         self.install_chart(CHART, values, &[distribute, more].concat())
     }
 
-    /// Gives each node static routes to the pods of the others, or removes them: for what distributes none.
+    /// Adds or removes static routes on each node to the pods of the others, for releases without route distribution.
     ///
     /// # Errors
     /// [`Error::Command`] when `ip` refuses one.
@@ -217,7 +217,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The same with another chart: a folder or an archive. Images are never pulled.
+    /// Installs or upgrades to `chart`, a folder or an archive, and waits until all pods are ready. Images are never pulled.
     ///
     /// # Errors
     /// As [`helm`](Self::helm).
@@ -267,15 +267,15 @@ impl Cluster {
     /// Answers of the speakers to a request of `kubectl ferrolb`, by node; without those that do not answer.
     ///
     /// # Errors
-    /// [`Error::Protocol`] with what is no JSON, and as [`ferrolb`](Self::ferrolb).
+    /// [`Error::Protocol`] when the output is not JSON, and as [`ferrolb`](Self::ferrolb).
     pub fn speakers(&self, question: &[&str]) -> Result<BTreeMap<String, Value>, Error> {
-        let output = self.ferrolb(&[question, &["--output", "json", "--timeout", SPEAKER_PATIENCE]].concat())?;
+        let output = self.ferrolb(&[question, &["--output", "json", "--timeout", SPEAKER_TIMEOUT]].concat())?;
         let lines: Vec<Value> = serde_json::from_slice(&output.stdout)?;
         let answer = |line: &Value| Some((line.get("node")?.as_str()?.to_owned(), line.get("answer")?.clone()));
         Ok(lines.iter().filter_map(answer).collect())
     }
 
-    /// The nodes that are alive by the word of each speaker that answers, by its node.
+    /// The member list of each speaker that answers, by node.
     ///
     /// # Errors
     /// As [`speakers`](Self::speakers).
@@ -321,14 +321,14 @@ impl Cluster {
             let label = if nodes.contains(&node.name) { "web=yes" } else { "web-" };
             self.kubectl(&["label", "node", &node.name, label, "--overwrite"])?;
         }
-        let wanted: BTreeSet<&str> = nodes.iter().map(String::as_str).collect();
+        let desired: BTreeSet<&str> = nodes.iter().map(String::as_str).collect();
         let selectors: Vec<String> =
             services.iter().map(|name| format!("kubernetes.io/service-name={}", name.as_ref())).collect();
         self.wait_for("the endpoints are on those nodes", |cluster| {
             let there = |selector: &String| {
                 let slices = cluster.get(&["endpointslices", "--selector", selector]).ok()?;
                 let slices = slices.pointer("/items")?.as_array()?;
-                (!slices.is_empty() && slices.iter().all(|slice| ready_on(slice) == wanted)).then_some(())
+                (!slices.is_empty() && slices.iter().all(|slice| ready_on(slice) == desired)).then_some(())
             };
             selectors.iter().all(|selector| there(selector).is_some()).then_some(())
         })?;
@@ -348,7 +348,7 @@ impl Cluster {
         })
     }
 
-    /// Looks again and again until `condition` is met, and returns what it found.
+    /// Polls until `condition` returns a value, and returns that value.
     ///
     /// # Errors
     /// [`Error::TimedOut`] naming `what` after two minutes.
@@ -363,7 +363,7 @@ impl Cluster {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(failed())?;
         if let Some(mut pipe) = child.stdin.take() {
-            // It may end without having read all; its exit status tells.
+            // The program may exit before it has read everything; its exit status shows whether it failed.
             pipe.write_all(stdin.as_bytes()).ok();
         }
         child.wait_with_output().map_err(failed())

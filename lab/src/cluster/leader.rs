@@ -1,4 +1,4 @@
-//! The leader among the controllers: the node that it runs on, and when it knows enough to fail nodes
+//! The leader among the controllers: the node that it runs on, and when it has seen enough Lease renewals to fail nodes
 //! (`nodeFailure.failEndpoints`).
 
 use serde_json::Value;
@@ -20,7 +20,7 @@ impl Cluster {
             if place != node {
                 return Some(());
             }
-            // The next one may start there again.
+            // The next leader may be on the same node again.
             cluster.kubectl(&["delete", "pod", &holder, "--namespace", NAMESPACE]).ok();
             None
         })

@@ -32,11 +32,11 @@ use crate::error::{Error, system};
 use crate::layout::Family;
 use crate::namespaces::{LOG_FOLDER, exit_code};
 
-/// Timeout until containerd listens, the bound of a hang.
+/// Timeout until containerd listens; only a hang reaches it.
 const CONTAINERD_DEADLINE: Duration = Duration::from_secs(60);
 const CONTAINERD_POLL: Duration = Duration::from_millis(20);
-/// Before a program that has ended is started again.
-const AGAIN: Duration = Duration::from_secs(1);
+/// Delay before a program that has exited is restarted.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Flags of the machine of a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -44,13 +44,13 @@ pub(crate) struct Machine {
     /// Name of the node.
     #[arg(long)]
     node: String,
-    /// Folder that stands for its disk.
+    /// Folder that serves as the node's disk.
     #[arg(long)]
     folder: PathBuf,
     /// Folder of kubelet and kube-proxy.
     #[arg(long)]
     programs: PathBuf,
-    /// The control group below which its pods are.
+    /// The parent control group of the node's pods.
     #[arg(long)]
     cgroup: String,
     #[arg(long)]
@@ -94,7 +94,7 @@ pub(crate) fn be_first_process(machine: &Machine) -> Result<u8, Error> {
     programs.extend([machine.kubelet(), machine.kube_proxy()]);
     programs.iter_mut().skip(1).try_for_each(|program| program.start(machine))?;
     loop {
-        keep(&mut programs, machine, None)?;
+        reap_and_restart(&mut programs, machine, None)?;
     }
 }
 
@@ -102,7 +102,7 @@ fn die_with_parent() -> Result<(), Error> {
     set_pdeathsig(Signal::SIGKILL).map_err(system("ask to die with the parent"))
 }
 
-/// The node's own folders and its own view of processes and of the machine's settings.
+/// Mounts the node's own folders, its `/proc`, and the files that shadow kernel settings.
 fn make_mounts(machine: &Machine) -> Result<(), Error> {
     const NONE: Option<&str> = None;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
@@ -153,20 +153,20 @@ fn await_containerd(programs: &mut [Program], machine: &Machine) -> Result<(), E
         if began.elapsed() > CONTAINERD_DEADLINE {
             return Err(Error::TimedOut { what: "containerd listens".to_owned(), after: CONTAINERD_DEADLINE });
         }
-        keep(programs, machine, Some(WaitPidFlag::WNOHANG))?;
+        reap_and_restart(programs, machine, Some(WaitPidFlag::WNOHANG))?;
         clock::pause(CONTAINERD_POLL);
     }
     Ok(())
 }
 
-/// Takes in every archive of the cluster, once: the node's disk keeps them.
+/// Imports all image archives of the cluster, once: the node's disk keeps them.
 fn import_images(machine: &Machine) -> Result<(), Error> {
     let done = machine.folder.join("imported");
     if done.exists() {
         return Ok(());
     }
     let folder = image_folder();
-    for archive in fs::read_dir(&folder).map_err(system("look for images"))?.flatten() {
+    for archive in fs::read_dir(&folder).map_err(system("list the image archives"))?.flatten() {
         let output = Command::new("ctr")
             .args(["--address", CONTAINERD_SOCKET, "--namespace", "k8s.io", "images", "import"])
             .arg(archive.path())
@@ -184,7 +184,7 @@ fn import_images(machine: &Machine) -> Result<(), Error> {
 }
 
 /// Reaps a process that has ended, and starts it again when it is one of `programs`.
-fn keep(programs: &mut [Program], machine: &Machine, flags: Option<WaitPidFlag>) -> Result<(), Error> {
+fn reap_and_restart(programs: &mut [Program], machine: &Machine, flags: Option<WaitPidFlag>) -> Result<(), Error> {
     let ended = match waitpid(None, flags) {
         Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, ..)) => pid,
         Ok(_still_there) => return Ok(()),
@@ -192,7 +192,7 @@ fn keep(programs: &mut [Program], machine: &Machine, flags: Option<WaitPidFlag>)
         Err(error) => return Err(system("wait for the node's processes")(error)),
     };
     let Some(program) = programs.iter_mut().find(|program| program.pid == Some(ended)) else { return Ok(()) };
-    clock::pause(AGAIN);
+    clock::pause(RESTART_DELAY);
     program.start(machine)
 }
 

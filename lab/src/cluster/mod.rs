@@ -63,27 +63,27 @@ pub(crate) struct Setup {
     pub(crate) helm: PathBuf,
     /// Mode of kube-proxy.
     pub(crate) proxy: ProxyMode,
-    /// The control group below which all pods are.
+    /// The parent control group of all pods.
     pub(crate) cgroup: String,
-    /// An archive with the image `ferrolb`; none: one is made of `binaries`.
+    /// An archive with the image `ferrolb`; `None`: the image is built from `binaries`.
     pub(crate) image: Option<PathBuf>,
     /// The programs that go into the image.
     pub(crate) binaries: Binaries,
-    /// The folder with MetalLB's programs, when its images are to be on the nodes, too.
+    /// The folder with MetalLB's programs, if the nodes also get its images.
     pub(crate) metallb: Option<PathBuf>,
 }
 
-/// Everything that a cluster writes.
+/// Folder of everything that a cluster writes.
 pub(crate) fn disk() -> PathBuf {
     PathBuf::from(LAB_FOLDER).join("cluster")
 }
 
-/// Certificates, kubeconfigs and what etcd keeps.
+/// Folder of certificates, kubeconfigs and etcd's data.
 pub(crate) fn folder() -> PathBuf {
     disk().join("kubernetes")
 }
 
-/// The archives that every node imports.
+/// Folder of the image archives that every node imports.
 pub(crate) fn image_folder() -> PathBuf {
     disk().join("images")
 }

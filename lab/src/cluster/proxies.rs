@@ -1,5 +1,5 @@
-//! Destinations of kube-proxy's rules. An EndpointSlice says where traffic is to go; a node goes there once its kube-proxy has
-//! received it, which on a busy machine, or one that boots, is seconds later.
+//! Destinations of kube-proxy's rules. A node follows an EndpointSlice only once its kube-proxy has received it, which takes
+//! seconds on a busy or booting machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use super::Cluster;
 use crate::error::Error;
 use crate::protocol::{HostState, State};
 
-/// The rules of both modes; what the other mode has is empty or not there.
+/// Script that prints the rules of both proxy modes; those of the unused mode are empty or absent.
 const RULES: &str = "iptables-save -t nat; ip6tables-save -t nat; \
                      nft list table ip kube-proxy; nft list table ip6 kube-proxy; true";
 
@@ -58,15 +58,15 @@ impl Cluster {
 
     /// Rules that are not up to date: node, Service, present destinations, expected ones.
     fn proxies_behind<S: AsRef<str>>(&self, services: &[S]) -> Result<Vec<String>, Error> {
-        let wanted = services.iter().map(|service| self.endpoints(service.as_ref()));
-        let wanted = wanted.collect::<Result<Vec<_>, Error>>()?;
+        let desired = services.iter().map(|service| self.endpoints(service.as_ref()));
+        let desired = desired.collect::<Result<Vec<_>, Error>>()?;
         let mut behind = Vec::new();
         for (node, rules) in self.proxy_rules()? {
-            for (service, wanted) in services.iter().zip(&wanted) {
+            for (service, desired) in services.iter().zip(&desired) {
                 let service = service.as_ref();
                 let leads = destinations(&rules, service);
-                if leads != *wanted {
-                    behind.push(format!("{node} for {service}: {leads:?}, not {wanted:?}"));
+                if leads != *desired {
+                    behind.push(format!("{node} for {service}: {leads:?}, not {desired:?}"));
                 }
             }
         }
@@ -80,7 +80,7 @@ impl Cluster {
         let endpoints = list(slices.get("items")).into_iter().flat_map(|slice| list(slice.get("endpoints")));
         let ready = endpoints.filter(|one| one.pointer("/conditions/ready") == Some(&Value::Bool(true)));
         let addresses = ready.flat_map(|endpoint| list(endpoint.get("addresses")));
-        Ok(addresses.filter_map(|address| Some(written(address.as_str()?))).collect())
+        Ok(addresses.filter_map(|address| Some(in_chain_name(address.as_str()?))).collect())
     }
 }
 
@@ -101,7 +101,7 @@ fn destinations(rules: &str, service: &str) -> BTreeSet<String> {
             && let Some((destination, _)) = destination.split_once('"')
             && let Some((address, _port)) = destination.rsplit_once(':')
         {
-            found.insert(written(address.trim_matches(['[', ']'])));
+            found.insert(in_chain_name(address.trim_matches(['[', ']'])));
         }
         // Several may be in one line: `vmap { 0 : goto endpoint-HASH-default/web/tcp/__10.244.1.2/8080, 1 : ...`.
         for destination in line.split("goto endpoint-").skip(1) {
@@ -113,8 +113,8 @@ fn destinations(rules: &str, service: &str) -> BTreeSet<String> {
     found
 }
 
-/// An address as it can stand in the name of a chain of nftables.
-fn written(address: &str) -> String {
+/// An address as it is spelled in the name of an nftables chain.
+fn in_chain_name(address: &str) -> String {
     address.replace(':', ".")
 }
 
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_of_both_modes_tell_where_a_service_leads() {
+    fn destinations_are_read_from_the_rules_of_both_modes() {
         let rules = "\
 -A KUBE-SVC-X -m comment --comment \"default/web -> 10.244.1.2:8080\" -m statistic --mode random --probability 0.5 -j KUBE-SEP-A
 -A KUBE-SVC-X -m comment --comment \"default/web -> 10.244.2.2:8080\" -j KUBE-SEP-B

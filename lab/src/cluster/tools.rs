@@ -4,12 +4,12 @@ use std::env;
 
 use crate::namespaces::{HELM, KUBECONFIG, KUBECTL, LAB_FOLDER};
 
-/// The beginning of a command line of kubectl; it finds `kubectl ferrolb`.
+/// The command line prefix of kubectl, with `kubectl ferrolb` on its path.
 pub(crate) fn kubectl() -> Vec<String> {
     command(&[], KUBECTL)
 }
 
-/// The beginning of a command line of helm.
+/// The command line prefix of helm.
 pub(crate) fn helm() -> Vec<String> {
     command(&["CACHE", "CONFIG", "DATA"].map(|kind| format!("HELM_{kind}_HOME={LAB_FOLDER}/helm-{kind}")), HELM)
 }

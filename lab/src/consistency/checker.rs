@@ -1,16 +1,15 @@
 //! The invariants that hold at every version of every Service, checked in the order of resourceVersions.
 //!
-//! A status is written by the controller for exactly one version of its Service (the API server refuses it for any
-//! other), so what that version says is what the controller had to go by. Of *other* Services it may have seen an older
-//! version, none that is older than their own last status. From this follows what can be demanded without regard to
-//! time:
+//! The controller writes a status for exactly one version of its Service (the API server refuses it for any other), so that
+//! version is the controller's input. Of *other* Services it may have seen an older version, though none older than their own
+//! last status. Hence these invariants hold regardless of timing:
 //!
 //! * [`Invariant::NoDoubleAssignment`]: a Service is assigned an address that another one holds only if it may share it with one of
 //!   the versions that the other one has had since its own last status.
-//! * [`Invariant::Eligible`]: addresses are from one pool, the one and those that are asked for, and of the right families.
-//! * [`Invariant::NoLossWithoutCause`]: a Service loses an address only if, since it was given, there was a version that it did not fit or
-//!   another holder that it could not be shared with. A Service that changes its sharing key may find that another one
-//!   was assigned its address a moment before, whose status is still on its way.
+//! * [`Invariant::Eligible`]: addresses are from one pool, match the requested pool and addresses, and have the right families.
+//! * [`Invariant::NoLossWithoutCause`]: a Service loses an address only if, since the assignment, there was a version that the
+//!   address did not fit, or another holder that it could not be shared with. When a Service changes its sharing key, another one
+//!   may just have been assigned its address, with the status update still in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +26,7 @@ pub enum Invariant {
     Eligible,
     /// A Service keeps its addresses unless there is a cause.
     NoLossWithoutCause,
-    /// Without further changes, every Service that can be served is, and counters are right.
+    /// Without further changes, every Service that can get an address has one, and the pool counters are right.
     Convergence,
 }
 
@@ -38,26 +37,26 @@ pub struct Violation {
     pub rule: Invariant,
     /// The violation in a sentence.
     pub what: String,
-    /// Every version that has to do with it, in order.
+    /// The related versions of Services, in order.
     pub history: Vec<String>,
 }
 
-/// Counts of a run: one that saw nothing proves nothing.
+/// Statistics of a run; they show that the checker had something to check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Statistics {
     /// Versions of Services.
     pub versions: usize,
-    /// Addresses given to a Service.
+    /// Addresses assigned to a Service.
     pub given: usize,
-    /// Addresses given to a Service that another one holds and shares.
+    /// Addresses assigned to a Service that shares them with another one.
     pub shared: usize,
-    /// Addresses taken from a Service that still wanted one, with cause.
+    /// Addresses removed, with cause, from a Service that is still a load balancer.
     pub taken: usize,
     /// Restarts of the watch, which show only the outcome of what happened meanwhile.
     pub gaps: usize,
 }
 
-/// The checker and what it has seen.
+/// Checker of the invariants, with the history of all Services.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     pub(super) services: BTreeMap<String, History>,
@@ -66,12 +65,12 @@ pub(super) struct Checker {
     violation: Option<Violation>,
 }
 
-/// A Service as it is, and as it was since it was given its addresses.
+/// The current version of a Service, and its versions since its addresses were assigned.
 #[derive(Debug)]
 pub(super) struct History {
     pub(super) now: ServiceVersion,
     since: Vec<ServiceVersion>,
-    /// Whether there may have been versions that were not seen, or another holder that it could not share with.
+    /// Whether a loss has a cause: versions may have been missed, or there was another holder that it could not share with.
     excused: bool,
 }
 
@@ -91,7 +90,7 @@ impl Checker {
         self.violation.as_ref()
     }
 
-    /// A new version of a Service.
+    /// Handles a new version of a Service.
     pub(super) fn applied(&mut self, seen: ServiceVersion) {
         let name = seen.name.clone();
         if let Some(change) = self.record(seen) {
@@ -99,13 +98,13 @@ impl Checker {
         }
     }
 
-    /// A Service is gone.
+    /// Handles the deletion of a Service.
     pub(super) fn deleted(&mut self, seen: &ServiceVersion) {
         self.note(&seen.name, seen.ingress.clone(), format!("{:>7}  {} deleted", seen.revision, seen.name));
         self.services.remove(&seen.name);
     }
 
-    /// The watch began anew: this is what there is now.
+    /// Handles a relist: `all` are the Services that exist now.
     pub(super) fn listed(&mut self, all: Vec<ServiceVersion>) {
         if !self.services.is_empty() {
             self.statistics.gaps += 1;
@@ -127,7 +126,7 @@ impl Checker {
             .iter()
             .map(|(name, history)| (name.clone(), (history.now.uid.clone(), history.now.edit)))
             .collect();
-        // Everything is taken over before anything is judged: what happened in between has no order here.
+        // Record all versions before checking any: a list does not show the order of the changes.
         let mut changes = Vec::new();
         for seen in all {
             let name = seen.name.clone();
@@ -144,7 +143,7 @@ impl Checker {
         }
     }
 
-    /// Records a version; what it changed, if it is a new one.
+    /// Records a version; returns what it changed, if it is new.
     fn record(&mut self, seen: ServiceVersion) -> Option<Change> {
         let before = self.services.remove(&seen.name).filter(|history| history.now.uid == seen.uid);
         if let Some(history) = before.as_ref().filter(|history| history.now.revision >= seen.revision) {
@@ -201,18 +200,18 @@ impl Checker {
         for ip in now.holds() {
             let others =
                 self.services.values().filter(|other| other.now.name != name && other.now.holds().contains(ip));
-            let (partners, strangers): (Vec<&History>, Vec<&History>) =
+            let (partners, conflicting): (Vec<&History>, Vec<&History>) =
                 others.partition(|other| other.now.may_share(&now));
             let shared = given.contains(ip) && !partners.is_empty();
             let knew = |other: &&&History| !other.excused && !other.since.iter().any(|version| version.may_share(&now));
-            let twice = strangers.iter().find(knew).filter(|_| given.contains(ip) && !blind);
+            let twice = conflicting.iter().find(knew).filter(|_| given.contains(ip) && !blind);
             if let Some(other) = twice {
                 let what = format!("{name} was given {ip}, which {} holds", other.now.name);
                 return self.violate(Invariant::NoDoubleAssignment, what, name, &[*ip]);
             }
-            let concerned: Vec<String> = strangers.iter().map(|other| other.now.name.clone()).collect();
+            let concerned: Vec<String> = conflicting.iter().map(|other| other.now.name.clone()).collect();
             self.statistics.shared += usize::from(shared);
-            // One of them will have to go.
+            // One of the conflicting Services will have to give the address up.
             for name in concerned.iter().map(String::as_str).chain((!concerned.is_empty()).then_some(name)) {
                 if let Some(history) = self.services.get_mut(name) {
                     history.excused = true;
@@ -242,14 +241,14 @@ impl Checker {
 #[derive(Debug)]
 struct Change {
     given: Vec<IpAddr>,
-    /// The Service as it was when it had an address that it has no more.
+    /// The Service's previous history, if it lost an address.
     lost: Option<History>,
 }
 
 // === impl Violation ===
 
 impl Violation {
-    /// The Services and addresses that the sentence names.
+    /// The Services and addresses that the violation mentions.
     pub(super) fn words(&self) -> Vec<String> {
         let apart = |c: char| !c.is_ascii_alphanumeric() && !".:-".contains(c);
         let named = |word: &&str| word.starts_with("s-") || word.parse::<IpAddr>().is_ok();

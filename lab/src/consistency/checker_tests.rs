@@ -1,4 +1,4 @@
-//! Each rule, broken and kept: a checker that lets everything pass would pass everything.
+//! Tests of the checker: each invariant, violated and satisfied.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,7 @@ use super::convergence::mismatches;
 use super::pools::{POOLS, Pool};
 use super::service::ServiceVersion;
 
-/// A version of a Service: its revision, its edit, what its annotations and its spec say beside the defaults, its
-/// addresses.
+/// A version of a Service: revision and edit number, annotations and spec fields beyond the defaults, and addresses.
 fn seen(name: &str, (revision, edit): (u64, u64), annotations: Value, spec: Value, ips: &[&str]) -> ServiceVersion {
     let mut object = json!({
         "metadata": {
@@ -86,7 +85,7 @@ fn a_partner_of_a_moment_ago_may_still_be_known_as_one() {
     let mut versions = changed(2);
     versions.push(shares("b", (3, 1), "k", 81, &[A]));
     assert_eq!(rule(versions), None);
-    // A status of its own says that the controller has seen the change.
+    // A new status of the Service shows that the controller has seen the change.
     let mut versions = changed(2);
     versions.extend([shares("a", (3, 2), "other", 80, &[B]), shares("b", (4, 1), "k", 81, &[B])]);
     assert_eq!(rule(versions), Some(Invariant::NoDoubleAssignment));
@@ -158,7 +157,7 @@ fn addresses_of_no_pool_or_of_another_family_are_not_eligible() {
 }
 
 #[test]
-fn what_was_not_seen_in_a_gap_is_not_held_against_anybody_and_what_was_is() {
+fn a_relist_excuses_a_loss_only_if_an_edit_was_missed() {
     let after = |edit, ips: &[&str]| {
         let mut checker = checked(vec![plain("a", (1, 1), &[A])]);
         checker.listed(vec![plain("a", (9, edit), ips)]);

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 use super::workload::DesiredService;
 use crate::error::{Error, api};
 
-/// Before a request is tried again that the API server did not answer: it is gone on purpose.
-const AGAIN: Duration = Duration::from_millis(100);
-/// Between two requests, in milliseconds.
+/// Delay before a failed request is retried; the API server is killed on purpose.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Pause between two requests, in milliseconds.
 const PACE: std::ops::Range<u64> = 2..30;
 
 /// Numbers of a client's operations.
@@ -65,7 +65,7 @@ impl Client {
         Self { api, rng, names, desired: BTreeMap::new(), edit: 0, operations: Operations::default() }
     }
 
-    /// Goes on until `stop`, and says what it did. A request that was begun is brought to its end.
+    /// Runs until `stop` and returns the numbers of operations. A request that has begun is completed.
     pub(super) async fn run(mut self, stop: CancellationToken) -> Result<Operations, Error> {
         while !stop.is_cancelled() {
             self.step().await?;
@@ -144,8 +144,8 @@ impl Client {
         }
     }
 
-    /// Whether a request was answered; after a pause, if not. A refusal is an error of this program: what it writes is
-    /// meant to be right.
+    /// Whether a request succeeded; pauses before returning false for a transient error. Any other refusal is a bug of this
+    /// program, which writes only valid objects.
     async fn answered(&mut self, what: impl Fn() -> String, result: kube::Result<()>) -> Result<bool, Error> {
         let error = match result {
             Ok(()) => return Ok(true),
@@ -159,7 +159,7 @@ impl Client {
             }
         }
         self.operations.retried += 1;
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
         Ok(false)
     }
 }

@@ -1,4 +1,4 @@
-//! Two controllers, of which one holds the Lease, and what befalls them.
+//! Two controller replicas, of which one holds the Lease, and the faults that are injected into them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,10 +21,10 @@ use crate::error::{Error, system};
 const TAKE_OVER: Duration = Duration::from_secs(90);
 /// A controller ends within this after SIGTERM.
 const END: Duration = Duration::from_secs(30);
-/// Before a watch that broke is opened again.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Delay before a broken watch is reopened.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 const LEASE: &str = "ferrolb-controller";
-/// Names of the pods that they think they are.
+/// Pod names of the replicas (`--pod-name`).
 const PODS: [&str; 2] = ["controller-a", "controller-b"];
 
 /// The two controller processes.
@@ -39,7 +39,7 @@ pub(super) struct Controllers {
 // === impl Controllers ===
 
 impl Controllers {
-    /// Both start.
+    /// Starts both controllers.
     pub(super) async fn start(cluster: &ControlPlane) -> Result<Self, Error> {
         let lab = binaries::lab()?;
         let program = Binaries::in_folder(lab.parent().unwrap_or(&lab))?.controller;
@@ -60,12 +60,12 @@ impl Controllers {
 
     /// Starts the controllers that do not run.
     pub(super) fn start_missing(&mut self) -> Result<(), Error> {
-        for (pod, place) in PODS.into_iter().zip(&mut self.running) {
-            if place.is_none() {
+        for (pod, slot) in PODS.into_iter().zip(&mut self.running) {
+            if slot.is_none() {
                 let mut arguments = self.arguments.clone();
-                // The same pod as before: it goes on with a Lease that it has.
+                // With the same pod name as before, a controller resumes a Lease that it holds.
                 arguments.push(format!("--pod-name={pod}"));
-                *place = Some(Process::start(pod, &self.program, &arguments, &[], &self.folder)?);
+                *slot = Some(Process::start(pod, &self.program, &arguments, &[], &self.folder)?);
             }
         }
         Ok(())
@@ -93,7 +93,7 @@ impl Controllers {
         self.other_takes_over().await
     }
 
-    /// Stops the holder of the Lease where it stands, until the other one has taken the Lease over; then it goes on.
+    /// Freezes the holder of the Lease (SIGSTOP) until the other one has taken the Lease over, then resumes it.
     pub(super) async fn freeze(&mut self) -> Result<(), Error> {
         let Some(holder) = self.holder(|_| true).await? else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(holder.pid()).unwrap_or_default());
@@ -102,8 +102,8 @@ impl Controllers {
         let taken_over = self.other_takes_over().await;
         signal(Signal::SIGCONT)?;
         taken_over?;
-        if let Some(place) = self.running.iter_mut().find(|place| place.is_none()) {
-            *place = Some(holder);
+        if let Some(slot) = self.running.iter_mut().find(|slot| slot.is_none()) {
+            *slot = Some(holder);
         }
         Ok(())
     }
@@ -113,9 +113,8 @@ impl Controllers {
         let alive = move |index: usize| running.get(index).copied().unwrap_or_default();
         match self.holder(alive).await? {
             Some(holder) => {
-                if let Some(place) = self.running.iter_mut().zip(running).find(|(_, was)| *was).map(|(place, _)| place)
-                {
-                    *place = Some(holder);
+                if let Some(slot) = self.running.iter_mut().zip(running).find(|(_, was)| *was).map(|(slot, _)| slot) {
+                    *slot = Some(holder);
                 }
                 Ok(())
             }
@@ -123,18 +122,18 @@ impl Controllers {
         }
     }
 
-    /// Waits until one of `wanted` holds the Lease, and takes it out of those that run.
-    async fn holder(&mut self, wanted: impl Fn(usize) -> bool) -> Result<Option<Process>, Error> {
+    /// Waits until a controller whose index `matches` holds the Lease, and takes its process out of `running`.
+    async fn holder(&mut self, matches: impl Fn(usize) -> bool) -> Result<Option<Process>, Error> {
         let held = async {
             let mut events = std::pin::pin!(watcher::watch_object(self.leases.clone(), LEASE));
             while let Some(event) = events.next().await {
-                // An API server that has just come back may end a watch; the next one begins by itself.
+                // An API server that has just restarted may end a watch; the watcher reconnects by itself.
                 if event.is_err() {
-                    sleep(AGAIN).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 let holder = event.ok().flatten().and_then(|lease| lease.spec?.holder_identity);
                 let index = PODS.iter().position(|pod| Some(*pod) == holder.as_deref());
-                if let Some(index) = index.filter(|index| wanted(*index)) {
+                if let Some(index) = index.filter(|index| matches(*index)) {
                     return Some(index);
                 }
             }
@@ -150,7 +149,7 @@ impl Controllers {
         Error::TimedOut { what, after: TAKE_OVER }
     }
 
-    /// Lines of their logs that speak of one of `words`.
+    /// Lines of the controllers' logs that mention the leader or one of `words`.
     pub(super) fn log_lines(&self, words: &[String]) -> String {
         let mut found = Vec::new();
         for pod in PODS {

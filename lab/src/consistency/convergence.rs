@@ -12,14 +12,14 @@ use super::service::{AddressRequest, Policy, ServiceVersion};
 /// A difference between the final and the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mismatch {
-    /// The Service, if it is about one.
+    /// Name of the Service; empty if the mismatch concerns none.
     pub(super) service: String,
     pub(super) ips: Vec<IpAddr>,
     pub(super) what: String,
 }
 
-/// Everything that keeps this from being the end: a Service that is not served and could be, an address that two hold,
-/// a counter that is wrong.
+/// All differences from the converged state: a Service without an address that could have one, an address assigned twice, a
+/// wrong pool counter.
 pub(super) fn mismatches(checker: &Checker, counters: &BTreeMap<String, IPAddressPoolStatus>) -> Vec<Mismatch> {
     let all: Vec<&ServiceVersion> = checker.services.values().map(|history| &history.now).collect();
     let mut mismatches = Vec::new();
@@ -62,7 +62,7 @@ pub(super) fn mismatches(checker: &Checker, counters: &BTreeMap<String, IPAddres
     mismatches
 }
 
-/// Others that hold an address.
+/// The other Services that hold an address.
 fn others<'a>(
     seen: &'a ServiceVersion,
     ip: IpAddr,
@@ -77,9 +77,9 @@ fn available(seen: &ServiceVersion, ip: IpAddr, all: &[&ServiceVersion]) -> bool
 
 /// Addresses that a Service without any could have.
 fn possible(seen: &ServiceVersion, all: &[&ServiceVersion]) -> Option<Vec<IpAddr>> {
-    match seen.wanted() {
+    match seen.address_request() {
         AddressRequest::Exactly(ips) => {
-            // Of a Service of two families both are to be asked for.
+            // A dual-stack Service must request addresses of both families.
             let can = seen.objection(&ips).is_none()
                 && (seen.policy != Policy::Prefer || ips.len() == 2)
                 && ips.iter().all(|ip| available(seen, *ip, all));
@@ -94,7 +94,7 @@ fn possible(seen: &ServiceVersion, all: &[&ServiceVersion]) -> Option<Vec<IpAddr
 /// The address of the other family that a Service with one of two could have.
 fn addition(seen: &ServiceVersion, all: &[&ServiceVersion]) -> Option<IpAddr> {
     let [ip] = seen.holds() else { return None };
-    let AddressRequest::AnyOf { families, .. } = seen.wanted() else { return None };
+    let AddressRequest::AnyOf { families, .. } = seen.address_request() else { return None };
     let pool = Pool::of(*ip)?;
     (families.len() > 1).then(|| free(seen, pool, ip.is_ipv4(), all)).flatten()
 }

@@ -12,7 +12,7 @@ pub struct Plan {
     pub take_overs: usize,
     /// SIGTERM of the leader: the other replica takes over at once.
     pub hand_overs: usize,
-    /// The leader is stopped (SIGSTOP) until the other replica has taken over, and goes on then.
+    /// The leader is frozen (SIGSTOP) until the other replica has taken over, and then resumed.
     pub freezes: usize,
     /// kill -9 of the API server, which is started again.
     pub outages: usize,

@@ -9,7 +9,7 @@
 //!   observer <──watch── every version ─┘      └── killed ─────────┘
 //! ```
 //!
-//! The seed determines the events, not their exact times, so a seed repeats the kind of a run, not the run.
+//! The seed determines the events but not their exact timing, so a run cannot be reproduced exactly.
 
 mod checker;
 #[cfg(test)]
@@ -55,16 +55,16 @@ const NAMES: usize = 200;
 /// Clients, each with its share of the names.
 const CLIENTS: usize = 2;
 /// Time in which everything must converge after the last event, however busy the machine is.
-const REST: Duration = Duration::from_secs(120);
-/// Before the first and after each fault, in milliseconds.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Pause before the first and after each fault, in milliseconds.
 const PACE: std::ops::Range<u64> = 100..2000;
 /// Time until a killed process is started again, in milliseconds.
-const AWAY: std::ops::Range<u64> = 0..400;
+const DOWNTIME: std::ops::Range<u64> = 0..400;
 
 /// The result of a run that violated no invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Report {
-    /// Its seed.
+    /// Seed of the run.
     pub seed: u64,
     /// The faults that happened.
     pub plan: Plan,
@@ -98,11 +98,11 @@ impl fmt::Display for Report {
 /// Runs `plan` with the API server's programs in `programs` (see [`available`](crate::apiserver::available)).
 ///
 /// # Errors
-/// [`Error::Violated`] when a rule is; the others when the run itself fails.
+/// [`Error::Violated`] when an invariant is violated; other errors when the run itself fails.
 pub async fn run(programs: PathBuf, plan: Plan, seed: u64) -> Result<Report, Error> {
     let mut cluster = setup::control_plane(programs).await?;
     let observer = Observer::new();
-    // Ends with this function.
+    // Dropping the set at the end of this function stops the watch.
     let mut watching = JoinSet::new();
     watching.spawn(observer.clone().follow(cluster.client().await?));
     let mut controllers = Controllers::start(&cluster).await?;
@@ -135,7 +135,7 @@ async fn load(
     let mut rng = StdRng::seed_from_u64(seed);
     let mut operations = Operations::default();
     tokio::select! {
-        result = make_faults(cluster, controllers, &plan, &mut rng) => result?,
+        result = inject_faults(cluster, controllers, &plan, &mut rng) => result?,
         () = observer.violated.cancelled() => {}
         // A client ends early only by an error.
         Some(ended) = clients.join_next() => operations += finished(ended)?,
@@ -148,15 +148,15 @@ async fn load(
         return Ok(Err(violation));
     }
     setup::mark(&services).await?;
-    let converged = match observer.serves(setup::MARKER, REST).await {
-        Ok(()) => observer.settles(REST).await,
+    let converged = match observer.serves(setup::MARKER, CONVERGENCE_TIMEOUT).await {
+        Ok(()) => observer.settles(CONVERGENCE_TIMEOUT).await,
         violated => violated,
     };
     Ok(converged.map(|()| operations))
 }
 
-/// One fault after the other.
-async fn make_faults(
+/// Injects the plan's faults one after the other.
+async fn inject_faults(
     cluster: &mut ControlPlane,
     controllers: &mut Controllers,
     plan: &Plan,
@@ -174,7 +174,7 @@ async fn make_faults(
             Fault::Freeze => controllers.freeze().await?,
             Fault::Outage => cluster.kill_api_server()?,
         }
-        pause(AWAY, rng).await;
+        pause(DOWNTIME, rng).await;
         match fault {
             Fault::Outage => cluster.start_api_server().await?,
             Fault::Restart | Fault::TakeOver | Fault::HandOver | Fault::Freeze => controllers.start_missing()?,

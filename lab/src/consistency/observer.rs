@@ -1,4 +1,4 @@
-//! The observer: its own watch on Services and pools, which tells the [`Checker`] everything.
+//! The observer: a watch on Services and pools that passes every version to the [`Checker`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use super::convergence::{Mismatch, mismatches};
 use super::service::ServiceVersion;
 use super::{NAMESPACE, SERVICES};
 
-/// Before a watch that broke is opened again; the API server may be gone on purpose.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Delay before a broken watch is reopened; the API server is killed on purpose.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Handle to the observer's results; cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Observer {
     seen: Arc<Mutex<State>>,
-    /// Counts what was taken into account.
+    /// Counts the processed events, to wake waiters.
     changes: watch::Sender<u64>,
-    /// Cancelled as soon as a rule is broken.
+    /// Cancelled as soon as an invariant is violated.
     pub(super) violated: CancellationToken,
 }
 
@@ -58,7 +58,7 @@ impl Observer {
                 else => return,
             };
             if failed {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -113,7 +113,7 @@ impl Observer {
         self.until(deadline, |state| unserved(state).into_iter().collect()).await
     }
 
-    /// Waits until everything is as it should be once nothing changes any more.
+    /// Waits until Services and pool counters have converged.
     pub(super) async fn settles(&self, deadline: Duration) -> Result<(), Violation> {
         self.until(deadline, |state| mismatches(&state.checker, &state.counters)).await
     }

@@ -10,7 +10,7 @@ use super::NAMESPACE;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pool {
     pub(super) name: &'static str,
-    /// Whether a Service that asks for nothing may get an address of it.
+    /// Whether the pool has `autoAssign`.
     pub(super) auto: bool,
     v4: Range<Ipv4Addr>,
     v6: Range<Ipv6Addr>,
@@ -80,7 +80,7 @@ impl Pool {
         }
     }
 
-    /// The object.
+    /// The IPAddressPool object.
     pub(super) fn manifest(&self) -> Value {
         let range = |v6| {
             let all = self.addresses(v6);

@@ -1,5 +1,5 @@
-//! One version of a Service, reduced to what decides on its addresses: read from the API's object alone, with nothing of
-//! the controller's own code, so that an error there is not made here too.
+//! One version of a Service, reduced to the fields that determine its addresses. It shares no code with the controller, so that
+//! it does not share the controller's bugs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Service;
 
 use super::pools::Pool;
 
-/// Number of the edit that made a version; every edit of a client's counts it up.
+/// Annotation with the number of the edit that made a version; a client increments it with every edit.
 pub(super) const EDIT: &str = "churn.ferrolb.io/edit";
 const POOL: &str = "metallb.io/address-pool";
 const REQUESTED: &str = "metallb.io/loadBalancerIPs";
@@ -29,7 +29,7 @@ pub(super) enum Policy {
 pub(super) struct ServiceVersion {
     pub(super) name: String,
     pub(super) uid: String,
-    /// `metadata.resourceVersion`: the order of everything that happens.
+    /// `metadata.resourceVersion`, which orders all changes.
     pub(super) revision: u64,
     pub(super) edit: u64,
     pub(super) load_balancer: bool,
@@ -40,10 +40,10 @@ pub(super) struct ServiceVersion {
     /// For each family of its cluster IPs whether it is IPv6.
     families: Vec<bool>,
     pub(super) policy: Policy,
-    /// Sorted.
+    /// The requested addresses, sorted.
     requested: Vec<IpAddr>,
     pool: Option<String>,
-    /// The pool that its addresses are said to be from.
+    /// The pool that the annotation `ip-allocated-from-pool` names.
     pub(super) from: Option<String>,
     /// `status.loadBalancer.ingress`, sorted.
     pub(super) ingress: Vec<IpAddr>,
@@ -90,7 +90,7 @@ impl ServiceVersion {
         }
     }
 
-    /// The addresses that it holds: only a load balancer does.
+    /// The addresses that the Service holds; none unless it is a load balancer.
     pub(super) fn holds(&self) -> &[IpAddr] {
         if self.load_balancer { &self.ingress } else { &[] }
     }
@@ -130,8 +130,8 @@ impl ServiceVersion {
         (of_ips != own && !one_of_two).then(|| "the families are not its own".to_owned())
     }
 
-    /// The sets of addresses any of which would do, as pool and families; the requested ones, if there are any.
-    pub(super) fn wanted(&self) -> AddressRequest {
+    /// The addresses that would satisfy the Service: the requested ones, or else any of certain pools and families.
+    pub(super) fn address_request(&self) -> AddressRequest {
         if !self.requested.is_empty() {
             return AddressRequest::Exactly(self.requested.clone());
         }

@@ -1,4 +1,4 @@
-//! The ground that a run stands on: a control plane with ferrolb's kinds, the pools and the marker.
+//! Setup of a run: a control plane with ferrolb's CRDs, the pools and the marker Service.
 
 use std::path::PathBuf;
 
@@ -29,7 +29,7 @@ pub(super) async fn control_plane(programs: PathBuf) -> Result<ControlPlane, Err
     Ok(cluster)
 }
 
-/// Creates the marker: what the controller has to do comes before it.
+/// Creates the marker Service. Once it has an address, the controller has seen all earlier changes.
 pub(super) async fn mark(services: &Api<Service>) -> Result<(), Error> {
     let what = || "create the marker".to_owned();
     let marker = json!({

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use super::pools::{ASKED, Pool};
 use super::service::EDIT;
 
-/// A Service as a client wants it.
+/// The desired state of a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DesiredService {
     load_balancer: bool,
-    /// Whether its first family is IPv6, which the API does not let change.
+    /// Whether the primary family is IPv6; the API server does not allow changing it.
     v6_first: bool,
     policy: &'static str,
     sharing: Option<&'static str>,
@@ -26,13 +26,13 @@ pub(super) struct DesiredService {
 const POLICIES: [&str; 4] = ["SingleStack", "SingleStack", "PreferDualStack", "RequireDualStack"];
 const KEYS: [&str; 3] = ["blue", "green", "red"];
 const APPS: [&str; 2] = ["one", "two"];
-/// Few, so that some collide.
+/// Ports to draw from; few, so that some collide.
 const PORTS: [u16; 6] = [80, 81, 82, 443, 8080, 8443];
 
 // === impl DesiredService ===
 
 impl DesiredService {
-    /// One of many.
+    /// A random Service.
     pub(super) fn new(rng: &mut StdRng) -> Self {
         let mut desired = Self {
             load_balancer: true,
@@ -52,7 +52,7 @@ impl DesiredService {
         desired
     }
 
-    /// Changes one thing.
+    /// Makes one random change.
     pub(super) fn edit(&mut self, rng: &mut StdRng) {
         match rng.random_range(0..9) {
             0 => self.load_balancer = !self.load_balancer || rng.random_ratio(1, 3),
@@ -76,7 +76,7 @@ impl DesiredService {
         self.ports.truncate(rng.random_range(1..=2));
     }
 
-    /// Asks for addresses: mostly of families and a pool that can be had.
+    /// Requests specific addresses, mostly of families and a pool that the Service is eligible for.
     fn request(&mut self, rng: &mut StdRng) {
         let name = self.pool.or_else(|| ASKED.choose(rng).copied()).unwrap_or("large");
         let Some(pool) = Pool::named(name) else { return };
@@ -111,7 +111,7 @@ impl DesiredService {
         object
     }
 
-    /// A merge patch that turns any Service of this first family into this.
+    /// A merge patch that turns any Service of the same primary family into this one.
     pub(super) fn patch(&self, edit: u64) -> Value {
         let port = |port: &u16| json!({ "name": format!("p{port}"), "port": port, "protocol": "TCP" });
         let ports: Vec<Value> = self.ports.iter().map(port).collect();
@@ -123,7 +123,7 @@ impl DesiredService {
         });
         if let Some(spec) = spec.as_object_mut() {
             let of_balancers = |value: Value| if self.load_balancer { value } else { Value::Null };
-            // A node port for each would be a resource of its own.
+            // Node ports are a limited resource of their own.
             spec.insert("allocateLoadBalancerNodePorts".to_owned(), of_balancers(json!(false)));
             let policy = if self.local { "Local" } else { "Cluster" };
             spec.insert("externalTrafficPolicy".to_owned(), of_balancers(json!(policy)));

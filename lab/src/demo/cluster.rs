@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::pods::{self, Target};
-use super::{client_sends_to, routers, watched};
+use super::{client_sends_to, probe_during, routers};
 use crate::cluster::{Cluster, Options, ProxyMode, web};
 use crate::error::Error;
 use crate::layout::Router;
@@ -41,18 +41,18 @@ bgpPeers:
 - {name: tor-1, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, enableGracefulRestart: true}
 - {name: tor-2, myASN: 64512, peerASN: 64602, peerAddress: 10.10.0.5, enableGracefulRestart: true}
 ";
-/// The Service that the demo looks at, and what it asks for.
+/// The demo's Service, and the annotation that selects its pool.
 const SERVICE: &str = "web";
 const ASKS_FOR_LAN: &str = "metallb.universe.tf/address-pool: lan";
 /// A crash may take the address away for at most this long.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
-/// For how long everything must have been well before a change.
+/// Time for which connections must have succeeded before a change.
 const STEADY: Duration = Duration::from_secs(1);
-/// Longer than an upgrade takes, at this pace.
+/// Maximum duration of the probe during an upgrade, and its interval.
 const UPGRADE: Duration = Duration::from_secs(240);
 const UPGRADE_PACE: Duration = Duration::from_millis(5);
 
-/// Runs the demo; whether every promise held.
+/// Runs the demo; returns whether all checks passed.
 pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Error> {
     let mut report = Report::new();
     report.step("A cluster comes up: three nodes with kubelet, containerd and kube-proxy, and a control plane")?;
@@ -70,7 +70,7 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
     report.quote(&values)?;
     report.say("$ helm install ferrolb charts/ferrolb --namespace ferrolb-system --values values.yaml --wait")?;
     cluster.install(&values, &[])?;
-    // Helm does not wait for as many pods of a DaemonSet as may be missing during an update.
+    // Helm does not wait for the `maxUnavailable` pods of a DaemonSet.
     let speakers =
         ["rollout", "status", "daemonset/ferrolb-speaker", "--namespace", "ferrolb-system", "--timeout", "2m"];
     cluster.kubectl(&speakers)?;
@@ -113,7 +113,7 @@ fn crash(report: &mut Report, cluster: &Cluster, vip: IpAddr, first: &str) -> Re
     let nodes = cluster.lab().layout().node_names();
     let others: Vec<String> = nodes.iter().filter(|node| *node != first).cloned().collect();
     cluster.serve_from(&[SERVICE], &others)?;
-    let probed = watched(report, cluster.lab(), vip, |lab| lab.kill(first))?;
+    let probed = probe_during(report, cluster.lab(), vip, |lab| lab.kill(first))?;
     let gap = probed.longest_gap();
     let seen = format!("{} ({} of {} connections lost)", millis(gap), probed.failures, probed.attempts);
     report.check("the client is served again within a second", seen, gap < LONGEST_GAP)?;
@@ -138,7 +138,7 @@ fn crash(report: &mut Report, cluster: &Cluster, vip: IpAddr, first: &str) -> Re
     cluster.serve_from(&[SERVICE], &nodes)
 }
 
-/// Another Service, whose address goes to the routers.
+/// Creates a second Service, whose address is advertised to the routers.
 fn over_bgp(report: &mut Report, cluster: &Cluster) -> Result<IpAddr, Error> {
     report.step("The same speakers announce over BGP, to a router that runs FRR and one that runs BIRD")?;
     report.say("A second Service asks for the pool `routed`, which the client reaches through the routers only.")?;
@@ -154,7 +154,7 @@ fn over_bgp(report: &mut Report, cluster: &Cluster) -> Result<IpAddr, Error> {
     Ok(vip)
 }
 
-/// A pod of the second node is pinged from the network of the first one's.
+/// Pings a pod of the second node from the pod network of the first.
 fn between_pods(report: &mut Report, cluster: &Cluster) -> Result<(), Error> {
     let pods = cluster.get(&["pods", "--selector", &format!("app={SERVICE}")])?;
     let mut pods = pods.pointer("/items").and_then(serde_json::Value::as_array).into_iter().flatten();
@@ -204,7 +204,7 @@ fn remove(report: &mut Report, cluster: &Cluster, vip: IpAddr) -> Result<(), Err
     report.check("the custom resource definitions are kept", kept.to_string(), kept == 9).map(drop)
 }
 
-/// `5 of 5`: of what kubectl lists, how many are ready.
+/// The number of ready pods in kubectl's list, as `5 of 5`.
 fn ready(pods: &str) -> String {
     let lines: Vec<&str> = pods.lines().skip(1).collect();
     let ready = lines.iter().filter(|line| line.split_whitespace().nth(1) == Some("1/1")).count();
@@ -222,7 +222,7 @@ fn owner(cluster: &Cluster, vip: IpAddr) -> Result<String, Error> {
 
 fn explain(report: &mut Report, cluster: &Cluster) -> Result<(), Error> {
     report.say("$ kubectl ferrolb explain default/web")?;
-    // It also says by its exit code that a node did not answer, as a dead one does not.
+    // The exit code is ignored: it also reports that the crashed node did not answer.
     report.quote(&String::from_utf8_lossy(&cluster.ferrolb(&["explain", "default/web"])?.stdout))
 }
 
@@ -250,7 +250,7 @@ fn answers(cluster: &Cluster, vip: IpAddr) -> Option<()> {
     output.status.success().then_some(())
 }
 
-/// The client fetches a few times.
+/// Fetches the address a few times from the client.
 fn reach(report: &mut Report, cluster: &Cluster, vip: IpAddr) -> Result<(), Error> {
     let url = format!("http://{vip}");
     // kube-proxy has its rules a moment after the address is announced.

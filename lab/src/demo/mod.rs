@@ -17,18 +17,18 @@ use crate::probe::{ProbeOptions, ProbeReport};
 use crate::report::{Report, millis};
 use crate::requirements::missing_routers;
 
-/// The Service that the demo looks at.
+/// The demo's Service.
 const WEB: &str = "default/web";
-/// The bound of the gap at a crash.
+/// The longest acceptable gap at a crash.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
-/// For how long everything must have been well before the next fault.
+/// Time for which connections must have succeeded before the next fault.
 const STEADY: Duration = Duration::from_millis(500);
 /// Connections still open when an outage is over need this long to be counted as lost.
 const COUNTED: Duration = Duration::from_millis(1500);
-/// Longer than any step of the demo.
+/// Maximum duration of a probe, longer than any step of the demo.
 const PROBE: Duration = Duration::from_secs(60);
 
-/// A service that comes later.
+/// A second Service, which is created later.
 const SHOP: &str = "\
 apiVersion: v1
 kind: Service
@@ -36,7 +36,7 @@ metadata: {name: shop, namespace: default}
 spec: {type: LoadBalancer, clusterIP: 10.96.0.11, ports: [{port: 80}]}
 ";
 
-/// Runs the demo; whether every promise held.
+/// Runs the demo; returns whether all checks passed.
 pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     let mut report = Report::new();
     report.step("What the operator writes")?;
@@ -65,7 +65,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     report.say("A probe opens a new connection every 2 ms. The endpoints are on the other two nodes, so that")?;
     report.say("what is measured is the move of the address and not the death of a backend.")?;
     lab.endpoints_off(&first)?;
-    let probed = watched(&report, &lab, vip, |lab| lab.kill(&first))?;
+    let probed = probe_during(&report, &lab, vip, |lab| lab.kill(&first))?;
     let gap = probed.longest_gap();
     let seen = format!("{} ({} of {} connections lost)", millis(gap), probed.failures, probed.attempts);
     report.check("the client is served again within a second", seen, gap < LONGEST_GAP)?;
@@ -78,7 +78,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     report.check("the client's ARP entry points there", format!("{vip} is at {arp}"), arp == second)?;
 
     report.step(&format!("{first} comes back"))?;
-    let probed = watched(&report, &lab, vip, |lab| {
+    let probed = probe_during(&report, &lab, vip, |lab| {
         lab.heal(&first)?;
         lab.wait_for_members()
     })?;
@@ -93,7 +93,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     report.step(&format!("{second} leaves on purpose: SIGTERM to its speaker"))?;
     lab.endpoints_off(&second)?;
     let mut ended = String::new();
-    let probed = watched(&report, &lab, vip, |lab| {
+    let probed = probe_during(&report, &lab, vip, |lab| {
         let stopped = lab.stop(&second)?;
         ended = format!("{} after {}", stopped.status, millis(stopped.took));
         Ok(())
@@ -159,7 +159,7 @@ fn next(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// The client fetches a few times, and its ARP entry is the owner's.
+/// Fetches the address a few times from the client, and checks that its ARP entry points to the owner.
 fn reach(report: &mut Report, lab: &Lab, vip: IpAddr, owner: &str) -> Result<(), Error> {
     let url = format!("http://{vip}");
     let mut answers = Vec::new();
@@ -191,8 +191,8 @@ pub(super) fn client_sends_to(lab: &Lab, vip: IpAddr) -> Result<String, Error> {
     Ok(host.map_or_else(|| "nobody".to_owned(), |host| host.name.clone()))
 }
 
-/// Probes while `fault` is done and until all is well again, with a live count.
-pub(super) fn watched(
+/// Probes during `fault` and until connections succeed again, with a live count.
+pub(super) fn probe_during(
     report: &Report,
     lab: &Lab,
     vip: IpAddr,

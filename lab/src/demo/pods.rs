@@ -7,19 +7,19 @@ use crate::error::Error;
 use crate::lab::Lab;
 use crate::report::{Report, millis};
 
-/// Time in which the routes to a dead node's pods must go.
+/// Time within which the routes to a crashed node's pods must be removed.
 const LONGEST: Duration = Duration::from_secs(1);
 
 /// A pod that is pinged from the network of another node's pods.
 pub(super) struct Target<'a> {
-    /// Where the ping begins, with its address there.
+    /// Host and source address of the ping.
     pub(super) from: (&'a str, &'a str),
     /// Name of the node that the pod is on; it crashes.
     pub(super) node: &'a str,
     pub(super) address: &'a str,
     /// Network of the node's pods.
     pub(super) network: &'a str,
-    /// Another node.
+    /// Another node, whose routes are shown.
     pub(super) other: &'a str,
 }
 
@@ -38,7 +38,7 @@ fn routes(lab: &Lab, node: &str) -> Result<String, Error> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Waits until every node has a route to the pods of each, its own among them. Until then Services reach pods of the same node alone.
+/// Waits until every node has a route to each pod network, including its own. Until then, Services reach only pods of the same node.
 pub(super) fn wait_for_routes(lab: &Lab) -> Result<(), Error> {
     let nodes = lab.layout().node_names();
     lab.wait_for("every node has the routes to all pods", |lab| {
@@ -50,7 +50,7 @@ pub(super) fn wait_for_routes(lab: &Lab) -> Result<(), Error> {
 /// Shows the ping, the routes, and what is left of them after a crash. Leaves the node dead.
 pub(super) fn demo(report: &mut Report, lab: &Lab, target: &Target<'_>) -> Result<(), Error> {
     let Target { from: (place, source), node, address, network, other } = *target;
-    report.step("Pods reach pods of other nodes: the speakers tell each other the routes and install them")?;
+    report.step("Pods reach pods of other nodes: the speakers advertise the routes to each other and install them")?;
     let ping = |place: &str, source: &[&str]| {
         lab.exec(place, &[&["ping", "-c", "3", "-i", "0.2", "-W", "5"], source, &[address]].concat())
     };
@@ -73,5 +73,5 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, target: &Target<'_>) -> Resul
     let took = began.elapsed();
     report.say(&format!("$ ip route show proto 179        (on {other})"))?;
     report.quote(routes()?.trim())?;
-    report.check("nobody sends to the dead node", format!("after {}", millis(took)), took < LONGEST).map(drop)
+    report.check("the route to the dead node is removed", format!("after {}", millis(took)), took < LONGEST).map(drop)
 }

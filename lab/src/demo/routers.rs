@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::watched;
+use super::probe_during;
 use crate::error::Error;
 use crate::lab::Lab;
 use crate::missing::Missing;
 use crate::report::{Report, millis};
 
-/// A service in the pool that is announced to routers. Its endpoints are beside the node that is going to crash.
+/// A Service in the pool that is advertised to routers. It has no endpoint on the node that will crash.
 const SERVICE: &str = "\
 apiVersion: v1
 kind: Service
@@ -31,7 +31,7 @@ const FETCHES: usize = 6;
 /// Time in which BFD must detect the failure; the hold time of BGP would take 90 s.
 const LONGEST_GAP: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Shows it, or says what it is left out for.
+/// Runs the BGP part of the demo, or prints why it is skipped.
 pub(super) fn demo(report: &mut Report, lab: &Lab, missing: &[Missing]) -> Result<(), Error> {
     if !missing.is_empty() {
         let what: Vec<String> = missing.iter().map(ToString::to_string).collect();
@@ -54,7 +54,7 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, missing: &[Missing]) -> Resul
 
     report.step(&format!("{CRASHES} crashes, and with it a third of all paths"))?;
     let rest: BTreeSet<String> = all.iter().filter(|node| *node != CRASHES).cloned().collect();
-    let probed = watched(report, lab, vip, |lab| lab.kill(CRASHES))?;
+    let probed = probe_during(report, lab, vip, |lab| lab.kill(CRASHES))?;
     let gap = probed.longest_gap();
     wait_for_routes(lab, vip, &rest)?;
     let seen = format!(
@@ -88,7 +88,7 @@ pub(super) fn at_routers(report: &mut Report, lab: &Lab, vip: IpAddr, nodes: &BT
     report.check("the client is served through them", format!("{served} of {FETCHES}"), served == FETCHES).map(drop)
 }
 
-/// Shows to how many nodes each router sends.
+/// Checks that the next hops of each router are exactly `nodes`.
 pub(super) fn check_routes(
     report: &mut Report,
     lab: &Lab,

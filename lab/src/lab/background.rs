@@ -10,13 +10,13 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{Error, system};
 
-/// A running child process and the state that its lines have led to. It ends with its standard input; dropping it kills it.
+/// A running child process and the state built from its output. It ends when its standard input closes; dropping it kills it.
 #[derive(Debug)]
 pub(super) struct Background<S> {
     process: Child,
     stdin: Option<ChildStdin>,
     state: Arc<(Mutex<Output<S>>, Condvar)>,
-    /// Reads all the time: the process never waits for its reader.
+    /// Reads continuously, so that the process never blocks on its output.
     reader: Option<JoinHandle<()>>,
 }
 
@@ -78,7 +78,7 @@ impl<S: Default + Send + 'static> Background<S> {
         }
     }
 
-    /// The state as it is.
+    /// Reads the current state.
     pub(super) fn read<T>(&self, read: impl FnOnce(&S) -> T) -> T {
         let output: MutexGuard<'_, Output<S>> = self.state.0.lock();
         read(&output.state)
@@ -105,7 +105,7 @@ impl<S> Background<S> {
 
 impl<S> Drop for Background<S> {
     fn drop(&mut self) {
-        // Killing fails when it has ended; then only its status is to be collected.
+        // Killing fails if the process has exited; it still has to be reaped.
         self.process.kill().ok();
         self.end().ok();
     }

@@ -13,10 +13,10 @@ use crate::protocol::{Carrier, Exit, Fault, Groups, Reply, Request};
 // === impl Lab ===
 
 impl Lab {
-    /// Makes a fault or mends one, and returns when that is done.
+    /// Injects or repairs a fault, and returns when that is done.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a host that is not there, or one that the fault makes no sense for.
+    /// [`Error::Refused`] for an unknown host, or one that the fault does not apply to.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the lab makes every fault that is not made of others")]
     pub fn inject(&self, fault: Fault) -> Result<(), Error> {
         match fault {
@@ -35,8 +35,8 @@ impl Lab {
         self.inject(Fault::Kill { node: node.to_owned() })
     }
 
-    /// Brings a node back from whatever was done to it: cable, link, drain, and the processes that ran on it. Its
-    /// interface keeps the name and the hardware address that it has.
+    /// Repairs all faults of a node: cable, link, drain, and the processes that ran on it. Its interface keeps its current name
+    /// and hardware address.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no node.
@@ -44,7 +44,7 @@ impl Lab {
         self.inject(Fault::Heal { node: Some(node.to_owned()) })
     }
 
-    /// Mends all hosts, partition and loss.
+    /// Repairs all hosts, and ends partition and packet loss.
     ///
     /// # Errors
     /// When the lab cannot be reached.
@@ -94,8 +94,8 @@ impl Lab {
         self.inject(Fault::Uncut { host: host.to_owned() })
     }
 
-    /// Drops every frame between hosts of different groups. A host in no group reaches all; `switch` stands for the API
-    /// server. No groups end it.
+    /// Drops every frame between hosts of different groups. A host in no group reaches all; `switch` stands for the API server.
+    /// An empty list ends the partition.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no host, or stands twice.
@@ -104,7 +104,7 @@ impl Lab {
         self.inject(Fault::Partition { groups: Groups(groups.iter().map(names).collect()) })
     }
 
-    /// Loses `percent` of all frames, each way between two hosts; or of those on the cable of `host`. 0 ends it.
+    /// Drops `percent` of all frames in each direction between two hosts, or of the frames on the cable of `host`. 0 ends the loss.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no host, and for more than 100 %.
@@ -112,7 +112,7 @@ impl Lab {
         self.inject(Fault::Loss { percent, host: host.map(str::to_owned) })
     }
 
-    /// Stops a node's speaker where it is (SIGSTOP).
+    /// Freezes a node's speaker (SIGSTOP).
     ///
     /// # Errors
     /// [`Error::Refused`] when it does not run.
@@ -120,7 +120,7 @@ impl Lab {
         self.inject(Fault::Pause { node: node.to_owned(), duration: None })
     }
 
-    /// Lets it go on (SIGCONT).
+    /// Resumes a node's speaker (SIGCONT).
     ///
     /// # Errors
     /// [`Error::Refused`] when it does not run.
@@ -128,7 +128,7 @@ impl Lab {
         self.inject(Fault::Resume { node: node.to_owned() })
     }
 
-    /// Stops a node's speaker for that long; returns when it goes on.
+    /// Freezes a node's speaker for `duration`; returns once it is resumed.
     ///
     /// # Errors
     /// [`Error::Refused`] when it does not run.
@@ -170,7 +170,7 @@ impl Lab {
         self.inject(Fault::Drain { node: node.to_owned() })
     }
 
-    /// Takes both back.
+    /// Uncordons a node and removes its taint.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no node.
@@ -200,7 +200,7 @@ impl Lab {
         self.layout().nodes().try_for_each(|node| self.restart(&node.name))
     }
 
-    /// The nodes that are alive by the word of a node's speaker; none while that does not answer.
+    /// The member list of a node's speaker; `None` if the speaker does not answer.
     pub fn members(&self, node: &str) -> Option<BTreeSet<String>> {
         let output = self.ferrolb(node, &["members", "--output", "json"]).ok()?;
         let members: Vec<serde_json::Value> = serde_json::from_str(&output).ok()?;
@@ -210,7 +210,7 @@ impl Lab {
     /// Runs `ferrolb` on a node with that node's speaker, and returns its output.
     ///
     /// # Errors
-    /// [`Error::Refused`] with what it complains about.
+    /// [`Error::Refused`] with the command's error output.
     pub fn ferrolb(&self, node: &str, arguments: &[&str]) -> Result<String, Error> {
         let program = binaries::ferrolb()?.to_string_lossy().into_owned();
         let socket = format!("/run/lab/{node}.sock");

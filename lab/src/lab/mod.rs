@@ -1,7 +1,7 @@
 //! The handle to a lab, for tests, demonstrations and the verbs of the command line.
 //!
-//! It is synchronous: who drives a lab does one thing after the other. What runs by itself (the lab, a [`Probe`]) is a
-//! process of its own.
+//! The handle is synchronous, since its callers do one thing after the other. Concurrent parts (the lab, a [`Probe`]) are
+//! separate processes.
 
 mod background;
 mod faults;
@@ -29,9 +29,9 @@ use crate::layout::{Family, Layout, Mac};
 use crate::options::Options;
 use crate::protocol::{Announcements, Event, Reply, Request, State};
 
-/// Timeout of [`Lab::wait_for`], the bound of a hang.
+/// Timeout of [`Lab::wait_for`]; only a hang reaches it.
 const WAIT_DEADLINE: Duration = Duration::from_secs(30);
-/// Interval of its checks.
+/// Polling interval of [`Lab::wait_for`].
 const WAIT_POLL: Duration = Duration::from_millis(10);
 
 /// A running lab. Dropping a lab that this process started takes it down.
@@ -40,7 +40,7 @@ pub struct Lab {
     name: String,
     layout: Layout,
     process: Option<LabProcess>,
-    /// The containers that are its hosts, when no namespaces are.
+    /// The kind cluster whose containers are the hosts, instead of namespaces.
     kind: Option<KindCluster>,
 }
 
@@ -104,12 +104,12 @@ impl Lab {
         &self.name
     }
 
-    /// Hosts of its network.
+    /// The hosts of the lab's network.
     pub fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// Everything about the lab at this moment.
+    /// The current state of the lab.
     ///
     /// # Errors
     /// When the lab cannot be reached.
@@ -125,8 +125,8 @@ impl Lab {
     /// deleted; values become resources first.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a name that leads out of the directory; on an API server, for what that refuses: the
-    /// objects before the one that is named were applied then.
+    /// [`Error::Refused`] for a name that leads out of the directory, and for an object that the API server rejects; the objects
+    /// before that one stay applied.
     pub fn apply(&self, name: &str, yaml: &str) -> Result<(), Error> {
         self.done(&Request::Apply { name: name.to_owned(), text: yaml.to_owned() })
     }
@@ -148,8 +148,8 @@ impl Lab {
         self.text(&Request::Read { path: name.to_owned() })
     }
 
-    /// Makes the endpoints of the services that the lab started with those of `nodes`, and returns when every node's rules lead there. At the start
-    /// every node has one.
+    /// Puts the endpoints of the lab's initial Services on `nodes`, and returns when every node's rules lead there. At the
+    /// start every node has an endpoint.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no node.
@@ -157,7 +157,7 @@ impl Lab {
         self.done(&Request::EndpointsOn { nodes: nodes.iter().map(|node| node.as_ref().to_owned()).collect() })
     }
 
-    /// The same on every node but one, so that a crash of that node moves addresses and ends no backend.
+    /// Puts the endpoints on every node but `node`, so that a crash of that node moves addresses and ends no backend.
     ///
     /// # Errors
     /// [`Error::Refused`] for a name that is no node.
@@ -175,7 +175,7 @@ impl Lab {
         text.lines().map(|line| serde_json::from_str(line).map_err(Error::from)).collect()
     }
 
-    // --- what can be seen ---
+    // --- observation ---
 
     /// The first address of a service, from its status; none while it has none.
     ///
@@ -224,7 +224,7 @@ impl Lab {
         })
     }
 
-    /// The client's neighbour entry for `address`, as it is.
+    /// The client's current neighbour entry for `address`.
     ///
     /// # Errors
     /// When the lab cannot be reached.
@@ -239,7 +239,7 @@ impl Lab {
     /// When the lab cannot be reached.
     pub fn owner(&self, address: IpAddr) -> Result<Option<String>, Error> {
         if self.kind.is_some() {
-            // There is no gateway to ask; six looks take as long as its 1.5 s.
+            // There is no gateway to ask; six rounds of requests also take 1.5 s.
             for _ in 0..6 {
                 let mut who = self.answerers("client", &[address])?.into_values().flatten();
                 if let Some(node) = who.find(|name| self.layout.host(name).is_some()) {
@@ -259,7 +259,7 @@ impl Lab {
     /// # Errors
     /// When the lab cannot be reached.
     pub fn host_with(&self, mac: Mac) -> Result<Option<String>, Error> {
-        // A container that was started again may have what another had.
+        // A restarted container may get the MAC address that another one had.
         if self.kind.is_none()
             && let Some(host) = self.layout.by_mac(mac)
         {
@@ -306,7 +306,7 @@ impl Lab {
         self.command(place, command)?.output().map_err(system(line()))
     }
 
-    /// The same as a [`Command`] to be started by the caller. Killing that process kills the command in the lab.
+    /// Builds the [`Command`] that [`exec`](Self::exec) would run. Killing its process kills the command in the lab.
     ///
     /// # Errors
     /// [`Error::Missing`] when the binary `lab` is gone.
@@ -319,7 +319,7 @@ impl Lab {
         Ok(process)
     }
 
-    /// Looks again and again until `condition` is met, and returns what it found.
+    /// Polls until `condition` returns a value, and returns that value.
     ///
     /// # Errors
     /// [`Error::TimedOut`] naming `what` after 30 s.
@@ -364,13 +364,12 @@ fn unique_name() -> String {
     format!("lab-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// An answer that does not belong to the question: the lab was started by another build.
+/// The error for a reply that does not fit the request: the lab was started by another build.
 fn unexpected() -> Error {
     Error::Refused { reason: "the lab answers another question: was it started by another build?".to_owned() }
 }
 
-/// Whether a process is gone, or waits only for its parent to collect it. One that is ending has given its memory and
-/// files back before it is; that is not enough.
+/// Whether a process is gone or a zombie. An exiting process releases its memory and files earlier; that does not count.
 fn has_ended(pid: u32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/status"))
         .map_or(true, |status| status.lines().any(|line| line.starts_with("State:") && line.contains(['Z', 'X'])))

@@ -10,8 +10,8 @@ use crate::binaries;
 use crate::error::Error;
 use crate::observer::{Announcement, Answer};
 
-/// Time for which [`Lab::answerers`] collects answers. A node answers within a few milliseconds; the rest is for a busy machine
-/// and for questions that get lost.
+/// Time for which [`Lab::answerers`] collects answers. A node answers within a few milliseconds; the rest allows for a busy
+/// machine and for lost requests.
 const ANSWERS: Duration = Duration::from_millis(250);
 
 /// The announcements on a LAN since [`Lab::capture`] returned. Dropping it ends the capture.
@@ -28,11 +28,11 @@ struct CaptureState {
 // === impl Lab ===
 
 impl Lab {
-    /// Asks for addresses by ARP or NDP on the LAN of the host `from`, as a stranger there, and collects every answer
-    /// within `duration`. No neighbour table is touched.
+    /// Sends ARP or NDP requests for `addresses` on the LAN of the host `from`, with the addresses of a separate observer, and
+    /// collects every answer within `duration`. No neighbour table is touched.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a name that is no host, or when its interface is away.
+    /// [`Error::Refused`] for a name that is no host, or when its interface is missing.
     pub fn answers(
         &self,
         from: &str,
@@ -40,7 +40,7 @@ impl Lab {
         duration: Duration,
     ) -> Result<BTreeMap<IpAddr, Vec<Answer>>, Error> {
         let program = binaries::lab()?.to_string_lossy().into_owned();
-        // A number of its own for everyone who may ask at the same time.
+        // Observers that may run at the same time have different numbers, and so different addresses.
         let number = match from {
             "client" => "200",
             "gateway" => "201",
@@ -58,8 +58,7 @@ impl Lab {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
-    /// The hosts that answer for each of `addresses` when `from` asks; a hardware address that is no host's
-    /// stands for itself.
+    /// The hosts that answer for each of `addresses` when `from` asks; an unknown host is named by its hardware address.
     ///
     /// # Errors
     /// As [`Lab::answers`].
@@ -83,7 +82,7 @@ impl Lab {
         self.listen(from, if v6 { "ndp" } else { "arp" })
     }
 
-    /// Listens to UPDATEs of BGP that announce an address of IPv4, on the link of the host `from`.
+    /// Captures BGP UPDATEs that advertise an IPv4 address, on the link of the host `from`.
     ///
     /// # Errors
     /// When it cannot be started.

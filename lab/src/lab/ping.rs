@@ -9,12 +9,12 @@ use crate::error::{Error, system};
 #[derive(Debug)]
 pub struct Ping(Child);
 
-/// Numbers of packets.
+/// Packet counts of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Packets {
-    /// Those that were sent.
+    /// Number of echo requests sent.
     pub sent: u32,
-    /// Those that were not answered.
+    /// Number of echo requests without a reply.
     pub lost: u32,
 }
 
@@ -40,7 +40,7 @@ impl Ping {
     /// Ends the ping.
     ///
     /// # Errors
-    /// It has no result.
+    /// When `ping` prints no summary.
     pub fn finish(mut self) -> Result<Packets, Error> {
         drop(self.0.stdin.take());
         let output = self.0.wait_with_output().map_err(system("wait for ping"))?;

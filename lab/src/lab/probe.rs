@@ -15,10 +15,10 @@ use crate::protocol::ServiceState;
 const PROGRESS: Duration = Duration::from_millis(50);
 /// For how long successes must have come without a break before an outage counts as over.
 const STEADY: Duration = Duration::from_secs(1);
-/// A break: this long without a success.
+/// Time without a success that counts as a break.
 const BREAK: Duration = Duration::from_millis(100);
 /// Time for which [`Lab::gap`] waits for the first success, and for steady successes after the fault.
-const PATIENCE: Duration = Duration::from_secs(40);
+const STEADY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A running probe. Dropping it ends it.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ impl Lab {
         target: impl Into<SocketAddr>,
         fault: impl FnOnce(&Self) -> Result<(), Error>,
     ) -> Result<ProbeReport, Error> {
-        let probe = self.probe(&ProbeOptions { duration: PATIENCE * 2, ..ProbeOptions::new(target) })?;
+        let probe = self.probe(&ProbeOptions { duration: STEADY_TIMEOUT * 2, ..ProbeOptions::new(target) })?;
         probe.wait_until_steady(Duration::from_millis(200))?;
         fault(self)?;
         probe.wait_until_steady(STEADY)?;
@@ -131,8 +131,8 @@ impl Probe {
             } else if now.at.saturating_sub(*since.get_or_insert(now.at)) >= steady {
                 return Ok(());
             }
-            if now.at.saturating_sub(start) > PATIENCE {
-                return Err(Error::TimedOut { what: "connections succeed steadily".to_owned(), after: PATIENCE });
+            if now.at.saturating_sub(start) > STEADY_TIMEOUT {
+                return Err(Error::TimedOut { what: "connections succeed steadily".to_owned(), after: STEADY_TIMEOUT });
             }
         }
     }
@@ -146,7 +146,7 @@ impl Probe {
         self.report()
     }
 
-    /// Waits for the run's own end and returns what it found.
+    /// Waits until the run ends by itself and returns its report.
     ///
     /// # Errors
     /// [`Error::Ended`] when the probe gave no report.

@@ -12,8 +12,8 @@ use crate::layout::{Host, Mac};
 // === impl Lab ===
 
 impl Lab {
-    /// The hosts that the kernel of `router` sends packets for `address` to, by the route of exactly that address; empty where
-    /// there is none. A next hop that is no host of the lab stands for itself.
+    /// The next hops of the host route to `address` in the kernel of `router`, as host names; empty if there is no such route.
+    /// A next hop that is no host of the lab is named by its address.
     ///
     /// # Errors
     /// When the lab cannot be reached, or there is no such host.
@@ -38,7 +38,7 @@ impl Lab {
         Ok(gateways.map(|gateway| self.host_at(gateway)).collect())
     }
 
-    /// The name of the host that has an address, be it the link-local one that follows from its hardware address.
+    /// The name of the host that has an address, including the link-local one derived from its hardware address.
     fn host_at(&self, address: &str) -> String {
         let found = address.parse::<IpAddr>().ok().and_then(|address| {
             let has = |host: &&Host| host.addresses.contains(&address) || address == IpAddr::V6(link_local(host.mac));

@@ -37,11 +37,11 @@ pub(super) struct Claim {
     pub(super) address: IpAddr,
     /// Hardware address in the claim.
     pub(super) mac: Mac,
-    /// Whether it answers a question; else it is an announcement to all.
+    /// Whether the claim answers a request; otherwise it is an unsolicited announcement.
     pub(super) answer: bool,
 }
 
-/// The question who has `target`, as a frame; `mac` and `address` ask.
+/// An ARP request or neighbor solicitation for `target`, sent from `mac` and `address`.
 pub(super) fn question(mac: Mac, address: IpAddr, target: IpAddr) -> Option<Vec<u8>> {
     match (address, target) {
         (IpAddr::V4(address), IpAddr::V4(target)) => Some(request(mac, address, target)),
@@ -85,7 +85,7 @@ fn ethernet(to: Mac, from: Mac, protocol: u16) -> Vec<u8> {
     [&to.0[..], &from.0, &protocol.to_be_bytes()].concat()
 }
 
-/// The checksum of an ICMPv6 message whose own is zero (RFC 4443, 2.3).
+/// The checksum of an ICMPv6 message whose checksum field is zero (RFC 4443, 2.3).
 fn checksum(from: Ipv6Addr, to: Ipv6Addr, message: &[u8]) -> u16 {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
     let pseudo = [&from.octets()[..], &to.octets(), &length, &[0, 0, 0, ICMPV6]].concat();
@@ -126,7 +126,7 @@ fn arp_claim(packet: &[u8]) -> Option<Claim> {
     let (_, rest) = rest.split_first_chunk::<6>()?;
     let (target, _padding) = rest.split_first_chunk::<4>()?;
     let announcement = address == target;
-    // A question that is none about the sender's own address claims that, too; but no host asks from a service's address.
+    // An ordinary request also claims its sender's address, but no host sends one from a Service's address.
     let answer = *operation == REPLY && !announcement;
     (answer || announcement).then_some(Claim { address: IpAddr::from(*address), mac: Mac(*sender), answer })
 }

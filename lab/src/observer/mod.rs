@@ -1,9 +1,8 @@
-//! An observer on the LAN: who says that an address is his?
+//! An observer on the LAN, which finds the hosts that claim an address.
 //!
-//! [`ask`] sends ARP requests or neighbor solicitations and collects **all** answers within a time; the kernel's own
-//! neighbour table knows only the last one. It asks as a stranger, with a hardware and an IP address of its own, so that
-//! the table of the host that it runs on is not touched. [`capture`] listens to announcements and says when each came, by
-//! the kernel's clock.
+//! [`ask`] sends ARP requests or neighbor solicitations and collects **all** answers within a time; the kernel's own neighbour
+//! table knows only the last one. It uses hardware and IP addresses of its own, so that the table of the host that it runs on
+//! is not touched. [`capture`] records announcements with the kernel's timestamps.
 //!
 //! Both run in the network namespace of a host, as a process of the lab.
 
@@ -26,13 +25,13 @@ use crate::clock;
 use crate::error::{Error, system};
 use crate::layout::{INTERFACE, Layout, Mac};
 
-/// A question may get lost: it is asked again as often as this.
+/// Interval at which requests are repeated, since they may get lost.
 const ASK_EVERY: Duration = Duration::from_millis(60);
-/// Room for what comes while the observer does not run.
+/// Size of the receive buffer, for frames that arrive while the observer is not scheduled.
 const RECEIVE_BUFFER: usize = 8 << 20;
 /// Timeout of one read when no frame arrives.
-const LOOK: Duration = Duration::from_millis(20);
-/// The longest frame that is read; what is looked for is far shorter.
+const READ_TIMEOUT: Duration = Duration::from_millis(20);
+/// Number of bytes read of a frame; the frames of interest are far shorter.
 const FRAME: usize = 256;
 
 /// Answers of one host for an address.
@@ -58,15 +57,15 @@ pub struct Announcement {
 /// Asks from the network namespace that this process is in, for `duration`; `number` makes the asker's addresses.
 pub(crate) fn ask(targets: &[IpAddr], number: u8, duration: Duration) -> Result<BTreeMap<IpAddr, Vec<Answer>>, Error> {
     let mut answers: BTreeMap<IpAddr, Vec<Answer>> = targets.iter().map(|target| (*target, Vec::new())).collect();
-    let asker = Layout::stranger(number);
+    let asker = Layout::observer(number);
     let mut lines = Vec::new();
     for (protocol, is_v4) in [(frame::ARP, true), (frame::IPV6, false)] {
         let mine: Vec<IpAddr> = targets.iter().copied().filter(|target| target.is_ipv4() == is_v4).collect();
         let address = asker.addresses.iter().copied().find(|address| address.is_ipv4() == is_v4);
         if let (Some(address), false) = (address, mine.is_empty()) {
-            let questions: Vec<Vec<u8>> =
+            let requests: Vec<Vec<u8>> =
                 mine.iter().filter_map(|target| frame::question(asker.mac, address, *target)).collect();
-            lines.push((open(protocol)?, questions));
+            lines.push((open(protocol)?, requests));
         }
     }
     let began = clock::now();
@@ -74,9 +73,9 @@ pub(crate) fn ask(targets: &[IpAddr], number: u8, duration: Duration) -> Result<
     while began.elapsed() < duration {
         if asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY) {
             asked = Some(clock::now());
-            for (socket, questions) in &lines {
-                for question in questions {
-                    // A full queue or a link that is down: asked again soon.
+            for (socket, requests) in &lines {
+                for question in requests {
+                    // If the queue is full or the link is down, the request is repeated soon.
                     socket.send(question).ok();
                 }
             }
@@ -106,13 +105,12 @@ pub(crate) enum Protocol {
     Bgp,
 }
 
-/// Listens in the network namespace that this process is in, until `over`; `tell` receives every announcement that comes
-/// after `began` was called.
+/// Captures in the current network namespace until `over`; `emit` receives every announcement that arrives after `began` was called.
 pub(crate) fn capture(
     protocol: Protocol,
     began: impl FnOnce() -> Result<(), Error>,
     over: impl Fn() -> bool,
-    mut tell: impl FnMut(Announcement) -> Result<(), Error>,
+    mut emit: impl FnMut(Announcement) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let socket = open(match protocol {
         Protocol::Arp => frame::ARP,
@@ -124,7 +122,7 @@ pub(crate) fn capture(
     while !over() {
         while let Some((claim, at_ns)) = receive(&socket)? {
             if !claim.answer {
-                tell(Announcement { address: claim.address, mac: claim.mac, at_ns })?;
+                emit(Announcement { address: claim.address, mac: claim.mac, at_ns })?;
             }
         }
     }
@@ -136,16 +134,16 @@ fn open(protocol: u16) -> Result<Socket, Error> {
         // Protocol 0: nothing is received before it is bound.
         let socket = Socket::new(Domain::PACKET, Type::RAW, None)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        socket.set_read_timeout(Some(LOOK))?;
+        socket.set_read_timeout(Some(READ_TIMEOUT))?;
         sys::bind(&socket, protocol, if_nametoindex(INTERFACE)?)?;
         Ok(socket)
     };
     make().map_err(system("open a packet socket"))
 }
 
-/// The next claim and when it came; none when none came for a while, whatever else did: IPv6's socket sees all its traffic.
+/// The next claim and its timestamp; `None` after a timeout, even if other frames arrived: the IPv6 socket sees all IPv6 traffic.
 fn receive(socket: &Socket) -> Result<Option<(frame::Claim, u64)>, Error> {
-    let until = clock::now() + LOOK;
+    let until = clock::now() + READ_TIMEOUT;
     let mut buffer = [0; FRAME];
     let mut control = nix::cmsg_space!(nix::sys::time::TimeSpec);
     loop {
@@ -157,7 +155,7 @@ fn receive(socket: &Socket) -> Result<Option<(frame::Claim, u64)>, Error> {
                     (message.bytes, message.cmsgs().ok().and_then(|mut all| all.find_map(|cmsg| stamp(&cmsg))))
                 }
                 Err(Errno::EAGAIN) => return Ok(None),
-                // The link went down or came up: what comes next counts.
+                // Interrupted, or the link went down: keep reading.
                 Err(Errno::EINTR | Errno::ENETDOWN) => continue,
                 Err(error) => return Err(system("receive a frame")(error)),
             }

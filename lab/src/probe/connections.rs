@@ -1,4 +1,4 @@
-//! Long-lived connections: each has a byte on its way every 10 ms, and the backend returns it.
+//! Long-lived connections: each sends a byte every 10 ms, which the backend echoes.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -21,14 +21,14 @@ use crate::backend::ECHO;
 use crate::clock;
 use crate::error::{Error, system};
 
-/// Between two bytes.
+/// Interval between two bytes.
 const BYTE_EVERY: Duration = Duration::from_millis(10);
 /// A connection that returns nothing for this long counts as reset.
 const SILENCE: Duration = Duration::from_secs(5);
-/// Between two openings of a connection to one address.
+/// Minimum interval between two attempts to open a connection to one address.
 const OPEN_EVERY: Duration = Duration::from_secs(1);
-/// The most connections: their bytes are not to take the time of what is measured.
-const MOST: usize = 50;
+/// Maximum number of connections, so that their traffic does not disturb the measurement.
+const MAX_CONNECTIONS: usize = 50;
 
 /// The connections of a run.
 pub(super) struct LongLived {
@@ -37,7 +37,7 @@ pub(super) struct LongLived {
     addresses: Arc<[NodeAddress]>,
     /// The kernel's neighbour table says which node owns an address.
     kernel: Handle,
-    /// Runs while the handle is in use.
+    /// The netlink connection behind `kernel`.
     _netlink: JoinSet<()>,
     nodes: Nodes,
     pings: Interval,
@@ -60,19 +60,19 @@ pub(super) struct Connection {
 
 /// A change of the connection to a target.
 pub(super) enum Change {
-    /// It could not be opened.
+    /// The connection could not be opened.
     Failed(SocketAddr, Instant),
     Opened(Connection),
-    /// It was reset or fell silent.
+    /// The connection was reset or fell silent.
     Broken(Connection),
-    /// It was whole at the end of the run.
+    /// The connection was intact at the end of the run.
     Closed,
 }
 
 // === impl LongLived ===
 
 impl LongLived {
-    /// Begins to open them.
+    /// Starts to open the connections.
     pub(super) fn new(options: &ProbeOptions, began: Instant, ports: &mut SourcePorts) -> Result<Self, Error> {
         let (connection, kernel, _messages) = rtnetlink::new_connection().map_err(system("open a netlink socket"))?;
         let mut netlink = JoinSet::new();
@@ -93,7 +93,7 @@ impl LongLived {
             open: BTreeSet::new(),
             resets: Vec::new(),
         };
-        options.keep.iter().take(MOST).try_for_each(|target| new.open(*target, began, ports))?;
+        options.keep.iter().take(MAX_CONNECTIONS).try_for_each(|target| new.open(*target, began, ports))?;
         Ok(new)
     }
 
@@ -112,7 +112,7 @@ impl LongLived {
         }
     }
 
-    /// Counts a change, and opens a connection that has ended anew.
+    /// Records a change, and reopens a connection that has ended.
     pub(super) fn follow(&mut self, change: Change, ports: &mut SourcePorts) -> Result<(), Error> {
         match self.count(change) {
             Some((target, begun)) => self.open(target, begun + OPEN_EVERY, ports),
@@ -120,7 +120,7 @@ impl LongLived {
         }
     }
 
-    /// Ends the run: a silent connection has the time that it would have had. The number of connections, and the resets.
+    /// Ends the run, after waiting out the timeout of any silent connection. Returns the number of connections and the resets.
     pub(super) async fn finish(mut self) -> (u64, Vec<Reset>) {
         self.stop.cancel();
         while !self.tasks.is_empty() {
@@ -130,7 +130,7 @@ impl LongLived {
         (u64::try_from(self.kept.len()).unwrap_or(u64::MAX), self.resets)
     }
 
-    /// The target of a connection that has ended, and when that was begun.
+    /// Records a change; for a connection that has ended, returns its target and its start time.
     fn count(&mut self, change: Change) -> Option<(SocketAddr, Instant)> {
         match change {
             Change::Failed(target, begun) => Some((target, begun)),
@@ -143,7 +143,7 @@ impl LongLived {
             Change::Broken(Connection { target, opened, owner, backend, .. }) => {
                 self.open.remove(&target);
                 let now = clock::now();
-                let unavoidable = self.nodes.were_away(owner.as_deref(), &backend, (opened, now));
+                let unavoidable = self.nodes.were_unreachable(owner.as_deref(), &backend, (opened, now));
                 let at = now.saturating_duration_since(self.began);
                 self.resets.push(Reset { target, at, owner, backend, unavoidable });
                 Some((target, opened))
@@ -206,21 +206,21 @@ fn name(answer: &[u8]) -> Option<String> {
 async fn hold(mut connection: Connection, stop: CancellationToken) -> Change {
     let mut bytes = interval(BYTE_EVERY);
     bytes.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut heard = clock::now();
+    let mut last_echo = clock::now();
     let mut returned = [0; 1024];
     loop {
         let stopped = stop.is_cancelled();
         tokio::select! {
-            // What has come counts before the time without it.
+            // Received bytes take precedence over the timeout.
             biased;
             read = connection.stream.read(&mut returned) => match read {
                 Ok(1..) if stopped => return Change::Closed,
-                Ok(1..) => heard = clock::now(),
+                Ok(1..) => last_echo = clock::now(),
                 Ok(0) | Err(_) => return Change::Broken(connection),
             },
             _ = bytes.tick() => match connection.stream.try_write(b".") {
                 Err(error) if error.kind() != ErrorKind::WouldBlock => return Change::Broken(connection),
-                Ok(_) | Err(_) if heard.elapsed() > SILENCE => return Change::Broken(connection),
+                Ok(_) | Err(_) if last_echo.elapsed() > SILENCE => return Change::Broken(connection),
                 Ok(_) | Err(_) => {}
             },
         }
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backend_is_known_by_its_node_once_it_has_said_all() {
+    fn the_node_is_read_from_a_complete_response() {
         let head = "HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n";
         assert_eq!(name(head.as_bytes()), None);
         assert_eq!(name(format!("{head}node").as_bytes()), None);

@@ -16,7 +16,7 @@ struct Flow {
     destination: SocketAddr,
 }
 
-/// Deletes what the nodes of a run remember of connections to its targets from its source ports.
+/// Deletes the nodes' conntrack entries from the run's source ports to its targets.
 ///
 /// # Errors
 /// [`Error::System`] when a command cannot run.
@@ -41,7 +41,7 @@ pub(crate) fn forget(ports: &Reservation, options: &ProbeOptions) -> Result<(), 
     Ok(())
 }
 
-/// What conntrack prints on a node. An entry that is gone already is no error.
+/// Runs conntrack on a node and returns its output. An entry that is gone already is no error.
 fn conntrack<S: AsRef<std::ffi::OsStr>>(node: &str, arguments: &[S]) -> Result<String, Error> {
     let namespace = format!("--net={}", netns(node).display());
     let output = Command::new("nsenter").arg(namespace).arg("conntrack").args(arguments).output();

@@ -35,7 +35,7 @@ use crate::report::Connections;
 pub struct ProbeOptions {
     /// Address and port to connect to.
     pub target: SocketAddr,
-    /// For how long. `duration / every` is at most 60,000: no source port is used twice.
+    /// Duration of the run. `duration / every` is at most 60,000: no source port is used twice.
     #[arg(long = "for", value_name = "DURATION", default_value = "5s", value_parser = duration)]
     pub duration: Duration,
     /// Time between two connections.
@@ -47,7 +47,7 @@ pub struct ProbeOptions {
     /// Ask each backend for its name.
     #[arg(long)]
     pub answers: bool,
-    /// Keep a long-lived connection to this address and port, as often as wanted; default: to each address of a Service.
+    /// Keep a long-lived connection to this address and port; may be repeated. Default: to each address of a Service.
     #[arg(long, value_name = "TARGET")]
     pub keep: Vec<SocketAddr>,
     /// The nodes that may own addresses and have backends; default: those of the lab.
@@ -71,8 +71,7 @@ pub struct ProbeReport {
     pub failures: u64,
     /// The failures by their kind: `timeout`, `connection refused`, ...
     pub failures_by_kind: BTreeMap<String, u64>,
-    /// From the first connection that failed to the last, by when they were begun: how long some failed, although others
-    /// may have succeeded.
+    /// The period from the start of the first failed connection to that of the last; others may have succeeded in between.
     pub failing: Option<Gap>,
     /// The longest time without a success; none when there was no success at all.
     pub gap: Option<Gap>,
@@ -82,8 +81,8 @@ pub struct ProbeReport {
     /// Time of the last complete handshake, from the start of the run.
     #[serde(rename = "last_success_ms", with = "optional_millis")]
     pub last_success: Option<Duration>,
-    /// The longest time between the starts of two attempts: what the probe itself missed. A gap that is not much longer
-    /// was the machine's.
+    /// The longest time between the starts of two attempts, in which the probe itself stalled. A gap that is not much longer
+    /// was caused by the machine.
     #[serde(rename = "longest_pause_ms", with = "millis")]
     pub longest_pause: Duration,
     /// Number of answers of each backend, if requested by [`ProbeOptions::answers`].
@@ -108,20 +107,20 @@ pub struct Reset {
     pub owner: Option<String>,
     /// The node of the backend.
     pub backend: String,
-    /// Whether one of the two had died or lost its network, so that no design could have saved the connection.
+    /// Whether the owner or the backend's node had died or lost its network, so that no design could have saved the connection.
     pub unavoidable: bool,
 }
 
-/// A time in a run.
+/// A period within a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     /// Duration.
     #[serde(rename = "duration_ms", with = "millis")]
     pub duration: Duration,
-    /// The connection before it or at its beginning, from the start of the run.
+    /// Start of the period, measured from the start of the run.
     #[serde(rename = "from_ms", with = "millis")]
     pub from: Duration,
-    /// The connection after it or at its end, or the end of the run.
+    /// End of the period, measured from the start of the run; at the latest the end of the run.
     #[serde(rename = "to_ms", with = "millis")]
     pub to: Duration,
 }
@@ -198,7 +197,7 @@ impl ProbeOptions {
     pub(crate) fn ports(&self) -> u32 {
         let every = self.every.max(Duration::from_micros(1));
         let new = u32::try_from(self.duration.as_micros() / every.as_micros()).unwrap_or(u32::MAX).saturating_add(1);
-        // Each of the others is opened anew once a second at most.
+        // Each long-lived connection is reopened at most once a second.
         let kept = u64::try_from(self.keep.len()).unwrap_or(u64::MAX);
         let kept = kept.saturating_mul(self.duration.as_secs().saturating_add(2));
         let all = u32::try_from(kept).unwrap_or(u32::MAX).saturating_add(new);
@@ -236,7 +235,7 @@ mod millis {
     }
 }
 
-/// The same where there may be none.
+/// Optional durations as a number of milliseconds.
 mod optional_millis {
     use std::time::Duration;
 

@@ -16,11 +16,11 @@ use socket2::{Domain, Protocol, Socket, Type};
 use crate::error::{Error, system};
 use crate::layout::Mac;
 
-/// Between two pings of a node.
+/// Interval between two pings of a node.
 pub(super) const PING_EVERY: Duration = Duration::from_millis(10);
-/// Pings in a row without an answer after which a node counts as away.
+/// Number of unanswered pings in a row after which a node counts as unreachable.
 const UNANSWERED: u32 = 5;
-/// For how long a connection may still be reset because a node was away: others have taken its addresses over by then.
+/// Time after a node was unreachable within which a reset is attributed to that: other nodes have taken its addresses over by then.
 const AFTERMATH: Duration = Duration::from_secs(5);
 
 /// A node that may own addresses and have backends.
@@ -28,13 +28,13 @@ const AFTERMATH: Duration = Duration::from_secs(5);
 pub struct NodeAddress {
     /// Name of the node.
     pub name: String,
-    /// Its hardware address.
+    /// The node's hardware address.
     pub mac: Mac,
-    /// One of its own IP addresses.
+    /// One of the node's own IP addresses.
     pub address: IpAddr,
 }
 
-/// The nodes, and when each was away.
+/// The nodes, and when each was last unreachable.
 #[derive(Debug)]
 pub(super) struct Nodes(Vec<Node>);
 
@@ -44,8 +44,8 @@ struct Node {
     name: String,
     socket: Socket,
     unanswered: u32,
-    /// The last time at which it did not answer.
-    away: Option<Instant>,
+    /// The last time at which the node was unreachable.
+    unreachable_at: Option<Instant>,
 }
 
 // === impl NodeAddress ===
@@ -79,33 +79,41 @@ impl Nodes {
             let socket = Socket::new(Domain::for_address(address), Type::RAW, Some(protocol))?;
             socket.set_nonblocking(true)?;
             socket.connect(&address.into())?;
-            Ok(Node { name: node.name.clone(), socket, unanswered: 0, away: None })
+            Ok(Node { name: node.name.clone(), socket, unanswered: 0, unreachable_at: None })
         };
         Ok(Self(nodes.iter().map(node).collect::<io::Result<_>>().map_err(system("make sockets for pings"))?))
     }
 
-    /// Notes who has answered since the last call, and pings all again.
+    /// Reads the replies since the last call, and pings all nodes again.
     pub(super) fn ping(&mut self, now: Instant) {
         for node in &mut self.0 {
             node.unanswered += 1;
-            // Whatever comes from there is a sign of life.
+            // Any packet from the node counts as a reply.
             while node.socket.recv(&mut [MaybeUninit::uninit(); 64]).is_ok() {
                 node.unanswered = 0;
             }
             if node.unanswered > UNANSWERED {
-                node.away = Some(now);
+                node.unreachable_at = Some(now);
             }
-            // What cannot be sent is not answered.
+            // A ping that cannot be sent counts as unanswered.
             node.socket.send(echo_request(&node.socket)).ok();
         }
     }
 
-    /// Whether one of the two nodes was away while a connection was open, shortly before it broke. An address without an owner
-    /// is that of all nodes: routers lead to them.
-    pub(super) fn were_away(&self, owner: Option<&str>, backend: &str, (opened, broken): (Instant, Instant)) -> bool {
+    /// Whether the owner or the backend's node was unreachable while a connection was open, shortly before it broke. Without an
+    /// owner, every node counts: routers send to all of them.
+    pub(super) fn were_unreachable(
+        &self,
+        owner: Option<&str>,
+        backend: &str,
+        (opened, broken): (Instant, Instant),
+    ) -> bool {
         let since = broken.checked_sub(AFTERMATH).map_or(opened, |recent| recent.max(opened));
         let concerned = |node: &&Node| owner.is_none_or(|owner| owner == node.name) || backend == node.name;
-        self.0.iter().filter(concerned).any(|node| node.away.is_some_and(|away| away >= since))
+        self.0
+            .iter()
+            .filter(concerned)
+            .any(|node| node.unreachable_at.is_some_and(|unreachable_at| unreachable_at >= since))
     }
 }
 
@@ -164,21 +172,24 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_is_unavoidable_if_owner_or_backend_was_away_while_the_connection_was_open() {
+    fn a_reset_is_unavoidable_if_owner_or_backend_was_unreachable_meanwhile() {
         let begin = clock::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
-        let node = |name: &str, away| Node {
+        let node = |name: &str, unreachable_at| Node {
             name: name.to_owned(),
             socket: Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap(),
             unanswered: 0,
-            away,
+            unreachable_at,
         };
         let nodes = Nodes(vec![node("a", Some(at(20))), node("b", None), node("c", None)]);
-        assert!(nodes.were_away(Some("a"), "b", (begin, at(21))));
-        assert!(nodes.were_away(Some("b"), "a", (begin, at(21))));
-        assert!(nodes.were_away(None, "b", (begin, at(21))), "routers lead to all nodes");
-        assert!(!nodes.were_away(Some("b"), "c", (begin, at(21))), "neither was away");
-        assert!(!nodes.were_away(Some("a"), "b", (at(21), at(22))), "it was back before the connection was opened");
-        assert!(!nodes.were_away(Some("a"), "b", (begin, at(26))), "the connection has outlived that");
+        assert!(nodes.were_unreachable(Some("a"), "b", (begin, at(21))));
+        assert!(nodes.were_unreachable(Some("b"), "a", (begin, at(21))));
+        assert!(nodes.were_unreachable(None, "b", (begin, at(21))), "routers lead to all nodes");
+        assert!(!nodes.were_unreachable(Some("b"), "c", (begin, at(21))), "neither was away");
+        assert!(
+            !nodes.were_unreachable(Some("a"), "b", (at(21), at(22))),
+            "it was back before the connection was opened"
+        );
+        assert!(!nodes.were_unreachable(Some("a"), "b", (begin, at(26))), "the connection has outlived that");
     }
 }

@@ -1,7 +1,7 @@
 //! The client's source ports.
 //!
-//! A lab hands its ports out in turn, and one run never uses a port twice. When all were used, the first ones come again, and what
-//! nodes remember of their former connections is forgotten ([`leftovers`](super::leftovers)).
+//! A lab hands its ports out in sequence, and one run never uses a port twice. After the last port the sequence wraps around,
+//! and the nodes' conntrack entries of earlier connections are deleted ([`leftovers`](super::leftovers)).
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
@@ -13,7 +13,7 @@ use crate::error::{Error, system};
 const FIRST: u16 = 1024;
 /// Number of usable ports.
 const COUNT: u32 = 65_536 - 1024;
-/// The most that one run may have; some are left for ports that other programs hold.
+/// Maximum number of ports for one run; some are left for ports that other programs hold.
 pub(super) const MOST_PER_RUN: u32 = 60_000;
 
 /// The ports that were set aside for a run.
@@ -21,7 +21,7 @@ pub(super) const MOST_PER_RUN: u32 = 60_000;
 pub(crate) struct Reservation {
     /// A file with the number of ports handed out so far; locked while it is changed.
     file: File,
-    /// Of all ports ever handed out, the first of this run.
+    /// Position of this run's first port in the sequence of all ports handed out.
     begin: u32,
     count: u32,
 }
@@ -69,7 +69,7 @@ impl Reservation {
         back.map_err(system("give source ports back"))
     }
 
-    /// Reads the number and replaces it, as one step.
+    /// Reads and replaces the number in the file, under its lock.
     fn update(&mut self, change: impl FnOnce(u32) -> (u32, u32)) -> io::Result<()> {
         self.file.lock()?;
         let mut text = String::new();

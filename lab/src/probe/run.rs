@@ -1,4 +1,4 @@
-//! The probe at work: sockets and clocks.
+//! The probe's main loop, with its sockets and timers.
 
 use std::future::Future;
 use std::io::ErrorKind;
@@ -24,7 +24,7 @@ const REQUEST: &[u8] = b"GET / HTTP/1.0\r\n\r\n";
 
 /// Result of one connection.
 struct Outcome {
-    /// Time at which it was begun.
+    /// Start time of the connection.
     begun: Instant,
     /// Time of the complete handshake, or the cause of its failure.
     handshake: Result<Instant, String>,
@@ -32,14 +32,14 @@ struct Outcome {
     backend: Option<String>,
 }
 
-/// Probes until the time is over or `stop` returns; `tell` receives progress and, last, the report. Returns how many
-/// source ports it went through, beginning with `first_port`.
+/// Probes until the time is over or `stop` returns; `emit` receives progress and, last, the report. Returns the number of
+/// source ports used, beginning with `first_port`.
 pub(crate) async fn run(
     options: ProbeOptions,
     first_port: u16,
     progress_every: Option<Duration>,
     stop: impl Future<Output = ()>,
-    mut tell: impl FnMut(ProbeLine) -> Result<(), Error>,
+    mut emit: impl FnMut(ProbeLine) -> Result<(), Error>,
 ) -> Result<u32, Error> {
     let began = clock::now();
     let mut tally = Tally::new(began);
@@ -59,7 +59,7 @@ pub(crate) async fn run(
             biased;
             () = &mut stop => break,
             () = &mut end => break,
-            Some(Ok(outcome)) = attempts.join_next() => count(&mut tally, outcome, began, &mut tell)?,
+            Some(Ok(outcome)) = attempts.join_next() => count(&mut tally, outcome, began, &mut emit)?,
             change = long_lived.changed() => long_lived.follow(change, &mut ports)?,
             _ = ticks.tick() => {
                 let socket = socket(options.target, &mut ports)?;
@@ -70,20 +70,20 @@ pub(crate) async fn run(
             _ = reports.tick(), if progress_every.is_some() => {
                 let [open, resets] = long_lived.counts();
                 let progress = Progress { open, resets, ..tally.progress(clock::now()) };
-                tell(ProbeLine::Progress(progress))?;
+                emit(ProbeLine::Progress(progress))?;
             }
         }
     }
     let ended = clock::now();
-    // Each has its own deadline.
+    // Each pending attempt has its own deadline.
     while let Some(outcome) = attempts.join_next().await {
         if let Ok(outcome) = outcome {
-            count(&mut tally, outcome, began, &mut tell)?;
+            count(&mut tally, outcome, began, &mut emit)?;
         }
     }
     let (kept, resets) = long_lived.finish().await;
     let report = ProbeReport { kept, resets, ..tally.report(options.target, ended) };
-    tell(ProbeLine::Report(Box::new(report)))?;
+    emit(ProbeLine::Report(Box::new(report)))?;
     Ok(ports.used)
 }
 
@@ -91,7 +91,7 @@ fn count(
     tally: &mut Tally,
     outcome: Outcome,
     began: Instant,
-    tell: &mut impl FnMut(ProbeLine) -> Result<(), Error>,
+    emit: &mut impl FnMut(ProbeLine) -> Result<(), Error>,
 ) -> Result<(), Error> {
     if let Some(name) = outcome.backend {
         tally.backend(name);
@@ -100,7 +100,7 @@ fn count(
         Err(kind) => tally.failure(kind, outcome.begun),
         Ok(at) => {
             if tally.success(at) {
-                tell(ProbeLine::Running { at: at.saturating_duration_since(began) })?;
+                emit(ProbeLine::Running { at: at.saturating_duration_since(began) })?;
             }
         }
     }

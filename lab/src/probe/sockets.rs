@@ -12,7 +12,7 @@ use tokio::time::timeout_at;
 use super::ports;
 use crate::error::{Error, system};
 
-/// Ports in a row that other programs hold, after which the run fails.
+/// Number of consecutive ports in use by other programs after which the run fails.
 const BUSY_PORTS: usize = 64;
 
 /// The ports of a run, in turn.

@@ -1,4 +1,4 @@
-//! The counting of a run: pure, so that the gap is tested without a network.
+//! Statistics of a run, without I/O, so that the gap is tested without a network.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ impl Tally {
         }
     }
 
-    /// A connection was begun.
+    /// Records the start of a connection.
     pub(super) fn attempt(&mut self, now: Instant) {
         self.attempts += 1;
         if let Some(last) = self.last_attempt.replace(now) {
@@ -71,7 +71,7 @@ impl Tally {
         self.failing = Some((first.min(begun), last.max(begun)));
     }
 
-    /// A backend gave its name.
+    /// Records an answer of a backend.
     pub(super) fn backend(&mut self, name: String) {
         *self.backends.entry(name).or_default() += 1;
     }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn successes_heard_of_late_do_not_shrink_or_invent_gaps() {
+    fn successes_reported_late_do_not_shrink_or_invent_gaps() {
         assert_eq!(report_of(&[2, 10, 8, 12], 12).longest_gap(), ms(8));
     }
 

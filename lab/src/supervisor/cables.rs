@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use crate::layout::SWITCH;
 
-/// The table.
+/// Name of the nftables table.
 const TABLE: &str = "lab_cables";
 
 /// Faults of all hosts' cables.
@@ -28,8 +28,8 @@ pub(super) struct Cables {
 // === impl Cables ===
 
 impl Cables {
-    /// Mends everything that concerns one host. It is in no group any more.
-    pub(super) fn mend(&mut self, host: &str) {
+    /// Repairs all faults of one host's cable, and removes the host from its group.
+    pub(super) fn repair(&mut self, host: &str) {
         self.cut.remove(host);
         self.loss_at.remove(host);
         for group in &mut self.groups {
@@ -104,13 +104,13 @@ fn rule(chain: &mut String, text: &str) {
     writeln!(chain, "    {text}").ok();
 }
 
-/// Drops that share of what comes here.
+/// The statement that drops `percent` of all frames.
 fn lost(percent: u8) -> String {
     // A number from 0 to 99 is always below 100; nftables does not take that for a condition.
     if percent < 100 { format!("numgen random mod 100 < {percent} drop") } else { "drop".to_owned() }
 }
 
-/// The ports of a group, as the inside of a set. The switch is at none.
+/// The ports of a group, as elements of an nftables set. The switch itself has no port.
 fn ports(group: &BTreeSet<String>) -> String {
     let ports = group.iter().filter(|host| *host != SWITCH).map(|host| format!("\"{host}\""));
     ports.collect::<Vec<_>>().join(", ")
@@ -129,7 +129,7 @@ mod tests {
         assert!(!Cables::default().rules().contains("drop"));
         let mut cables = Cables { cut: set(&["node-1"]), groups: vec![set(&["node-1"])], ..Cables::default() };
         cables.loss_at.insert("node-1".to_owned(), 5);
-        cables.mend("node-1");
+        cables.repair("node-1");
         assert_eq!(cables, Cables::default());
     }
 
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_do_not_hear_each_other_and_the_switch_may_be_in_one() {
+    fn groups_do_not_reach_each_other_and_the_switch_may_be_in_one() {
         let groups = vec![set(&["node-1", "node-2"]), set(&["node-3", SWITCH])];
         let cables = Cables { groups, ..Cables::default() };
         let rules = cables.rules();

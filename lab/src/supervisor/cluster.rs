@@ -21,14 +21,14 @@ use crate::namespaces::{HELM, KUBECONFIG, KUBECTL, PLUGIN};
 
 /// The host of the control plane.
 pub(super) const CONTROL: &str = "control";
-/// Timeout until the API server and the nodes are ready, the bound of a hang.
+/// Timeout until the API server and the nodes are ready; only a hang reaches it.
 const READY_DEADLINE: Duration = Duration::from_secs(180);
 /// Timeout of one check.
-const LOOK_DEADLINE: Duration = Duration::from_secs(5);
-/// Between two looks.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval of the checks.
 const POLL: Duration = Duration::from_millis(50);
 
-/// Writes all files, and gives the API server's place to those who ask it.
+/// Writes the cluster's files and links; returns a handle to its API server, which does not run yet.
 pub(super) async fn prepare(
     kubernetes: &cluster::Setup,
     layout: &Layout,
@@ -92,16 +92,16 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Looks until `look` finds nothing missing.
+    /// Polls until `check` succeeds.
     async fn until<F: Future<Output = Result<(), String>>>(
         &self,
         what: &str,
-        mut look: impl FnMut() -> F,
+        mut check: impl FnMut() -> F,
     ) -> Result<(), Error> {
         let mut last = String::new();
-        let looking = async {
+        let polling = async {
             loop {
-                match timeout(LOOK_DEADLINE, look()).await {
+                match timeout(CHECK_TIMEOUT, check()).await {
                     Ok(Ok(())) => return,
                     Ok(Err(reason)) => last = reason,
                     Err(_elapsed) => "no answer".clone_into(&mut last),
@@ -109,7 +109,7 @@ impl Supervisor {
                 sleep(POLL).await;
             }
         };
-        let waited = timeout(READY_DEADLINE, looking).await;
+        let waited = timeout(READY_DEADLINE, polling).await;
         waited.map_err(|_elapsed| Error::TimedOut { what: format!("{what} ({last})"), after: READY_DEADLINE })
     }
 }

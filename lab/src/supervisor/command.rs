@@ -47,8 +47,8 @@ impl Runner {
         if text.trim().is_empty() { Ok(serde_json::Value::Null) } else { Ok(serde_json::from_str(&text)?) }
     }
 
-    /// Loads nftables rules in the network namespace of `place`, all of them or none. On a node of its own that would not
-    /// take the processor from those whose answers are measured: so it yields to them here.
+    /// Loads nftables rules atomically in the network namespace of `place`. On a real node that would not take processor time
+    /// from the processes being measured, so it runs with a lower priority here.
     pub(super) async fn nft(&self, place: &str, rules: &str) -> Result<(), Error> {
         let mut command = self.command_in(place);
         command.args(["nice", "-n", "5", "nft", "-f", "-"]);
@@ -65,7 +65,7 @@ pub(super) async fn run(command: &mut Command, input: Option<&str>) -> Result<St
     let stdin = child.stdin.take();
     let feed = async {
         if let (Some(mut stdin), Some(input)) = (stdin, input) {
-            // A command that does not read its input to the end says why by its exit status.
+            // If the command exits before it has read its input, its exit status shows why.
             stdin.write_all(input.as_bytes()).await.ok();
         }
     };

@@ -28,9 +28,9 @@ pub(super) enum Origin {
     Directory,
     /// An API server; each kind of daemon has a kubeconfig of its own.
     Kube {
-        /// The controller's.
+        /// The controller's kubeconfig.
         controller: PathBuf,
-        /// The speakers'.
+        /// The speakers' kubeconfig.
         speaker: PathBuf,
     },
 }
@@ -45,7 +45,7 @@ pub(super) fn speaker_name(node: &str) -> String {
     format!("{SPEAKER}{node}")
 }
 
-/// Writes the gossip key. Each node has a link to it, in whose place a file can give that node another one.
+/// Writes the gossip key. Each node has a symbolic link to it; replacing the link with a file gives that node another key.
 pub(super) fn write_gossip_key(layout: &Layout) -> io::Result<()> {
     let file = Path::new(LAB_FOLDER).join("gossip.key");
     fs::write(&file, GOSSIP_KEY)?;
@@ -59,7 +59,7 @@ fn key_file(node: &str) -> PathBuf {
 
 /// A backend on every node, started by the binary `lab` itself.
 pub(super) fn backends(lab: &Path, layout: &Layout) -> Vec<Spec> {
-    // On IPv6's any address, a socket takes IPv4's connections too.
+    // A socket on IPv6's unspecified address accepts IPv4 connections too.
     let listen = match layout.family() {
         Family::Ipv4 => format!("0.0.0.0:{BACKEND_PORT}"),
         Family::Ipv6 | Family::Dual => format!("[::]:{BACKEND_PORT}"),
@@ -72,8 +72,8 @@ pub(super) fn backends(lab: &Path, layout: &Layout) -> Vec<Spec> {
     layout.nodes().map(backend).collect()
 }
 
-/// The controller and a speaker on every node, which find their objects at `origin`; with the speakers' gossip profile,
-/// where one is wanted, and `more` of their flags.
+/// Specifications of the controller and of a speaker on every node, which read their objects from `origin`. The speakers also
+/// get the gossip `profile`, if any, and the flags in `more`.
 pub(super) fn daemons(
     binaries: &Binaries,
     layout: &Layout,
@@ -117,7 +117,7 @@ pub(super) fn daemons(
 // === impl Origin ===
 
 impl Origin {
-    /// The flags of the controller and of a speaker that say so.
+    /// The flags that select this source, for the controller and for a speaker.
     fn arguments(&self) -> (Vec<String>, Vec<String>) {
         let owned = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect::<Vec<String>>();
         match self {
@@ -130,7 +130,7 @@ impl Origin {
                     let kubeconfig = kubeconfig.to_string_lossy();
                     owned(&["--source", "kube", "--kubeconfig", &kubeconfig, "--namespace", DEFAULT_NAMESPACE])
                 };
-                // No webhook is called here. With a pod name, its successor takes its Lease over at once.
+                // No webhook is called here. With a pod name, a restarted controller resumes its Lease at once.
                 let alone = owned(&["--webhook-mode", "disabled", "--pod-name", "controller-0"]);
                 ([from(controller), alone].concat(), from(speaker))
             }

@@ -11,28 +11,28 @@ use crate::layout::{BACKEND_PORT, Family, Host, Layout};
 const NODES_FILE: &str = "nodes.yaml";
 /// The endpoints of the default service.
 const ENDPOINTS_FILE: &str = "web-endpoints.yaml";
-/// All objects of a lab are equally old, in every run.
+/// Creation time of all objects of a lab, the same in every run.
 const CREATED: &str = "2025-01-01T00:00:00Z";
 
 /// Names and texts of the manifests that every lab starts with.
 pub(super) fn all(layout: &Layout, services: u16, values: &str) -> [(&'static str, String); 4] {
-    let everybody: Vec<&str> = layout.nodes().map(|node| node.name.as_str()).collect();
+    let all_nodes: Vec<&str> = layout.nodes().map(|node| node.name.as_str()).collect();
     let (nodes_file, nodes) = nodes(layout, &BTreeSet::new());
     [
         ("values.yaml", values.to_owned()),
         (nodes_file, nodes),
         ("web.yaml", documents_of(services, |number| service(number, layout.family()))),
-        (ENDPOINTS_FILE, documents_of(services, |number| endpoint_slices(number, layout, &everybody))),
+        (ENDPOINTS_FILE, documents_of(services, |number| endpoint_slices(number, layout, &all_nodes))),
     ]
 }
 
-/// Name and text of the manifest that makes the endpoints of all those services those of `names`.
+/// Name and text of the manifest that puts the endpoints of the initial Services on the nodes `names`.
 ///
 /// # Errors
 /// [`Error::Refused`] for a name that is no node.
 pub(super) fn endpoints_on(layout: &Layout, services: u16, names: &[&str]) -> Result<(&'static str, String), Error> {
-    if let Some(stranger) = names.iter().find(|name| layout.node(name).is_none()) {
-        return Err(Error::Refused { reason: format!("there is no node {stranger}") });
+    if let Some(unknown) = names.iter().find(|name| layout.node(name).is_none()) {
+        return Err(Error::Refused { reason: format!("there is no node {unknown}") });
     }
     Ok((ENDPOINTS_FILE, documents_of(services, |number| endpoint_slices(number, layout, names))))
 }
@@ -86,8 +86,7 @@ spec:
     )
 }
 
-/// Name and text of the manifest of all nodes. Those of `drained` are cordoned, and what runs there is to leave: the way
-/// of `kubectl drain` and of a taint.
+/// Name and text of the manifest of all nodes. The nodes in `drained` are cordoned and have a NoExecute taint.
 pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static str, String) {
     let mut text = String::new();
     for node in layout.nodes() {
@@ -171,7 +170,7 @@ fn endpoint_slice(nodes: &[&Host], service: &str, suffix: &str, address_type: &s
     text
 }
 
-/// Strings as a YAML list's inside: an address with colons must be quoted.
+/// Strings as the elements of a YAML flow sequence; an address with colons must be quoted.
 fn quoted(words: &[impl AsRef<str>]) -> String {
     words.iter().map(|word| format!("\"{}\"", word.as_ref())).collect::<Vec<_>>().join(", ")
 }

@@ -1,7 +1,7 @@
 //! Faults of the nodes of a running lab: crash, pause, stop and start; cut its cable, take its carrier, its
 //! interface's name or hardware address; drain it. Each fault has its repair.
 //!
-//! One at a time: two faults never interleave. What is done is remembered until it is mended.
+//! Faults are injected one at a time, and each is remembered until it is repaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::layout::{Host, INTERFACE, Mac, SWITCH};
 use crate::protocol::{Carrier, Exit};
 
-/// The faults that are not mended yet, but for those of processes, which `Processes` knows.
+/// The faults that are not repaired yet, except for those of processes, which `Processes` tracks.
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     cables: Cables,
@@ -51,8 +51,8 @@ impl ActiveFaults {
 // === impl Supervisor ===
 
 impl Supervisor {
-    /// Crashes a node: its port at the switch goes down, then everything on it is killed. In this order, so that
-    /// nothing of the dying processes (a TCP reset, a farewell) gets out.
+    /// Crashes a node: its port at the switch goes down, then everything on it is killed. In this order, so that nothing of the
+    /// dying processes (a TCP reset, a leave message) gets out.
     pub(super) async fn kill_node(&self, node: &str) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         self.machine(node)?;
@@ -62,23 +62,23 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Brings a node back from whatever was done to it: cable, link, drain, and every process that ran on it. Its
-    /// interface keeps name and hardware address.
+    /// Repairs all faults of a node: cable, link, drain, and every process that ran on it. Its interface keeps name and
+    /// hardware address.
     pub(super) async fn heal_node(&self, node: &str) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         let host = self.machine(node)?;
-        self.mend(&[host]).await?;
+        self.repair(&[host]).await?;
         self.events.fault(format!("{node} is back: link up, processes run")).await;
         Ok(())
     }
 
-    /// Mends all hosts.
+    /// Repairs all hosts.
     pub(super) async fn heal_all(&self) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         self.change_cables(|cables| *cables = Cables::default()).await?;
         let hosts: Vec<&Host> = self.layout.hosts().iter().collect();
-        self.mend(&hosts).await?;
-        self.events.fault("everything is mended".to_owned()).await;
+        self.repair(&hosts).await?;
+        self.events.fault("all faults are repaired".to_owned()).await;
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl Supervisor {
         self.start_again(daemons::CONTROLLER).await
     }
 
-    /// Stops a node's speaker where it is, or lets it go on.
+    /// Freezes or resumes a node's speaker.
     pub(super) async fn pause_speaker(&self, node: &str, paused: bool) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         self.node(node)?;
@@ -208,7 +208,7 @@ impl Supervisor {
         let interface = self.active.lock().interface(node).to_owned();
         self.runner.ip_batch(node, &format!("link set dev {interface} address {mac}\n")).await?;
         self.active.lock().macs.insert(node.to_owned(), mac);
-        // Of its own addresses the kernel tells others in one frame, which may get lost like any other.
+        // The kernel announces the node's own addresses in a single frame, which may get lost; so the others' entries are deleted.
         for other in self.layout.hosts().iter().filter(|other| other.name != node) {
             let theirs = self.active.lock().interface(&other.name).to_owned();
             for address in &host.addresses {
@@ -224,17 +224,17 @@ impl Supervisor {
         let _one_at_a_time = self.one_fault.lock().await;
         self.needs_own_objects()?;
         self.node(node)?;
-        let mut wanted = self.active.lock().drained.clone();
-        let changed = if drained { wanted.insert(node.to_owned()) } else { wanted.remove(node) };
+        let mut desired = self.active.lock().drained.clone();
+        let changed = if drained { desired.insert(node.to_owned()) } else { desired.remove(node) };
         if changed {
-            self.tell_drained(wanted).await?;
+            self.apply_drained(desired).await?;
             let what = if drained { "is drained" } else { "is in use again" };
             self.events.fault(format!("{node} {what}")).await;
         }
         Ok(())
     }
 
-    async fn tell_drained(&self, drained: BTreeSet<String>) -> Result<(), Error> {
+    async fn apply_drained(&self, drained: BTreeSet<String>) -> Result<(), Error> {
         let (name, text) = defaults::nodes(&self.layout, &drained);
         self.store.apply(name, &text).await?;
         self.active.lock().drained = drained;
@@ -242,25 +242,25 @@ impl Supervisor {
     }
 
     async fn change_cables(&self, change: impl FnOnce(&mut Cables)) -> Result<(), Error> {
-        let mut wanted = self.active.lock().cables.clone();
-        change(&mut wanted);
-        self.runner.nft(SWITCH, &wanted.rules()).await?;
-        self.active.lock().cables = wanted;
+        let mut desired = self.active.lock().cables.clone();
+        change(&mut desired);
+        self.runner.nft(SWITCH, &desired.rules()).await?;
+        self.active.lock().cables = desired;
         Ok(())
     }
 
-    async fn mend(&self, hosts: &[&Host]) -> Result<(), Error> {
-        self.change_cables(|cables| hosts.iter().for_each(|host| cables.mend(&host.name))).await?;
+    async fn repair(&self, hosts: &[&Host]) -> Result<(), Error> {
+        self.change_cables(|cables| hosts.iter().for_each(|host| cables.repair(&host.name))).await?;
         let mut drained = self.active.lock().drained.clone();
         let before = drained.len();
         drained.retain(|name| hosts.iter().all(|host| host.name != *name));
         if drained.len() != before {
-            self.tell_drained(drained).await?;
+            self.apply_drained(drained).await?;
         }
         for host in hosts {
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
             let specs = self.processes.in_place(&host.name);
-            // Nothing is remembered through a crash.
+            // A crashed node boots with an empty neighbour table.
             if specs.iter().any(|spec| !running(&spec.name)) {
                 self.runner.ip_batch(&host.name, "neigh flush all\n").await?;
             }
@@ -282,7 +282,7 @@ impl Supervisor {
         self.runner.ip_batch(SWITCH, &format!("link set {host} {state}\n")).await
     }
 
-    /// Addresses and routes, after the interface or its carrier was away.
+    /// Restores addresses and routes after the interface or its carrier was down.
     async fn set_up(&self, host: &Host) -> Result<(), Error> {
         let interface = self.active.lock().interface(&host.name).to_owned();
         self.runner.ip_batch(&host.name, &topology::host_script(host, &self.layout, &interface)).await

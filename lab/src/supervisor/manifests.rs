@@ -20,7 +20,7 @@ impl Manifests {
     /// Writes or replaces a manifest; readers see the old text or the new one.
     pub(super) fn apply(&self, name: &str, text: &str) -> Result<(), Error> {
         let path = self.inside(name)?;
-        // No suffix of a manifest: the half-written file is not read.
+        // The temporary file has no manifest suffix, so it is not read while half written.
         let temporary = path.with_extension("new");
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder).map_err(system(format!("make the folder of {name}")))?;

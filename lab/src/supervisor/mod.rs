@@ -53,10 +53,10 @@ use crate::namespaces::{SOURCE_FOLDER, stream_to_lab_up};
 use crate::options::default_values;
 use crate::protocol::{Event, Fault, HostState, Reply, Request, Setup, State};
 
-/// Timeout until every node's rules match new endpoints, the bound of a hang.
+/// Timeout until every node's rules match new endpoints; only a hang reaches it.
 const RULES_DEADLINE: Duration = Duration::from_secs(20);
 
-/// A lab at work.
+/// State of a running lab.
 struct Supervisor {
     setup: Setup,
     init_pid: u32,
@@ -69,9 +69,9 @@ struct Supervisor {
     objects: Arc<Mutex<Objects>>,
     /// Objects from which every node's proxy rules were made.
     applied: watch::Receiver<Objects>,
-    /// Held while a fault is made.
+    /// Held while a fault is injected.
     one_fault: tokio::sync::Mutex<()>,
-    /// The faults that are not mended yet.
+    /// The faults that are not repaired yet.
     active: Mutex<ActiveFaults>,
     end: CancellationToken,
 }
@@ -96,7 +96,7 @@ async fn serve(init_pid: u32) -> Result<u8, Error> {
     let events = Arc::new(Events::new(writer));
     let mut reader = BufReader::new(reader);
     let mut line = String::new();
-    reader.read_line(&mut line).await.map_err(system("hear what to make"))?;
+    reader.read_line(&mut line).await.map_err(system("read the setup from `lab up`"))?;
     let setup: Setup = serde_json::from_str(&line)?;
 
     let result = tokio::select! {
@@ -113,7 +113,7 @@ async fn serve(init_pid: u32) -> Result<u8, Error> {
     }
 }
 
-/// Returns when `lab up` has ended or wants the lab to: it says nothing after the setup.
+/// Returns when `lab up` closes its stream, on which it sends nothing after the setup.
 async fn lab_up_ended(mut stream: BufReader<OwnedReadHalf>) {
     let mut line = String::new();
     while stream.read_line(&mut line).await.is_ok_and(|count| count > 0) {
@@ -128,7 +128,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
         Some(_) => Layout::for_cluster(options.nodes, options.family),
     };
     let layout = layout.with_routers(&options.routers);
-    // MetalLB's speakers distribute none.
+    // MetalLB's speakers do not distribute pod routes.
     let layout = layout.with_learned_routes(match &setup.cluster {
         None => options.routes,
         Some(cluster) => cluster.metallb.is_none().then_some(RouteMode::Mesh),
@@ -163,7 +163,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     }
 }
 
-/// The network, the API server where one is wanted, and the objects that a lab starts with.
+/// Builds the network, starts the API server if requested, and applies the initial objects.
 async fn build(setup: &Setup, layout: &Layout, runner: &Runner, events: &Events) -> Result<ObjectStore, Error> {
     events.progress(&format!("connecting {} nodes, a gateway and a client", setup.options.nodes)).await;
     let uplink = if setup.kubernetes.is_some() || setup.cluster.is_some() { Uplink::ApiServer } else { Uplink::None };
@@ -192,23 +192,23 @@ async fn build(setup: &Setup, layout: &Layout, runner: &Runner, events: &Events)
 
 /// Serves the control socket; requests run concurrently.
 async fn accept(supervisor: Arc<Supervisor>, listener: UnixListener) -> Result<(), Error> {
-    let mut conversations = JoinSet::new();
+    let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let (stream, _) = accepted.map_err(system("accept a control connection"))?;
                 // The address is open to every user of the machine.
                 if stream.peer_cred().is_ok_and(|peer| peer.uid() == geteuid().as_raw()) {
-                    conversations.spawn(converse(Arc::clone(&supervisor), stream));
+                    connections.spawn(serve_connection(Arc::clone(&supervisor), stream));
                 }
             }
-            Some(_) = conversations.join_next() => {}
+            Some(_) = connections.join_next() => {}
         }
     }
 }
 
 /// One request, one reply. A caller that hangs up early gets none; what it asked for is done all the same.
-async fn converse(supervisor: Arc<Supervisor>, stream: UnixStream) {
+async fn serve_connection(supervisor: Arc<Supervisor>, stream: UnixStream) {
     let (reader, mut writer) = stream.into_split();
     let mut line = String::new();
     if !BufReader::new(reader).read_line(&mut line).await.is_ok_and(|count| count > 0) {
@@ -232,7 +232,7 @@ async fn converse(supervisor: Arc<Supervisor>, stream: UnixStream) {
 // === impl Supervisor ===
 
 impl Supervisor {
-    /// Starts the processes and says that the lab is up; never returns when that works.
+    /// Starts the processes and emits [`Event::Ready`]; returns only on failure.
     async fn start_everything(&self) -> Result<(), Error> {
         for spec in routers::specs(&self.layout)? {
             self.processes.start(spec).await?;
@@ -311,17 +311,17 @@ impl Supervisor {
         Ok(Reply::Done)
     }
 
-    /// Moves the endpoints of the services that the lab started with, and waits until every node's rules say so.
+    /// Moves the endpoints of the initial Services, and waits until every node's rules match.
     async fn endpoints_on(&self, nodes: &[String]) -> Result<(), Error> {
         self.needs_own_objects()?;
         let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
         let (name, text) = defaults::endpoints_on(&self.layout, self.setup.options.services, &names)?;
         self.store.apply(name, &text).await?;
-        let wanted: BTreeSet<String> = nodes.iter().cloned().collect();
+        let desired: BTreeSet<String> = nodes.iter().cloned().collect();
         let mut applied = self.applied.clone();
         let followed = applied.wait_for(|objects| {
             defaults::service_keys(self.setup.options.services)
-                .all(|key| proxy::endpoints_are_on(objects, &key, &wanted))
+                .all(|key| proxy::endpoints_are_on(objects, &key, &desired))
         });
         let waited = timeout(RULES_DEADLINE, followed).await;
         let what = || "every node's rules follow from the endpoints".to_owned();
@@ -329,7 +329,7 @@ impl Supervisor {
         waited.map(drop).map_err(|_elapsed| Error::TimedOut { what: what(), after: RULES_DEADLINE })
     }
 
-    /// Refuses what only a lab can do whose Nodes and endpoints are its own manifests.
+    /// Refuses an operation in a cluster, where Nodes and endpoints are not the lab's own manifests.
     fn needs_own_objects(&self) -> Result<(), Error> {
         match self.setup.cluster {
             None => Ok(()),

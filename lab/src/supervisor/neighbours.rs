@@ -11,10 +11,10 @@ use crate::error::{Error, system};
 use crate::layout::{INTERFACE, Mac};
 use crate::namespaces::netns;
 
-/// The kernel asks again after one second; an answer to the second question still counts.
+/// Timeout of an address resolution. The kernel repeats its request after one second; an answer to that still counts.
 const RESOLUTION: Duration = Duration::from_millis(1500);
-/// Between two looks at an entry that is being resolved.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Polling interval for an entry that is being resolved.
+const POLL: Duration = Duration::from_millis(5);
 /// Discard (RFC 863): the packet is only there to make the kernel ask.
 const DISCARD_PORT: u16 = 9;
 
@@ -25,7 +25,7 @@ pub(super) async fn entry(runner: &Runner, place: &str, address: IpAddr) -> Resu
     Ok(rows.iter().find_map(|row| row.get("lladdr")?.as_str()?.parse().ok()))
 }
 
-/// Makes `place` ask for `address` before it sends there again.
+/// Deletes the neighbour entry of `place` for `address`.
 pub(super) async fn forget(runner: &Runner, place: &str, interface: &str, address: IpAddr) {
     // An entry that is not there need not be deleted.
     runner.ip_batch(place, &format!("neigh del {address} dev {interface}\n")).await.ok();
@@ -40,7 +40,7 @@ pub(super) async fn resolve(runner: &Runner, place: &str, address: IpAddr) -> Re
             if let Some(mac) = entry(runner, place, address).await? {
                 return Ok(Some(mac));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL).await;
         }
     };
     timeout(RESOLUTION, resolved).await.unwrap_or(Ok(None))

@@ -1,7 +1,7 @@
 //! The long-running processes of a lab: started on their host, monitored, stopped, started again.
 //!
-//! Each has a name, a place and a log. A process that ends without having been asked to is an event, not a restart:
-//! who drives the lab decides.
+//! Each has a name, a place and a log. A process that exits unexpectedly is reported by an event, not restarted: that is up to
+//! the user of the lab.
 //!
 //! The log of a speaker goes through a pipe and another process into its file, as a container runtime has it.
 
@@ -28,7 +28,7 @@ use crate::error::{Error, system};
 use crate::namespaces::{LOG_FOLDER, netns};
 use crate::protocol::{Event, ProcessState};
 
-/// Timeout of an orderly shutdown, the bound of a hang, far above any daemon's own deadline.
+/// Timeout of an orderly shutdown, far above any daemon's own deadline; only a hang reaches it.
 const END_DEADLINE: Duration = Duration::from_secs(30);
 /// Time for the rest of a log after the end of its process.
 const LOG_DEADLINE: Duration = Duration::from_secs(1);
@@ -52,21 +52,21 @@ pub(super) struct Spec {
 /// Phase of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// It runs.
+    /// The process runs.
     Running {
-        /// Its process id in the lab.
+        /// Process ID inside the lab.
         pid: u32,
     },
-    /// It ended.
+    /// The process has exited.
     Ended {
         /// Exit status.
         status: ExitStatus,
     },
 }
 
-/// Whether the end of a process is news.
+/// Whether a process is expected to run or to exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Expectation {
     Runs,
     AskedToEnd,
 }
@@ -76,12 +76,12 @@ enum Fate {
 struct Entry {
     spec: Spec,
     phase: watch::Receiver<Phase>,
-    fate: Fate,
+    expectation: Expectation,
     /// Stopped by SIGSTOP.
     paused: bool,
 }
 
-/// All of them.
+/// The supervised processes of a lab.
 #[derive(Debug)]
 pub(super) struct Processes {
     runner: Runner,
@@ -131,18 +131,18 @@ impl Processes {
             .map_err(system(format!("start {name}")))?;
         let pid = child.id().unwrap_or_default();
         let (sender, phase) = watch::channel(Phase::Running { pid });
-        self.table.lock().insert(name.clone(), Entry { spec, phase, fate: Fate::Runs, paused: false });
+        self.table.lock().insert(name.clone(), Entry { spec, phase, expectation: Expectation::Runs, paused: false });
         self.events.emit(Event::Started { process: name.clone(), pid }).await;
 
         let (table, events) = (Arc::clone(&self.table), Arc::clone(&self.events));
-        // Owns the child; waits for its end, which the kernel keeps for it.
+        // This task owns the child and reaps it.
         self.watchers.spawn(async move {
             let Ok(status) = child.wait().await else { return };
             if let Some(mut reader) = reader {
-                // What it wrote last is in the log when its end is known, unless somebody has stopped the reader.
+                // Complete the log before the exit is reported, unless a fault has stopped the reader.
                 timeout(LOG_DEADLINE, reader.wait()).await.ok();
             }
-            let asked = table.lock().get(&name).is_some_and(|entry| entry.fate == Fate::AskedToEnd);
+            let asked = table.lock().get(&name).is_some_and(|entry| entry.expectation == Expectation::AskedToEnd);
             sender.send_replace(Phase::Ended { status });
             events.emit(Event::Ended { process: name, status: status.to_string(), asked }).await;
         });
@@ -165,7 +165,7 @@ impl Processes {
             .map_err(|_elapsed| Error::TimedOut { what: format!("{name} ends after {signal}"), after: END_DEADLINE })?
     }
 
-    /// Stops a running process where it is (SIGSTOP), or lets it go on (SIGCONT). Both may be done twice.
+    /// Freezes (SIGSTOP) or resumes (SIGCONT) a running process. Both are idempotent.
     pub(super) fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
         let mut table = self.table.lock();
         let Some(entry) = table.get_mut(name) else {
@@ -191,8 +191,8 @@ impl Processes {
         for name in &names {
             self.expect_end(name);
         }
-        let namespace = fs::metadata(netns(place)).map_err(system(format!("look at the namespace of {place}")))?;
-        // A process may fork between the look and the signal: until none is left.
+        let namespace = fs::metadata(netns(place)).map_err(system(format!("stat the namespace of {place}")))?;
+        // A process may fork between the scan and the signal, so repeat until none is left.
         while kill_members(&namespace) > 0 {
             tokio::time::sleep(DEATH_POLL).await;
         }
@@ -217,7 +217,7 @@ impl Processes {
         self.table.lock().get(name).map(|entry| entry.phase.borrow().clone())
     }
 
-    /// All of them, for display.
+    /// The states of all processes, for display.
     pub(super) fn states(&self) -> Vec<ProcessState> {
         let table = self.table.lock();
         let state = |entry: &Entry| {
@@ -242,7 +242,7 @@ impl Processes {
     fn expect_end(&self, name: &str) -> Option<Phase> {
         let mut table = self.table.lock();
         let entry = table.get_mut(name)?;
-        entry.fate = Fate::AskedToEnd;
+        entry.expectation = Expectation::AskedToEnd;
         Some(entry.phase.borrow().clone())
     }
 
@@ -268,7 +268,7 @@ fn log_path(name: &str) -> PathBuf {
     Path::new(LOG_FOLDER).join(format!("{name}.log"))
 }
 
-/// Sends SIGKILL to every process in a network namespace; how many are there still, dead ones not counted.
+/// Sends SIGKILL to every process in a network namespace; returns how many were still alive.
 fn kill_members(namespace: &fs::Metadata) -> usize {
     use std::os::unix::fs::MetadataExt;
     let Ok(processes) = fs::read_dir("/proc") else { return 0 };

@@ -26,7 +26,7 @@ const FRR_CRASHES: &str = "/var/tmp/frr";
 const BFD_INTERVAL_MS: u16 = 50;
 const BFD_MULTIPLIER: u8 = 3;
 
-/// Writes the configuration of every router, and says which processes it is made of.
+/// Writes the configuration of every router, and returns the specifications of its processes.
 ///
 /// # Errors
 /// A file could not be written.
@@ -63,7 +63,7 @@ fn write(path: &Path, text: &str) -> Result<(), Error> {
 
 fn router_id(host: &Host) -> IpAddr {
     let v4 = host.addresses.iter().find(|address| address.is_ipv4());
-    // A lab of IPv6 alone has no address that could stand in; the number of the host's last one does.
+    // An IPv6-only lab has no IPv4 address, so the ID is derived from the host's hardware address.
     v4.copied().unwrap_or_else(|| IpAddr::from([10, 255, 0, *host.mac.0.last().unwrap_or(&1)]))
 }
 
@@ -86,8 +86,8 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
     };
     let control = folder.join("bfdd.sock").to_string_lossy().into_owned();
     write(&folder.join("vtysh.conf"), "")?;
-    // One after the other, as FRR's own scripts start them: who finds no zebra tries again after 10 s, and what bgpd asks of a
-    // bfdd that is not there yet is lost for good.
+    // Start them in order, as FRR's own scripts do: a daemon that finds no zebra retries only after 10 s, and bgpd's requests
+    // to a bfdd that does not run yet are lost.
     let zebra = format!("[ -S {} ]", folder.join("zserv").display());
     let clients = format!("vtysh --vty_socket {} -d zebra -c 'show zebra client summary'", folder.display());
     let daemons = vec![
@@ -99,7 +99,7 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
     Ok(daemons)
 }
 
-/// FRR's daemons work as a user of their own, who has to read and write there.
+/// Makes the user `frr`, as which FRR's daemons run, the owner of `folder` and its files.
 fn give_to_frr(folder: &Path) -> Result<(), Error> {
     let user = User::from_name("frr").ok().flatten().ok_or_else(|| Error::Refused {
         reason: "there is no user `frr`, as which FRR's daemons work: run `lab/setup.sh bgp`".to_owned(),
@@ -202,8 +202,8 @@ fn bird_configuration(host: &Host, layout: &Layout) -> String {
          }}\n",
         id = router_id(host),
     );
-    // A session carries the family that it runs over: next hops of the other one need agreement on both sides. After a
-    // failure BIRD refuses a peer for a minute and more, unless told otherwise: a node that is back has to be let in.
+    // A session carries the family that it runs over: next hops of the other one need agreement on both sides. After a failure
+    // BIRD by default refuses a peer for a minute or more; a node that is back must be accepted sooner.
     for (number, (lan, prefixes)) in layout.lans().into_iter().zip(layout.advertised()).enumerate() {
         let family = family(lan);
         let accepted = prefixes.iter().map(|prefix| format!("{prefix}+")).collect::<Vec<_>>().join(", ");

@@ -17,7 +17,7 @@ use crate::namespaces;
 /// Whether something in the switch has an address on the LAN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Uplink {
-    /// It only forwards frames.
+    /// The switch only forwards frames.
     None,
     /// The API server has one: nodes reach it over the bridge.
     ApiServer,
@@ -26,7 +26,7 @@ pub(super) enum Uplink {
 /// The interface of a node to its pod.
 const POD_LINK: &str = "pod0";
 
-/// Makes all of it. The supervisor runs in the switch.
+/// Builds the network. The supervisor runs in the switch.
 pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> Result<(), Error> {
     set(&["net/ipv6/conf/all/disable_ipv6=0", "net/ipv6/conf/default/accept_dad=0"])?;
     for host in layout.hosts() {
@@ -87,7 +87,7 @@ fn switch_script(layout: &Layout, uplink: Uplink) -> String {
     script
 }
 
-/// Script that sets a host's addresses and routes. It can be run again after the interface was away.
+/// Script that sets a host's addresses and routes. It can be run again after the interface was down.
 pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> String {
     let mut script = String::from("link set lo up\n");
     writeln!(script, "link set {interface} up").ok();
@@ -130,7 +130,7 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
     script
 }
 
-/// Gives an interface an address on the LAN. Addresses are unique here, so duplicate address detection would only take time (RFC 4862, 5.4).
+/// Gives an interface an address on the LAN, without duplicate address detection (RFC 4862, 5.4): addresses are unique here.
 fn addr(address: IpAddr, interface: &str) -> String {
     let options = if address.is_ipv4() { "broadcast + " } else { "nodad " };
     format!("addr replace {address}/{} {options}dev {interface}", lan_prefix(address))

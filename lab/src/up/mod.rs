@@ -89,7 +89,7 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
         Api::Directory => None,
         Api::Kube => Some(apiserver::available()?.ok_or(Missing::Kubernetes)?),
     };
-    let cluster = up.cluster.as_ref().map(|wanted| cluster_setup(&up.name, wanted, folder)).transpose()?;
+    let cluster = up.cluster.as_ref().map(|requested| cluster_setup(&up.name, requested, folder)).transpose()?;
     cluster::sweep(&up.name);
     // Dropped last: it waits until the control groups are gone.
     let _cleanup = cluster.as_ref().map(|cluster| Cleanup::start("remove-cgroups", &cluster.cgroup)).transpose()?;
@@ -109,17 +109,17 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
     runtime.block_on(follow(listener, lab, setup, up))
 }
 
-fn cluster_setup(name: &str, wanted: &cluster::Options, folder: &Path) -> Result<cluster::Setup, Error> {
+fn cluster_setup(name: &str, requested: &cluster::Options, folder: &Path) -> Result<cluster::Setup, Error> {
     let image =
-        wanted.image.as_ref().map(|image| image.canonicalize().map_err(system(format!("find {}", image.display()))));
+        requested.image.as_ref().map(|image| image.canonicalize().map_err(system(format!("find {}", image.display()))));
     Ok(cluster::Setup {
         programs: apiserver::cluster_programs()?.ok_or(Missing::Cluster)?,
         helm: apiserver::helm()?.ok_or(Missing::Cluster)?,
-        proxy: wanted.proxy,
+        proxy: requested.proxy,
         cgroup: cluster::unique_name(name),
         image: image.transpose()?,
         binaries: Binaries::in_folder(folder)?,
-        metallb: if wanted.metallb { Some(apiserver::metallb()?.ok_or(Missing::Cluster)?) } else { None },
+        metallb: if requested.metallb { Some(apiserver::metallb()?.ok_or(Missing::Cluster)?) } else { None },
     })
 }
 
@@ -131,7 +131,7 @@ async fn follow(listener: UnixListener, lab: PathBuf, setup: Setup, up: &UpOptio
     let (mut process, stream) = start_namespaces(listener, &lab)?;
     let (reader, mut writer) = stream.into_split();
     let line = serde_json::to_string(&setup)? + "\n";
-    writer.write_all(line.as_bytes()).await.map_err(system("tell the supervisor what to make"))?;
+    writer.write_all(line.as_bytes()).await.map_err(system("send the setup to the supervisor"))?;
 
     let mut lines = BufReader::new(reader).lines();
     let mut failure = None;
@@ -151,7 +151,7 @@ async fn follow(listener: UnixListener, lab: PathBuf, setup: Setup, up: &UpOptio
             }
         }
     };
-    // The end of the stream is the supervisor's order to end.
+    // Closing the stream makes the supervisor exit.
     drop(writer);
     drop(lines);
     let status = end_of(&mut process).await?;
@@ -165,8 +165,8 @@ async fn follow(listener: UnixListener, lab: PathBuf, setup: Setup, up: &UpOptio
     }
 }
 
-/// Starts the process that makes the lab's namespaces and writes its user ids. Blocking, for a moment; nothing else goes on yet.
-/// In the runtime's context and on the main thread, whose end is what that process's death signal follows.
+/// Starts the process that makes the lab's namespaces and writes its user IDs. Blocks briefly, while nothing else runs yet.
+/// Must be called in the runtime's context and on the main thread, whose exit triggers that process's parent-death signal.
 fn start_namespaces(listener: UnixListener, lab: &PathBuf) -> Result<(Child, tokio::net::UnixStream), Error> {
     let (mut ours, theirs) = UnixStream::pair().map_err(system("make the stream to the supervisor"))?;
     let process = Command::new(lab)
@@ -221,7 +221,7 @@ impl Shutdown {
         })
     }
 
-    /// Returns when one of them has happened. Cancel-safe: each is a state, not a message.
+    /// Returns when a shutdown is requested. Cancel-safe: each source is a state, not a message.
     async fn requested(&mut self) {
         let closed = async {
             match &mut self.stdin {

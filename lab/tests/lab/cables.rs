@@ -21,9 +21,9 @@ fn answerers(lab: &Lab, from: &str, node: &str) -> Vec<BTreeSet<String>> {
 /// Waits until exactly these answer in both families.
 fn expect(lab: &Lab, from: &str, node: &str, who: &[&str]) {
     let who: BTreeSet<String> = who.iter().map(|&name| name.to_owned()).collect();
-    let wanted = [who.clone(), who];
-    let what = format!("{wanted:?} answer {from} for {node}");
-    lab.wait_for(&what, |lab| (answerers(lab, from, node) == wanted).then_some(())).unwrap();
+    let expected = [who.clone(), who];
+    let what = format!("{expected:?} answer {from} for {node}");
+    lab.wait_for(&what, |lab| (answerers(lab, from, node) == expected).then_some(())).unwrap();
 }
 
 fn state_of(lab: &Lab, host: &str) -> HostState {
@@ -35,7 +35,7 @@ fn has_carrier(lab: &Lab, host: &str) -> bool {
 }
 
 #[test]
-fn a_cut_node_hears_and_is_heard_by_nobody_though_its_carrier_stays() {
+fn a_cut_node_neither_sends_nor_receives_though_its_carrier_stays() {
     let Some(lab) = lab_of(Family::Dual, 2) else { return };
     expect(&lab, "client", "node-1", &["node-1"]);
     lab.cut("node-1").unwrap();
@@ -56,7 +56,7 @@ fn a_cut_node_hears_and_is_heard_by_nobody_though_its_carrier_stays() {
 }
 
 #[test]
-fn parts_of_a_partition_hear_themselves_and_those_who_are_in_none() {
+fn hosts_in_a_partition_reach_their_own_group_and_hosts_in_no_group() {
     let Some(lab) = lab_of(Family::Dual, 3) else { return };
     lab.partition(&[vec!["node-1", "client"], vec!["node-2", "gateway"]]).unwrap();
     expect(&lab, "client", "node-1", &["node-1"]);
@@ -81,7 +81,7 @@ fn loss_takes_its_share_of_frames_everywhere_or_at_one_host() {
     lab.heal("node-1").unwrap();
     expect(&lab, "client", "node-1", &["node-1"]);
 
-    // Half of the questions and half of the answers: of hundreds, some come through and most do not.
+    // Half of the requests and half of the answers are lost: of hundreds, some come through and most do not.
     lab.lose(50, None).unwrap();
     let all: Vec<IpAddr> = ["node-1", "node-2"].iter().flat_map(|node| addresses(&lab, node)).collect();
     let count = |lab: &Lab| -> u32 {
@@ -129,7 +129,7 @@ fn an_interface_changes_its_name_and_its_hardware_address_and_works() {
 }
 
 #[test]
-fn every_host_that_answers_is_heard_and_the_askers_own_table_stays_as_it_is() {
+fn all_answers_are_collected_and_the_neighbour_table_stays_as_it_is() {
     let Some(lab) = lab(3) else { return };
     let shared: IpAddr = "10.10.77.77".parse().unwrap();
     for node in ["node-1", "node-3"] {

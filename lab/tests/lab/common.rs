@@ -15,7 +15,7 @@ pub(crate) fn lab(nodes: u8) -> Option<Lab> {
     can_run().then(|| Lab::up(Options { nodes, no_daemons: true, ..Options::default() }).unwrap())
 }
 
-/// The same with other families.
+/// A lab without daemons, with these address families.
 pub(crate) fn lab_of(family: Family, nodes: u8) -> Option<Lab> {
     can_run().then(|| Lab::up(Options { nodes, family, no_daemons: true, ..Options::default() }).unwrap())
 }
@@ -62,11 +62,11 @@ pub(crate) fn sleepers(lab: &Lab) -> usize {
     run(lab, "switch", &["sh", "-c", "cat /proc/[0-9]*/comm"]).unwrap_or_default().matches("sleep").count()
 }
 
-/// Looks until `condition` holds; for what no lab can be asked about any more.
+/// Polls until `condition` holds; for use when the lab is gone.
 pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let began = now();
     while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(30), "waited in vain until {what}");
+        assert!(began.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
         pause();
     }
 }
@@ -84,7 +84,7 @@ fn pause() {
 /// Processes, namespaces and socket of a lab, as seen from outside.
 #[derive(Debug)]
 pub(crate) struct Footprint {
-    /// The four processes that hold a lab, outermost first: `lab up`, cradle, init, supervisor.
+    /// The four processes that hold a lab, outermost first: `lab up`, `make-namespaces`, `init`, `supervise`.
     pub(crate) chain: [u32; 4],
     processes: BTreeSet<u32>,
     network_namespaces: BTreeSet<PathBuf>,
@@ -98,11 +98,11 @@ impl Footprint {
         let mut processes: BTreeSet<u32> =
             all_processes().filter(|pid| namespace(*pid, "pid").as_ref() == Some(&pid_namespace)).collect();
         let network_namespaces = processes.iter().filter_map(|pid| namespace(*pid, "net")).collect();
-        let cradle = parent(state.init_pid).unwrap();
+        let make_namespaces = parent(state.init_pid).unwrap();
         let supervisor = processes.iter().copied().find(|pid| parent(*pid) == Some(state.init_pid)).unwrap();
-        processes.extend([cradle, state.holder_pid]);
+        processes.extend([make_namespaces, state.holder_pid]);
         Self {
-            chain: [state.holder_pid, cradle, state.init_pid, supervisor],
+            chain: [state.holder_pid, make_namespaces, state.init_pid, supervisor],
             processes,
             network_namespaces,
             socket: format!("/{}", lab.name()),

@@ -16,7 +16,7 @@ fn probe(lab: &Lab) -> Probe {
 }
 
 #[test]
-fn a_connection_lasts_until_its_address_moves_and_a_crash_of_the_owner_is_told_apart() {
+fn a_connection_lasts_until_its_address_moves_and_a_reset_by_a_crash_is_unavoidable() {
     let Some(lab) = lab(3) else { return };
     assign(&lab, VIP);
     lab.endpoints_on(&["node-3"]).unwrap();

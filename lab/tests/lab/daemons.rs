@@ -85,7 +85,7 @@ fn daemons_are_started_with_their_flags_stopped_restarted_and_healed() {
 }
 
 #[test]
-fn a_paused_speaker_stands_still_until_it_is_let_go_on_or_told_to_end() {
+fn a_paused_speaker_stays_frozen_until_it_is_resumed_or_stopped() {
     if !can_run() {
         return;
     }
@@ -108,7 +108,7 @@ fn a_paused_speaker_stands_still_until_it_is_let_go_on_or_told_to_end() {
     assert_eq!(phase(), "running");
 
     lab.pause("node-1").unwrap();
-    assert_eq!(lab.stop("node-1").unwrap().code, Some(3), "it hears of the signal");
+    assert_eq!(lab.stop("node-1").unwrap().code, Some(3), "it receives the signal");
     assert!(matches!(lab.pause("node-1"), Err(Error::Refused { .. })), "it does not run");
     lab.pause("node-2").unwrap();
     lab.heal("node-2").unwrap();
@@ -133,7 +133,7 @@ fn speakers_are_started_with_the_profile_that_was_asked_for() {
 }
 
 #[test]
-fn a_daemon_that_dies_by_itself_is_told_of_and_not_restarted() {
+fn a_daemon_that_dies_by_itself_is_reported_and_not_restarted() {
     if !can_run() {
         return;
     }
@@ -141,7 +141,7 @@ fn a_daemon_that_dies_by_itself_is_told_of_and_not_restarted() {
     let lab = lab_with_stand_ins(folder.path());
     let pid = pid_of(&lab, "speaker-node-1").unwrap().to_string();
     assert!(lab.exec("switch", &["sh", "-c", &format!("kill -9 {pid}")]).unwrap().status.success());
-    lab.wait_for("its death is told of", |lab| {
+    lab.wait_for("its death is reported", |lab| {
         lab.history()
             .into_iter()
             .find(|event| matches!(event, Event::Ended { process, asked: false, .. } if process == "speaker-node-1"))

@@ -51,7 +51,7 @@ fn a_crash_takes_the_link_and_every_process_and_healing_brings_both_back() {
     assert!(!link_is_up(&lab));
     assert_eq!(pid_of(&lab, "backend-node-1"), None);
     assert_eq!(pid_of(&lab, "backend-node-2"), other, "others are left alone");
-    assert!(!guest.wait().unwrap().success(), "whoever started it");
+    assert!(!guest.wait().unwrap().success(), "processes that the lab did not start are killed too");
     assert_eq!(lab.owner("10.10.0.11".parse().unwrap()).unwrap(), None);
     lab.kill("node-1").unwrap();
 

@@ -72,8 +72,8 @@ fn on_an_api_server_an_address_is_assigned_announced_and_taken_over_from_a_dead_
     kubectl(&lab, &["get", "service/shop"]).unwrap();
     lab.remove("shop.yaml").unwrap();
     assert!(is_gone(&lab, "service/shop"));
-    let tells = |event: &Value| event["reason"] == "IPAllocated" && event["object"]["name"] == "web";
-    eventually("the events are told", || lab.events().unwrap().iter().any(tells));
+    let is_allocation = |event: &Value| event["reason"] == "IPAllocated" && event["object"]["name"] == "web";
+    eventually("the events are written", || lab.events().unwrap().iter().any(is_allocation));
 
     // A refusal of the API server is reported, and a node that is cut off does not reach the API server either.
     let wrong = lab.apply("wrong.yaml", "apiVersion: v1\nkind: Service\nmetadata: {name: x}\nspec: {porst: []}\n");

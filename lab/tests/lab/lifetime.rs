@@ -52,7 +52,7 @@ fn an_interrupt_a_closed_input_and_the_verb_down_all_end_a_lab() {
 }
 
 #[test]
-fn labs_run_side_by_side_and_a_name_is_taken_once() {
+fn labs_run_at_the_same_time_and_a_name_is_taken_once() {
     let (Some(one), Some(two)) = (lab(1), lab(2)) else { return };
     one.kill("node-1").unwrap();
     assert!(two.state().unwrap().hosts.iter().all(|host| host.link_up));

@@ -19,7 +19,7 @@ fn hosts_reach_each_other_and_nodes_reach_every_backend() {
         assert_eq!(lab.client_arp(address).unwrap(), None, "the client was not involved");
         assert_eq!(mac.to_string(), format!("02:00:00:00:00:0{number}"));
     }
-    assert_eq!(lab.owner("10.10.99.99".parse().unwrap()).unwrap(), None, "an address that nobody has");
+    assert_eq!(lab.owner("10.10.99.99".parse().unwrap()).unwrap(), None, "an address that no host has");
     lab.down().unwrap();
 }
 

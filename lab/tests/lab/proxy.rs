@@ -1,4 +1,4 @@
-//! kube-proxy's place: from an address to its endpoints.
+//! Tests of the stand-in for kube-proxy: from an address to its endpoints.
 
 use ferrolb_lab::Error;
 

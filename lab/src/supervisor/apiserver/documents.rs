@@ -1,7 +1,6 @@
-//! A manifest's text as the objects that it stands for.
+//! Parsing of a manifest into Kubernetes objects.
 //!
-//! Values and the ConfigMap's inner text (what an API server has no kind for) become resources, as `ferrolb convert`
-//! makes them.
+//! Values and a legacy configuration, which are no API objects, are converted to resources, as by `ferrolb convert`.
 
 use ferrolb_api::{DEFAULT_NAMESPACE, GROUP};
 use ferrolb_config::{ObjectRef, Problem, legacy, parse};
@@ -14,7 +13,7 @@ use crate::error::Error;
 pub(super) struct Identity {
     pub(super) version: String,
     pub(super) kind: String,
-    /// As it stands there; empty for what is in none, and where the manifest leaves it to the default.
+    /// The namespace in the manifest; empty for cluster-scoped objects, and where the manifest names none.
     pub(super) namespace: String,
     pub(super) name: String,
 }
@@ -22,7 +21,7 @@ pub(super) struct Identity {
 // === impl Identity ===
 
 impl Identity {
-    /// None for what is no object.
+    /// The identity of a document; `None` if it is no Kubernetes object.
     pub(super) fn of(object: &Value) -> Option<Self> {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
         Some(Self {
@@ -33,7 +32,7 @@ impl Identity {
         })
     }
 
-    /// Its namespace, or the default one, for a kind that has namespaces.
+    /// The namespace, or the default one, for a namespaced kind.
     pub(super) fn namespace_or_default(&self) -> &str {
         match self.namespace.as_str() {
             "" if self.version.split('/').next() == Some(GROUP) => DEFAULT_NAMESPACE,
@@ -46,7 +45,7 @@ impl Identity {
 /// The objects of the manifest `name`, in their order.
 ///
 /// # Errors
-/// [`Error::Refused`] for what is not valid YAML, no object, or no good configuration.
+/// [`Error::Refused`] for invalid YAML, an incomplete object, or an invalid configuration.
 pub(super) fn read(text: &str, name: &str) -> Result<Vec<Value>, Error> {
     let mut objects = Vec::new();
     for document in ferrolb_text::yaml::documents(text) {

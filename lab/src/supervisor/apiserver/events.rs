@@ -16,7 +16,7 @@ use crate::error::Error;
 /// The file that `lab events` reads.
 const FILE: &str = "status/events.jsonl";
 
-/// Follows them. A watch that breaks is begun again, with pauses; what it tells twice is written once.
+/// Watches the events and appends them to the file. A broken watch is restarted with backoff; a repeated event is written once.
 pub(super) async fn follow(client: &Client, record: &Manifests) -> Result<Infallible, Error> {
     let mut written = BTreeSet::new();
     let events = watcher(Api::<Event>::all(client.clone()), Config::default()).default_backoff().applied_objects();
@@ -24,7 +24,7 @@ pub(super) async fn follow(client: &Client, record: &Manifests) -> Result<Infall
     loop {
         let event = match events.try_next().await {
             Ok(Some(event)) => event,
-            // The API server is away; the watch comes back with it.
+            // The API server is unreachable; the watch recovers when it is back.
             Err(_away) => continue,
             Ok(None) => std::future::pending().await,
         };
@@ -34,7 +34,7 @@ pub(super) async fn follow(client: &Client, record: &Manifests) -> Result<Infall
     }
 }
 
-/// In the form that a directory's `events.jsonl` has.
+/// An event in the form of a directory's `events.jsonl`.
 fn line(event: &Event) -> Value {
     let object = &event.involved_object;
     let time = event.last_timestamp.as_ref().map(|time| &time.0);

@@ -1,9 +1,8 @@
 //! A real API server in the lab: etcd and kube-apiserver at the switch, with what an installation puts there.
 //!
-//! It listens on an address of the bridge, so that a node reaches it over its own cable and loses it with its link.
-//! The daemons come with the tokens of their ServiceAccounts and may do what the shipped roles allow, no more. A
-//! manifest is applied object by object (server-side apply); its text is kept in the directory of manifests, which here
-//! is only the record of what was applied.
+//! It listens on an address of the bridge, so that a node reaches it over its own cable and loses it with its link. The daemons
+//! use the tokens of their ServiceAccounts and may do only what the shipped roles allow. A manifest is applied object by object
+//! (server-side apply); its text is kept in the directory of manifests, which here is only the record of what was applied.
 
 mod documents;
 mod events;
@@ -38,9 +37,9 @@ const INSTALLATION: [&str; 2] = [
 ];
 /// The programs that run beside the lab's own processes; each has a log.
 const PROGRAMS: [&str; 2] = ["etcd", "kube-apiserver"];
-/// Below this name the directory of manifests has what daemons wrote.
+/// Subfolder of the manifest directory in which daemons write status.
 const STATUS: &str = "status";
-/// The bound of a hang while CRDs come into force.
+/// Timeout until a CRD is established; only a hang reaches it.
 const ESTABLISHED: Duration = Duration::from_secs(60);
 
 /// The API server of a lab and the manifests that were applied to it.
@@ -56,15 +55,14 @@ pub(super) struct ApiServer {
 enum Plane {
     /// etcd and kube-apiserver at the switch, started here.
     Own(Box<ControlPlane>),
-    /// That of a whole cluster, whose API server listens at this address.
+    /// The control plane of a cluster, whose API server listens at this address.
     Cluster(SocketAddr),
 }
 
 // === impl ApiServer ===
 
 impl ApiServer {
-    /// Starts it in the calling thread's network namespace, with the programs in `programs`; its files are below
-    /// `TMPDIR`.
+    /// Starts an API server in the calling thread's network namespace, with the programs in `programs`; its files are below `TMPDIR`.
     pub(super) async fn start(programs: &Path, record: Manifests, layout: &Layout) -> Result<Self, Error> {
         let mut options = apiserver::Options::new(programs.to_owned());
         if let Some(address) = layout.api_addresses().first() {
@@ -88,7 +86,7 @@ impl ApiServer {
         Self { plane: Plane::Cluster(address), client, record, turn: tokio::sync::Mutex::default() }
     }
 
-    /// Address and port on which it listens.
+    /// Address and port of the API server.
     pub(super) fn address(&self) -> SocketAddr {
         match &self.plane {
             Plane::Own(plane) => plane.address(),
@@ -96,7 +94,7 @@ impl ApiServer {
         }
     }
 
-    /// A client who may do everything.
+    /// A client with the administrator's credentials.
     pub(super) fn client(&self) -> Client {
         self.client.clone()
     }
@@ -151,12 +149,12 @@ impl ApiServer {
         self.record.read(name)
     }
 
-    /// Whether `process` is one that runs here and not among the lab's own.
+    /// Whether `process` is etcd or kube-apiserver of this control plane, which the lab does not supervise.
     pub(super) fn runs(&self, process: &str) -> bool {
         matches!(self.plane, Plane::Own(_)) && PROGRAMS.contains(&process)
     }
 
-    /// Writes events down as they come, where `lab events` looks for them. Ends only with an error.
+    /// Appends events to the file that `lab events` reads. Ends only with an error.
     pub(super) async fn follow_events(&self) -> Result<std::convert::Infallible, Error> {
         events::follow(&self.client, &self.record).await
     }

@@ -14,11 +14,11 @@ use crate::error::{Error, api};
 const MANAGER: &str = "lab";
 /// Metadata that only the API server sets.
 const OF_THE_SERVER: [&str; 5] = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];
-/// The HTTP status of what is not there.
+/// HTTP status Not Found.
 const NOT_FOUND: u16 = 404;
 
-/// Server-side apply, strict about unknown fields. Status is what daemons write and is left out, but for a
-/// Node: its status is a kubelet's, and here is none.
+/// Applies an object by server-side apply, with strict field validation. The status is left to the daemons, except for a
+/// Node's, since there is no kubelet to write it.
 pub(in super::super) async fn apply(client: &Client, object: &Value) -> Result<(), Error> {
     let (api, identity) = api_of(client, object).await?;
     let mut body = object.clone();

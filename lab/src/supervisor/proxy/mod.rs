@@ -27,13 +27,13 @@ use crate::error::{Error, chain};
 use crate::layout::Layout;
 use crate::protocol::{Event, ServiceState};
 
-/// One token: "look again". Changes that come while it waits need no other.
+/// Capacity of the change channel: one pending signal covers any number of changes.
 const CHANGES: usize = 1;
-/// Time for which changes are collected before rules are loaded. kube-proxy takes up to a second (`minSyncPeriod`); here all
-/// nodes share one machine, and no node's rules are to take the time in which another one announces.
+/// Time for which changes are batched before rules are loaded. kube-proxy takes up to a second (`minSyncPeriod`); here all
+/// nodes share one machine, and loading one node's rules must not delay another node's announcements.
 const GATHER: Duration = Duration::from_millis(20);
 /// Time until the second check after a change. A folder that is made and filled at once is filled before its watch exists.
-const SECOND_LOOK: Duration = Duration::from_millis(100);
+const RECHECK: Duration = Duration::from_millis(100);
 /// Pause before the next attempt after rules could not be loaded: the node was just killed, and `nft` on it.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -72,25 +72,25 @@ impl Proxy {
     pub(super) async fn run(mut self) -> Result<Infallible, Error> {
         let (change, mut changes) = mpsc::channel(CHANGES);
         let watched = SourceWatch::open(&self.source, change).await?;
-        let mut look_again = Some(SECOND_LOOK);
+        let mut recheck = Some(RECHECK);
         loop {
             let complete = self.converge(&watched).await;
-            let changed = match look_again {
+            let changed = match recheck {
                 Some(soon) => timeout(soon, changes.recv()).await.is_ok(),
                 None => changes.recv().await.is_some(),
             };
             if changed {
                 sleep(GATHER).await;
             }
-            look_again = match (changed, complete) {
-                (true, _) => Some(SECOND_LOOK),
+            recheck = match (changed, complete) {
+                (true, _) => Some(RECHECK),
                 (false, true) => None,
                 (false, false) => Some(RETRY),
             };
         }
     }
 
-    /// Brings every node to what the source says; whether that worked everywhere.
+    /// Loads the rules that follow from the source on every node; returns whether that worked everywhere.
     async fn converge(&mut self, source: &SourceWatch) -> bool {
         let objects = match source.objects() {
             Ok(objects) => objects,
@@ -100,7 +100,7 @@ impl Proxy {
             }
         };
         let before = std::mem::replace(&mut *self.latest.lock(), objects.clone());
-        self.tell_differences(&before, &objects).await;
+        self.report_differences(&before, &objects).await;
 
         let mut loads = JoinSet::new();
         for node in self.layout.nodes() {
@@ -129,8 +129,8 @@ impl Proxy {
         complete
     }
 
-    /// Says which addresses came and went, and which files cannot be read any more.
-    async fn tell_differences(&self, before: &Objects, now: &Objects) {
+    /// Emits events for changed addresses and for newly unreadable objects.
+    async fn report_differences(&self, before: &Objects, now: &Objects) {
         for problem in now.problems.difference(&before.problems) {
             self.warn(problem.clone()).await;
         }
@@ -154,7 +154,7 @@ impl Proxy {
     }
 }
 
-/// Whether the endpoints of the service `name` are those of `nodes`; so they are of one that does not exist.
+/// Whether the endpoints of the Service `name` are exactly on `nodes`; true if the Service does not exist.
 pub(super) fn endpoints_are_on(objects: &Objects, name: &str, nodes: &BTreeSet<String>) -> bool {
     objects.services.get(name).is_none_or(|service| {
         service.ports.iter().all(|port| {

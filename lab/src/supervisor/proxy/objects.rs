@@ -29,7 +29,7 @@ pub(crate) struct Objects {
 pub(crate) struct Service {
     pub(crate) ports: Vec<Port>,
     pub(crate) traffic: TrafficPolicy,
-    /// The addresses of its status.
+    /// The addresses in the Service's status.
     pub(crate) addresses: Vec<IpAddr>,
 }
 
@@ -77,7 +77,7 @@ impl Objects {
         Ok(reader.finish())
     }
 
-    /// Takes them from what an API server has. What cannot be read is left out and named among the problems.
+    /// Converts the objects of an API server. What cannot be read is left out and named among the problems.
     pub(crate) fn of(services: &[Arc<ApiService>], slices: &[Arc<EndpointSlice>]) -> Self {
         let services = services.iter().map(|service| (key(&**service), (**service).clone())).collect();
         let slices = slices.iter().map(|slice| (**slice).clone()).collect();
@@ -211,9 +211,9 @@ fn protocol(name: Option<&str>) -> Result<Protocol, String> {
 }
 
 /// The ready endpoints of a slice behind the port of that name and protocol.
-fn endpoints(slice: &EndpointSlice, name: &str, wanted: Protocol) -> Vec<Endpoint> {
+fn endpoints(slice: &EndpointSlice, name: &str, transport: Protocol) -> Vec<Endpoint> {
     let port = slice.ports.iter().flatten().find(|port| {
-        port.name.as_deref().unwrap_or_default() == name && protocol(port.protocol.as_deref()) == Ok(wanted)
+        port.name.as_deref().unwrap_or_default() == name && protocol(port.protocol.as_deref()) == Ok(transport)
     });
     let Some(port) = port.and_then(|port| u16::try_from(port.port?).ok()) else { return Vec::new() };
     // Unknown counts as ready, as the API says.

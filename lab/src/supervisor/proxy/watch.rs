@@ -38,8 +38,8 @@ pub(super) enum SourceWatch {
 // === impl SourceWatch ===
 
 impl SourceWatch {
-    /// Begins to follow a source. After every change `changed` has a token; where one waits already, that is the same changed.
-    /// Of an API server everything is known when this returns.
+    /// Starts to watch a source. Every change signals `changed`; pending signals are merged. With an API server, this returns
+    /// after the initial lists.
     pub(super) async fn open(source: &Source, changed: mpsc::Sender<()>) -> Result<Self, Error> {
         match source {
             Source::Directory(folder) => {
@@ -88,7 +88,7 @@ fn changes_something(kind: EventKind) -> bool {
     !kind.is_access() || kind == EventKind::Access(AccessKind::Close(AccessMode::Write))
 }
 
-/// Keeps a copy of all objects of a kind. While the API server is away it stays as it is.
+/// Keeps a cache of all objects of a kind, which stays unchanged while the API server is unreachable.
 fn watch_kind<K>(api: Api<K>, changed: mpsc::Sender<()>, watches: &mut JoinSet<()>) -> Store<K>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,

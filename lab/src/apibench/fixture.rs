@@ -18,36 +18,36 @@ use serde_json::{Value, json};
 use crate::apiserver::{ControlPlane, Options};
 use crate::error::{Error, api};
 
-/// Requests under way at once, as many as the controller has.
-const UNDER_WAY: usize = 16;
+/// Number of concurrent requests, the same as the controller's.
+const CONCURRENCY: usize = 16;
 /// Namespace of the Services that are created at once.
 pub(super) const BULK: &str = "bulk";
 /// Namespace of the Services that are created one after the other.
 pub(super) const SAMPLES: &str = "samples";
-/// The pod that the controller takes itself for.
+/// Name of the controller's pod (`--pod-name`).
 pub(super) const POD: &str = "bench";
 /// The pool; its addresses are for benchmarks (RFC 2544).
 const POOL: (&str, &str) = ("bench", "198.18.0.0/15");
-/// A CRD that is not served by then will not be.
+/// Timeout until a CRD is established.
 const ESTABLISHED: Duration = Duration::from_secs(60);
 
 /// An API server with CRDs, a pool and Services.
-pub(super) struct Stage {
+pub(super) struct Fixture {
     pub(super) plane: ControlPlane,
     pub(super) client: Client,
 }
 
 // === impl Stage ===
 
-impl Stage {
+impl Fixture {
     /// Starts an API server with CRDs, namespaces, a pool and a pod.
     pub(super) async fn set_up(programs: PathBuf) -> Result<Self, Error> {
         let plane = ControlPlane::start(Options::new(programs)).await?;
         let client = plane.client().await?;
-        let stage = Self { plane, client };
-        stage.install().await?;
+        let fixture = Self { plane, client };
+        fixture.install().await?;
         for namespace in [DEFAULT_NAMESPACE, BULK, SAMPLES] {
-            stage.create::<core::Namespace>(None, &json!({ "metadata": { "name": namespace } })).await?;
+            fixture.create::<core::Namespace>(None, &json!({ "metadata": { "name": namespace } })).await?;
         }
         let (name, addresses) = POOL;
         let pool = json!({
@@ -55,12 +55,12 @@ impl Stage {
             "spec": { "addresses": [addresses] },
         });
         let ours = Some(DEFAULT_NAMESPACE);
-        stage.create::<IPAddressPool>(ours, &pool).await?;
-        stage.create::<core::ServiceAccount>(ours, &json!({ "metadata": { "name": "default" } })).await?;
+        fixture.create::<IPAddressPool>(ours, &pool).await?;
+        fixture.create::<core::ServiceAccount>(ours, &json!({ "metadata": { "name": "default" } })).await?;
         let containers = json!([{ "name": "controller", "image": "controller" }]);
         let pod = json!({ "metadata": { "name": POD }, "spec": { "containers": containers } });
-        stage.create::<core::Pod>(ours, &pod).await?;
-        Ok(stage)
+        fixture.create::<core::Pod>(ours, &pod).await?;
+        Ok(fixture)
     }
 
     async fn install(&self) -> Result<(), Error> {
@@ -88,7 +88,7 @@ impl Stage {
         self.client.request::<IgnoredAny>(request).await.map(drop).map_err(api(what()))
     }
 
-    /// Creates a Service that wants an address.
+    /// Creates a Service of type LoadBalancer.
     pub(super) async fn create_service(&self, namespace: &str, name: &str) -> Result<(), Error> {
         let service = json!({
             "metadata": { "name": name, "labels": { "app": name } },
@@ -105,7 +105,7 @@ impl Stage {
         each(count, async |number| self.create_service(BULK, &name(number)).await).await
     }
 
-    /// The bar: a status and an annotation for each Service of the bulk, as fast as the API server takes them.
+    /// The baseline: patches a status and an annotation into each Service of the bulk, as fast as the API server accepts them.
     pub(super) async fn patch_bulk(&self, count: usize) -> Result<(), Error> {
         let patch = |number: usize| {
             let [high, low] = u16::try_from(number % 65_536).unwrap_or_default().to_be_bytes();
@@ -117,7 +117,7 @@ impl Stage {
         each(count, async |number| self.patch(&name(number), &patch(number)).await).await
     }
 
-    /// Takes all addresses away.
+    /// Removes the addresses of all Services of the bulk.
     pub(super) async fn clear_bulk(&self, count: usize) -> Result<(), Error> {
         let patch = json!({
             "metadata": { "annotations": { ALLOCATED_FROM_POOL: null } },
@@ -135,7 +135,7 @@ impl Stage {
         self.client.request::<IgnoredAny>(request).await.map(drop).map_err(api(what()))
     }
 
-    /// Deletes what was created one after the other.
+    /// Deletes the sample Services.
     pub(super) async fn delete_samples(&self, count: usize) -> Result<(), Error> {
         let services: Api<core::Service> = Api::namespaced(self.client.clone(), SAMPLES);
         let services = &services;
@@ -147,19 +147,19 @@ impl Stage {
     }
 }
 
-/// The name of the Service of a number.
+/// The name of Service number `number`.
 pub(super) fn name(number: usize) -> String {
     format!("service-{number:05}")
 }
 
-/// Does something for every number, so many at a time.
+/// Runs `work` for every number below `count`, with [`CONCURRENCY`] calls at a time.
 async fn each(count: usize, work: impl AsyncFn(usize) -> Result<(), Error>) -> Result<(), Error> {
     let work = &work;
     let all = stream::iter((0..count).map(|number| async move { work(number).await }));
-    all.buffer_unordered(UNDER_WAY).try_collect().await
+    all.buffer_unordered(CONCURRENCY).try_collect().await
 }
 
-/// Something that has to happen within a time.
+/// Awaits `work`; fails with [`Error::TimedOut`] after `after`.
 pub(super) async fn within<T>(
     after: Duration,
     what: impl Into<String>,

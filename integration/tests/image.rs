@@ -1,4 +1,4 @@
-//! Tests of the container image: programs that need no library and tell nothing of the machine that built them, and a
+//! Tests of the container image: programs that need no library and reveal nothing of the machine that built them, and a
 //! bill of what is in them.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
@@ -25,7 +25,7 @@ fn the_dockerfile_makes_the_same_image() {
     }
 }
 
-/// A small workspace: a program, a library of its own, and what a panic would tell of the place.
+/// A small workspace: a program, a library of its own, and paths as a panic would print them.
 fn small_workspace() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
@@ -64,10 +64,10 @@ fn programs_are_the_same_wherever_they_are_built_and_need_no_library() {
         let folder = build(&Build { root, directory, target: target.clone(), packages }).unwrap();
         let program = folder.join("whole");
         let output = Command::new(&program).output().unwrap();
-        let said = String::from_utf8(output.stdout).unwrap();
-        let (generated, written) = said.trim_end().split_once(' ').unwrap();
-        assert!(generated.starts_with("/target/") && generated.ends_with("/out/place.rs"), "{said}");
-        assert!(!written.contains("/tmp"), "{said}");
+        let printed = String::from_utf8(output.stdout).unwrap();
+        let (generated, written) = printed.trim_end().split_once(' ').unwrap();
+        assert!(generated.starts_with("/target/") && generated.ends_with("/out/place.rs"), "{printed}");
+        assert!(!written.contains("/tmp"), "{printed}");
         let bytes = fs::read(program).unwrap();
         assert!(!interpreted(&bytes), "it is loaded by another program");
         bytes

@@ -1,5 +1,5 @@
 //! Gossip and election under random faults in virtual time: `SEEDS=100000` runs more seeds (`make simulation`: 1,000),
-//! `SEED=17 cargo test -p ferrolb-integration --test simulation replay -- --nocapture` runs one of them and tells what
+//! `SEED=17 cargo test -p ferrolb-integration --test simulation replay -- --nocapture` runs one of them and prints what
 //! happens.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
@@ -13,7 +13,7 @@ use ferrolb_integration::simulation::{
 };
 use ferrolb_lab::Durations;
 
-/// Runs unless `SEEDS` says otherwise.
+/// Default number of seeds; `SEEDS` overrides it.
 const SEEDS: u64 = 100;
 
 fn from_environment(name: &str) -> Option<u64> {

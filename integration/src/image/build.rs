@@ -1,4 +1,4 @@
-//! Programs that need no library of the system, and are the same wherever they are built.
+//! Static, reproducible builds of the programs.
 
 use std::env;
 use std::ffi::OsString;
@@ -7,8 +7,8 @@ use std::process::Command;
 
 use super::error::{Error, file};
 
-/// Without libraries; and with a tenth of the table that says where addresses stand in a program that may be loaded anywhere:
-/// all of it is read at the start and would count as memory.
+/// Static linking, and packed relative relocations (RELR), which shrink the relocation table to a tenth: all of it is read at
+/// the start and would count as resident memory.
 const FLAGS: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
 
 /// Settings of a build.
@@ -37,14 +37,14 @@ pub fn build(build: &Build) -> Result<PathBuf, Error> {
     let root = build.root.canonicalize().map_err(file(&build.root))?;
     std::fs::create_dir_all(&build.directory).map_err(file(&build.directory))?;
     let directory = build.directory.canonicalize().map_err(file(&build.directory))?;
-    let places = places(&root, &directory);
+    let remappings = remappings(&root, &directory);
     let mut command = Command::new(cargo());
     command.args(["build", "--release", "--locked", "--target", &build.target]);
     command.args(build.packages.iter().flat_map(|package| ["--package", package]));
-    // Flags of the user would be in the way of the same bytes everywhere.
+    // The user's flags would make the build irreproducible.
     command.current_dir(&root).env_remove("RUSTFLAGS").env("CARGO_TARGET_DIR", &directory);
-    command.env("CARGO_ENCODED_RUSTFLAGS", rust_flags(&places)).env("CARGO_INCREMENTAL", "0");
-    command.env(format!("CFLAGS_{}", build.target.replace('-', "_")), c_flags(&places));
+    command.env("CARGO_ENCODED_RUSTFLAGS", rust_flags(&remappings)).env("CARGO_INCREMENTAL", "0");
+    command.env(format!("CFLAGS_{}", build.target.replace('-', "_")), c_flags(&remappings));
     let status = command.status().map_err(|source| Error::Run { program: "cargo build".to_owned(), source })?;
     if !status.success() {
         return Err(Error::Failed { program: "cargo build".to_owned(), status });
@@ -52,24 +52,23 @@ pub fn build(build: &Build) -> Result<PathBuf, Error> {
     Ok(directory.join(&build.target).join("release"))
 }
 
-/// Folders of this machine whose names get into programs (in what panics say), and what is put in their place. Of two
-/// that fit the compiler takes the last.
-fn places(root: &Path, directory: &Path) -> Vec<(PathBuf, &'static str)> {
+/// Path prefixes of this machine that end up in programs (in panic messages), and their replacements. Of two that match, the
+/// compiler takes the last.
+fn remappings(root: &Path, directory: &Path) -> Vec<(PathBuf, &'static str)> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cargo")));
-    let mut places = vec![(root.to_owned(), "/ferrolb"), (directory.to_owned(), "/target")];
-    places.extend(home.map(|home| (home.canonicalize().unwrap_or(home), "/cargo")));
-    places
+    let mut remappings = vec![(root.to_owned(), "/ferrolb"), (directory.to_owned(), "/target")];
+    remappings.extend(home.map(|home| (home.canonicalize().unwrap_or(home), "/cargo")));
+    remappings
 }
 
-/// Flags of the compiler, one behind the other with the separator that Cargo wants. With a target named, none of them
-/// reaches build scripts and macros, which cannot be static.
-fn rust_flags(places: &[(PathBuf, &str)]) -> String {
-    let cut = places.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
+/// The value of `CARGO_ENCODED_RUSTFLAGS`. With `--target`, none of the flags reaches build scripts and macros, which cannot be static.
+fn rust_flags(remappings: &[(PathBuf, &str)]) -> String {
+    let cut = remappings.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
     FLAGS.map(str::to_owned).into_iter().chain(cut).collect::<Vec<_>>().join("\x1f")
 }
 
-fn c_flags(places: &[(PathBuf, &str)]) -> String {
-    let cut = places.iter().map(|(from, to)| format!("-ffile-prefix-map={}={to}", from.display()));
+fn c_flags(remappings: &[(PathBuf, &str)]) -> String {
+    let cut = remappings.iter().map(|(from, to)| format!("-ffile-prefix-map={}={to}", from.display()));
     cut.collect::<Vec<_>>().join(" ")
 }

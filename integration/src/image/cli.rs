@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use clap::Parser;
-use ferrolb_lab::image::{Contents, Platform, Source, Written, archive};
+use ferrolb_lab::image::{Contents, ImageArchive, Platform, Source, archive};
 
 use super::PACKAGES;
 use super::build::{Build, build};
@@ -110,7 +110,7 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
 }
 
 /// Builds the programs from the source at `root`, unless they are given, and puts the image together.
-fn image(arguments: &Arguments, root: &Path, directory: &Path) -> Result<Written, Error> {
+fn image(arguments: &Arguments, root: &Path, directory: &Path) -> Result<ImageArchive, Error> {
     let programs = match &arguments.programs {
         Some(folder) => folder.clone(),
         None => build(&Build {

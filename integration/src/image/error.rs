@@ -28,12 +28,12 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    /// A program failed; it has said why.
+    /// A program failed; it has printed the reason.
     #[error("{program} failed: {status}")]
     Failed {
         /// The program.
         program: String,
-        /// Its exit status.
+        /// The exit status.
         status: ExitStatus,
     },
     /// Cargo could not describe the workspace.
@@ -42,9 +42,9 @@ pub enum Error {
     /// The same source gave two images.
     #[error("the second build differs from the first: {first} and {second}")]
     Different {
-        /// Digest of one.
+        /// Digest of the first image.
         first: String,
-        /// Digest of the other.
+        /// Digest of the second image.
         second: String,
     },
     /// Standard output is closed.

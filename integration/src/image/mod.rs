@@ -6,8 +6,8 @@
 //!   LICENSE               ────────────┘
 //! ```
 //!
-//! The same source gives the same bytes: files have fixed owners, times and order, and the programs are built with the
-//! places of source and registry cut out ([`build`]).
+//! The same source gives the same bytes: files have fixed owners, times and order, and the programs are built with the paths of
+//! source and registry remapped ([`build`]).
 
 mod build;
 mod cli;

@@ -17,11 +17,11 @@ const ONE_WAY_FACTOR: u32 = 3;
 /// Time until a node notices that another one, which gossip does not reach, has given up an address.
 const PROBED_AGAIN: Duration = Duration::from_secs(2);
 
-/// Time for which two nodes may answer for an address if gossip does not reach one of them and probes get lost: then each takes the
-/// other for dead now and then. They hear of each other by defences, at most one in 10 s.
+/// Time for which two nodes may answer for an address if gossip does not reach one of them and probes get lost: each then
+/// declares the other down now and then. They notice each other by address defences, at most one in 10 s.
 const TIE: Duration = Duration::from_secs(15);
 
-/// Time without an answer that nobody notices: that of a neighbour who takes a moment to answer.
+/// Longest gap that counts as none: a neighbour may take that long to answer anyway.
 const UNNOTICED: Duration = Duration::from_millis(1);
 
 /// Violation of an invariant.
@@ -87,12 +87,12 @@ pub struct Checker {
     ineligible: BTreeMap<(Node, IpAddr), Instant>,
     /// Addresses for which some node must answer at every moment.
     gapless: BTreeSet<IpAddr>,
-    /// Those for which no node answers, and since when.
+    /// Addresses of `gapless` for which no node answers, and since when.
     silent: BTreeMap<IpAddr, Instant>,
     /// Addresses for which several nodes answer, and since when.
     ties: BTreeMap<IpAddr, Instant>,
     /// Deadline by which the cluster must have converged.
-    calm_at: Instant,
+    convergence_deadline: Instant,
     /// Number of running nodes that were declared down by mistake.
     pub false_deaths: u32,
 }
@@ -111,7 +111,7 @@ impl Checker {
             gapless: BTreeSet::new(),
             silent: BTreeMap::new(),
             ties: BTreeMap::new(),
-            calm_at: simulation.now(),
+            convergence_deadline: simulation.now(),
             false_deaths: 0,
         };
         checker.extend_deadline(simulation, checker.limits.repair);
@@ -124,8 +124,8 @@ impl Checker {
     }
 
     /// Deadline by which the cluster must have converged.
-    pub const fn calm_at(&self) -> Instant {
-        self.calm_at
+    pub const fn convergence_deadline(&self) -> Instant {
+        self.convergence_deadline
     }
 
     /// Whether some node may lose its addresses at present.
@@ -141,7 +141,7 @@ impl Checker {
         self.disturbed.insert(node, (touch, simulation.now()));
         self.expect_no_gap(simulation, first && touch == Disturbance::Planned, node, &addresses);
         self.expect_detection(simulation);
-        self.disturbed.insert(node, (touch, self.calm_at));
+        self.disturbed.insert(node, (touch, self.convergence_deadline));
     }
 
     /// Permits a node to lose these addresses. Call this before the node ceases to be eligible for them.
@@ -150,7 +150,7 @@ impl Checker {
         self.ineligible.extend(addresses.iter().map(|address| ((node, *address), simulation.now())));
         self.expect_no_gap(simulation, first, node, addresses);
         self.expect_detection(simulation);
-        self.ineligible.extend(addresses.iter().map(|address| ((node, *address), self.calm_at)));
+        self.ineligible.extend(addresses.iter().map(|address| ((node, *address), self.convergence_deadline)));
     }
 
     /// Gives the cluster time to converge after a node, a link or a label has come back.
@@ -204,10 +204,12 @@ impl Checker {
 
     /// Moves the deadline to `within` from now, unless it is later already.
     fn extend_deadline(&mut self, simulation: &Simulation, within: Duration) {
-        let within = if simulation.network.is_lopsided() { within.saturating_mul(ONE_WAY_FACTOR) } else { within };
-        let unheard = !simulation.network.port_blocked().is_empty();
-        let within = if unheard { within.saturating_add(PROBED_AGAIN) } else { within };
-        self.calm_at = self.calm_at.max(simulation.now().checked_add(within).unwrap_or(simulation.now()));
+        let within =
+            if simulation.network.has_one_way_links() { within.saturating_mul(ONE_WAY_FACTOR) } else { within };
+        let any_blocked = !simulation.network.port_blocked().is_empty();
+        let within = if any_blocked { within.saturating_add(PROBED_AGAIN) } else { within };
+        self.convergence_deadline =
+            self.convergence_deadline.max(simulation.now().checked_add(within).unwrap_or(simulation.now()));
     }
 
     /// Records the owners of all addresses in a cluster that has converged, and removes the causes whose time is over.
@@ -248,7 +250,7 @@ impl Checker {
             self.ties.clear();
             self.check_owners(simulation)?;
         }
-        if simulation.now() >= self.calm_at { self.calm(simulation) } else { Ok(()) }
+        if simulation.now() >= self.convergence_deadline { self.check_converged(simulation) } else { Ok(()) }
     }
 
     /// Checks [`Invariant::Confirmed`].
@@ -291,7 +293,8 @@ impl Checker {
         }
         let running = simulation.running();
         let checked: BTreeSet<Node> = simulation.network.segments(&running).into_iter().flatten().collect();
-        self.disturbed.extend(running.difference(&checked).map(|node| (*node, (Disturbance::Broken, self.calm_at))));
+        self.disturbed
+            .extend(running.difference(&checked).map(|node| (*node, (Disturbance::Broken, self.convergence_deadline))));
     }
 
     /// Handles that `by` declared `lost` down. For a running node that is a violation in a network without loss; with loss,
@@ -343,7 +346,7 @@ impl Checker {
                 }
             }
         }
-        // Where the message of a leaving node is lost, its successor asks by ARP whether it lives, which takes some milliseconds.
+        // Where the message of a leaving node is lost, its successor probes it by ARP, which takes some milliseconds.
         for address in self.gapless.iter().filter(|_| self.lossless) {
             if !simulation.answering(*address).is_empty() {
                 self.silent.remove(address);
@@ -362,7 +365,7 @@ impl Checker {
     ///
     /// # Errors
     /// The violated invariant.
-    pub fn calm(&self, simulation: &Simulation) -> Result<(), Violation> {
+    pub fn check_converged(&self, simulation: &Simulation) -> Result<(), Violation> {
         let running = simulation.running();
         let working = simulation.working();
         for group in simulation.network.segments(&running) {

@@ -1,5 +1,4 @@
-//! The cluster at work: an event queue in virtual time, the processes, the network between them, and what can be done
-//! to them.
+//! The simulated cluster: an event queue in virtual time, the processes, the network between them, and their faults.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -21,19 +20,20 @@ use super::{KubernetesState, Network, Node};
 /// 2023-11-14 in milliseconds: what the clocks of the nodes show at the start.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// Between the gossip thread and the task of one process, in microseconds: less than the latency of the network.
+/// Delay between the gossip thread and the task of one process, in microseconds: less than the latency of the network.
 const HOP_US: std::ops::Range<u64> = 5..50;
 
-/// The same while the task is busy, or gets no processor time: other nodes answer the thread meanwhile, and the task never sees some views.
+/// Delay to a task that is busy or gets no processor time, in microseconds. Other nodes answer the thread meanwhile, and the
+/// task never sees some views.
 const BUSY_US: std::ops::Range<u64> = 50..5_000;
 
-/// One hop to the task in so many finds it busy.
+/// One in this many wake-ups finds the task busy.
 const BUSY: u32 = 20;
 
-/// Until the router answers a node that was started, or lost it, in microseconds.
+/// Time until the router is reachable for a node that was started or lost it, in microseconds.
 const ROUTER_US: std::ops::Range<u64> = 1_000..2_000_000;
 
-/// Until a change of the resources has come through the watches to a node, in microseconds.
+/// Time until a change of the resources reaches a node through its watches, in microseconds.
 const WATCH_US: std::ops::Range<u64> = 500..20_000;
 
 /// A change that the checker has to look at.
@@ -62,7 +62,7 @@ pub enum Change {
     Released(Node, BTreeSet<IpAddr>),
 }
 
-/// The cluster at work.
+/// A simulated cluster in virtual time.
 pub struct Simulation {
     now: Instant,
     start: Instant,
@@ -117,7 +117,7 @@ impl Simulation {
         }
     }
 
-    /// The virtual moment.
+    /// The current virtual time.
     pub const fn now(&self) -> Instant {
         self.now
     }
@@ -188,7 +188,7 @@ impl Simulation {
         }
     }
 
-    /// Power off.
+    /// Crashes a node, as by a power loss.
     pub fn crash(&mut self, node: Node) {
         if self.processes.remove(&node).is_some() {
             self.log_of(node, || "crashes".to_owned());
@@ -231,11 +231,11 @@ impl Simulation {
         self.processes.get(&node).is_none_or(Process::has_address)
     }
 
-    /// Tells the process to end (SIGTERM).
+    /// Asks the process of a node to shut down (SIGTERM).
     pub fn leave(&mut self, node: Node) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         process.end();
-        self.log_of(node, || "is told to end".to_owned());
+        self.log_of(node, || "gets SIGTERM".to_owned());
         self.wake_task(node);
     }
 
@@ -279,7 +279,7 @@ impl Simulation {
                 self.run_thread(to);
             }
             Event::Thread { node, start_number } => {
-                // A turn that was planned earlier than this one replaced it.
+                // Ignore a run that an earlier one has replaced.
                 let Some(process) = self.process_of(node, start_number).filter(|process| process.thread_at == Some(at))
                 else {
                     return;
@@ -319,7 +319,7 @@ impl Simulation {
                 process.resume(now);
                 self.log_of(node, || "goes on".to_owned());
                 self.changes.push(Change::Resumed(node));
-                // Which of the two the kernel runs first is open.
+                // The kernel may run either of the two first.
                 self.wake_thread(node);
                 self.wake_task(node);
                 self.plan_announcer(node);
@@ -418,7 +418,7 @@ impl Simulation {
             self.changes.push(Change::Confirmed(node));
         }
         if phase == Phase::Finished {
-            // The thread's last act was to tell the others.
+            // Run the thread once more, so that it sends its leave message.
             self.run_thread(node);
             self.processes.remove(&node);
             self.log_of(node, || "has left".to_owned());
@@ -431,7 +431,7 @@ impl Simulation {
         self.plan_runs(node);
     }
 
-    /// Notes what a new view says that the one before did not.
+    /// Records the differences between two views of a node.
     fn compare(&mut self, node: Node, before: &View, after: &View) {
         self.changes.push(Change::View(node));
         if before.me != after.me {
@@ -464,7 +464,7 @@ impl Simulation {
         }
     }
 
-    /// Plans the next turns of thread and task by their own deadlines.
+    /// Schedules the next runs of thread and task by their own deadlines.
     fn plan_runs(&mut self, node: Node) {
         let Some(process) = self.processes.get(&node) else { return };
         let (thread, task) = (process.thread_due(), process.task_due());

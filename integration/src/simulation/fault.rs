@@ -12,7 +12,7 @@ use super::{Node, Simulation};
 /// A fault, or its repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Power off.
+    /// The node loses power.
     Crash(Node),
     /// The process dies and starts again after this time.
     Restart(Node, Duration),
@@ -20,11 +20,11 @@ pub enum Fault {
     Start(Node),
     /// The process is stopped for this time.
     Pause(Node, Duration),
-    /// SIGTERM.
+    /// The node's process gets SIGTERM.
     Leave(Node),
     /// These nodes are cut off from the others.
     Split(BTreeSet<Node>),
-    /// The first does not reach the second any more.
+    /// The first node no longer reaches the second.
     OneWay(Node, Node),
     /// No datagram of the node arrives any more.
     Mute(Node),
@@ -38,7 +38,7 @@ pub enum Fault {
     AddressBack(Node),
     /// The node gets another gossip key, which consists of this byte.
     Key(Node, u8),
-    /// Everything carries again.
+    /// Partitions and one-way links are repaired.
     Heal,
     /// The exclude label comes (`true`) or goes.
     Exclude(Node, bool),
@@ -107,7 +107,7 @@ pub(super) fn pick(rng: &mut StdRng, nodes: &BTreeSet<Node>) -> Option<Node> {
     nodes.iter().nth(rng.random_range(0..nodes.len())).copied()
 }
 
-/// A random time in milliseconds, with a random rest, so that nothing happens on the millisecond.
+/// A random duration in a range of milliseconds, with microsecond resolution, so that events do not coincide.
 pub(super) fn ms(rng: &mut StdRng, range: std::ops::Range<u64>) -> Duration {
     Duration::from_micros(rng.random_range(range.start.saturating_mul(1_000)..range.end.saturating_mul(1_000)))
 }

@@ -12,7 +12,7 @@ use super::log::Log;
 use super::recovery::{pass, rest};
 use super::{Change, KubernetesState, Limits, Node, Simulation};
 
-/// Time after the start by which shares are levelled.
+/// Time after the start by which addresses are balanced.
 const LEVELLED: Duration = Duration::from_secs(15);
 
 /// Splits a random cluster of two to eight nodes into halves for a random time.
@@ -54,7 +54,7 @@ pub fn stall(seed: u64) -> Result<bool, String> {
     compare(&mut simulation, &before).map(|()| true).map_err(|moved| format!("{node} stalled for {time:?}: {moved}"))
 }
 
-/// A cluster at rest.
+/// Starts a cluster and lets it converge.
 fn start(seed: u64, nodes: u8) -> Simulation {
     let mut simulation = Simulation::new(seed, Log::default(), |rng| {
         let services = rng.random_range(1..=12);

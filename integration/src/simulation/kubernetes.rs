@@ -21,10 +21,10 @@ const NAMESPACE: &str = "ferrolb-system";
 /// Name of the router that every node has a BGP session with.
 pub(super) const ROUTER: &str = "router";
 
-/// Its address.
+/// Address of the router.
 pub(super) const ROUTER_ADDRESS: [u8; 4] = [10, 0, 255, 254];
 
-/// Its AS number.
+/// AS number of the router.
 pub(super) const ROUTER_ASN: u32 = 64513;
 
 /// Options of the router.
@@ -54,7 +54,7 @@ struct LoadBalancer {
     /// One address, or two of a dual stack; the first one is what is claimed.
     addresses: Vec<IpAddr>,
     policy: TrafficPolicy,
-    /// Nodes on which its endpoints run.
+    /// Nodes on which the Service's endpoints run.
     endpoints: BTreeSet<Node>,
 }
 
@@ -96,7 +96,7 @@ impl KubernetesState {
         kubernetes
     }
 
-    /// The same, and only a part of the cluster that sees most of the nodes announces.
+    /// Sets the pool's partition policy to quorum: only a part of the cluster that sees most of the nodes announces.
     #[must_use]
     pub fn with_quorum(self) -> Self {
         Self { partition_policy: PartitionPolicy::Quorum, ..self }
@@ -158,8 +158,7 @@ impl KubernetesState {
         if excluded { self.excluded.insert(node) } else { self.excluded.remove(&node) }
     }
 
-    /// Takes the endpoints of all Services with `externalTrafficPolicy: Local` from a node, or brings them; the
-    /// addresses that this concerns.
+    /// Adds or removes the endpoints on a node of all Services with `externalTrafficPolicy: Local`; returns the affected addresses.
     pub fn endpoints(&mut self, node: Node, present: bool) -> BTreeSet<IpAddr> {
         let mut concerned = BTreeSet::new();
         for service in self.services.values_mut().filter(|service| service.policy == TrafficPolicy::Local) {
@@ -171,12 +170,12 @@ impl KubernetesState {
         concerned
     }
 
-    /// Nodes with the label.
+    /// Nodes with the exclude label.
     pub const fn excluded(&self) -> &BTreeSet<Node> {
         &self.excluded
     }
 
-    /// All of it, as a source reads it.
+    /// All objects, as a source delivers them.
     pub fn cluster(&self) -> Arc<Cluster> {
         let mut cluster =
             Cluster { resources: self.resources().into(), namespace: NAMESPACE.to_owned(), ..Cluster::default() };

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::Node;
 
-/// Log of a simulation, which is empty unless lines are to be kept.
+/// Log of a simulation, which stays empty unless it is enabled.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    wanted: bool,
+    enabled: bool,
     lines: Vec<Line>,
 }
 
@@ -26,14 +26,14 @@ pub struct Line {
 // === impl Log ===
 
 impl Log {
-    /// A log; `wanted`: whether lines are kept.
-    pub const fn new(wanted: bool) -> Self {
-        Self { wanted, lines: Vec::new() }
+    /// A log that keeps lines if `enabled`.
+    pub const fn new(enabled: bool) -> Self {
+        Self { enabled, lines: Vec::new() }
     }
 
-    /// Adds a line; its text is not made unless it is wanted.
+    /// Adds a line; `what` is called only if the log is enabled.
     pub fn add(&mut self, at: Duration, node: Option<Node>, what: impl FnOnce() -> String) {
-        if self.wanted {
+        if self.enabled {
             self.lines.push(Line { at, node, what: what() });
         }
     }

@@ -22,7 +22,7 @@ pub struct Network {
     cut: BTreeSet<(Node, Node)>,
     /// Nodes without their gossip address: they neither send nor receive datagrams, though frames pass.
     without_address: BTreeSet<Node>,
-    /// Nodes whose gossip port is blocked: the same, and they do not know.
+    /// Nodes whose gossip port is blocked: they neither send nor receive datagrams, and do not know it.
     port_blocked: BTreeSet<Node>,
 }
 
@@ -51,7 +51,7 @@ impl Network {
     }
 
     /// Whether some link carries datagrams in one direction only.
-    pub fn is_lopsided(&self) -> bool {
+    pub fn has_one_way_links(&self) -> bool {
         !self.cut.is_empty()
     }
 
@@ -177,19 +177,19 @@ mod tests {
         assert_eq!(network.groups(&all), std::slice::from_ref(&all), "through the others");
         network.split(&nodes(&[2]));
         assert_eq!(network.groups(&all), [nodes(&[0, 1, 3]), nodes(&[2])]);
-        assert_eq!(network.groups(&nodes(&[0, 1])), [nodes(&[0]), nodes(&[1])], "nobody is left between them");
+        assert_eq!(network.groups(&nodes(&[0, 1])), [nodes(&[0]), nodes(&[1])], "no node is left between them");
         network.heal();
         assert!(network.is_whole());
     }
 
     #[test]
-    fn a_node_that_is_not_heard_is_alone() {
+    fn a_node_whose_datagrams_are_lost_is_alone() {
         let all = nodes(&[0, 1, 2]);
         let mut network = Network::default();
         network.cut(Node(2), Node(0));
         network.cut(Node(2), Node(1));
         assert_eq!(network.groups(&all), [nodes(&[0, 1]), nodes(&[2])]);
-        assert_eq!(network.segments(&all), [nodes(&[0, 1])], "node 2 hears the others");
+        assert_eq!(network.segments(&all), [nodes(&[0, 1])], "node 2 receives from the others");
         network.split(&nodes(&[2]));
         assert_eq!(network.segments(&all), [nodes(&[0, 1]), nodes(&[2])]);
         network.heal();

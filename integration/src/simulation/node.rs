@@ -16,22 +16,22 @@ pub struct Node(pub u8);
 // === impl Node ===
 
 impl Node {
-    /// Its name in Kubernetes.
+    /// The node's name in Kubernetes.
     pub fn name(self) -> NodeName {
         NodeName::from(self.to_string())
     }
 
-    /// Its `InternalIP`.
+    /// The node's `InternalIP`.
     pub const fn ip(self) -> IpAddr {
         IpAddr::V4(Ipv4Addr::new(10, 0, 0, self.0.saturating_add(1)))
     }
 
-    /// Its gossip address.
+    /// The node's gossip address.
     pub const fn addr(self) -> SocketAddr {
         SocketAddr::new(self.ip(), PORT)
     }
 
-    /// Hardware address of its interface.
+    /// Hardware address of the node's interface.
     pub const fn mac(self) -> MacAddr {
         MacAddr(2, 0, 0, 0, 0, self.0)
     }
@@ -41,7 +41,7 @@ impl Node {
         frame.first().is_some_and(|first| first & 1 == 1) || frame.get(..6) == Some(&self.mac().octets())
     }
 
-    /// The node that is reached there.
+    /// The node with that gossip address.
     pub fn at(addr: SocketAddr) -> Option<Self> {
         let IpAddr::V4(ip) = addr.ip() else { return None };
         let [10, 0, 0, last] = ip.octets() else { return None };

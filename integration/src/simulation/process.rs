@@ -1,8 +1,8 @@
 //! One speaker: the gossip thread and the speaker task, connected as the real program connects them.
 //!
-//! The thread reads its socket dry before it takes commands, and takes commands before deadlines. It publishes views, of
-//! which the task sees the newest only. The task hands its decisions to the thread as commands. Between the two lies a
-//! hop that takes time, so each may act on what the other has changed already.
+//! The thread drains its socket before it takes commands, and takes commands before deadlines. It publishes views, of which the
+//! task sees the newest only. The task hands its decisions to the thread as commands. Each hand-over takes time, so either side
+//! may act on state that the other has changed already.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -34,7 +34,7 @@ const INTERFACE_NAME: &str = "eth0";
 
 /// A running speaker.
 pub(super) struct Process {
-    /// Tells the events of one start_number of a node from those of another.
+    /// Distinguishes the events of this process from those of the node's earlier ones.
     pub(super) start_number: u32,
     gossip: Gossip,
     node: Node,
@@ -44,7 +44,7 @@ pub(super) struct Process {
     /// Inputs for gossip from the task.
     commands: VecDeque<Input<'static>>,
     /// The newest view, while the task has not seen it.
-    news: Option<Arc<View>>,
+    pending_view: Option<Arc<View>>,
     /// The newest resources, while the task has not seen them.
     resources: Option<Arc<Cluster>>,
     /// Hardware address of the interface, and the gossip address.
@@ -53,14 +53,14 @@ pub(super) struct Process {
     /// Whether the node has its gossip address.
     has_address: bool,
     /// Whether the task has not seen the newest state of the links.
-    other_links: bool,
+    links_changed: bool,
     router: RouterSessions,
     statuses: Statuses,
     /// The process got SIGTERM, and the task has not seen it.
     ends: bool,
     /// Number of stalls, and whether the task has not seen the last one.
     stalls: (u64, bool),
-    /// How often the announcer was told to go on after a stall, since that was last asked.
+    /// Number of confirmations after a stall since the last call of `take_confirmed`.
     confirmed: u32,
     announcer: Announcer,
     /// Addresses that other hosts use, while the task has not seen them.
@@ -69,7 +69,7 @@ pub(super) struct Process {
     pub(super) thread_at: Option<Instant>,
     /// Time at which the task runs next.
     pub(super) task_at: Option<Instant>,
-    /// Time until which the task runs not again.
+    /// Time until which the task is busy.
     pub(super) busy_until: Option<Instant>,
     /// Time at which the announcer runs next.
     pub(super) announcer_at: Option<Instant>,
@@ -96,12 +96,12 @@ impl Process {
             paused: None,
             socket: VecDeque::new(),
             commands: VecDeque::new(),
-            news: None,
+            pending_view: None,
             resources: None,
             mac,
             address: address.ip(),
             has_address: true,
-            other_links: true,
+            links_changed: true,
             router,
             statuses: Statuses::default(),
             ends: false,
@@ -130,12 +130,12 @@ impl Process {
         self.paused.is_some()
     }
 
-    /// The process is stopped.
+    /// Pauses the process.
     pub(super) const fn pause(&mut self, now: Instant) {
         self.paused = Some(now);
     }
 
-    /// The process goes on. After a long stop the announcer is silent until the claims are confirmed, as its driver has it.
+    /// Resumes the process. After a long pause the announcer is silent until the claims are confirmed, as with its real driver.
     pub(super) fn resume(&mut self, now: Instant) {
         let Some(since) = self.paused.take() else { return };
         if now.saturating_duration_since(since) > STALL_TOLERANCE && !self.node.plan().l2.is_empty() {
@@ -144,12 +144,12 @@ impl Process {
         }
     }
 
-    /// Whether the announcer was told to go on after a stall, since this was last asked.
+    /// Whether the announcer's claims were confirmed after a stall since the last call.
     pub(super) const fn take_confirmed(&mut self) -> bool {
         std::mem::replace(&mut self.confirmed, 0) > 0
     }
 
-    /// Whether the process works, or how far its end is.
+    /// The phase of the process: running or shutting down.
     pub(super) fn phase(&self) -> Phase {
         self.node.phase()
     }
@@ -161,7 +161,7 @@ impl Process {
         }
     }
 
-    /// The source delivers; the task sees the newest only.
+    /// Delivers resources from the source; the task sees the newest only.
     pub(super) fn supply(&mut self, resources: Arc<Cluster>) {
         self.resources = Some(resources);
     }
@@ -173,7 +173,7 @@ impl Process {
 
     /// The gossip address goes or comes back.
     pub(super) const fn set_address(&mut self, present: bool) {
-        (self.has_address, self.other_links) = (present, true);
+        (self.has_address, self.links_changed) = (present, true);
     }
 
     /// The links of the node as its kernel has them.
@@ -286,7 +286,7 @@ impl Process {
             match output {
                 Output::Send { to, bytes } => sent.datagrams.push((to, bytes)),
                 Output::View(view) => {
-                    self.news = Some(Arc::clone(&view));
+                    self.pending_view = Some(Arc::clone(&view));
                     sent.views.push(view);
                 }
             }
@@ -301,7 +301,7 @@ impl Process {
         if std::mem::take(&mut self.ends) {
             self.handle(now, NodeInput::Shutdown, &mut commands);
         }
-        if let Some(view) = self.news.take() {
+        if let Some(view) = self.pending_view.take() {
             self.announcer.handle(now, l2::Input::Peers(l2_peers(&view)));
             self.handle(now, NodeInput::View(view), &mut commands);
         }
@@ -309,7 +309,7 @@ impl Process {
             self.node.handle_deadline(now);
             self.act(now, &mut commands);
         }
-        if std::mem::take(&mut self.other_links) {
+        if std::mem::take(&mut self.links_changed) {
             self.observe(now, Observation::Links(Arc::new(self.links())), &mut commands);
             self.observe(now, Observation::Layer2(Arc::new(layer2())), &mut commands);
         }
@@ -367,7 +367,7 @@ impl Process {
         }
     }
 
-    /// Tells the process to end, as SIGTERM does.
+    /// Asks the process to shut down, as SIGTERM does.
     pub(super) const fn end(&mut self) {
         self.ends = true;
     }

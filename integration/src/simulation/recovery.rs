@@ -15,16 +15,16 @@ use super::{KubernetesState, Node, Simulation};
 const ADDRESSES: u8 = 8;
 
 /// Longest recovery time that is measured; longer ones are reported as this.
-const PATIENCE: Duration = Duration::from_secs(60);
+const MAX_RECOVERY: Duration = Duration::from_secs(60);
 
 /// Kind of recovery that is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recovery {
     /// An owner dies: until all its addresses are answered for, by one node each.
     Crash,
-    /// Two owners die within 100 ms: the same, since the first death.
+    /// Two owners die within 100 ms: from the first crash until all their addresses are answered for.
     TwoCrashes,
-    /// An owner is stopped for 3 s: the same.
+    /// An owner is stopped for 3 s: until all its addresses are answered for, by one node each.
     Stop,
     /// An owner leaves: the time in which no node answers for one of its addresses.
     Leave,
@@ -40,7 +40,7 @@ impl Recovery {
     /// All kinds.
     pub const ALL: [Self; 6] = [Self::Crash, Self::TwoCrashes, Self::Stop, Self::Leave, Self::Start, Self::Heal];
 
-    /// Lets it happen `rounds` times in a cluster of `nodes`, and returns how long each took.
+    /// Injects the event `rounds` times in a cluster of `nodes`, and returns each recovery time.
     pub fn measure(self, nodes: u8, loss: f64, seed: u64, rounds: u32) -> Vec<Duration> {
         let mut simulation = Simulation::new(seed, Log::default(), |rng| KubernetesState::plain(rng, nodes, ADDRESSES));
         simulation.network.loss = loss;
@@ -60,7 +60,7 @@ impl Recovery {
     }
 
     fn once(self, simulation: &mut Simulation) -> Duration {
-        let Some(victim) = some_owner(simulation) else { return PATIENCE };
+        let Some(victim) = some_owner(simulation) else { return MAX_RECOVERY };
         let mut lost = simulation.answered_by(victim);
         match self {
             Self::Crash => simulation.crash(victim),
@@ -118,12 +118,12 @@ fn leave(simulation: &mut Simulation, node: Node, addresses: &BTreeSet<IpAddr>) 
     gap
 }
 
-/// One node each answers for the addresses.
+/// Whether exactly one node answers for each of the addresses.
 fn answered(simulation: &Simulation, addresses: &BTreeSet<IpAddr>) -> bool {
     addresses.iter().all(|address| simulation.answering(*address).len() == 1)
 }
 
-/// All agree, and one node each answers for the addresses.
+/// Whether all nodes run and agree, and exactly one answers for each address.
 fn at_rest(simulation: &Simulation) -> bool {
     let addresses: BTreeSet<IpAddr> = simulation.kubernetes.addresses().map(|(address, _)| address).collect();
     simulation.processes() == *simulation.kubernetes.nodes()
@@ -165,7 +165,7 @@ pub(super) fn pass(simulation: &mut Simulation, time: Duration) {
 fn until(simulation: &mut Simulation, mut condition: impl FnMut(&Simulation) -> bool) -> Duration {
     let start = simulation.now();
     let mut done = condition(simulation);
-    while !done && simulation.now().saturating_duration_since(start) < PATIENCE {
+    while !done && simulation.now().saturating_duration_since(start) < MAX_RECOVERY {
         simulation.step();
         done = !simulation.changes().is_empty() && condition(simulation);
     }

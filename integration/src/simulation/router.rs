@@ -17,7 +17,7 @@ use ipnet::IpNet;
 
 use super::kubernetes::{ROUTER, ROUTER_ADDRESS, ROUTER_ASN, RouterOptions};
 
-/// Time in which BFD finds a path that works.
+/// Time in which a BFD session comes up on a working path.
 const BFD_COMES_UP: Duration = Duration::from_millis(300);
 /// Time after which a failure of BFD must have ended the BGP session.
 const BFD_ENDS_SESSION: Duration = Duration::from_millis(50);
@@ -32,7 +32,7 @@ pub(super) struct RouterSessions {
     advertised: BTreeSet<IpAddr>,
     bfd: Option<BfdSession>,
     /// Observations that the node has not seen yet.
-    news: VecDeque<Observation>,
+    observations: VecDeque<Observation>,
 }
 
 struct BfdSession {
@@ -54,11 +54,11 @@ impl RouterSessions {
             peer: None,
             advertised: BTreeSet::new(),
             bfd: None,
-            news: VecDeque::new(),
+            observations: VecDeque::new(),
         }
     }
 
-    /// Carries out what the node says.
+    /// Executes a command of the node.
     pub(super) fn handle(&mut self, now: Instant, command: BgpCommand) {
         match command {
             BgpCommand::Configure(config) => self.configure(now, &config),
@@ -83,15 +83,15 @@ impl RouterSessions {
         let routes = config.routes.iter().find(|(peer, _)| peer.as_str() == ROUTER);
         let routes = routes.into_iter().flat_map(|(_, routes)| routes.iter());
         self.advertised = routes.map(|(prefix, _): (IpNet, _)| prefix.addr()).collect();
-        let wanted = config.peers.iter().find(|peer| peer.name.as_str() == ROUTER);
-        match (&mut self.peer, wanted) {
-            (Some((known, _)), Some(wanted)) => {
-                known.clone_from(wanted);
-                self.input(now, Input::Configure(Arc::clone(&wanted.session)));
+        let desired = config.peers.iter().find(|peer| peer.name.as_str() == ROUTER);
+        match (&mut self.peer, desired) {
+            (Some((known, _)), Some(desired)) => {
+                known.clone_from(desired);
+                self.input(now, Input::Configure(Arc::clone(&desired.session)));
             }
-            (None, Some(wanted)) => {
-                let Ok(peer) = Peer::new(Arc::clone(&wanted.session), self.seed, false) else { return };
-                self.peer = Some((wanted.clone(), peer));
+            (None, Some(desired)) => {
+                let Ok(peer) = Peer::new(Arc::clone(&desired.session), self.seed, false) else { return };
+                self.peer = Some((desired.clone(), peer));
                 self.input(now, Input::Start);
             }
             (_, None) => self.peer = None,
@@ -138,7 +138,7 @@ impl RouterSessions {
                 problem: None,
             };
             let peers = BTreeMap::from([(config.name.clone(), status)]);
-            self.news.push_back(Observation::Bgp(Arc::new(Status { peers, ..Status::default() })));
+            self.observations.push_back(Observation::Bgp(Arc::new(Status { peers, ..Status::default() })));
         }
     }
 
@@ -162,7 +162,7 @@ impl RouterSessions {
             }
             self.answer(now);
         }
-        self.news.pop_front()
+        self.observations.pop_front()
     }
 
     /// Time at which to call [`poll`](Self::poll).
@@ -193,7 +193,7 @@ impl RouterSessions {
             counters: Counters { failures: *failures, ..Counters::default() },
         };
         let sessions = [(Arc::new(peer.clone()), SessionStatus { status, multihop: false, problem: None })].into();
-        self.news.push_back(Observation::Bfd(Arc::new(ObservedState { sessions, ..ObservedState::default() })));
+        self.observations.push_back(Observation::Bfd(Arc::new(ObservedState { sessions, ..ObservedState::default() })));
     }
 
     /// The router is out of reach for this time. BFD detects that, where there is a session; otherwise the connection breaks.

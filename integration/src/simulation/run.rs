@@ -13,13 +13,13 @@ use super::log::{Line, Log};
 use super::{KubernetesState, Node, Simulation};
 
 /// Time after which a cluster that has not converged is taken to be stuck.
-const RESTLESS: Duration = Duration::from_secs(120);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Time for which the invariants must hold until the cluster counts as converged.
-const CALM_ENOUGH: Duration = Duration::from_millis(300);
+const STABLE_FOR: Duration = Duration::from_millis(300);
 
 /// Interval of the checks.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Result of a run.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub struct Report {
 struct Run {
     simulation: Simulation,
     checker: Checker,
-    agenda: BTreeMap<(Instant, u32), Fault>,
+    schedule: BTreeMap<(Instant, u32), Fault>,
     planned: u32,
     /// Time at which the last paused process resumes.
     stopped_until: Instant,
@@ -72,7 +72,7 @@ pub fn run(seed: u64, log: bool) -> Report {
     simulation.say(|| cluster.clone());
     let checker = Checker::new(&simulation);
     let stopped_until = simulation.now();
-    let mut run = Run { simulation, checker, agenda: BTreeMap::new(), planned: 0, stopped_until, faults: Vec::new() };
+    let mut run = Run { simulation, checker, schedule: BTreeMap::new(), planned: 0, stopped_until, faults: Vec::new() };
     let violation = run.play().err();
     Report {
         seed,
@@ -89,19 +89,19 @@ pub fn run(seed: u64, log: bool) -> Report {
 
 impl Run {
     fn play(&mut self) -> Result<(), Violation> {
-        // Together, as a rule, or as machines start after a power loss.
+        // Mostly all nodes start together; otherwise spread out, as after a power loss.
         let within = if self.simulation.rng().random_bool(0.8) { 200 } else { 10_000 };
         for node in self.simulation.kubernetes.nodes().clone() {
             let delay = ms(self.simulation.rng(), 0..within);
             self.plan(delay, Fault::Start(node));
         }
-        self.rest()?;
+        self.converge()?;
         if self.simulation.rng().random_bool(0.01) {
             self.replace_keys()?;
         }
         for _ in 0..self.simulation.rng().random_range(2..=3_u32) {
-            self.trouble()?;
-            self.mend()?;
+            self.inject_faults()?;
+            self.repair()?;
         }
         Ok(())
     }
@@ -113,15 +113,15 @@ impl Run {
             let delay = ms(self.simulation.rng(), 0..60_000);
             self.plan(delay, Fault::Key(node, 1));
         }
-        self.rest()?;
+        self.converge()?;
         self.advance(self.after(KeyRing::STEP.saturating_mul(2)))?;
-        self.rest()
+        self.converge()
     }
 
     /// Injects one fault, or two close together.
-    fn trouble(&mut self) -> Result<(), Violation> {
+    fn inject_faults(&mut self) -> Result<(), Violation> {
         if let Some(fault) = Fault::draw(&mut self.simulation) {
-            self.do_it(fault)?;
+            self.inject(fault)?;
         }
         if self.simulation.rng().random_bool(0.4) {
             let rng = self.simulation.rng();
@@ -133,14 +133,14 @@ impl Run {
             let later = self.after(gap);
             self.advance(later)?;
             if let Some(fault) = Fault::draw(&mut self.simulation) {
-                self.do_it(fault)?;
+                self.inject(fault)?;
             }
         }
-        self.rest()
+        self.converge()
     }
 
     /// Repairs the network, and most other faults, in any order.
-    fn mend(&mut self) -> Result<(), Violation> {
+    fn repair(&mut self) -> Result<(), Violation> {
         if self.simulation.network.is_cut() {
             let delay = ms(self.simulation.rng(), 0..300);
             self.plan(delay, Fault::Heal);
@@ -168,21 +168,21 @@ impl Run {
                 self.plan(delay, Fault::Endpoints(node, true));
             }
         }
-        self.rest()
+        self.converge()
     }
 
     fn plan(&mut self, after: Duration, fault: Fault) {
         self.planned = self.planned.saturating_add(1);
         let at = self.after(after);
-        self.agenda.insert((at, self.planned), fault);
+        self.schedule.insert((at, self.planned), fault);
     }
 
     fn after(&self, time: Duration) -> Instant {
         self.simulation.now().checked_add(time).unwrap_or(self.simulation.now())
     }
 
-    /// Injects a fault, and tells the checker about it before.
-    fn do_it(&mut self, fault: Fault) -> Result<(), Violation> {
+    /// Notifies the checker of a fault, then injects it.
+    fn inject(&mut self, fault: Fault) -> Result<(), Violation> {
         self.simulation.say(|| fault.to_string());
         match &fault {
             Fault::Crash(node) => {
@@ -225,7 +225,7 @@ impl Run {
             }
             Fault::Mute(node) => self.silence(*node, |simulation, node, other| simulation.network.cut(node, other)),
             Fault::Deaf(node) => {
-                // The others hear it until it takes itself for alone.
+                // The others still receive its datagrams until it concludes that it is alone.
                 self.checker.returns(&self.simulation);
                 self.silence(*node, |simulation, node, other| simulation.network.cut(other, node));
             }
@@ -267,10 +267,12 @@ impl Run {
         self.checker.observe(&self.simulation, &changes)
     }
 
-    /// Ends a process without a word. A node that was just starting may be alone now.
+    /// Kills a process without a leave message. A node that was just starting may be alone now.
     fn crash(&mut self, node: Node) {
         // A node whose port was blocked a moment ago may claim an address before it misses the node that has taken it over.
-        if !self.simulation.network.port_blocked().is_empty() && self.checker.calm_at() > self.simulation.now() {
+        if !self.simulation.network.port_blocked().is_empty()
+            && self.checker.convergence_deadline() > self.simulation.now()
+        {
             self.reunite();
         }
         self.checker.touch(&self.simulation, node, Disturbance::Broken);
@@ -282,7 +284,7 @@ impl Run {
         }
     }
 
-    /// Permits all nodes to lose their addresses, as when parts of the cluster meet again: both may own what was one's.
+    /// Permits all nodes to lose their addresses, as when a partition heals: both sides may own the same address.
     fn reunite(&mut self) {
         for node in self.simulation.processes() {
             self.checker.touch(&self.simulation, node, Disturbance::Broken);
@@ -317,7 +319,7 @@ impl Run {
         self.checker.touch(&self.simulation, node, Disturbance::Broken);
         let mut others = self.simulation.running();
         others.remove(&node);
-        // Where no more than half of the cluster is left, neither side can tell by numbers that it served.
+        // If no more than half of the cluster is left, neither side can conclude from its size that it was the one serving.
         if others.len().saturating_mul(2) <= self.simulation.kubernetes.nodes().len() {
             for other in others {
                 self.checker.touch(&self.simulation, other, Disturbance::Broken);
@@ -342,30 +344,30 @@ impl Run {
 
     /// Lets time pass until the cluster has converged, which must happen in time. In a third of the cases, waits for the whole
     /// time that it may take.
-    fn rest(&mut self) -> Result<(), Violation> {
-        let end = self.after(RESTLESS);
+    fn converge(&mut self) -> Result<(), Violation> {
+        let end = self.after(CONVERGENCE_TIMEOUT);
         let to_the_end = self.simulation.rng().random_bool(0.3);
-        let mut calm_since = None;
+        let mut converged_since = None;
         loop {
-            let busy_until = self.agenda.keys().next_back().map_or(self.stopped_until, |(at, _)| *at);
+            let busy_until = self.schedule.keys().next_back().map_or(self.stopped_until, |(at, _)| *at);
             let busy = busy_until.max(self.stopped_until) >= self.simulation.now();
-            if !busy && self.checker.calm_at() <= self.simulation.now() {
+            if !busy && self.checker.convergence_deadline() <= self.simulation.now() {
                 break;
             }
-            let calm = !busy && !to_the_end && self.checker.calm(&self.simulation).is_ok();
-            let since = *calm_since.get_or_insert(self.simulation.now());
-            if !calm {
-                calm_since = None;
-            } else if self.simulation.now().saturating_duration_since(since) >= CALM_ENOUGH {
+            let converged = !busy && !to_the_end && self.checker.check_converged(&self.simulation).is_ok();
+            let since = *converged_since.get_or_insert(self.simulation.now());
+            if !converged {
+                converged_since = None;
+            } else if self.simulation.now().saturating_duration_since(since) >= STABLE_FOR {
                 break;
             }
             if self.simulation.now() > end {
-                let what = "the cluster does not come to rest".to_owned();
+                let what = "the cluster does not converge".to_owned();
                 return Err(Violation { at: self.simulation.elapsed(), invariant: Invariant::Rest, what });
             }
-            self.advance(self.after(LOOK_AGAIN))?;
+            self.advance(self.after(CHECK_INTERVAL))?;
         }
-        self.checker.calm(&self.simulation)?;
+        self.checker.check_converged(&self.simulation)?;
         self.checker.at_rest(&self.simulation);
         let more = ms(self.simulation.rng(), 50..500);
         let later = self.after(more);
@@ -376,13 +378,14 @@ impl Run {
     fn advance(&mut self, until: Instant) -> Result<(), Violation> {
         loop {
             let next = self.simulation.next().filter(|at| *at <= until);
-            let agenda = self.agenda.first_key_value().map(|((at, _), _)| *at).filter(|at| *at <= until);
-            let check = Some(self.checker.calm_at()).filter(|at| *at <= until && *at > self.simulation.now());
-            let Some(first) = [next, agenda, check].into_iter().flatten().min() else { break };
-            if agenda == Some(first) {
+            let schedule = self.schedule.first_key_value().map(|((at, _), _)| *at).filter(|at| *at <= until);
+            let check =
+                Some(self.checker.convergence_deadline()).filter(|at| *at <= until && *at > self.simulation.now());
+            let Some(first) = [next, schedule, check].into_iter().flatten().min() else { break };
+            if schedule == Some(first) {
                 self.simulation.wait_until(first);
-                if let Some((_, fault)) = self.agenda.pop_first() {
-                    self.do_it(fault)?;
+                if let Some((_, fault)) = self.schedule.pop_first() {
+                    self.inject(fault)?;
                 }
             } else if next == Some(first) {
                 self.simulation.step();
@@ -392,7 +395,7 @@ impl Run {
                 }
             } else {
                 self.simulation.wait_until(first);
-                self.checker.calm(&self.simulation)?;
+                self.checker.check_converged(&self.simulation)?;
             }
         }
         self.simulation.wait_until(until);

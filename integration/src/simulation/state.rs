@@ -12,7 +12,7 @@ use super::cluster::Simulation;
 use super::node::Node;
 use super::process::Process;
 
-/// Time for a node to have a BGP session, since the router answers. Up to five seconds are BFD's, which waits for BGP and may be waited for.
+/// Time from when the router answers until a node must have a BGP session. BFD, which may depend on BGP or hold it up, takes up to 5 s.
 const ESTABLISHED_WITHIN: Duration = Duration::from_secs(12);
 
 // === impl Simulation ===

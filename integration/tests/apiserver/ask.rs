@@ -11,7 +11,7 @@ use crate::common::plural;
 pub(crate) struct Answer {
     pub(crate) code: u16,
     pub(crate) body: Value,
-    /// The texts of its warnings.
+    /// The texts of the response's warnings.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -47,12 +47,12 @@ pub(crate) async fn ask(client: &Client, method: &str, path: &str, body: &Value)
     Answer { code, body: serde_json::from_slice(&bytes).unwrap_or_default(), warnings }
 }
 
-/// Asks whether an object may be created; nothing is.
+/// Creates an object as a dry run.
 pub(crate) async fn may_create(client: &Client, object: &Value) -> Answer {
     ask(client, "POST", &format!("{}?dryRun=All&fieldValidation=Strict", folder(object)), object).await
 }
 
-/// Asks whether an object may be deleted; it is not.
+/// Deletes an object as a dry run.
 pub(crate) async fn may_delete(client: &Client, object: &Value) -> Answer {
     ask(client, "DELETE", &format!("{}?dryRun=All", path(object)), &Value::Null).await
 }

@@ -1,4 +1,4 @@
-//! `support-bundle` of a cluster: everything that can be got, and not one of the secrets that are planted everywhere.
+//! `support-bundle` of a cluster: it contains everything that can be read, and none of the planted secrets.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -80,7 +80,7 @@ async fn a_bundle_has_what_can_be_got_and_no_secret_though_its_maker_may_read_th
 }
 
 #[tokio::test]
-async fn who_may_nothing_gets_a_bundle_that_says_so() {
+async fn a_user_without_rights_gets_a_bundle_that_says_so() {
     let Some(cluster) = stage().await else { return };
     let kubeconfig = person(cluster, "powerless", &json!([])).await;
     let folder = tempfile::tempdir().unwrap();

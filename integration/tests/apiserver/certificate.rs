@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::ask::{ask, get, may_create, path};
 use crate::installation::{installation, pool};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 #[tokio::test]
 async fn the_authority_is_put_wherever_the_api_server_looks_for_it_and_put_back() {
@@ -23,13 +23,13 @@ async fn the_authority_is_put_wherever_the_api_server_looks_for_it_and_put_back(
     }
 
     // A well-formed certificate of another authority.
-    let (stranger, _key) = certificate("stranger");
-    let stranger = json!(k8s_openapi::ByteString(stranger.into_bytes()));
+    let (foreign, _key) = certificate("stranger");
+    let foreign = json!(k8s_openapi::ByteString(foreign.into_bytes()));
     let configuration = get(&client, &configuration()).await.unwrap();
     let mut webhooks = configuration["webhooks"].clone();
-    webhooks[2]["clientConfig"]["caBundle"] = stranger.clone();
+    webhooks[2]["clientConfig"]["caBundle"] = foreign.clone();
     change(&client, &self::configuration(), &json!({ "webhooks": webhooks })).await;
-    let conversion = json!({ "webhook": { "clientConfig": { "caBundle": stranger } } });
+    let conversion = json!({ "webhook": { "clientConfig": { "caBundle": foreign } } });
     change(&client, &crd(), &json!({ "spec": { "conversion": conversion } })).await;
     eventually("the authority is back everywhere", async || {
         let found = bundles(&client).await?;
@@ -54,7 +54,7 @@ async fn without_its_secret_a_new_certificate_is_made_and_trusted() {
         if authority.is_string() && authority != before { Ok(authority) } else { Err(authority.to_string()) }
     })
     .await;
-    eventually("the API server is told of it", async || {
+    eventually("the API server has the new CA bundle", async || {
         let found = bundles(&client).await?;
         if found == vec![authority.clone()] { Ok(()) } else { Err(format!("{found:?}")) }
     })
@@ -64,7 +64,7 @@ async fn without_its_secret_a_new_certificate_is_made_and_trusted() {
 }
 
 #[tokio::test]
-async fn a_certificate_kept_by_somebody_else_is_followed_and_nothing_is_injected() {
+async fn an_externally_managed_certificate_is_followed_and_nothing_is_injected() {
     let Some(mut installation) = installation().await else { return };
     let client = installation.client().await;
     installation.stop_controller().await;
@@ -74,28 +74,28 @@ async fn a_certificate_kept_by_somebody_else_is_followed_and_nothing_is_injected
 
     let folder = tempfile::tempdir().unwrap();
     let host = format!("metallb-webhook-service.{DEFAULT_NAMESPACE}.svc");
-    let first = bring(folder.path(), &host);
+    let first = write_certificate(folder.path(), &host);
     trust(&client, &first).await;
     let files = ["--disable-cert-rotation", "--cert-dir", folder.path().to_str().unwrap()];
     installation.start_controller(&files);
     installation.serving().await;
 
-    // Renewed by whoever keeps it.
-    let second = bring(folder.path(), &host);
+    // The external manager renews the certificate.
+    let second = write_certificate(folder.path(), &host);
     trust(&client, &second).await;
     eventually("the new certificate is served", async || {
         may_create(&client, &pool("a", &["192.0.2.0/24"])).await.object()
     })
     .await;
     let secret_now = resource_version(secret()).await;
-    assert_eq!(secret_now, kept, "the Secret is nobody's business then");
+    assert_eq!(secret_now, kept, "the Secret is left alone then");
     assert_eq!(bundles(&client).await.unwrap(), vec![json!(bytes(&second))]);
 }
 
-/// Makes a certificate for `host` in `folder`, which is its own authority; what to trust.
-fn bring(folder: &std::path::Path, host: &str) -> String {
+/// Writes a self-signed certificate for `host` into `folder`; returns it as the CA to trust.
+fn write_certificate(folder: &std::path::Path, host: &str) -> String {
     let (certificate, key) = certificate(host);
-    // Each by itself, as Kubernetes does: whoever reads in between sees a key that does not fit, and looks again.
+    // The files are written separately: a reader in between sees a key that does not match, and retries.
     fs::write(folder.join("tls.key"), key).unwrap();
     fs::write(folder.join("tls.crt"), &certificate).unwrap();
     certificate
@@ -111,7 +111,7 @@ fn bytes(text: &str) -> k8s_openapi::ByteString {
     k8s_openapi::ByteString(text.as_bytes().to_vec())
 }
 
-/// Has the API server trust a certificate, at the admission webhooks and at the conversion.
+/// Sets the CA bundle of the admission webhooks and of the conversion webhook.
 async fn trust(client: &Client, authority: &str) {
     let mut webhooks = get(client, &configuration()).await.unwrap()["webhooks"].clone();
     for webhook in webhooks.as_array_mut().unwrap() {
@@ -126,7 +126,7 @@ async fn change(client: &Client, object: &Value, patch: &Value) {
     ask(client, "PATCH", &path(object), patch).await.object().unwrap();
 }
 
-/// The authorities of all admission webhooks and of the conversion, those that are equal once.
+/// The distinct CA bundles of all admission webhooks and of the conversion webhook.
 async fn bundles(client: &Client) -> Result<Vec<Value>, String> {
     let configuration = get(client, &configuration()).await?;
     let webhooks = configuration["webhooks"].as_array().unwrap().iter();

@@ -1,4 +1,4 @@
-//! The collections of manifests: what `ferrolb validate` says of a file the API server says to whoever applies it.
+//! The collections of manifests: the API server gives the same messages for a file as `ferrolb validate`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,15 @@ use serde_json::Value;
 use crate::ask::{Answer, ask, delete, may_create, path};
 use crate::common::{apply, documents};
 use crate::installation::{installation, program};
-use crate::patience::within;
+use crate::polling::within;
 
-/// Time in which the controller must learn of a change, before a file counts as judged wrongly.
+/// Time within which the controller must learn of a change; after that, a wrong admission result fails the test.
 const KNOWN: Duration = Duration::from_secs(10);
 
 /// A file of a collection.
 struct Case {
     file: String,
-    /// Everything in it but the subject.
+    /// All objects of the file except the subject.
     companions: Vec<Value>,
     /// The object that the first line names as wrong; `None` in a valid file.
     subject: Option<Value>,
@@ -30,10 +30,10 @@ struct Case {
 }
 
 /// Origin of a refusal.
-enum Refused {
+enum RefusedBy {
     /// The schema of the CRD, before any webhook was asked.
-    BySchema,
-    ByWebhook,
+    Schema,
+    Webhook,
 }
 
 #[tokio::test]
@@ -44,12 +44,12 @@ async fn the_api_server_says_what_validate_says_of_every_manifest() {
     let broken = collection("broken");
     let mut failures = all_at_once(cluster, &broken).await;
     for case in broken {
-        // Files are called after the schema whose business they are; but an API server older than 1.36 does not hold
-        // numbers to their format (kubernetes/kubernetes#136582) and leaves that to the webhook.
+        // Files named `schema-*` violate the schema; but an API server older than 1.36 does not check the format of numbers
+        // (kubernetes/kubernetes#136582) and leaves that to the webhook.
         let schema = case.file.starts_with("schema-");
         match is_refused(cluster, &client, &case).await {
-            Ok(Refused::BySchema) if !schema => failures.push(format!("broken/{}: no webhook was asked", case.file)),
-            Ok(Refused::BySchema | Refused::ByWebhook) => {}
+            Ok(RefusedBy::Schema) if !schema => failures.push(format!("broken/{}: no webhook was asked", case.file)),
+            Ok(RefusedBy::Schema | RefusedBy::Webhook) => {}
             Err(reason) => failures.push(format!("broken/{}: {reason}", case.file)),
         }
         remove(&client, &case).await;
@@ -69,25 +69,25 @@ async fn the_api_server_says_what_validate_says_of_every_manifest() {
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// Hands everything that is wrong by itself to one kubectl, which takes most of a process's time to begin: nothing of it
-/// may be admitted, and what validate says has to be among the complaints.
+/// Applies all objects that are invalid on their own with one kubectl, whose start is slow. None may be admitted, and the
+/// errors must include the messages of `validate`.
 async fn all_at_once(cluster: &ControlPlane, broken: &[Case]) -> Vec<String> {
     let alone: Vec<&Case> = broken.iter().filter(|case| case.companions.is_empty()).collect();
     let subjects: Vec<String> = alone.iter().filter_map(|case| case.subject.as_ref()).map(Value::to_string).collect();
     assert!(subjects.len() > 100 && subjects.len() == alone.len(), "{} of {}", subjects.len(), alone.len());
     let output = apply(cluster, &subjects.join("\n---\n")).await;
-    let (done, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (done, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let mut failures: Vec<String> = done.lines().map(|line| format!("kubectl: {line}")).collect();
     let webhooks = alone.into_iter().filter(|case| !case.file.starts_with("schema-"));
     for case in webhooks {
-        let unsaid = case.sentences.iter().filter(|sentence| !said.contains(sentence.as_str()));
-        failures.extend(unsaid.map(|sentence| format!("kubectl: {} without {sentence}", case.file)));
+        let missing = case.sentences.iter().filter(|sentence| !stderr.contains(sentence.as_str()));
+        failures.extend(missing.map(|sentence| format!("kubectl: {} without {sentence}", case.file)));
     }
     failures
 }
 
 /// Whether the subject is refused with what validate says of it.
-async fn is_refused(cluster: &ControlPlane, client: &Client, case: &Case) -> Result<Refused, String> {
+async fn is_refused(cluster: &ControlPlane, client: &Client, case: &Case) -> Result<RefusedBy, String> {
     let subject = case.subject.as_ref().ok_or("the first line names no object of the file")?;
     bring_companions(client, case).await?;
     let expected = |text: &str| case.sentences.iter().all(|sentence| text.contains(sentence.as_str()));
@@ -100,12 +100,12 @@ async fn is_refused(cluster: &ControlPlane, client: &Client, case: &Case) -> Res
     let refused = refused.await?;
     if !case.companions.is_empty() {
         let output = apply(cluster, &subject.to_string()).await;
-        let said = String::from_utf8_lossy(&output.stderr);
-        if output.status.success() || !(schema(&refused) || expected(&said)) {
-            return Err(format!("kubectl: {}, {said}", output.status));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        if output.status.success() || !(schema(&refused) || expected(&stderr)) {
+            return Err(format!("kubectl: {}, {stderr}", output.status));
         }
     }
-    Ok(if schema(&refused) { Refused::BySchema } else { Refused::ByWebhook })
+    Ok(if schema(&refused) { RefusedBy::Schema } else { RefusedBy::Webhook })
 }
 
 /// Whether the subject is admitted with a warning of what validate says of it.
@@ -120,9 +120,9 @@ async fn is_warned_of(cluster: &ControlPlane, client: &Client, case: &Case) -> R
     })
     .await?;
     let output = apply(cluster, &subject.to_string()).await;
-    let said = String::from_utf8_lossy(&output.stderr);
-    let warned = case.sentences.iter().all(|sentence| said.contains(&format!("Warning: {sentence}")));
-    if output.status.success() && warned { Ok(()) } else { Err(format!("kubectl: {}, {said}", output.status)) }
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let warned = case.sentences.iter().all(|sentence| stderr.contains(&format!("Warning: {sentence}")));
+    if output.status.success() && warned { Ok(()) } else { Err(format!("kubectl: {}, {stderr}", output.status)) }
 }
 
 /// Whether all of the file is admitted.
@@ -131,8 +131,8 @@ async fn is_admitted(cluster: &ControlPlane, case: &Case) -> Result<(), String> 
     // The controller may not know of the deletion yet.
     within(KNOWN, async || {
         let output = apply(cluster, &all.join("\n---\n")).await;
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        if output.status.success() { Ok(()) } else { Err(said) }
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        if output.status.success() { Ok(()) } else { Err(stderr) }
     })
     .await
 }
@@ -147,7 +147,7 @@ async fn bring_companions(client: &Client, case: &Case) -> Result<(), String> {
 }
 
 async fn remove(client: &Client, case: &Case) {
-    // Those who refer to others go first.
+    // Objects that refer to others are deleted first.
     let all: Vec<&Value> = case.companions.iter().chain(&case.subject).collect();
     let (profiles, others): (Vec<&Value>, Vec<&Value>) =
         all.into_iter().partition(|object| object["kind"] == "BFDProfile");
@@ -195,6 +195,6 @@ fn validate(file: &Path) -> Vec<String> {
     let mut command = Command::new(program("ferrolb"));
     command.env_remove("FERROLB_NAMESPACE").env_remove("METALLB_NAMESPACE").arg("validate").arg(folder.path());
     let output = command.output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    said.lines().filter_map(|line| line.strip_prefix("  ")).map(str::to_owned).collect()
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    stderr.lines().filter_map(|line| line.strip_prefix("  ")).map(str::to_owned).collect()
 }

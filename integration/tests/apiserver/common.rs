@@ -15,17 +15,17 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-/// A bound for what has no reason to take long.
+/// Timeout of operations that should be quick.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
-/// A control plane of one's own, to break; none where the machine cannot run one, which is then said.
+/// A control plane for one test, which may break it; `None`, with the reason printed, where the machine cannot run one.
 pub(crate) async fn own_control_plane() -> Option<ControlPlane> {
     let programs = apiserver::available().unwrap()?;
     Some(ControlPlane::start(Options::new(programs)).await.unwrap())
 }
 
-/// The control plane that tests share: our CRDs and our manifests but for the webhooks are applied. A test keeps to
-/// names of its own. It goes when the tests' process ends.
+/// The control plane that tests share, with the CRDs and all manifests except the webhooks. Each test uses its own names. It
+/// ends with the test process.
 pub(crate) async fn shared_control_plane() -> Option<&'static ControlPlane> {
     static SHARED: OnceCell<Option<ControlPlane>> = OnceCell::const_new();
     SHARED
@@ -59,7 +59,7 @@ pub(crate) fn crds_text() -> String {
     json!({ "apiVersion": "v1", "kind": "List", "items": crds::all() }).to_string()
 }
 
-/// Every CRD is served.
+/// Waits until every CRD is established.
 pub(crate) async fn established(cluster: &ControlPlane) {
     let definitions = Api::all(cluster.client().await.unwrap());
     for crd in crds::all() {

@@ -1,4 +1,4 @@
-//! The ground itself: it comes up, breaks, comes back and leaves nothing behind.
+//! Tests of the control plane itself: it starts, crashes, restarts and leaves nothing behind.
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ async fn what_was_written_outlives_crashes_of_the_api_server_and_of_etcd() {
 }
 
 #[tokio::test]
-async fn a_token_speaks_for_its_service_account_and_the_audit_log_tells() {
+async fn a_token_authenticates_its_service_account_and_the_audit_log_shows_it() {
     let Some(cluster) = own_control_plane().await else { return };
     let accounts: Api<ServiceAccount> = Api::namespaced(cluster.client().await.unwrap(), "default");
     let account = ServiceAccount {
@@ -76,7 +76,7 @@ async fn a_token_speaks_for_its_service_account_and_the_audit_log_tells() {
 
 /// The first request of `user` for `resource` in the audit log, which may come a moment after its answer.
 async fn asked(cluster: &ControlPlane, user: &str, resource: &str) -> AuditEntry {
-    let look = async {
+    let check = async {
         loop {
             let entries = cluster.audit_log().unwrap();
             if let Some(entry) = entries.into_iter().find(|entry| entry.user == user && entry.resource == resource) {
@@ -85,7 +85,7 @@ async fn asked(cluster: &ControlPlane, user: &str, resource: &str) -> AuditEntry
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), look).await.unwrap()
+    tokio::time::timeout(Duration::from_secs(30), check).await.unwrap()
 }
 
 /// Run by the next test, in a process of its own, which it kills.

@@ -1,4 +1,4 @@
-//! The real controller at work with the rights of its service account: none is missing, and none is there in vain.
+//! The real controller with the rights of its ServiceAccount: none is missing, and none is unused.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::ask::{ask, delete, get, path};
 use crate::common::{apply, documents, manifest_text, printed};
 use crate::installation::{GOSSIP_SECRET, Installation, POD, address_of, installation, lease, pool, service};
 use crate::older_configuration::{install_address_pools, remove_address_pools};
-use crate::patience::eventually;
+use crate::polling::eventually;
 use crate::scraping::scrape;
 
 /// One right: a verb on a resource.
@@ -21,7 +21,7 @@ pub(crate) struct Right {
     /// The namespace to which it is limited; `None`: all.
     namespace: Option<String>,
     group: String,
-    /// With its subresource, as roles write it.
+    /// The resource with its subresource, as in a role.
     resource: String,
     name: Option<String>,
     verb: String,
@@ -35,8 +35,8 @@ async fn the_controller_is_refused_nothing_and_uses_every_right_it_has() {
     let web = service("web");
     printed(&apply(&installation.cluster, &web.to_string()).await);
     assigns(&client, &web).await;
-    leaves_word(&client).await;
-    looks_after_its_certificate(&client).await;
+    writes_lease_and_state(&client).await;
+    restores_its_certificate(&client).await;
     shows_its_metrics(&installation).await;
 
     // A successor goes on where it left off.
@@ -72,14 +72,14 @@ async fn the_controller_is_refused_nothing_and_uses_every_right_it_has() {
     remove_address_pools(&installation).await;
 }
 
-/// An address, its event, and the pool's counters.
+/// Checks the assignment of an address, its event, and the pool's counters.
 async fn assigns(client: &Client, service: &Value) {
     let address = eventually("the Service has an address", async || address_of(client, service).await).await;
     assert_eq!(address, "192.0.2.7");
     let annotations = get(client, service).await.unwrap()["metadata"]["annotations"].clone();
     assert_eq!(annotations["metallb.io/ip-allocated-from-pool"], "pool");
     let events = "/api/v1/namespaces/default/events?fieldSelector=involvedObject.name=web,reason=IPAllocated";
-    eventually("an event tells of it", async || {
+    eventually("an event reports it", async || {
         let list = ask(client, "GET", events, &Value::Null).await.object()?;
         if list["items"] == json!([]) { Err(list.to_string()) } else { Ok(()) }
     })
@@ -91,8 +91,8 @@ async fn assigns(client: &Client, service: &Value) {
     .await;
 }
 
-/// The Lease, and the ConfigurationState that goes with the pod.
-async fn leaves_word(client: &Client) {
+/// Checks the Lease, and the ConfigurationState that the pod owns.
+async fn writes_lease_and_state(client: &Client) {
     assert_eq!(get(client, &lease()).await.unwrap()["spec"]["holderIdentity"], POD);
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": POD, "namespace": DEFAULT_NAMESPACE } });
     let uid = get(client, &pod).await.unwrap()["metadata"]["uid"].clone();
@@ -101,7 +101,7 @@ async fn leaves_word(client: &Client) {
         "metadata": { "name": "controller", "namespace": DEFAULT_NAMESPACE },
     });
     let valid = async || {
-        eventually("the configuration is said to be valid", async || {
+        eventually("the configuration is reported as valid", async || {
             let state = get(client, &state).await?;
             if state["status"]["result"] == "Valid" { Ok(state) } else { Err(state.to_string()) }
         })
@@ -116,8 +116,7 @@ async fn leaves_word(client: &Client) {
     assert_eq!(state["metadata"]["ownerReferences"], owner);
 }
 
-/// The Secret with the key of gossip, which was made, belongs to another object, as MetalLB's does to its controller. Returns its
-/// content.
+/// Checks that the generated Secret with the gossip key is owned by `owner`, as MetalLB's is by its controller. Returns its content.
 async fn is_owned_by(client: &Client, owner: &Value) -> Value {
     let made = get(client, &gossip_secret()).await.unwrap();
     assert!(made["data"]["keys"].is_string() && made["metadata"].get("ownerReferences").is_none(), "{made:#}");
@@ -131,7 +130,7 @@ async fn is_owned_by(client: &Client, owner: &Value) -> Value {
 }
 
 async fn has_lost_its_owner(client: &Client, ring: Value) {
-    let secret = eventually("the key of gossip belongs to nobody", async || {
+    let secret = eventually("the gossip Secret has no owner", async || {
         let secret = get(client, &gossip_secret()).await?;
         if secret["metadata"].get("ownerReferences").is_none() { Ok(secret) } else { Err(secret.to_string()) }
     })
@@ -146,8 +145,8 @@ fn gossip_secret() -> Value {
     })
 }
 
-/// Made already, since the webhooks answer; a part that is lost is made anew.
-async fn looks_after_its_certificate(client: &Client) {
+/// Checks that a lost part of the certificate is generated again. The certificate exists already, since the webhooks answer.
+async fn restores_its_certificate(client: &Client) {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret",
         "metadata": { "name": "metallb-webhook-cert", "namespace": DEFAULT_NAMESPACE },
@@ -164,7 +163,7 @@ async fn looks_after_its_certificate(client: &Client) {
     .await;
 }
 
-/// To whoever may get them, which it asks the API server.
+/// Checks that metrics are served to clients that the API server authorizes.
 async fn shows_its_metrics(installation: &Installation) {
     let metrics = scrape(installation).await;
     for line in [
@@ -177,7 +176,7 @@ async fn shows_its_metrics(installation: &Installation) {
     }
 }
 
-/// The audit log tells of every one of these rights of the controller, and of no refusal.
+/// Checks that the audit log shows a use of each of these rights by the controller, and no refusal.
 pub(crate) async fn every_right_is_used(cluster: &ControlPlane, rights: &BTreeSet<Right>) {
     let user = service_account_user(DEFAULT_NAMESPACE, "controller");
     // An entry may come a moment after the answer.

@@ -33,10 +33,10 @@ use tokio_util::task::TaskTracker;
 
 use crate::common::{apply, crds_text, established, manifest_text, own_control_plane, printed};
 use crate::load::{Speaker, speaker_pod};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
-/// Requests under way at once.
-const UNDER_WAY: usize = 16;
+/// Number of concurrent requests.
+const CONCURRENCY: usize = 16;
 
 fn number(variable: &str, default: usize) -> usize {
     std::env::var(variable).map_or(default, |text| text.parse().unwrap())
@@ -78,7 +78,7 @@ where
     let all = stream::iter((0..count).map(|number| async move {
         api.create(&PostParams::default(), &serde_json::from_value(object(number)).unwrap()).await.unwrap();
     }));
-    all.buffer_unordered(UNDER_WAY).collect::<Vec<()>>().await;
+    all.buffer_unordered(CONCURRENCY).collect::<Vec<()>>().await;
 }
 
 /// Processor time of the API server, in seconds, and the number of requests by verb and resource.
@@ -104,7 +104,7 @@ async fn speakers(kubeconfig: &Path, count: usize, node_summaries: bool) -> Vec<
     let names = (0..count).map(|number| (format!("node-{number}"), format!("speaker-{number}")));
     let all =
         stream::iter(names.map(|(node, pod)| async move { Speaker::open(kubeconfig, &node, &pod, switches()).await }));
-    all.buffer_unordered(UNDER_WAY).collect().await
+    all.buffer_unordered(CONCURRENCY).collect().await
 }
 
 /// A kubeconfig of the speakers, whose pods are made.
@@ -140,7 +140,7 @@ async fn report(client: &Client, nodes: usize) {
         let patch = Patch::Strategic(json!({ "status": { "conditions": [condition] } }));
         api.patch_status(&format!("node-{number}"), &PatchParams::default(), &patch).await.unwrap();
     }));
-    reports.buffer_unordered(UNDER_WAY).collect::<Vec<()>>().await;
+    reports.buffer_unordered(CONCURRENCY).collect::<Vec<()>>().await;
     tokio::time::sleep(Duration::from_secs(5)).await;
 }
 

@@ -17,11 +17,11 @@ use tokio::sync::{Mutex, MutexGuard, OnceCell};
 
 use crate::ask::{get, may_create};
 use crate::common::{apply, documents, established, manifest_text, own_control_plane, printed};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 /// The Service by which the API server reaches the webhooks.
 const WEBHOOK_SERVICE: &str = "metallb-webhook-service";
-/// The pod that the controller takes itself for.
+/// Name of the controller's pod (`--pod-name`).
 pub(crate) const POD: &str = "controller-0";
 /// The Secret with the key of gossip.
 pub(crate) const GOSSIP_SECRET: &str = "ferrolb-gossip";
@@ -32,10 +32,10 @@ const END: Duration = Duration::from_secs(15);
 pub(crate) struct Installation {
     pub(crate) cluster: ControlPlane,
     ports: Ports,
-    /// That of the controller's ServiceAccount.
+    /// Kubeconfig of the controller's ServiceAccount.
     kubeconfig: PathBuf,
     controller: Option<Process>,
-    /// Whether it runs with flags of a test's own.
+    /// Whether the controller runs with a test's own flags.
     altered: bool,
 }
 
@@ -114,7 +114,7 @@ impl Installation {
         }
     }
 
-    /// A client who may do everything.
+    /// A client with the administrator's credentials.
     pub(crate) async fn client(&self) -> Client {
         self.cluster.client().await.unwrap()
     }
@@ -147,19 +147,19 @@ impl Installation {
         std::fs::read_to_string(self.cluster.folder().join("controller.log")).unwrap_or_default()
     }
 
-    /// Whether the controller says that it can do its work.
+    /// Whether the controller reports readiness.
     pub(crate) async fn ready(&mut self) -> Result<(), String> {
         if let Some(status) = self.controller.as_mut().and_then(|process| process.ended().unwrap()) {
             panic!("the controller ended with {status}: {}", self.log());
         }
-        let look = async {
+        let check = async {
             let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.ports.health)).await?;
             stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: controller\r\nConnection: close\r\n\r\n").await?;
             let mut text = String::new();
             stream.read_to_string(&mut text).await?;
             std::io::Result::Ok(text)
         };
-        match look.await {
+        match check.await {
             Ok(text) if text.starts_with("HTTP/1.1 200 ") => Ok(()),
             Ok(text) => Err(text),
             Err(error) => Err(error.to_string()),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::ask::{ask, get, path};
 use crate::common::{apply, established, own_control_plane, printed};
 use crate::installation::{Installation, address_of, pool, service};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 #[tokio::test]
 async fn crashes_of_the_api_server_and_of_etcd_cost_time_and_nothing_else() {
@@ -43,11 +43,11 @@ async fn crashes_of_the_api_server_and_of_etcd_cost_time_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn kinds_that_come_late_and_objects_that_no_schema_held_back_harm_nobody() {
+async fn late_crds_and_unvalidated_objects_harm_no_service() {
     let Some(cluster) = own_control_plane().await else { return };
     let mut installation = Installation::prepare(cluster).await;
     let client = installation.client().await;
-    // Assigned by whoever was here before.
+    // Assigned by a previous controller.
     let held = service("held");
     printed(&apply(&installation.cluster, &held.to_string()).await);
     let status = json!({
@@ -76,7 +76,7 @@ async fn kinds_that_come_late_and_objects_that_no_schema_held_back_harm_nobody()
     assert_eq!(get(&client, &held).await.unwrap()["status"], held_before["status"]);
 }
 
-/// A pool that cannot be read, and then another one that never could: the rest goes on, by what it said before.
+/// Checks a pool that becomes malformed, and one that always was: the controller continues with the last good configuration.
 async fn malformed(installation: &Installation, client: &Client) {
     let cluster = &installation.cluster;
     printed(&apply(cluster, &pool("other", &["198.51.100.0/29"]).to_string()).await);
@@ -107,17 +107,17 @@ async fn malformed(installation: &Installation, client: &Client) {
     .await;
     reported(client, "Invalid", &["IPAddressPool ferrolb-system/other", "spec.addresses"]).await;
     let events = "/api/v1/namespaces/ferrolb-system/events?fieldSelector=involvedObject.name=other,type=Warning";
-    eventually("an event of the pool tells of it", async || {
+    eventually("an event of the pool reports it", async || {
         let list = ask(client, "GET", events, &Value::Null).await.object()?;
-        let told = list["items"].as_array().into_iter().flatten().any(|event| {
+        let found = list["items"].as_array().into_iter().flatten().any(|event| {
             event["reason"] == "ConfigurationError" && event["message"].as_str().unwrap().contains("spec.addresses")
         });
-        if told { Ok(()) } else { Err(list.to_string()) }
+        if found { Ok(()) } else { Err(list.to_string()) }
     })
     .await;
     let after = chosen("after");
     printed(&apply(cluster, &after.to_string()).await);
-    let address = eventually("what it said before holds", async || address_of(client, &after).await).await;
+    let address = eventually("the last good configuration applies", async || address_of(client, &after).await).await;
     assert!(address.starts_with("198.51.100."), "{address}");
 
     let mut never = pool("never", &[]);
@@ -128,8 +128,8 @@ async fn malformed(installation: &Installation, client: &Client) {
     assert_eq!(get(client, &before).await.unwrap(), before);
 
     ask(client, "DELETE", &path(&never), &Value::Null).await.object().unwrap();
-    let mended = json!({ "spec": { "addresses": ["198.51.100.0/29"] } });
-    ask(client, "PATCH", &path(&pool("other", &[])), &mended).await.object().unwrap();
+    let corrected = json!({ "spec": { "addresses": ["198.51.100.0/29"] } });
+    ask(client, "PATCH", &path(&pool("other", &[])), &corrected).await.object().unwrap();
     reported(client, "Valid", &[]).await;
     assert_eq!(get(client, &before).await.unwrap(), before);
 }

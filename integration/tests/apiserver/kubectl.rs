@@ -1,4 +1,4 @@
-//! `kubectl ferrolb`: finds the speakers, tells who does not answer, with the rights that people have.
+//! `kubectl ferrolb`: finds the speakers and reports those that do not answer, with the rights of ordinary users.
 //!
 //! No kubelet runs here, so no speaker answers: what they answer is seen in `cli/tests/cluster` and on a real cluster.
 
@@ -77,7 +77,7 @@ fn pod(name: &str) -> Value {
     })
 }
 
-/// Runs `ferrolb` as whoever the kubeconfig is for.
+/// Runs `ferrolb` as the user of the kubeconfig.
 pub(crate) async fn ferrolb(kubeconfig: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(program("ferrolb"));
     command.args(arguments).arg("--kubeconfig").arg(kubeconfig).kill_on_drop(true);
@@ -147,7 +147,7 @@ async fn the_rights_that_the_documentation_names_are_enough_and_each_that_lacks_
     let exec = json!({ "apiGroups": [""], "resources": ["pods/exec"], "verbs": ["get", "create"] });
     let ask = ["status", "--timeout", "2", "--output", "json"];
 
-    // Only in the namespace of the speakers, so they are looked for there.
+    // The rights are limited to the speakers' namespace, so the plugin searches there.
     let kubeconfig = person(cluster, "operator", &json!([pods, exec])).await;
     let reasons_of_all = reasons(&ferrolb(&kubeconfig, &ask).await);
     assert_eq!(reasons_of_all[0], ("node-1".to_owned(), "no answer within 2 s".to_owned()));

@@ -1,4 +1,4 @@
-//! A kubelet that has logs and nothing else: it never answers who wants to run a command.
+//! A fake kubelet that serves only logs: it never answers an exec request.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::common::{SOON, apply, own_control_plane, printed, shared_control_plane};
 use crate::installation::service;
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 /// A speaker's source, with the rights of the speaker and a pod of its own.
 pub(crate) struct Speaker {
@@ -34,14 +34,14 @@ impl Speaker {
         Self::start_with(cluster, node, pod, Identity::default()).await
     }
 
-    /// The same with the switches of an identity.
+    /// Starts the speaker of a node with the settings in `switches`.
     pub(crate) async fn start_with(cluster: &ControlPlane, node: &str, pod: &str, switches: Identity) -> Self {
         printed(&apply(cluster, &speaker_pod(pod).to_string()).await);
         let token = cluster.token_for(DEFAULT_NAMESPACE, "speaker").await.unwrap();
         Self::open(&cluster.kubeconfig_with_token(&token).unwrap(), node, pod, switches).await
     }
 
-    /// The same with a pod that exists. Returns when the speaker has read the cluster.
+    /// Starts a speaker whose pod exists. Returns when the speaker has read the cluster.
     pub(crate) async fn open(kubeconfig: &Path, node: &str, pod: &str, switches: Identity) -> Self {
         let client = kubernetes::client(Some(kubeconfig)).await.unwrap();
         let component = "ferrolb-speaker".to_owned();
@@ -58,7 +58,7 @@ impl Speaker {
         self.write_all(3).await;
     }
 
-    /// The same with as many Services.
+    /// Writes the statuses of that many Services.
     pub(crate) async fn write_all(&self, services: usize) {
         let (writer, peers) = (&self.source.writer, ["tor".to_owned()]);
         for number in 0..services {

@@ -1,4 +1,4 @@
-//! Real etcd and kube-apiserver, started by the tests: what only they can tell.
+//! Tests that need a real etcd and kube-apiserver, which they start themselves.
 //!
 //! Needs `lab/kubernetes/get.sh` to have built them (`make kubernetes`) or a Go compiler; without either
 //! the tests say so and pass. Beside `lab` they need the binaries `ferrolb-controller` and `ferrolb`, which a build of the
@@ -41,11 +41,11 @@ mod node_summaries;
 #[cfg(test)]
 mod older_configuration;
 #[cfg(test)]
-mod patience;
-#[cfg(test)]
 mod peers;
 #[cfg(test)]
 mod planted;
+#[cfg(test)]
+mod polling;
 #[cfg(test)]
 mod refusals;
 #[cfg(test)]

@@ -15,17 +15,17 @@ use tokio::process::Command;
 use crate::ask::{ask, get, path};
 use crate::common::{apply, own_control_plane, printed};
 use crate::installation::{address_of, free_port, program, service};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 /// Namespace of MetalLB, in which ferrolb is installed.
 const NAMESPACE: &str = "metallb-system";
-/// The pod that MetalLB's controller takes itself for.
+/// Name of the pod of MetalLB's controller.
 const POD: &str = "metallb-controller-0";
 /// A controller ends well within this.
 const END: Duration = Duration::from_secs(15);
 
 /// A control plane with MetalLB on it, two Services that it gave addresses to, and a second revision of its release.
-struct Stage {
+struct Fixture {
     cluster: ControlPlane,
     client: Client,
     home: TempDir,
@@ -74,7 +74,7 @@ fn pool() -> Value {
     custom("IPAddressPool", "pool", json!({ "addresses": ["192.0.2.10-192.0.2.20"] }))
 }
 
-/// The one gets any address, the other the one it asks for by an annotation of old.
+/// Two Services: one gets any address, the other requests one by a legacy annotation.
 fn services() -> [Value; 2] {
     let mut second = service("second");
     second["metadata"]["annotations"] = json!({ "metallb.universe.tf/loadBalancerIPs": "192.0.2.15" });
@@ -93,19 +93,19 @@ fn written(object: &Value) -> Value {
 
 // === impl Stage ===
 
-impl Stage {
+impl Fixture {
     async fn up() -> Option<Self> {
         let (helm, metallb) = (apiserver::helm().unwrap(), apiserver::metallb().unwrap());
         let (Some(_), Some(metallb)) = (helm, metallb) else { return None };
         let cluster = own_control_plane().await?;
         let client = cluster.client().await.unwrap();
         let home = TempDir::new().unwrap();
-        let mut stage = Self { cluster, client, home, metallb: None };
+        let mut fixture = Self { cluster, client, home, metallb: None };
         let chart = metallb.join("chart");
         let chart = chart.to_str().unwrap();
-        stage.helm(&["install", "metallb", chart, "--create-namespace"]).await.unwrap();
+        fixture.helm(&["install", "metallb", chart, "--create-namespace"]).await.unwrap();
         // No webhook server runs here. The upgrade below creates the webhooks again.
-        stage.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
+        fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
         let pod = with_spec(
             object("v1", "Pod", POD),
             json!({
@@ -116,13 +116,13 @@ impl Stage {
         let mut objects = vec![pod, pool(), custom("L2Advertisement", "all", json!({}))];
         objects.extend(services());
         for object in &objects {
-            printed(&apply(&stage.cluster, &object.to_string()).await);
+            printed(&apply(&fixture.cluster, &object.to_string()).await);
         }
-        stage.metallb = Some(stage.controller(&metallb.join("controller")));
-        let [first, second] = stage.addresses().await;
+        fixture.metallb = Some(fixture.controller(&metallb.join("controller")));
+        let [first, second] = fixture.addresses().await;
         assert_eq!([first.as_str(), second.as_str()], ["192.0.2.10", "192.0.2.15"]);
-        stage.helm(&["upgrade", "metallb", chart]).await.unwrap();
-        Some(stage)
+        fixture.helm(&["upgrade", "metallb", chart]).await.unwrap();
+        Some(fixture)
     }
 
     fn controller(&self, program: &Path) -> Process {
@@ -155,7 +155,7 @@ impl Stage {
         self.helm(&["install", "ferrolb", chart]).await.unwrap();
     }
 
-    /// `ferrolb migrate metallb`; its exit code, what it printed and what it complained of.
+    /// Runs `ferrolb migrate metallb`; returns its exit code, output and error output.
     async fn migrate(&self, arguments: &[&str]) -> (i32, Value, String) {
         let mut command = Command::new(program("ferrolb"));
         command.args(["migrate", "metallb", "--output", "json", "--timeout", "1"]).args(arguments);
@@ -165,19 +165,19 @@ impl Stage {
         (status.code().unwrap(), serde_json::from_slice(&stdout).unwrap_or_default(), complaint)
     }
 
-    /// The same where it has to succeed.
+    /// Runs a migration that must succeed.
     async fn migrated(&self, arguments: &[&str]) -> Value {
         let (code, plan, complaint) = self.migrate(arguments).await;
         assert_eq!(code, 0, "{complaint} {plan:#}");
         plan
     }
 
-    /// The same, and nothing is asked of the API server but to tell.
-    async fn looks(&self, arguments: &[&str]) -> Value {
+    /// Runs a migration that must only read from the API server.
+    async fn plans(&self, arguments: &[&str]) -> Value {
         let before = self.cluster.audit_log().unwrap().len();
         let plan = self.migrated(arguments).await;
         let asked = self.cluster.audit_log().unwrap().split_off(before);
-        // MetalLB's controller, which is called so, has the same rights.
+        // MetalLB's controller has the same user name, and so the same rights.
         let ours =
             |entry: &&AuditEntry| !entry.user.starts_with("system:") && !entry.user_agent.starts_with("controller");
         let verbs: BTreeSet<&str> = asked.iter().filter(ours).map(|entry| entry.verb.as_str()).collect();
@@ -194,7 +194,7 @@ impl Stage {
     }
 
     async fn get(&self, object: &Value) -> Value {
-        // Not while the API server prepares for a definition that was just changed.
+        // Reads fail while the API server reloads a CRD that was just changed.
         eventually("it can be read", async || get(&self.client, object).await).await
     }
 
@@ -203,17 +203,17 @@ impl Stage {
     }
 
     /// State that the migration must not change: UIDs of custom resources and Services, and the Services' addresses.
-    async fn lives(&self) -> Vec<Value> {
-        let mut lives = Vec::new();
+    async fn preserved_state(&self) -> Vec<Value> {
+        let mut preserved_state = Vec::new();
         for object in [pool(), custom("L2Advertisement", "all", json!({}))].iter().chain(&services()) {
             let object = self.get(object).await;
             let fields = ["uid", "generation", "annotations"].map(|field| object["metadata"][field].clone());
-            lives.push(json!([fields, object["spec"], object["status"]["loadBalancer"]]));
+            preserved_state.push(json!([fields, object["spec"], object["status"]["loadBalancer"]]));
         }
-        lives
+        preserved_state
     }
 
-    /// Says for the kubelets and kube-controller-manager that are not here that ferrolb's controller is available.
+    /// Marks ferrolb's controller as available, in place of the missing kubelets and kube-controller-manager.
     async fn controller_is_available(&self) {
         let available = json!({ "status": { "replicas": 2, "readyReplicas": 2, "availableReplicas": 2 } });
         let status = format!("{}/status", path(&deployment("ferrolb-controller")));
@@ -227,75 +227,76 @@ fn changed(plan: &Value) -> Vec<&str> {
 
 #[tokio::test]
 async fn metallb_is_replaced_with_no_address_changed_and_no_resource_lost() {
-    let Some(mut stage) = Stage::up().await else { return };
-    let lives = stage.lives().await;
+    let Some(mut fixture) = Fixture::up().await else { return };
+    let preserved_state = fixture.preserved_state().await;
 
-    // Looking changes nothing.
-    let plan = stage.looks(&[]).await;
+    // A plan changes nothing.
+    let plan = fixture.plans(&[]).await;
     assert_eq!(changed(&plan).len(), 14, "backup, controller, record, webhooks, Service, nine definitions: {plan:#}");
 
     // Resources without a counterpart in ferrolb are refused, and nothing is changed.
     let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" });
     let peer = custom("BGPPeer", "router", peer);
-    stage.kubectl(&["delete", "validatingwebhookconfiguration", "metallb-webhook-configuration"]).await;
-    printed(&apply(&stage.cluster, &peer.to_string()).await);
-    let (code, plan, complaint) = stage.migrate(&["--apply"]).await;
+    fixture.kubectl(&["delete", "validatingwebhookconfiguration", "metallb-webhook-configuration"]).await;
+    printed(&apply(&fixture.cluster, &peer.to_string()).await);
+    let (code, plan, complaint) = fixture.migrate(&["--apply"]).await;
     assert_eq!((code, complaint.as_str()), (2, "ferrolb: nothing was changed: there are problems\n"), "{plan:#}");
     assert!(plan["problems"][0].as_str().unwrap().starts_with("1 BGPPeers and 0 BGPAdvertisements"), "{plan:#}");
-    assert_eq!(stage.migrated(&["--without-bgp"]).await["problems"], json!([]));
-    stage.kubectl(&["delete", "bgppeers", "router", "--namespace", NAMESPACE]).await;
+    assert_eq!(fixture.migrated(&["--without-bgp"]).await["problems"], json!([]));
+    fixture.kubectl(&["delete", "bgppeers", "router", "--namespace", NAMESPACE]).await;
 
-    // The first half: MetalLB's controller rests, and Helm will leave alone what is to stay.
-    stage.migrated(&["--apply"]).await;
-    assert_eq!(stage.get(&deployment("metallb-controller")).await["spec"]["replicas"], 0);
-    assert_eq!(changed(&stage.migrated(&[]).await), [""; 0], "doing it twice is doing it once");
-    stage.metallb.take().unwrap().terminate(END).await.unwrap();
-    stage.install_ferrolb().await;
-    let conversion = stage.get(&definition("bgppeers")).await["spec"]["conversion"]["webhook"]["clientConfig"].clone();
+    // The first half: MetalLB's controller is stopped, and Helm will keep the objects that must stay.
+    fixture.migrated(&["--apply"]).await;
+    assert_eq!(fixture.get(&deployment("metallb-controller")).await["spec"]["replicas"], 0);
+    assert_eq!(changed(&fixture.migrated(&[]).await), [""; 0], "doing it twice is doing it once");
+    fixture.metallb.take().unwrap().terminate(END).await.unwrap();
+    fixture.install_ferrolb().await;
+    let conversion =
+        fixture.get(&definition("bgppeers")).await["spec"]["conversion"]["webhook"]["clientConfig"].clone();
     assert_eq!(conversion["service"]["path"], "/convert");
 
     // The second half waits for ferrolb's controller, and then stops MetalLB's speakers.
-    let (code, plan, _) = stage.migrate(&["--apply"]).await;
+    let (code, plan, _) = fixture.migrate(&["--apply"]).await;
     assert_eq!(code, 2, "{plan:#}");
     assert!(plan["problems"][0].as_str().unwrap().contains("is not available yet"), "{plan:#}");
-    stage.controller_is_available().await;
-    assert_eq!(changed(&stage.migrated(&[]).await), ["DaemonSet metallb-system/metallb-speaker"]);
-    let (code, _, complaint) = stage.migrate(&["--apply"]).await;
+    fixture.controller_is_available().await;
+    assert_eq!(changed(&fixture.migrated(&[]).await), ["DaemonSet metallb-system/metallb-speaker"]);
+    let (code, _, complaint) = fixture.migrate(&["--apply"]).await;
     assert_eq!(code, 1, "no speaker runs here, and it says so: {complaint}");
     assert!(complaint.contains("DaemonSet metallb-system/ferrolb-speaker: 0 of 0 are ready"), "{complaint}");
-    assert_eq!(changed(&stage.migrated(&[]).await), [""; 0]);
+    assert_eq!(changed(&fixture.migrated(&[]).await), [""; 0]);
 
     // ferrolb goes on where MetalLB stopped.
     let (metrics, health) = (format!("--port={}", free_port()), format!("--health-probe-port={}", free_port()));
-    let kubeconfig = stage.cluster.admin_kubeconfig().to_str().unwrap();
+    let kubeconfig = fixture.cluster.admin_kubeconfig().to_str().unwrap();
     let flags = ["--kubeconfig", kubeconfig, "--namespace", NAMESPACE, "--webhook-mode=disabled", &metrics, &health];
     let program = program("ferrolb-controller");
-    let ferrolb = Process::start("ferrolb", &program, flags, &[], stage.cluster.folder()).unwrap();
+    let ferrolb = Process::start("ferrolb", &program, flags, &[], fixture.cluster.folder()).unwrap();
     let third = service("third");
-    printed(&apply(&stage.cluster, &third.to_string()).await);
-    let address = eventually("a new Service is served", async || address_of(&stage.client, &third).await).await;
+    printed(&apply(&fixture.cluster, &third.to_string()).await);
+    let address = eventually("a new Service is served", async || address_of(&fixture.client, &third).await).await;
     assert_eq!(address, "192.0.2.11");
-    assert_eq!(stage.lives().await, lives);
+    assert_eq!(fixture.preserved_state().await, preserved_state);
 
     // The removal of MetalLB's release removes MetalLB, and nothing else.
-    stage.helm(&["uninstall", "metallb"]).await.unwrap();
-    assert!(!stage.is_there(&daemon_set("metallb-speaker")).await);
-    assert!(stage.is_there(&webhooks()).await && stage.is_there(&webhook_service()).await);
+    fixture.helm(&["uninstall", "metallb"]).await.unwrap();
+    assert!(!fixture.is_there(&daemon_set("metallb-speaker")).await);
+    assert!(fixture.is_there(&webhooks()).await && fixture.is_there(&webhook_service()).await);
     for plural in ["ipaddresspools", "bgppeers", "servicel2statuses"] {
-        assert!(stage.is_there(&definition(plural)).await, "{plural}");
+        assert!(fixture.is_there(&definition(plural)).await, "{plural}");
     }
-    let others = stage.cluster.kubectl(&["get", "customresourcedefinitions", "--output", "name"], "").await.unwrap();
+    let others = fixture.cluster.kubectl(&["get", "customresourcedefinitions", "--output", "name"], "").await.unwrap();
     assert!(printed(&others).contains("frrk8s.metallb.io"), "definitions of the chart's other parts stay, too");
-    assert_eq!(stage.lives().await, lives);
-    let plan = stage.migrated(&[]).await;
+    assert_eq!(fixture.preserved_state().await, preserved_state);
+    let plan = fixture.migrated(&[]).await;
     assert_eq!(plan["next"], "kubectl --namespace metallb-system delete secret ferrolb-migration");
     ferrolb.terminate(END).await.unwrap();
 }
 
 #[tokio::test]
 async fn everything_can_be_put_back_and_helm_owns_metallb_again() {
-    let Some(stage) = Stage::up().await else { return };
-    let lives = stage.lives().await;
+    let Some(fixture) = Fixture::up().await else { return };
+    let preserved_state = fixture.preserved_state().await;
     let touched = [
         deployment("metallb-controller"),
         daemon_set("metallb-speaker"),
@@ -303,42 +304,42 @@ async fn everything_can_be_put_back_and_helm_owns_metallb_again() {
         definition("ipaddresspools"),
         webhooks(),
     ];
-    let look = async || {
+    let check = async || {
         let mut all = Vec::new();
         for object in &touched {
-            all.push(written(&stage.get(object).await));
+            all.push(written(&fixture.get(object).await));
         }
         all
     };
-    let before = look().await;
-    let (code, _, complaint) = stage.migrate(&["--rollback", "--apply"]).await;
+    let before = check().await;
+    let (code, _, complaint) = fixture.migrate(&["--rollback", "--apply"]).await;
     assert_eq!(code, 2);
     assert!(complaint.contains("there is nothing to put back"), "{complaint}");
 
-    stage.migrated(&["--apply"]).await;
-    stage.install_ferrolb().await;
-    stage.controller_is_available().await;
-    assert_eq!(stage.migrate(&["--apply"]).await.0, 1, "MetalLB's speakers are stopped, and none of ours run here");
-    assert_ne!(look().await, before);
+    fixture.migrated(&["--apply"]).await;
+    fixture.install_ferrolb().await;
+    fixture.controller_is_available().await;
+    assert_eq!(fixture.migrate(&["--apply"]).await.0, 1, "MetalLB's speakers are stopped, and none of ours run here");
+    assert_ne!(check().await, before);
 
-    let (code, plan, _) = stage.migrate(&["--rollback", "--apply"]).await;
+    let (code, plan, _) = fixture.migrate(&["--rollback", "--apply"]).await;
     assert_eq!(code, 2, "{plan:#}");
     assert!(plan["problems"][0].as_str().unwrap().contains("helm uninstall ferrolb"), "{plan:#}");
-    stage.helm(&["uninstall", "ferrolb"]).await.unwrap();
-    stage.looks(&["--rollback"]).await;
-    stage.migrated(&["--rollback", "--apply"]).await;
-    assert_eq!(look().await, before);
-    assert!(stage.is_there(&webhook_service()).await);
-    assert_eq!(stage.lives().await, lives);
-    assert!(!stage.is_there(&object("v1", "Secret", "ferrolb-migration")).await);
+    fixture.helm(&["uninstall", "ferrolb"]).await.unwrap();
+    fixture.plans(&["--rollback"]).await;
+    fixture.migrated(&["--rollback", "--apply"]).await;
+    assert_eq!(check().await, before);
+    assert!(fixture.is_there(&webhook_service()).await);
+    assert_eq!(fixture.preserved_state().await, preserved_state);
+    assert!(!fixture.is_there(&object("v1", "Secret", "ferrolb-migration")).await);
 
-    // Helm goes on with its release as if nothing had been, in every direction.
+    // Helm can continue with its release as if there had been no migration.
     let chart = apiserver::metallb().unwrap().unwrap().join("chart");
-    stage.helm(&["upgrade", "metallb", chart.to_str().unwrap()]).await.unwrap();
-    stage.helm(&["uninstall", "metallb"]).await.unwrap();
-    // As it would have before; the API server takes its time to clear away what was of that kind.
+    fixture.helm(&["upgrade", "metallb", chart.to_str().unwrap()]).await.unwrap();
+    fixture.helm(&["uninstall", "metallb"]).await.unwrap();
+    // As without a migration; the API server takes some time to delete the objects of that kind.
     eventually("the definitions go with helm's release", async || {
-        let there = stage.is_there(&definition("ipaddresspools")).await;
+        let there = fixture.is_there(&definition("ipaddresspools")).await;
         if there { Err("ipaddresspools are still defined".to_owned()) } else { Ok(()) }
     })
     .await;
@@ -375,19 +376,19 @@ async fn metallb_of_manifests_with_a_legacy_config_map_is_found_and_handed_over(
     };
     hold("192.0.2.99").await;
     let home = TempDir::new().unwrap();
-    let stage = Stage { cluster, client: client.clone(), home, metallb: None };
+    let fixture = Fixture { cluster, client: client.clone(), home, metallb: None };
 
-    let (code, plan, _) = stage.migrate(&[]).await;
+    let (code, plan, _) = fixture.migrate(&[]).await;
     assert_eq!(code, 2, "{plan:#}");
     let problem = "Service default/first has 192.0.2.99, which no pool has: it would get another address";
     assert_eq!(plan["problems"], json!([problem]));
     hold("192.0.2.12").await;
-    let plan = stage.migrated(&["--apply"]).await;
+    let plan = fixture.migrated(&["--apply"]).await;
     assert_eq!(changed(&plan), ["Secret metallb-system/ferrolb-migration", "Deployment metallb-system/controller"]);
-    assert_eq!(stage.get(&deployment("controller")).await["spec"]["replicas"], 0);
-    stage.install_ferrolb().await;
-    stage.controller_is_available().await;
-    let plan = stage.migrated(&["--namespace", NAMESPACE]).await;
+    assert_eq!(fixture.get(&deployment("controller")).await["spec"]["replicas"], 0);
+    fixture.install_ferrolb().await;
+    fixture.controller_is_available().await;
+    let plan = fixture.migrated(&["--namespace", NAMESPACE]).await;
     assert_eq!(changed(&plan), ["DaemonSet metallb-system/speaker"]);
     assert_eq!(address_of(&client, &first).await.unwrap(), "192.0.2.12");
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::ask::{ask, get, may_create, path};
 use crate::common::{apply, printed};
 use crate::installation::{address_of, installation, lease, pool, service};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 #[tokio::test]
 async fn webhooks_and_addresses_go_without_each_other() {

@@ -9,13 +9,13 @@ use crate::ask::{ask, delete, get, path};
 use crate::common::{apply, manifest_text, printed};
 use crate::duties::{every_right_is_used, rights};
 use crate::installation::installation;
-use crate::patience::eventually;
+use crate::polling::eventually;
 use crate::scraping::scrape;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const MANIFEST: &str = "optional/node-failure.yaml";
 
-/// A pod on a node; its account is one that there is.
+/// A pod on a node, with an existing ServiceAccount.
 fn pod(node: &str) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -33,7 +33,7 @@ fn lease(node: &str) -> Value {
 }
 
 /// The Lease of the leader.
-fn charge(pod: &str) -> Value {
+fn leader_lease(pod: &str) -> Value {
     let spec = json!({ "holderIdentity": pod, "leaseDurationSeconds": 15, "renewTime": micro_time() });
     let metadata = json!({ "name": "ferrolb-controller", "namespace": DEFAULT_NAMESPACE });
     json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec })
@@ -67,7 +67,7 @@ async fn ready(client: &Client, node: &str) -> Result<Value, String> {
     ready.cloned().ok_or_else(|| conditions.to_string())
 }
 
-/// Renews what is there.
+/// Renews an existing Lease.
 async fn renew(client: &Client, object: &Value) {
     ask(client, "PATCH", &path(object), &json!({ "spec": object["spec"] })).await.object().unwrap();
 }
@@ -88,7 +88,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
     installation.start_controller(&["--fail-endpoints"]);
     eventually("the controller is ready", async || installation.ready().await).await;
 
-    // It knows who is well after 20 s. As long as that takes two nodes renew their Leases and miss the third.
+    // The controller needs 20 s to know which nodes are healthy. Meanwhile two nodes renew their Leases and report the third.
     let failed = eventually("the pod is not ready", async || {
         for node in ["n1", "n2"] {
             renew(&client, &lease(node)).await;
@@ -100,7 +100,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
     .await;
     assert_eq!(failed["reason"], "NodeFailed", "{failed:#}");
     let events = "/api/v1/namespaces/default/events?fieldSelector=involvedObject.name=n3,reason=EndpointsFailed";
-    let message = eventually("an event tells of it", async || {
+    let message = eventually("an event reports it", async || {
         let list = ask(&client, "GET", events, &Value::Null).await.object()?;
         list["items"][0]["message"].as_str().map(str::to_owned).ok_or_else(|| list.to_string())
     })
@@ -110,7 +110,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
         assert_eq!(ready(&client, node).await.unwrap()["status"], "True", "{node}");
     }
 
-    // The kubelet knows better, and has the last word, whatever speakers go on saying; then another node dies.
+    // The kubelet's status wins, whatever speakers keep reporting; then another node dies.
     kubelet_says_ready(&client, "n3").await;
     eventually("the second pod is not ready", async || {
         for node in ["n2", "n3"] {
@@ -135,11 +135,11 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
 
     // The leader has died with its node: another one acts without waiting for its Lease to run out.
     installation.stop_controller().await;
-    renew(&client, &charge("on-n2")).await;
+    renew(&client, &leader_lease("on-n2")).await;
     installation.start_controller(&["--fail-endpoints"]);
     eventually("the other controller is ready", async || installation.ready().await).await;
     eventually("the third pod is not ready", async || {
-        renew(&client, &charge("on-n2")).await;
+        renew(&client, &leader_lease("on-n2")).await;
         for node in ["n1", "n3"] {
             renew(&client, &lease(node)).await;
             renew(&client, &report(node, &["n2"])).await;
@@ -148,7 +148,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
         if ready["status"] == "False" { Ok(()) } else { Err(ready.to_string()) }
     })
     .await;
-    assert_eq!(get(&client, &charge("")).await.unwrap()["spec"]["holderIdentity"], "on-n2");
+    assert_eq!(get(&client, &leader_lease("")).await.unwrap()["spec"]["holderIdentity"], "on-n2");
     every_right_is_used(&installation.cluster, &rights(MANIFEST)).await;
     for node in NODES {
         for object in [pod(node), lease(node), report(node, &[])] {

@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::common::{apply, manifest_text, printed};
 use crate::installation::installation;
 use crate::load::Speaker;
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 /// The rights that summaries take.
 pub(crate) const MANIFEST: &str = "optional/node-summaries.yaml";
@@ -35,11 +35,11 @@ async fn a_speaker_follows_other_nodes_by_their_summaries_and_loses_none_without
     let switches = Identity { node_summaries: true, ..Identity::default() };
     let speaker = Speaker::start_with(&installation.cluster, "own", "speaker-own", switches).await;
     let sees = async |name: &str, drained: Option<bool>| {
-        let look = async || {
+        let check = async || {
             let seen = speaker.source.cluster.borrow().nodes.get(name).map(|node| node.drained);
             if seen == drained { Ok(()) } else { Err(format!("{seen:?}")) }
         };
-        eventually(&format!("{name} is drained: {drained:?}"), look).await;
+        eventually(&format!("{name} is drained: {drained:?}"), check).await;
     };
     // As during an update: the controller writes no summaries yet.
     cordon("other", false).await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::ask::{ask, delete, path};
 use crate::common::{apply, printed};
 use crate::installation::{Installation, address_of, installation, service};
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 /// Installs the CRD of `AddressPool`, which MetalLB 0.13 had last.
 pub(crate) async fn install_address_pools(installation: &Installation) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::ask::{may_create, may_delete};
 use crate::common::apply;
 use crate::installation::installation;
-use crate::patience::eventually;
+use crate::polling::eventually;
 
 #[tokio::test]
 async fn a_peer_of_either_version_is_read_as_both() {
@@ -20,8 +20,8 @@ async fn a_peer_of_either_version_is_read_as_both() {
             { "key": "zone", "operator": "In", "values": ["x", "y"] },
         ] }],
     });
-    let said = applied(cluster, &peer("v1beta1", "old", &old)).await;
-    assert!(said.contains("v1beta1 is deprecated, please use v1beta2"), "{said}");
+    let stderr = applied(cluster, &peer("v1beta1", "old", &old)).await;
+    assert!(stderr.contains("v1beta1 is deprecated, please use v1beta2"), "{stderr}");
     let found = read(cluster, "v1beta2", "old").await;
     for (field, value) in old.as_object().unwrap() {
         assert_eq!(&found["spec"][field], value, "{field} of {found:#}");
@@ -53,7 +53,7 @@ async fn a_peer_of_either_version_is_read_as_both() {
 }
 
 #[tokio::test]
-async fn times_that_a_peer_does_not_say_stay_unsaid() {
+async fn timers_that_a_peer_omits_stay_unset() {
     let Some(installation) = installation().await else { return };
     let cluster = &installation.cluster;
     // Two peers of one address are refused, and other tests have theirs in this namespace.
@@ -94,8 +94,8 @@ async fn a_profile_goes_when_no_peer_needs_it_any_more() {
     .await;
     let delete = ["delete", "bfdprofile", "needed", "-n", DEFAULT_NAMESPACE];
     let refused = cluster.kubectl(&delete, "").await.unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains(sentence), "{said}");
+    let stderr = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && stderr.contains(sentence), "{stderr}");
 
     let leave = ["delete", "bgppeer", "user", "-n", DEFAULT_NAMESPACE];
     assert!(cluster.kubectl(&leave, "").await.unwrap().status.success());
@@ -121,9 +121,9 @@ async fn nothing_is_created_outside_of_the_own_namespace() {
             "metadata": { "name": "stray", "namespace": "default" }, "spec": spec,
         });
         let refused = apply(cluster, &object.to_string()).await;
-        let said = String::from_utf8_lossy(&refused.stderr);
+        let stderr = String::from_utf8_lossy(&refused.stderr);
         let sentence = format!("denied the request: resource must be created in {DEFAULT_NAMESPACE} namespace");
-        assert!(!refused.status.success() && said.contains(&sentence), "{kind}: {said}");
+        assert!(!refused.status.success() && stderr.contains(&sentence), "{kind}: {stderr}");
         object["metadata"]["namespace"] = json!(DEFAULT_NAMESPACE);
         let at_home = may_create(&client, &object).await;
         assert_eq!(at_home.code, 201, "{kind}: {at_home}");
@@ -137,12 +137,12 @@ fn peer(version: &str, name: &str, spec: &Value) -> Value {
     })
 }
 
-/// Applies an object; what kubectl had to say about it.
+/// Applies an object; returns kubectl's messages.
 async fn applied(cluster: &ControlPlane, object: &Value) -> String {
     let output = apply(cluster, &object.to_string()).await;
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    said
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{stderr}");
+    stderr
 }
 
 /// A peer as kubectl shows it in a version.

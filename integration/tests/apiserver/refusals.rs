@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::ask::{ask, delete, path};
 use crate::common::{apply, printed};
 use crate::installation::{address_of, installation, pool, service};
-use crate::patience::eventually;
+use crate::polling::eventually;
 use crate::scraping::scrape;
 
 /// All annotations of an object together have room for so many bytes.
@@ -35,7 +35,7 @@ fn policy() -> [Value; 2] {
 }
 
 #[tokio::test]
-async fn who_does_not_get_its_status_is_told_why_and_gets_it_once_nothing_is_in_the_way() {
+async fn a_refused_status_causes_an_event_and_is_written_once_the_cause_is_gone() {
     let Some(installation) = installation().await else { return };
     let client = installation.client().await;
     printed(&apply(&installation.cluster, &pool("pool", &["192.0.2.0/28"]).to_string()).await);
@@ -49,8 +49,8 @@ async fn who_does_not_get_its_status_is_told_why_and_gets_it_once_nothing_is_in_
     for service in [&full, &denied] {
         ask(&client, "POST", "/api/v1/namespaces/default/services", service).await.object().unwrap();
     }
-    told(&client, "full", "metadata.annotations: Too long").await;
-    told(&client, "denied", "nobody may have it").await;
+    wait_for_event(&client, "full", "metadata.annotations: Too long").await;
+    wait_for_event(&client, "denied", "nobody may have it").await;
 
     ask(&client, "POST", "/api/v1/namespaces/default/services", &other).await.object().unwrap();
     eventually("another Service is served meanwhile", async || address_of(&client, &other).await).await;
@@ -60,7 +60,7 @@ async fn who_does_not_get_its_status_is_told_why_and_gets_it_once_nothing_is_in_
     })
     .await;
 
-    // One by its owner, at once; the other by whoever made the rule, at the next trial.
+    // One is fixed by its owner, and written at once; the other by the author of the policy, and written at the next retry.
     let room = json!({ "metadata": { "annotations": { "example.com/notes": null } } });
     ask(&client, "PATCH", &path(&full), &room).await.object().unwrap();
     eventually("there is room", async || address_of(&client, &full).await).await;
@@ -75,14 +75,14 @@ async fn who_does_not_get_its_status_is_told_why_and_gets_it_once_nothing_is_in_
     })
     .await;
     for (name, reason) in [("full", "Too long"), ("denied", "nobody may have it")] {
-        assert_eq!(refusals(&client, name).await, 1, "{name} is told {reason:?} once, however often it is tried");
+        assert_eq!(refusals(&client, name).await, 1, "{name} gets {reason:?} once, however often it is tried");
     }
     for service in [full, denied, other] {
         delete(&client, &service).await;
     }
 }
 
-/// A policy takes a moment until it holds.
+/// Waits until the policy takes effect.
 async fn in_force(client: &Client) {
     let probe = service("denied");
     eventually("the policy is in force", async || {
@@ -98,8 +98,8 @@ async fn in_force(client: &Client) {
     delete(client, &probe).await;
 }
 
-async fn told(client: &Client, name: &str, reason: &str) {
-    eventually("an event tells of it", async || {
+async fn wait_for_event(client: &Client, name: &str, reason: &str) {
+    eventually("an event reports it", async || {
         let list = events(client, name).await;
         let messages: Vec<&str> = list.iter().filter_map(|event| event["message"].as_str()).collect();
         let found = messages.iter().any(|message| message.contains(reason));

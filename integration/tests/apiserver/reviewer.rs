@@ -21,10 +21,10 @@ use tokio_rustls::TlsAcceptor;
 /// The name of objects that are refused.
 pub(crate) const REFUSED: &str = "refused";
 
-/// It answers until it is dropped.
+/// A webhook server that answers until it is dropped.
 pub(crate) struct Reviewer {
     pub(crate) address: SocketAddr,
-    /// Its certificate, which is its own authority, in PEM.
+    /// The server's self-signed certificate, in PEM.
     pub(crate) authority: String,
     asked: Arc<Mutex<Vec<String>>>,
     _tasks: JoinSet<()>,
@@ -33,7 +33,7 @@ pub(crate) struct Reviewer {
 // === impl Reviewer ===
 
 impl Reviewer {
-    /// Starts one whose certificate is for `host`.
+    /// Starts a server whose certificate is for `host`.
     pub(crate) async fn start(host: &str) -> Self {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec![host.to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -50,7 +50,7 @@ impl Reviewer {
         Self { address, authority: certificate.pem(), asked, _tasks: tasks }
     }
 
-    /// The paths it was asked at since it was looked at last, as `OPERATION path`.
+    /// The requests since the last call, as `OPERATION path`.
     pub(crate) fn asked(&self) -> Vec<String> {
         std::mem::take(&mut self.asked.lock())
     }

@@ -20,7 +20,7 @@ use crate::common::{SOON, printed, shared_control_plane};
 
 /// Rights of both ServiceAccounts in every namespace.
 const EVERYWHERE: [&str; 4] = ["services list watch", "namespaces list watch", "nodes list watch", "events create"];
-/// The controller, in every namespace.
+/// Rights of the controller in every namespace.
 const CONTROLLER_EVERYWHERE: [&str; 5] = [
     "services/status patch",
     "validatingwebhookconfigurations.admissionregistration.k8s.io=metallb-webhook-configuration get list watch update",
@@ -28,7 +28,7 @@ const CONTROLLER_EVERYWHERE: [&str; 5] = [
     "tokenreviews.authentication.k8s.io create",
     "subjectaccessreviews.authorization.k8s.io create",
 ];
-/// The speaker, in every namespace.
+/// Rights of the speaker in every namespace.
 const SPEAKER_EVERYWHERE: [&str; 4] = [
     "endpointslices.discovery.k8s.io list watch",
     "namespaces=kube-system get",
@@ -36,7 +36,7 @@ const SPEAKER_EVERYWHERE: [&str; 4] = [
     "subjectaccessreviews.authorization.k8s.io create",
 ];
 /// Rights of both ServiceAccounts in ferrolb's namespace.
-const AT_HOME: [&str; 13] = [
+const OWN_NAMESPACE: [&str; 13] = [
     "pods get",
     "configmaps list watch",
     "secrets get list watch",
@@ -51,8 +51,8 @@ const AT_HOME: [&str; 13] = [
     "bgpadvertisementoptions.ferrolb.io list watch",
     "bgppeeroptions.ferrolb.io list watch",
 ];
-/// The controller, in ours.
-const CONTROLLER_AT_HOME: [&str; 10] = [
+/// Rights of the controller in ferrolb's namespace.
+const CONTROLLER_OWN_NAMESPACE: [&str; 10] = [
     "secrets create",
     "secrets=metallb-webhook-cert update",
     "secrets=ferrolb-gossip update delete",
@@ -64,8 +64,8 @@ const CONTROLLER_AT_HOME: [&str; 10] = [
     "configurationstates.metallb.io=controller get list watch patch delete",
     "configurationstates/status.metallb.io=controller patch",
 ];
-/// The speaker, in ours.
-const SPEAKER_AT_HOME: [&str; 11] = [
+/// Rights of the speaker in ferrolb's namespace.
+const SPEAKER_OWN_NAMESPACE: [&str; 11] = [
     "servicel2statuses.metallb.io get list watch create patch delete",
     "servicebgpstatuses.metallb.io get list watch create patch delete",
     "servicel2statuses/status.metallb.io patch",
@@ -84,18 +84,18 @@ async fn the_service_accounts_may_do_what_they_do_and_no_more() {
     let Some(cluster) = shared_control_plane().await else { return };
     // Rights of all authenticated users do not count.
     printed(&cluster.kubectl(&["create", "serviceaccount", "nobody", "-n", "default"], "").await.unwrap());
-    let nobody = as_account(cluster, "default", "nobody").await;
+    let unprivileged = as_account(cluster, "default", "nobody").await;
     for (account, everywhere, at_home) in [
-        ("controller", &CONTROLLER_EVERYWHERE[..], &CONTROLLER_AT_HOME[..]),
-        ("speaker", &SPEAKER_EVERYWHERE[..], &SPEAKER_AT_HOME[..]),
+        ("controller", &CONTROLLER_EVERYWHERE[..], &CONTROLLER_OWN_NAMESPACE[..]),
+        ("speaker", &SPEAKER_EVERYWHERE[..], &SPEAKER_OWN_NAMESPACE[..]),
     ] {
         let client = as_account(cluster, DEFAULT_NAMESPACE, account).await;
         let everywhere = expand(&[&EVERYWHERE, everywhere]);
-        let abroad: BTreeSet<String> = &rules(&client, "default").await - &rules(&nobody, "default").await;
+        let abroad: BTreeSet<String> = &rules(&client, "default").await - &rules(&unprivileged, "default").await;
         assert_eq!(abroad, everywhere, "{account} in another namespace");
-        let at_home = &everywhere | &expand(&[&AT_HOME, at_home]);
+        let at_home = &everywhere | &expand(&[&OWN_NAMESPACE, at_home]);
         let found: BTreeSet<String> =
-            &rules(&client, DEFAULT_NAMESPACE).await - &rules(&nobody, DEFAULT_NAMESPACE).await;
+            &rules(&client, DEFAULT_NAMESPACE).await - &rules(&unprivileged, DEFAULT_NAMESPACE).await;
         assert_eq!(found, at_home, "{account} in its own namespace");
     }
 }

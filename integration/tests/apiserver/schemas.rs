@@ -75,7 +75,7 @@ async fn kubectl_shows_the_columns_that_users_of_metallb_know() {
         assert_eq!(table, [format!("NAMESPACE|NAME|{head}"), format!("{DEFAULT_NAMESPACE}|shown|{row}")], "{kind}");
     }
     shown_session(cluster).await;
-    // Ages are what they are.
+    // Ages vary from run to run.
     for (kind, head) in
         [("Community", "NAMESPACE|NAME|AGE"), ("ConfigurationState", "NAMESPACE|NAME|RESULT|ERRORSUMMARY|AGE")]
     {
@@ -195,7 +195,7 @@ async fn the_schema_refuses_what_it_bounds() {
         assert_eq!(status.code, 422, "{kind} {spec}: {refused}");
         assert!(status.message.contains(complaint), "{kind} {spec}: {}", status.message);
     }
-    // And nothing wrong with their neighbours.
+    // Neighbouring values are accepted.
     for (version, kind, spec) in [
         ("v1beta1", "L2Advertisement", preference(100)),
         ("v1beta2", "BGPPeer", peer(json!({ "connectTime": "65535s", "peerPort": 16384, "dynamicASN": "internal" }))),

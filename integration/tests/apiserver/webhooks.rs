@@ -74,7 +74,7 @@ async fn each_kind_is_reviewed_at_its_path_before_it_is_stored() {
     }
 }
 
-/// That of the manifest.
+/// The webhook configuration of the manifest.
 fn configuration() -> ValidatingWebhookConfiguration {
     let documents = documents(&manifest_text("webhooks.yaml")).into_iter();
     let mut found = documents.filter(|document| document["kind"] == "ValidatingWebhookConfiguration");

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::helm::{Helm, helm, repository, values_file};
 
-/// A control plane and Helm; none where the machine lacks what they need, which is then said.
+/// A control plane and Helm; `None`, with the reason printed, where the machine lacks them.
 async fn cluster() -> Option<(ControlPlane, Helm)> {
     let helm = helm()?;
     let programs = apiserver::available().unwrap()?;
@@ -128,8 +128,8 @@ async fn an_api_server_takes_every_object_without_a_complaint() {
         let rendered = helm.template(files, sets).unwrap();
         let items = serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": rendered.0 }).to_string();
         let apply = ["apply", "--server-side", "--force-conflicts", "--validate=strict", "-f", "-"];
-        let said = kubectl(&cluster, &apply, &items).await;
-        assert_eq!(said.lines().count(), rendered.0.len(), "{files:?}: {said}");
+        let printed = kubectl(&cluster, &apply, &items).await;
+        assert_eq!(printed.lines().count(), rendered.0.len(), "{files:?}: {printed}");
     }
 }
 
@@ -142,7 +142,7 @@ async fn notes_name_what_has_no_meaning_and_what_keeps_speakers_away() {
     kubectl(&cluster, &["label", "namespace", "lb", label], "").await;
     let files = ["metallb-defaults", "own-images"].map(|name| values_file(name).to_str().unwrap().to_owned());
     let arguments = ["install", "ferrolb", chart.to_str().unwrap(), "-n", "lb", "-f", &files[0], "-f", &files[1]];
-    let said = administered(&cluster, &helm, &arguments).unwrap();
+    let printed = administered(&cluster, &helm, &arguments).unwrap();
     for words in [
         "These values have no meaning here",
         "speaker.frr: there is no FRR",
@@ -152,7 +152,7 @@ async fn notes_name_what_has_no_meaning_and_what_keeps_speakers_away() {
         "kubectl label namespace lb --overwrite pod-security.kubernetes.io/enforce=privileged",
         "kubectl -n lb rollout status daemonset/ferrolb-speaker",
     ] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(printed.contains(words), "{words}: {printed}");
     }
-    assert!(!said.contains("bgpDebounceTimeout") && !said.contains("frr-k8s"), "nobody set them: {said}");
+    assert!(!printed.contains("bgpDebounceTimeout") && !printed.contains("frr-k8s"), "they are not set: {printed}");
 }

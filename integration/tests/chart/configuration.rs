@@ -75,14 +75,17 @@ fn interfaces_to_exclude_are_mounted_only_where_they_are_not_those_that_are_buil
 #[test]
 fn the_key_of_gossip_is_no_part_of_the_release_and_the_controller_makes_the_one_that_speakers_mount() {
     let Some(helm) = helm() else { return };
-    let told = |rendered: &Rendered| {
+    let secret_settings = |rendered: &Rendered| {
         let flags = rendered.arguments("controller").into_iter().filter(|flag| flag.contains("secret="));
         let flags: Vec<String> = flags.filter(|flag| !flag.contains("webhook")).map(str::to_owned).collect();
         (flags, rendered.pod("speaker")["spec"]["volumes"][1]["secret"]["secretName"].clone())
     };
     let rendered = helm.defaults();
     assert!(rendered.all("Secret").is_empty(), "each rendering would make another one");
-    assert_eq!(told(&rendered), (vec!["--gossip-secret=ferrolb-gossip".to_owned()], "ferrolb-gossip".into()));
+    assert_eq!(
+        secret_settings(&rendered),
+        (vec!["--gossip-secret=ferrolb-gossip".to_owned()], "ferrolb-gossip".into())
+    );
     let own = helm.template(&[], &["speaker.gossip.existingSecret=ring"]).unwrap();
-    assert_eq!(told(&own), (vec![], "ring".into()));
+    assert_eq!(secret_settings(&own), (vec![], "ring".into()));
 }

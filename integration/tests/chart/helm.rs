@@ -23,7 +23,7 @@ pub(crate) struct Helm {
 #[derive(Debug)]
 pub(crate) struct Rendered(pub(crate) Vec<Value>);
 
-/// Helm; none where this machine cannot have it, which is then said.
+/// Helm; `None`, with the reason printed, where it is not available.
 pub(crate) fn helm() -> Option<Helm> {
     static PROGRAM: OnceLock<Option<PathBuf>> = OnceLock::new();
     let program = PROGRAM.get_or_init(|| apiserver::helm().unwrap()).clone()?;
@@ -55,7 +55,7 @@ pub(crate) fn documents(text: &str) -> Vec<Value> {
 // === impl Helm ===
 
 impl Helm {
-    /// Helm with these arguments: what it prints, or its complaint.
+    /// Runs Helm; returns its output, or its error output.
     pub(crate) fn run(&self, arguments: &[&str]) -> Result<String, String> {
         let home = self.home.path();
         let output = Command::new(&self.program)
@@ -77,7 +77,7 @@ impl Helm {
         self.template_as("ferrolb", "ferrolb-system", files, sets)
     }
 
-    /// The same as another release.
+    /// The chart rendered under another release name.
     pub(crate) fn template_as(
         &self,
         release: &str,
@@ -112,7 +112,7 @@ impl Rendered {
         self.all(kind).into_iter().find(|object| object["metadata"]["name"] == name)
     }
 
-    /// The same where it has to be there.
+    /// The object of this kind and name, which must exist.
     pub(crate) fn one(&self, kind: &str, name: &str) -> &Value {
         self.find(kind, name).unwrap_or_else(|| panic!("there is no {kind} {name}"))
     }
@@ -131,7 +131,7 @@ impl Rendered {
         containers.iter().find(|container| container["name"] == component).unwrap()
     }
 
-    /// Its arguments.
+    /// The arguments of a component's container.
     pub(crate) fn arguments(&self, component: &str) -> Vec<&str> {
         let arguments = self.container(component)["args"].as_array().unwrap();
         arguments.iter().map(|argument| argument.as_str().unwrap()).collect()

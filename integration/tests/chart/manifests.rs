@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::helm::{documents, helm, text};
 
-/// Roles by what they are called for: without the name of the release, or of the namespace.
+/// The rules of each role, by its name without the prefix of release or namespace.
 fn rules(objects: &[Value]) -> BTreeMap<String, Value> {
     let roles = objects.iter().filter(|object| ["Role", "ClusterRole"].contains(&object["kind"].as_str().unwrap()));
     roles
@@ -57,7 +57,7 @@ fn rights_are_those_of_the_manifests() {
 }
 
 #[test]
-fn rights_over_pods_come_with_the_wish_to_fail_endpoints_only() {
+fn rights_over_pods_are_granted_only_with_fail_endpoints() {
     let Some(helm) = helm() else { return };
     let usual = helm.defaults().0;
     let chart = helm.template(&[], &["nodeFailure.failEndpoints=true"]).unwrap().0;
@@ -81,7 +81,7 @@ fn one_value_gives_both_daemons_the_flag_and_the_rights_for_node_summaries() {
 }
 
 #[test]
-fn rights_over_calicos_resources_and_the_flags_for_them_come_with_the_wish_to_follow_them_only() {
+fn rights_and_flags_for_calicos_resources_are_rendered_only_on_request() {
     let Some(helm) = helm() else { return };
     let flags = |sets: &[&str]| {
         let rendered = helm.template(&[], sets).unwrap();

@@ -104,7 +104,7 @@ fn the_manual_lists_the_metrics_that_there_are() {
     let (mut listed, mut unknown) = (BTreeSet::new(), Vec::new());
     for page in ["monitoring", "bgp", "gossip", "l2", "bfd"] {
         let page = text(&format!("docs/{page}.md"));
-        // A row begins with names; of further ones that begin alike only the end may stand there.
+        // A row begins with names; further names with the same prefix may be abbreviated to their suffix.
         for row in page.lines().filter_map(|line| line.strip_prefix("| ")?.split(" |").next()) {
             let words: Vec<&str> = word.find_iter(row).map(|found| found.as_str()).collect();
             let ours = |name: &&&str| ["metallb_", "ferrolb_"].iter().any(|prefix| name.starts_with(prefix));
@@ -218,8 +218,8 @@ fn monitors_find_the_port_and_an_account_that_may_ask() {
             assert_eq!(grant["subjects"][0]["name"], reader);
             let role = rendered.one("ClusterRole", "ferrolb:metrics-reader");
             assert_eq!(role["rules"], serde_json::json!([{ "nonResourceURLs": ["/metrics"], "verbs": ["get"] }]));
-            let wanted = &monitor["spec"]["selector"]["matchLabels"];
-            let component = wanted["app.kubernetes.io/component"].as_str().unwrap();
+            let match_labels = &monitor["spec"]["selector"]["matchLabels"];
+            let component = match_labels["app.kubernetes.io/component"].as_str().unwrap();
             let found = if kind == "PodMonitor" {
                 rendered.pod(component)["metadata"]["labels"].clone()
             } else {
@@ -227,7 +227,7 @@ fn monitors_find_the_port_and_an_account_that_may_ask() {
                 assert_eq!(service["spec"]["selector"], rendered.pod(component)["metadata"]["labels"]);
                 service["metadata"]["labels"].clone()
             };
-            for (label, value) in wanted.as_object().unwrap() {
+            for (label, value) in match_labels.as_object().unwrap() {
                 assert_eq!(found[label], *value, "{kind} {component}");
             }
         }

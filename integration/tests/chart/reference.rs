@@ -100,12 +100,12 @@ fn row(rows: &mut String, place: &str, property: &Value, value: Option<&serde_ya
 
 /// The description beside a `$ref`, else that of its target.
 fn description(property: &Value, resolved: &Value) -> String {
-    let said = property["description"].as_str().or_else(|| resolved["description"].as_str());
-    let said = said.unwrap_or_default();
+    let meaning = property["description"].as_str().or_else(|| resolved["description"].as_str());
+    let meaning = meaning.unwrap_or_default();
     let choices = property["enum"].as_array().map(Vec::as_slice).unwrap_or_default();
     let choices: Vec<&str> = choices.iter().filter_map(Value::as_str).filter(|choice| !choice.is_empty()).collect();
-    let unnamed = choices.iter().any(|choice| !said.contains(*choice));
-    if unnamed { format!("{said} One of: {}.", choices.join(", ")) } else { said.to_owned() }
+    let unnamed = choices.iter().any(|choice| !meaning.contains(*choice));
+    if unnamed { format!("{meaning} One of: {}.", choices.join(", ")) } else { meaning.to_owned() }
 }
 
 /// The fields of an entry, those below them behind a dot; the fields of a label selector are the same everywhere.
@@ -122,8 +122,8 @@ fn fields(page: &mut String, schema: &Value, place: &str) {
             (false, _) => "",
         };
         let place = format!("{place}{key}");
-        let said = escaped(&description(property, property));
-        writeln!(page, "| `{place}` | {said}{form}{required} |").unwrap();
+        let meaning = escaped(&description(property, property));
+        writeln!(page, "| `{place}` | {meaning}{form}{required} |").unwrap();
         if !selector {
             fields(page, below, &format!("{place}{}.", if list { "[]" } else { "" }));
         }

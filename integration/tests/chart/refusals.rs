@@ -1,9 +1,9 @@
-//! Values that cannot be meant are refused, in words that say what to write instead.
+//! Tests that invalid values are refused, with messages that say what to write instead.
 
 use crate::helm::helm;
 
 /// Error of Helm for the default values with these `--set` flags.
-fn complaint(sets: &[&str]) -> Option<String> {
+fn helm_error(sets: &[&str]) -> Option<String> {
     Some(helm()?.template(&[], sets).expect_err(&sets.join(" ")))
 }
 
@@ -18,8 +18,8 @@ fn unknown_keys_are_named_with_their_place() {
         ("ipAddressPools[0].name=a,ipAddressPools[0].adresses={10.0.0.0/24}", "at '/ipAddressPools/0'"),
         ("prometheus.podMonitor.enable=true", "at '/prometheus/podMonitor'"),
     ] {
-        let Some(said) = complaint(&[set]) else { return };
-        assert!(said.contains(words), "{set}: {said}");
+        let Some(error) = helm_error(&[set]) else { return };
+        assert!(error.contains(words), "{set}: {error}");
     }
 }
 
@@ -37,8 +37,8 @@ fn values_of_a_wrong_type_or_beyond_their_bounds_are_named_with_their_place() {
         ("crds.validationFailurePolicy=fail", "/crds/validationFailurePolicy"),
         ("existingConfigMap=mine", "/existingConfigMap"),
     ] {
-        let Some(said) = complaint(&[set]) else { return };
-        assert!(said.contains(place), "{set}: {said}");
+        let Some(error) = helm_error(&[set]) else { return };
+        assert!(error.contains(place), "{set}: {error}");
     }
 }
 
@@ -65,19 +65,19 @@ fn what_does_not_fit_together_is_refused_with_the_remedy() {
         (&["speaker.livenessProbe.port=9120"], "speaker.livenessProbe.port: 9120 is the port of the metrics"),
         (&["controller.replicas=0"], "set controller.enabled to false"),
     ] {
-        let Some(said) = complaint(sets) else { return };
-        assert!(said.contains(words), "{sets:?}: {said}");
+        let Some(error) = helm_error(sets) else { return };
+        assert!(error.contains(words), "{sets:?}: {error}");
     }
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once() {
+fn all_errors_are_reported_at_once() {
     let Some(helm) = helm() else { return };
-    let said = helm.template(&["metallb-defaults"], &["controller.replicas=0"]).unwrap_err();
+    let error = helm.template(&["metallb-defaults"], &["controller.replicas=0"]).unwrap_err();
     for words in ["registry.example/metallb/controller", "registry.example/metallb/speaker", "controller.replicas"] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(error.contains(words), "{words}: {error}");
     }
-    assert!(!said.contains("frrouting"), "that image has no meaning, so it does no harm: {said}");
+    assert!(!error.contains("frrouting"), "that image has no meaning, so it does no harm: {error}");
 }
 
 #[test]

@@ -145,7 +145,7 @@ fn a_speaker_is_gone_in_seconds_and_stays_off_nodes_with_unknown_taints() {
 }
 
 #[test]
-fn one_of_several_controllers_is_left_when_a_node_is_emptied() {
+fn one_of_several_controllers_is_left_when_a_node_is_drained() {
     let Some(helm) = helm() else { return };
     let rendered = helm.defaults();
     assert_eq!(rendered.one("Deployment", "ferrolb-controller")["spec"]["replicas"], 2);
@@ -159,12 +159,12 @@ fn one_of_several_controllers_is_left_when_a_node_is_emptied() {
     assert_eq!(spread[0]["labelSelector"], *selector, "which pods are meant need not be said");
     let budgets = |sets: &[&str]| helm.template(&[], sets).unwrap().all("PodDisruptionBudget").len();
     assert_eq!(budgets(&["controller.podDisruptionBudget.enabled=true"]), 1);
-    assert_eq!(budgets(&[]), 0, "it would keep the only node for controllers from being emptied");
+    assert_eq!(budgets(&[]), 0, "it would keep the only node for controllers from being drained");
     assert_eq!(budgets(&["controller.podDisruptionBudget.enabled=true,controller.replicas=1"]), 0, "and any node");
 }
 
 #[test]
-fn what_nobody_asked_for_is_not_there() {
+fn optional_objects_are_absent_by_default() {
     let Some(helm) = helm() else { return };
     let rendered = helm.defaults();
     let controller = rendered.container("controller");
@@ -196,8 +196,8 @@ fn keys_that_are_left_without_a_value_are_as_if_they_were_not_there() {
     nothing_is_null(&rendered);
     assert_eq!(rendered.arguments("speaker"), helm.defaults().arguments("speaker"));
     assert_eq!(rendered.container("controller")["image"], concat!("ferrolb:", env!("CARGO_PKG_VERSION")));
-    let said = helm.template(&[], &["speaker.memberlist=null"]).unwrap_err();
-    assert!(said.contains("at '/speaker': missing property 'memberlist'"), "{said}");
+    let error = helm.template(&[], &["speaker.memberlist=null"]).unwrap_err();
+    assert!(error.contains("at '/speaker': missing property 'memberlist'"), "{error}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use ferrolb_lab::cluster::web;
 
 use crate::common::{say, stage};
 
-/// Always the same faults; others are drawn by `lab cluster chaos`.
+/// A fixed seed; `lab cluster chaos` uses random ones.
 const SEED: u64 = 1;
 
 #[test]

@@ -23,13 +23,13 @@ configInline:
 ";
 /// The Service of every test.
 pub(crate) const WEB: &str = "default/web";
-/// Longer than whatever is done under load; no source port is used twice.
+/// Maximum duration and interval of a probe: longer than any change under load, and no source port is used twice.
 const LOAD: Duration = Duration::from_secs(240);
 const PACE: Duration = Duration::from_millis(5);
-/// For how long all must have been well.
+/// Time for which connections must have succeeded.
 const STEADY: Duration = Duration::from_secs(1);
 
-/// The cluster, and what tests ask of it.
+/// The shared cluster, with helpers for tests.
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) cluster: Cluster,
@@ -66,7 +66,7 @@ pub(crate) fn can_run() -> bool {
     missing.is_empty() && programs()
 }
 
-/// On standard error itself: the test harness hides what goes through `eprintln`.
+/// Prints to standard error directly: the test harness hides what goes through `eprintln`.
 pub(crate) fn say(text: &str) {
     writeln!(std::io::stderr().lock(), "cluster: {text}").unwrap();
 }
@@ -87,7 +87,7 @@ impl Stage {
         Self { cluster }
     }
 
-    /// Mends every fault, and waits until the API server answers; whether the chart is installed.
+    /// Repairs every fault, and waits until the API server answers; returns whether the chart is installed.
     pub(crate) fn heal(&self) -> bool {
         self.cluster.lab().heal_all().unwrap();
         self.cluster.wait_for("the API server answers", |cluster| cluster.get(&["nodes"]).ok()).unwrap();
@@ -111,7 +111,7 @@ impl Stage {
         self.cluster.lab().layout().nodes().map(|node| node.name.clone()).collect()
     }
 
-    /// The nodes but that one.
+    /// All nodes except `node`.
     pub(crate) fn others(&self, node: &str) -> Vec<String> {
         self.nodes().into_iter().filter(|other| other != node).collect()
     }
@@ -144,7 +144,7 @@ impl Stage {
         self.cluster.addresses(namespace, name).unwrap()
     }
 
-    /// Its first address.
+    /// The first address of a Service.
     pub(crate) fn address(&self, service: &str) -> IpAddr {
         *self.addresses(service).first().unwrap()
     }
@@ -156,11 +156,11 @@ impl Stage {
 
     /// Number of times that a running node was declared down since its speaker was started.
     pub(crate) fn rejoins(&self, node: &str) -> u64 {
-        let said = |cluster: &Cluster| -> Option<u64> {
+        let reported = |cluster: &Cluster| -> Option<u64> {
             let members = cluster.speakers(&["members", "--node", node]).ok()?.remove(node)?;
             members.as_array()?.iter().find(|member| member["me"] == true)?["rejoins"].as_u64()
         };
-        self.cluster.wait_for("its speaker knows", said).unwrap()
+        self.cluster.wait_for("its speaker knows", reported).unwrap()
     }
 
     /// Waits until another node than that answers.
@@ -171,8 +171,8 @@ impl Stage {
 
     /// Waits until no node answers for an address.
     pub(crate) fn nobody_answers(&self, address: IpAddr) {
-        let nobody = |cluster: &Cluster| cluster.lab().owner(address).ok()?.is_none().then_some(());
-        self.cluster.wait_for("nobody answers for it", nobody).unwrap();
+        let unanswered = |cluster: &Cluster| cluster.lab().owner(address).ok()?.is_none().then_some(());
+        self.cluster.wait_for("no node answers for the address", unanswered).unwrap();
     }
 
     /// Response that the client receives.
@@ -190,7 +190,7 @@ impl Stage {
         self.under_load_of(&ProbeOptions::new(SocketAddr::new(address, 80)), change)
     }
 
-    /// The same with patience of one's own.
+    /// Probes during a change, with the given options.
     pub(crate) fn under_load_of(&self, options: &ProbeOptions, change: impl FnOnce(&Self)) -> ProbeReport {
         let options = ProbeOptions { duration: LOAD, every: PACE, ..options.clone() };
         self.cluster.proxies_have(options.target.ip()).unwrap();

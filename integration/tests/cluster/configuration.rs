@@ -16,7 +16,7 @@ fn resource(version: &str, kind: &str, name: &str, spec: &serde_json::Value) -> 
 }
 
 #[test]
-fn the_api_server_has_resources_judged_by_the_webhook_through_its_service() {
+fn the_api_server_calls_the_validating_webhook_through_its_service() {
     let Some(stage) = stage() else { return };
     let overlapping = resource("v1beta1", "IPAddressPool", "twice", &json!({ "addresses": ["10.10.52.8/30"] }));
     let refused = stage.cluster.kubectl_with(&["apply", "--filename", "-"], &overlapping).unwrap_err().to_string();

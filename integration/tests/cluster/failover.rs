@@ -57,7 +57,7 @@ fn a_node_that_is_cut_off_loses_its_addresses_and_has_none_twice_when_it_is_back
 }
 
 #[test]
-fn a_service_that_is_deleted_while_its_owner_dies_is_announced_by_nobody() {
+fn a_service_that_is_deleted_while_its_owner_dies_is_announced_by_no_node() {
     let Some(stage) = stage() else { return };
     stage.cluster.apply(&web("doomed", "", "")).unwrap();
     let address = stage.address("default/doomed");

@@ -43,7 +43,7 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
     stage.owner(addresses[0]);
     stage
         .cluster
-        .wait_for("the controller and three speakers tell of their configuration", |cluster| {
+        .wait_for("the controller and three speakers report their configuration", |cluster| {
             let states = cluster.get(&["configurationstates", "--namespace", NAMESPACE]).ok()?;
             (states["items"].as_array()?.len() == 4).then_some(())
         })
@@ -90,7 +90,7 @@ fn nothing_that_was_asked_of_the_api_server_was_forbidden() {
     assert!(ours.len() > 50, "controller and speakers ask a lot: {}", ours.len());
     let is_forbidden = |entry: &&Value| entry["responseStatus"]["code"] == 403;
     let forbidden = ours.iter().filter(is_forbidden).map(|entry| entry["requestURI"].to_string());
-    // Helm takes the rights over Calico's resources away before the speakers that were told to use them are replaced.
+    // Helm removes the rights over Calico's resources before the speakers that are configured to use them are replaced.
     let forbidden: Vec<String> = forbidden.filter(|request| !request.contains("projectcalico")).collect();
     assert!(forbidden.is_empty(), "{forbidden:?}");
 }

@@ -10,10 +10,10 @@ use ferrolb_lab::cluster::web;
 use crate::common::{Stage, WEB, stage};
 
 /// Time for which the processes are stopped during a probe.
-const AWAY: Duration = Duration::from_secs(3);
+const DOWNTIME: Duration = Duration::from_secs(3);
 /// Timeout of a connection. Processes that start all at once can stall a speaker of a busy machine, and its address
 /// moves: that is no fault of the API server's absence.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// SIGKILL to processes of the control plane, and waits for their end.
 fn kill(stage: &Stage, names: &[&str]) {
@@ -33,11 +33,11 @@ fn addresses_stay_announced_while_etcd_and_the_api_server_are_away() {
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
     for names in [["kube-apiserver"].as_slice(), &["etcd"], &["etcd", "kube-apiserver"]] {
-        let target = ProbeOptions { timeout: PATIENCE, ..ProbeOptions::new((address, 80)) };
+        let target = ProbeOptions { timeout: CONNECT_TIMEOUT, ..ProbeOptions::new((address, 80)) };
         let report = stage.under_load_of(&target, |stage| {
             kill(stage, names);
             assert!(stage.cluster.kubectl(&["get", "nodes", "--request-timeout", "1s"]).is_err(), "{names:?}");
-            let probe = ProbeOptions { duration: AWAY, every: Duration::from_millis(20), ..target.clone() };
+            let probe = ProbeOptions { duration: DOWNTIME, every: Duration::from_millis(20), ..target.clone() };
             let away = stage.cluster.lab().probe(&probe).unwrap().wait().unwrap();
             assert_eq!(away.failures, 0, "while {names:?} are away: {away:?}");
             // On a busy machine it may have moved; it needs no API server for that.
@@ -47,7 +47,7 @@ fn addresses_stay_announced_while_etcd_and_the_api_server_are_away() {
         });
         assert_eq!(report.failures, 0, "{names:?}: {report:?}");
     }
-    // And everything works on.
+    // Afterwards everything works again.
     stage.cluster.apply(&web("later", "", "")).unwrap();
     let later = stage.address("default/later");
     stage.owner(later);

@@ -1,5 +1,5 @@
-//! The way to kind, where none runs: `lab/kind/run.sh` and what harms the nodes there, with stand-ins for docker, kind,
-//! kubectl and helm that do to this cluster what those would do to kind's.
+//! Test of the kind tier without kind: `lab/kind/run.sh` and its fault injection, with stand-ins for docker, kind, kubectl and
+//! helm that act on this cluster as the real ones would on kind's.
 
 use std::process::Command;
 use std::{env, str};
@@ -15,7 +15,7 @@ const SCENARIOS: [&str; 2] = [
 
 #[test]
 fn the_same_scenarios_run_on_nodes_that_docker_harms() {
-    // There it needs no trial.
+    // On a real kind cluster this test is not needed.
     if kind().is_some() {
         return;
     }
@@ -33,6 +33,6 @@ fn the_same_scenarios_run_on_nodes_that_docker_harms() {
         .output()
         .unwrap();
     let text = |bytes| str::from_utf8(bytes).unwrap_or_default().to_owned();
-    let said = text(&output.stdout) + &text(&output.stderr);
-    assert!(output.status.success() && said.contains("2 passed"), "{said}");
+    let printed = text(&output.stdout) + &text(&output.stderr);
+    assert!(output.status.success() && printed.contains("2 passed"), "{printed}");
 }

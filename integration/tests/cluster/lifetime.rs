@@ -84,12 +84,12 @@ fn a_cluster_of_ipv6_and_nftables_serves_and_leaves_nothing_when_its_holder_is_k
     drop(cluster);
 }
 
-/// Looks until `condition` holds; for what no cluster can be asked about any more.
+/// Polls until `condition` holds; for use when the cluster is gone.
 #[expect(clippy::disallowed_methods, reason = "bounds a hang; another process's end cannot be awaited, only looked at")]
 fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60), "waited in vain until {what}");
+        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

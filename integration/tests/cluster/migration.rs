@@ -1,4 +1,4 @@
-//! MetalLB replaced by ferrolb where it stands: its own chart and programs on a cluster, and a client who asks all the time.
+//! In-place migration from MetalLB to ferrolb: MetalLB's own chart and programs on a cluster, with a client that probes all the time.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -42,16 +42,16 @@ kind: L2Advertisement
 metadata: {name: lan, namespace: metallb-system}
 spec: {ipAddressPools: [lan]}
 ";
-/// Asks for an address by the annotation of old.
+/// A Service that requests an address by the legacy annotation.
 const FIXED: &str = "default/fixed";
 const ASKS: &str = "metallb.universe.tf/loadBalancerIPs: 10.10.52.77";
 
-/// A cluster with MetalLB at work on it.
+/// A cluster on which MetalLB runs.
 struct Before {
     stage: Stage,
     addresses: Vec<IpAddr>,
     /// State that the migration must not change.
-    lives: Vec<Value>,
+    preserved_state: Vec<Value>,
 }
 
 fn before(chart: &Path) -> Before {
@@ -67,8 +67,8 @@ fn before(chart: &Path) -> Before {
     let addresses = addresses(&stage);
     assert_eq!(addresses.last().unwrap().to_string(), "10.10.52.77");
     answered(&stage, &addresses);
-    let lives = lives(cluster);
-    Before { stage, addresses, lives }
+    let preserved_state = preserved_state(cluster);
+    Before { stage, addresses, preserved_state }
 }
 
 #[expect(clippy::disallowed_methods, reason = "a figure is printed")]
@@ -100,7 +100,7 @@ fn addresses(stage: &Stage) -> Vec<IpAddr> {
 }
 
 /// Custom resources as they were written, and Services with what they hold.
-fn lives(cluster: &Cluster) -> Vec<Value> {
+fn preserved_state(cluster: &Cluster) -> Vec<Value> {
     let own = |what: &[&str]| {
         let object = cluster.get(what).unwrap();
         let metadata = ["uid", "labels", "annotations"].map(|field| object["metadata"][field].clone());
@@ -150,7 +150,7 @@ impl Before {
         longest
     }
 
-    /// Does it while the client asks, and says what it saw.
+    /// Makes a change while the client probes, and prints the result.
     fn seen(&self, what: &str, change: impl FnOnce(&Stage)) {
         let target = ProbeOptions::new((self.addresses[0], 80));
         let over = AtomicBool::new(false);
@@ -162,11 +162,11 @@ impl Before {
         });
         let (gap, lost, of) = (report.longest_gap(), report.failures, report.attempts);
         say(&format!(
-            "from MetalLB, {what}: gap {gap:?}, {lost} of {of} connections lost; for whoever asks by ARP no answer for {silent:?}"
+            "from MetalLB, {what}: gap {gap:?}, {lost} of {of} connections lost; no ARP reply for {silent:?}"
         ));
         answered(&self.stage, &self.addresses);
         assert_eq!(addresses(&self.stage), self.addresses);
-        assert_eq!(lives(&self.stage.cluster), self.lives);
+        assert_eq!(preserved_state(&self.stage.cluster), self.preserved_state);
     }
 }
 
@@ -177,7 +177,7 @@ fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no
     let before = before(&metallb.join("chart"));
     let stage = &before.stage;
     assert!(migrate(stage, &[]).contains(&format!("Deployment {NAMESPACE}/metallb-controller")));
-    assert_eq!(lives(&stage.cluster), before.lives, "looking changes nothing");
+    assert_eq!(preserved_state(&stage.cluster), before.preserved_state, "looking changes nothing");
 
     before.seen("ferrolb's controllers take its place", prepare);
     assert_eq!(migrate(stage, &[]), [format!("DaemonSet {NAMESPACE}/metallb-speaker")]);

@@ -20,10 +20,10 @@ const FOLDER: &str = "/run/lab/prometheus";
 const ADDRESS: &str = "127.0.0.1:9090";
 /// Value for Grafana's `$__rate_interval`.
 const WINDOW: &str = "10s";
-/// Counted by what has not happened: there is nothing to show yet.
+/// Metrics that count events which have not happened, and so have no series yet.
 const NOT_HAPPENED: [&str; 3] =
     ["ferrolb_bgp_services_leaving", "ferrolb_node_failures_total", "ferrolb_node_failures_refused_total"];
-/// Asks the webhook, and changes nothing.
+/// A dry run that calls the webhook.
 const QUESTION: &str = "kubectl create --dry-run=server --filename - <<'END'
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
@@ -98,7 +98,7 @@ struct Prometheus<'a> {
 // === impl Prometheus ===
 
 impl<'a> Prometheus<'a> {
-    /// Starts it with the chart's alerts, and has it ask these pods.
+    /// Starts Prometheus with the chart's alerts, scraping these pods.
     fn start(stage: &'a Stage, pods: &[Value]) -> Self {
         let lab = stage.cluster.lab();
         let targets = pods.iter().map(|pod| {
@@ -138,7 +138,7 @@ impl<'a> Prometheus<'a> {
         Self { lab, process }
     }
 
-    /// The answer of its API; null while it has none.
+    /// The response of Prometheus' API; null while there is none.
     fn ask(&self, what: &str, more: &[&str]) -> Value {
         let url = format!("http://{ADDRESS}/api/v1/{what}");
         let output = self.lab.exec(PLACE, &[&["curl", "--no-progress-meter", &url][..], more].concat()).unwrap();

@@ -1,4 +1,4 @@
-//! `nodeFailure.failEndpoints`: what becomes of connections to pods of a node that dies, and of one whose speaker does.
+//! `nodeFailure.failEndpoints`: connections to the pods of a node that dies, and of one whose speaker alone does.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -20,7 +20,7 @@ fn ready_on(cluster: &Cluster) -> Option<Vec<String>> {
 }
 
 /// Events of that reason.
-fn told(stage: &Stage, reason: &str) -> Vec<String> {
+fn events_with_reason(stage: &Stage, reason: &str) -> Vec<String> {
     let selector = format!("involvedObject.kind=Node,reason={reason}");
     let events = stage.cluster.get(&["events", "--namespace", "default", "--field-selector", &selector]).unwrap();
     let events = events["items"].as_array().unwrap().iter();
@@ -45,7 +45,7 @@ fn a_dead_node_gets_no_new_connections_before_kubernetes_has_noticed_and_a_dead_
     stage.cluster.install(VALUES, &[]).unwrap();
 }
 
-/// It stands still, so that its kernel goes on answering and no other node takes over.
+/// Freezes a speaker, so that its kernel keeps answering and no other node takes over.
 fn a_speaker_dies_alone(stage: &Stage) {
     let nodes = stage.nodes();
     let (lone, others) = nodes.split_last().unwrap();
@@ -57,12 +57,15 @@ fn a_speaker_dies_alone(stage: &Stage) {
     stage.cluster.wait_for("its speaker is missed", missed).unwrap();
     stage.cluster.wait_for_lease_renewal().unwrap();
     assert_eq!(ready_on(&stage.cluster).unwrap(), nodes);
-    assert_eq!((told(stage, "EndpointsFailed"), told(stage, "EndpointsNotFailed")), (vec![], vec![]));
+    assert_eq!(
+        (events_with_reason(stage, "EndpointsFailed"), events_with_reason(stage, "EndpointsNotFailed")),
+        (vec![], vec![])
+    );
     stage.cluster.signal_speaker(lone, "CONT").unwrap();
     stage.speakers_are_whole();
 }
 
-/// The one that the leader is on: another one acts in its place.
+/// Crashes the leader's node: another controller acts in its place.
 fn a_node_dies(stage: &Stage) {
     let address = stage.address(WEB);
     let dead = stage.cluster.leader_node().unwrap();
@@ -94,7 +97,10 @@ fn a_node_dies(stage: &Stage) {
         report.failing.map(|failing| failing.duration).unwrap_or_default(),
         report.failures,
     ));
-    assert_eq!((told(stage, "EndpointsFailed"), told(stage, "EndpointsNotFailed")), (vec![dead.clone()], vec![]));
+    assert_eq!(
+        (events_with_reason(stage, "EndpointsFailed"), events_with_reason(stage, "EndpointsNotFailed")),
+        (vec![dead.clone()], vec![])
+    );
 
     stage.cluster.lab().heal(&dead).unwrap();
     stage.speakers_are_whole();

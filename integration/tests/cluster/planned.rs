@@ -97,7 +97,7 @@ fn replacements(stage: &Stage) -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn the_keys_of_gossip_are_replaced_under_traffic_and_nobody_is_taken_for_dead() {
+fn gossip_keys_are_rotated_under_traffic_and_no_node_is_declared_down() {
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
     let owner = stage.owner(address);

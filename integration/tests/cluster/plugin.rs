@@ -12,12 +12,12 @@ use ferrolb_lab::Error;
 
 /// Nodes, Service and address of the installation.
 #[derive(Debug, Clone)]
-pub(crate) struct Installed {
+pub(crate) struct Installation {
     /// The nodes, each with a speaker that is well.
     pub(crate) nodes: Vec<String>,
     /// A Service that one of them announces, as `namespace/name`.
     pub(crate) service: String,
-    /// Its address.
+    /// The Service's address.
     pub(crate) address: IpAddr,
 }
 
@@ -29,25 +29,25 @@ pub(crate) struct Installed {
 /// [`Error::Refused`] with the first thing that is not so; [`Error::Protocol`] when what is printed is no JSON; those of
 /// `run`.
 pub(crate) fn check(
-    installed: &Installed,
+    installation: &Installation,
     mut run: impl FnMut(&[&str]) -> Result<Output, Error>,
 ) -> Result<String, Error> {
-    let nodes: BTreeSet<&str> = installed.nodes.iter().map(String::as_str).collect();
+    let nodes: BTreeSet<&str> = installation.nodes.iter().map(String::as_str).collect();
     let mut ask = |question: &[&str]| -> Result<Vec<Value>, Error> {
         let arguments: Vec<&str> = question.iter().copied().chain(["--output", "json"]).collect();
         let output = run(&arguments)?;
         let answers: Vec<Value> = answers(question, &output)?;
-        let told: BTreeSet<&str> = answers.iter().filter_map(|line| line.get("node")?.as_str()).collect();
-        demand(told == nodes, || format!("{question:?}: {told:?} answered, not {nodes:?}"))?;
+        let responders: BTreeSet<&str> = answers.iter().filter_map(|line| line.get("node")?.as_str()).collect();
+        demand(responders == nodes, || format!("{question:?}: {responders:?} answered, not {nodes:?}"))?;
         Ok(answers.iter().filter_map(|line| line.get("answer").cloned()).collect())
     };
-    let address = installed.address.to_string();
+    let address = installation.address.to_string();
     let mut announcing = Vec::new();
     for status in ask(&["status"])? {
         let node = text(&status, "node");
         demand(status.get("ready") == Some(&Value::Bool(true)), || format!("{node} is not ready"))?;
         let ours = |verdict: &Value| {
-            text(verdict, "service") == installed.service
+            text(verdict, "service") == installation.service
                 && text(verdict, "address") == address
                 && verdict.get("announce") == Some(&Value::Bool(true))
         };
@@ -63,8 +63,8 @@ pub(crate) fn check(
         let all = seen.iter().map(String::as_str).eq(nodes.iter().copied());
         demand(all, || format!("a speaker sees {seen:?}"))?;
     }
-    for story in ask(&["explain", &installed.service])? {
-        let named = text(&story, "owner");
+    for explanation in ask(&["explain", &installation.service])? {
+        let named = text(&explanation, "owner");
         demand(named == owner, || format!("explain names {named:?}, and {owner} announces"))?;
     }
     let holders = ask(&["l2"])?.iter().filter(|answer| holds(answer, &address)).count();
@@ -104,9 +104,9 @@ mod tests {
 
     use super::*;
 
-    fn installed() -> Installed {
+    fn installation() -> Installation {
         let nodes = ["a", "b"].map(str::to_owned).to_vec();
-        Installed { nodes, service: "default/web".to_owned(), address: "192.0.2.1".parse().unwrap() }
+        Installation { nodes, service: "default/web".to_owned(), address: "192.0.2.1".parse().unwrap() }
     }
 
     /// Output for a cluster in which the nodes `announcing` announce the Service and `explain` names `owner`.
@@ -126,8 +126,9 @@ mod tests {
 
     #[test]
     fn speakers_that_agree_pass_and_each_way_to_differ_is_named() {
-        let run =
-            |announcing: &[&str], owner: &str| check(&installed(), |question| Ok(printed(question, announcing, owner)));
+        let run = |announcing: &[&str], owner: &str| {
+            check(&installation(), |question| Ok(printed(question, announcing, owner)))
+        };
         assert_eq!(run(&["b"], "b").unwrap(), "b");
         assert_eq!(run(&["a", "b"], "b").unwrap_err().to_string(), r#"192.0.2.1 is announced by ["a", "b"]"#);
         assert_eq!(run(&["b"], "a").unwrap_err().to_string(), r#"explain names "a", and b announces"#);

@@ -1,4 +1,4 @@
-//! Metrics over HTTPS, for whoever may have them.
+//! Metrics over HTTPS, for authorized clients only.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -65,11 +65,11 @@ fn scrape(stage: &Stage, url: &str, token: &str) -> (String, String) {
 }
 
 #[test]
-fn metrics_are_given_over_https_to_whoever_may_have_them() {
+fn metrics_are_served_over_https_to_authorized_clients() {
     let Some(stage) = stage() else { return };
     stage.cluster.apply(ACCOUNTS).unwrap();
     let token = |account: &str| stage.cluster.kubectl(&["create", "token", account]).unwrap().trim().to_owned();
-    let (scraper, stranger) = (token("scraper"), token("stranger"));
+    let (scraper, unauthorized) = (token("scraper"), token("stranger"));
     let pods = stage.cluster.get(&["pods", "--namespace", NAMESPACE]).unwrap();
     let mut seen = String::new();
     for pod in pods.pointer("/items").unwrap().as_array().unwrap() {
@@ -77,7 +77,7 @@ fn metrics_are_given_over_https_to_whoever_may_have_them() {
         let address = pod.pointer("/status/podIP").unwrap().as_str().unwrap();
         let url = format!("https://{address}:9120/metrics");
         assert_eq!(scrape(&stage, &url, "").0, "401", "{component}");
-        assert_eq!(scrape(&stage, &url, &stranger).0, "403", "{component}");
+        assert_eq!(scrape(&stage, &url, &unauthorized).0, "403", "{component}");
         let (status, body) = scrape(&stage, &url, &scraper);
         assert_eq!(status, "200", "{component}");
         assert!(body.contains("ferrolb_"), "{component}: {body}");

@@ -67,7 +67,7 @@ fn an_upgrade_from_the_last_release_keeps_every_address_and_replaces_the_image_o
     let cluster = &stage.cluster;
     if stage.heal() {
         cluster.uninstall().unwrap();
-        // Those of the last release come with its chart.
+        // The CRDs of the last release come with its chart.
         cluster.kubectl(&["delete", "crd", "--selector", "app.kubernetes.io/name=ferrolb"]).unwrap();
     }
     let (chart, image) = (released(Path::new(&folder), "tgz"), released(Path::new(&folder), "tar"));

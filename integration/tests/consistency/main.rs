@@ -10,7 +10,7 @@ async fn no_address_is_held_twice_lost_or_changed_without_cause() {
     eprintln!("SEED={seed}");
     let report = consistency::run(programs, Plan::SHORT, seed).await.unwrap_or_else(|error| panic!("{error}"));
     eprintln!("{report}");
-    // It saw what it was made to judge.
+    // The run must have covered the cases that the checker is for.
     let statistics = report.statistics;
     assert!(statistics.given > 100 && statistics.shared > 0 && statistics.taken > 0, "{report}");
 }

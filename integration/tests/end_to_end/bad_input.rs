@@ -9,12 +9,12 @@ use crate::common::{binary, lab, settled_owner};
 
 const KEY: &str = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=\n";
 
-/// Runs a daemon that must not come up, and the one line it says.
+/// Runs a daemon that must fail to start; returns its exit code and its one line of output.
 fn refused(program: &str, arguments: &[&str]) -> (Option<i32>, String) {
     let Output { status, stderr, .. } = Command::new(binary(program)).args(arguments).output().unwrap();
     let text = String::from_utf8_lossy(&stderr).into_owned();
-    let said = text.lines().find(|line| line.starts_with(program)).unwrap_or_else(|| panic!("{text}"));
-    (status.code(), said.to_owned())
+    let message = text.lines().find(|line| line.starts_with(program)).unwrap_or_else(|| panic!("{text}"));
+    (status.code(), message.to_owned())
 }
 
 fn speaker(folder: &Path, more: &[&str]) -> (Option<i32>, String) {
@@ -40,16 +40,16 @@ fn folder() -> tempfile::TempDir {
 fn a_speaker_without_a_usable_key_says_what_a_key_is() {
     let folder = folder();
     let missing = folder.path().join("no-key").display().to_string();
-    let (code, said) = speaker(folder.path(), &["--gossip-key-file", &missing, "--ml-bindaddr", "127.0.0.1"]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&missing) && said.contains("base64 of 32 bytes"), "{said}");
+    let (code, message) = speaker(folder.path(), &["--gossip-key-file", &missing, "--ml-bindaddr", "127.0.0.1"]);
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains(&missing) && message.contains("base64 of 32 bytes"), "{message}");
 
     let wrong = folder.path().join("wrong");
     fs::write(&wrong, "c2hvcnQ=").unwrap();
     let wrong = wrong.display().to_string();
-    let (code, said) = speaker(folder.path(), &["--gossip-key-file", &wrong, "--ml-bindaddr", "127.0.0.1"]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&wrong) && !said.contains("c2hvcnQ"), "{said}");
+    let (code, message) = speaker(folder.path(), &["--gossip-key-file", &wrong, "--ml-bindaddr", "127.0.0.1"]);
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains(&wrong) && !message.contains("c2hvcnQ"), "{message}");
 }
 
 #[test]
@@ -59,34 +59,34 @@ fn ports_that_are_taken_are_named_with_the_remedy() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
     let arguments = ["--gossip-key-file", &key, "--ml-bindaddr", "127.0.0.1", "--ml-bindport", &port];
-    let (code, said) = speaker(folder.path(), &arguments);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&format!("127.0.0.1:{port} is in use")), "{said}");
+    let (code, message) = speaker(folder.path(), &arguments);
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains(&format!("127.0.0.1:{port} is in use")), "{message}");
 
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
-    let (code, said) =
+    let (code, message) =
         speaker(folder.path(), &["--gossip-key-file", &key, "--ml-bindaddr", "127.0.0.1", "--port", &port]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&port) && said.contains("--port"), "{said}");
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains(&port) && message.contains("--port"), "{message}");
 
     let source = format!("dir={}", folder.path().join("manifests").display());
-    let (code, said) =
+    let (code, message) =
         refused("ferrolb-controller", &["--source", &source, "--health-probe-port", "0", "--port", &port]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&port) && said.contains("--port"), "{said}");
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains(&port) && message.contains("--port"), "{message}");
 }
 
 #[test]
-fn a_speaker_that_cannot_know_where_to_gossip_says_how_to_tell_it() {
+fn a_speaker_without_a_gossip_address_names_the_flag_that_sets_it() {
     let folder = folder();
     let key = folder.path().join("key").display().to_string();
-    let (code, said) = speaker(folder.path(), &["--gossip-key-file", &key]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("--ml-bindaddr") && said.contains("\"n1\""), "{said}");
-    let (code, said) = speaker(folder.path(), &["--gossip-key-file", &key, "--ml-bindaddr", "192.0.2.7"]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("192.0.2.7:7946 is not an address of this node"), "{said}");
+    let (code, message) = speaker(folder.path(), &["--gossip-key-file", &key]);
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains("--ml-bindaddr") && message.contains("\"n1\""), "{message}");
+    let (code, message) = speaker(folder.path(), &["--gossip-key-file", &key, "--ml-bindaddr", "192.0.2.7"]);
+    assert_eq!(code, Some(2), "{message}");
+    assert!(message.contains("192.0.2.7:7946 is not an address of this node"), "{message}");
 }
 
 #[test]
@@ -98,9 +98,9 @@ fn a_source_that_is_not_there_is_named() {
         if program == "ferrolb-speaker" {
             arguments.extend_from_slice(&["--node-name", "n1", "--gossip-key-file", &path]);
         }
-        let (code, said) = refused(program, &arguments);
-        assert_eq!(code, Some(2), "{said}");
-        assert!(said.contains("dir=/nonexistent/manifests"), "{said}");
+        let (code, message) = refused(program, &arguments);
+        assert_eq!(code, Some(2), "{message}");
+        assert!(message.contains("dir=/nonexistent/manifests"), "{message}");
     }
 }
 
@@ -113,7 +113,7 @@ fn an_interface_that_does_not_exist_is_an_event_that_names_those_that_do() {
                   spec: {interfaces: [eth9]}\n";
     lab.apply("values.yaml", values).unwrap();
     let message = lab
-        .wait_for("the failure is told", |lab| {
+        .wait_for("an event reports the failure", |lab| {
             let events = lab.events().unwrap();
             let failed = events.into_iter().find(|event| event["reason"] == "announceFailed")?;
             Some(failed["message"].as_str().unwrap_or_default().to_owned())
@@ -121,6 +121,6 @@ fn an_interface_that_does_not_exist_is_an_event_that_names_those_that_do() {
         .unwrap();
     assert!(message.contains("no usable interface named eth9; it can announce on: eth0"), "{message}");
     lab.apply("values.yaml", &values.replace("eth9", "eth0")).unwrap();
-    lab.wait_for("somebody answers for the address again", |lab| lab.owner(vip).unwrap()).unwrap();
+    lab.wait_for("a node answers for the address again", |lab| lab.owner(vip).unwrap()).unwrap();
     settled_owner(&lab, vip);
 }

@@ -125,7 +125,7 @@ fn all_but(lab: &Lab, node: &str) -> Vec<String> {
 }
 
 #[test]
-fn routers_have_every_node_side_by_side_until_the_service_goes_and_a_dead_node_is_left_by_bfd() {
+fn routers_have_ecmp_over_all_nodes_until_the_service_goes_and_bfd_removes_a_dead_node() {
     let Some(lab) = lab(watched()) else { return };
     service(&lab, "Cluster", &nodes(&lab));
     routed_to(&lab, &nodes(&lab));
@@ -161,7 +161,7 @@ fn routers_have_every_node_side_by_side_until_the_service_goes_and_a_dead_node_i
     service(&lab, "Cluster", &nodes(&lab));
     routed_to(&lab, &nodes(&lab));
 
-    // The hold time is 90 s: who is faster is BFD.
+    // The hold time is 90 s, so only BFD can be faster.
     lab.kill("node-1").unwrap();
     routed_to(&lab, &all_but(&lab, "node-1"));
     lab.heal("node-1").unwrap();
@@ -181,10 +181,10 @@ fn recorded(lab: &Lab) {
     let program = binary("ferrolb").display().to_string();
     let record = [&*program, "bgp", "dump", "--mrt", "--output", &messages, "--socket", "/run/lab/node-1.sock"];
     let mut recording = lab.command("node-1", &record).unwrap().stderr(Stdio::piped()).spawn().unwrap();
-    // It says so when it has begun.
-    let (mut said, mut complaints) = (String::new(), BufReader::new(recording.stderr.take().unwrap()));
-    complaints.read_line(&mut said).unwrap();
-    assert!(said.starts_with("recording "), "{said}");
+    // The recorder prints a line when it has begun.
+    let (mut first_line, mut complaints) = (String::new(), BufReader::new(recording.stderr.take().unwrap()));
+    complaints.read_line(&mut first_line).unwrap();
+    assert!(first_line.starts_with("recording "), "{first_line}");
     for nodes in [Vec::new(), nodes(lab)] {
         service(lab, "Cluster", &nodes);
         routed_to(lab, &nodes);
@@ -217,11 +217,11 @@ fn peer_name(peers: &[Value]) -> String {
 /// The part about BGP of `explain` on a node.
 fn explained(lab: &Lab, node: &str) -> Value {
     let text = ferrolb(lab, node, &["explain", "default/api", "--output", "json"]).unwrap();
-    let story: Value = serde_json::from_str(&text).unwrap();
-    story["bgp"].clone()
+    let explanation: Value = serde_json::from_str(&text).unwrap();
+    explanation["bgp"].clone()
 }
 
-/// Has FRR write down every UPDATE that it receives.
+/// Makes FRR dump every UPDATE that it receives.
 fn record_updates(lab: &Lab) {
     let dump = format!("dump bgp updates {UPDATES}");
     let command = ["vtysh", "--vty_socket", "/run/lab/tor-1", "-c", "configure terminal", "-c", &dump];
@@ -233,8 +233,8 @@ const UPDATES: &str = "/run/lab/tor-1/updates.mrt";
 /// The attribute COMMUNITIES with GRACEFUL_SHUTDOWN alone.
 const GRACEFUL_SHUTDOWN: &str = "c00804ffff0000";
 
-/// Whether FRR was asked to prefer other nodes, at whatever time.
-fn was_asked(lab: &Lab) -> bool {
+/// Whether FRR has ever received GRACEFUL_SHUTDOWN.
+fn received_graceful_shutdown(lab: &Lab) -> bool {
     let output = lab.exec("tor-1", &["od", "-An", "-v", "-tx1", UPDATES]).unwrap();
     let text: String = String::from_utf8(output.stdout).unwrap().split_whitespace().collect();
     text.contains(GRACEFUL_SHUTDOWN)
@@ -254,13 +254,13 @@ fn a_drained_node_leaves_its_routes_to_others_without_a_lost_connection_and_keep
     let summary = explained(&lab, "node-1")["summary"].clone();
     assert_eq!(summary, "announced over BGP from node-1 to 4 of 4 peers");
     record_updates(&lab);
-    assert!(!was_asked(&lab), "nobody leaves yet");
+    assert!(!received_graceful_shutdown(&lab), "no node is draining yet");
 
     let options = ProbeOptions { duration: Duration::from_secs(90), ..ProbeOptions::new(target(vip)) };
     let probe = lab.probe(&options).unwrap();
     probe.wait_until_steady(Duration::from_millis(500)).unwrap();
     lab.drain("node-1").unwrap();
-    lab.wait_for("FRR is asked to use others", |lab| was_asked(lab).then_some(())).unwrap();
+    lab.wait_for("FRR is asked to use others", |lab| received_graceful_shutdown(lab).then_some(())).unwrap();
     routed_to(&lab, &all_but(&lab, "node-1"));
     wait_for_code(&lab, "node-1", "drained");
     lab.wait_for("the routes are withdrawn", |lab| {
@@ -417,7 +417,7 @@ bgpPeers:
 ";
 
 #[test]
-fn a_peer_in_a_vrf_is_dialled_from_its_device_and_from_nowhere_else() {
+fn a_peer_in_a_vrf_is_connected_from_its_device_and_from_nowhere_else() {
     let Some(lab) = lab(Options { nodes: 1, values: Some(BOUND.to_owned()), ..Options::default() }) else { return };
     service(&lab, "Cluster", &nodes(&lab));
     lab.wait_for("the router of the device has the route", |lab| {

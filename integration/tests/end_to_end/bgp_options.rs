@@ -75,7 +75,7 @@ fn weights(lab: &Lab) -> BTreeMap<String, u64> {
 }
 
 #[test]
-fn routers_dial_a_passive_speaker_and_give_each_node_its_share() {
+fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
     let Some(lab) = lab(Options { nodes: 2, values: Some(PLAIN.to_owned()), ..Options::default() }) else { return };
     service(&lab, &[("node-1", 3), ("node-2", 1)]);
     let both = |first: u64, second: u64| BTreeMap::from([("node-1".to_owned(), first), ("node-2".to_owned(), second)]);
@@ -91,8 +91,8 @@ fn routers_dial_a_passive_speaker_and_give_each_node_its_share() {
     assert!(at_frr.contains("RT:64512:7") && at_frr.contains("LB:64512:375000 (3.000 Mbps)"), "{at_frr}");
     lab.wait_for("BIRD has MED and communities, too", |lab| {
         let command = ["birdc", "-s", "/run/lab/tor-2/bird.ctl", "show route all 10.20.0.0/32"];
-        let told = String::from_utf8(lab.exec("tor-2", &command).unwrap().stdout).unwrap();
-        (told.matches("BGP.med: 50").count() == 2 && told.matches("(rt, 64512, 7)").count() == 2).then_some(())
+        let shown = String::from_utf8(lab.exec("tor-2", &command).unwrap().stdout).unwrap();
+        (shown.matches("BGP.med: 50").count() == 2 && shown.matches("(rt, 64512, 7)").count() == 2).then_some(())
     })
     .unwrap();
     let of = |node: &str, name: &str| sessions(&lab, node).into_iter().find(|peer| peer["name"] == name).unwrap();
@@ -102,11 +102,11 @@ fn routers_dial_a_passive_speaker_and_give_each_node_its_share() {
         }
     }
 
-    // From now on it is for the router to connect.
+    // From now on the router opens the connection.
     vtysh(&lab, &["configure terminal", "router bgp 64601", "no neighbor nodes passive"]);
     vtysh(&lab, &["clear bgp *"]);
     for node in nodes(&lab) {
-        lab.wait_for(&format!("the router has dialled {node}"), |lab| {
+        lab.wait_for(&format!("the router has connected to {node}"), |lab| {
             let details = ferrolb(lab, &node, &["bgp", "peers", "one"]).ok()?;
             (details.contains(":179 - 10.10.0.4:") && details.contains("established 2 times")).then_some(())
         })

@@ -1,4 +1,4 @@
-//! Sessions of another kind than the lab's own, through the whole speaker: inside one AS, and with whoever is at an interface.
+//! Other kinds of sessions than the lab's default, through the whole speaker: iBGP, and unnumbered on an interface.
 
 use ferrolb_lab::{Family, Lab, Options};
 use serde_json::Value;
@@ -26,7 +26,7 @@ metadata: {name: neighbour, namespace: ferrolb-system}
 spec: {myASN: 64512, dynamicASN: external, interface: eth0}
 ";
 
-/// FRR watches over several hops whoever it has `ebgp-multihop` for, on the link or not.
+/// FRR uses multihop BFD for every peer with `ebgp-multihop`, whether directly connected or not.
 const AS_IF_FAR: &str = "
 apiVersion: metallb.io/v1beta1
 kind: BFDProfile

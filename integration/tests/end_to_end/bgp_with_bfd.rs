@@ -90,7 +90,7 @@ fn failure_is_detected(lab: &Lab, family: &str, prefix: &str) {
     is_watched(lab, family, prefix);
 }
 
-/// Has the router's kernel apply a rule to packets; `hook`: `input` or `output`.
+/// Adds a packet filter rule on the router; `hook`: `input` or `output`.
 fn filter(lab: &Lab, hook: &str, rule: &str) {
     let rules = format!("table inet {hook} {{ chain {hook} {{ type filter hook {hook} priority 0; {rule}; }}; }}");
     let output = lab.exec("tor-1", &["nft", &rules]).unwrap();
@@ -152,7 +152,7 @@ fn a_router_that_helps_with_graceful_restart_drops_the_routes_when_bfd_fails_at_
         return;
     };
     is_watched(&lab, "ipv4", "10.20.0.0/32");
-    // No session comes after this one, and the node does not hear the router's BFD any more.
+    // No session comes after this one, and the node no longer receives the router's BFD packets.
     filter(&lab, "input", "tcp dport 179 tcp flags & (syn | ack) == syn drop");
     filter(&lab, "output", "udp dport { 3784, 4784 } drop");
     node_leaves_router(&lab);

@@ -15,7 +15,7 @@ pub(crate) fn lab() -> Option<(Lab, IpAddr)> {
     lab_with(Options::default())
 }
 
-/// The same with these options.
+/// A lab with these options and everything running, and the address of its Service.
 pub(crate) fn lab_with(options: Options) -> Option<(Lab, IpAddr)> {
     let missing = missing_requirements();
     for what in &missing {
@@ -34,7 +34,7 @@ pub(crate) fn settled_owner(lab: &Lab, vip: IpAddr) -> String {
     lab.wait_for("exactly one node announces the address", |lab| {
         let announcers = lab.announcers(vip).unwrap();
         let [owner] = announcers.as_slice() else { return None };
-        let agrees = |node: &String| owner_by(lab, node).is_none_or(|told| told == *owner);
+        let agrees = |node: &String| owner_by(lab, node).is_none_or(|reported| reported == *owner);
         nodes(lab).iter().all(agrees).then(|| owner.clone())
     })
     .unwrap()
@@ -42,8 +42,9 @@ pub(crate) fn settled_owner(lab: &Lab, vip: IpAddr) -> String {
 
 /// Owner of the Service's address, as a node's speaker reports it; `None` if the speaker does not answer.
 fn owner_by(lab: &Lab, node: &str) -> Option<String> {
-    let story: Value = serde_json::from_str(&ferrolb(lab, node, &["explain", WEB, "--output", "json"]).ok()?).unwrap();
-    Some(story["owner"].as_str().unwrap_or_default().to_owned())
+    let explanation: Value =
+        serde_json::from_str(&ferrolb(lab, node, &["explain", WEB, "--output", "json"]).ok()?).unwrap();
+    Some(explanation["owner"].as_str().unwrap_or_default().to_owned())
 }
 
 pub(crate) fn nodes(lab: &Lab) -> Vec<String> {
@@ -77,7 +78,7 @@ pub(crate) fn target(vip: IpAddr) -> SocketAddr {
     SocketAddr::new(vip, 80)
 }
 
-/// The client gets an answer.
+/// Checks that the client gets an answer.
 pub(crate) fn client_is_served(lab: &Lab, vip: IpAddr) {
     lab.wait_for("the client is served", |lab| {
         let url = format!("http://{}", target(vip));
@@ -95,7 +96,7 @@ pub(crate) fn kill_process(lab: &Lab, name: &str) {
     assert!(killed.status.success());
 }
 
-/// Waits until as many members live as are expected, by the word of `node`.
+/// Waits until the member list of `node` has `count` entries.
 pub(crate) fn wait_for_members(lab: &Lab, node: &str, count: usize) {
     lab.wait_for(&format!("{node} sees {count} members"), |lab| {
         let members = ferrolb(lab, node, &["members", "--output", "json"]).ok()?;

@@ -96,7 +96,7 @@ fn a_full_pool_names_itself_and_a_deleted_service_makes_room() {
     lab.apply("values.yaml", one).unwrap();
     lab.apply("late.yaml", &service("late")).unwrap();
     let message = lab
-        .wait_for("the failure is told", |lab| {
+        .wait_for("an event reports the failure", |lab| {
             let events = lab.events().unwrap();
             let failed = events.into_iter().find(|event| event["reason"] == "AllocationFailed")?;
             Some(failed["message"].as_str().unwrap_or_default().to_owned())

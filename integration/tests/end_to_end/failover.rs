@@ -10,7 +10,7 @@ fn the_owner_crashes_another_serves_and_a_return_moves_nothing() {
     assert_eq!(vip.to_string(), "10.10.52.0");
     client_is_served(&lab, vip);
     let first = settled_owner(&lab, vip);
-    assert_eq!(lab.owner(vip).unwrap().as_deref(), Some(&*first), "who says so answers ARP, and nobody else");
+    assert_eq!(lab.owner(vip).unwrap().as_deref(), Some(&*first), "only the reported owner answers ARP");
 
     lab.endpoints_on(&beside(&lab, &first)).unwrap();
     let report = lab.gap(target(vip), |lab| lab.kill(&first)).unwrap();
@@ -29,9 +29,9 @@ fn the_owner_crashes_another_serves_and_a_return_moves_nothing() {
         .unwrap();
     assert_eq!(report.failures, 0, "{report:?}");
     assert_eq!(settled_owner(&lab, vip), second);
-    let story = ferrolb(&lab, &first, &["explain", WEB]).unwrap();
-    assert!(story.contains(&format!("announced from {second}")), "{story}");
-    assert!(story.contains("stands by"), "{story}");
+    let explanation = ferrolb(&lab, &first, &["explain", WEB]).unwrap();
+    assert!(explanation.contains(&format!("announced from {second}")), "{explanation}");
+    assert!(explanation.contains("stands by"), "{explanation}");
 }
 
 #[test]

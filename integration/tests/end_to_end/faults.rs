@@ -39,14 +39,14 @@ fn answerer(lab: &Lab, from: &str, addresses: &[IpAddr], candidates: &[String]) 
     .unwrap()
 }
 
-/// So that the client has a neighbour entry for each.
+/// Sends requests, so that the client has a neighbour entry for each address.
 fn client_asks(lab: &Lab, addresses: &[IpAddr]) {
     for address in addresses {
         client_is_served(lab, *address);
     }
 }
 
-/// The client's neighbour entries become those of one of `owners`.
+/// Waits until the client's neighbour entries point to one of `owners`.
 fn client_knows(lab: &Lab, addresses: &[IpAddr], owners: &[String]) {
     for address in addresses {
         lab.wait_for(&format!("the client knows that {address} is at {owners:?}"), |lab| {
@@ -58,7 +58,7 @@ fn client_knows(lab: &Lab, addresses: &[IpAddr], owners: &[String]) {
 }
 
 #[test]
-fn whoever_is_cut_off_or_paused_is_replaced_in_both_families_and_only_one_answers_afterwards() {
+fn a_cut_off_or_paused_owner_is_replaced_in_both_families_and_only_one_answers_afterwards() {
     let Some((lab, addresses)) = dual_lab(Options::default()) else { return };
     let first = answerer(&lab, "client", &addresses, &nodes(&lab));
     lab.endpoints_on(&beside(&lab, &first)).unwrap();
@@ -186,8 +186,8 @@ fn an_idle_node_whose_address_goes_for_half_a_second_resets_no_connection() {
     while probe.progress().unwrap().open < 12 {}
     let (_, address) = run(&lab, &idle, &["ip", "-4", "-oneline", "address", "show", "dev", "eth0"]);
     let address = address.split_whitespace().nth(3).unwrap().to_owned();
-    let (code, said) = run(&lab, &idle, &["ip", "address", "del", &address, "dev", "eth0"]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = run(&lab, &idle, &["ip", "address", "del", &address, "dev", "eth0"]);
+    assert_eq!(code, Some(0), "{output}");
     let removed = probe.progress().unwrap().at;
     while probe.progress().unwrap().at < removed + Duration::from_millis(500) {}
     // The routes that went with the address come back with it.

@@ -1,4 +1,4 @@
-//! A speaker's metrics on an API server: over TLS, for whoever may get them.
+//! A speaker's metrics on an API server: over TLS, for authorized clients only.
 
 use ferrolb_lab::{Api, Lab, Options, apiserver};
 
@@ -27,9 +27,9 @@ subjects: [{kind: ServiceAccount, name: monitoring, namespace: default}]
 
 fn kubectl(lab: &Lab, arguments: &[&str]) -> String {
     let line = ["/run/lab/kubectl", "--kubeconfig", "/run/lab/kubeconfig", "--cache-dir", "/run/lab/kubectl-cache"];
-    let (code, said) = run(lab, "switch", &[&line, arguments].concat());
-    assert_eq!(code, Some(0), "{said}");
-    said.trim().to_owned()
+    let (code, output) = run(lab, "switch", &[&line, arguments].concat());
+    assert_eq!(code, Some(0), "{output}");
+    output.trim().to_owned()
 }
 
 #[test]

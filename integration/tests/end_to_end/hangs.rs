@@ -1,4 +1,4 @@
-//! A speaker of which a part hangs: whoever reads its log, its main loop, gossip, or ARP and NDP.
+//! Tests of a speaker of which a part hangs: the reader of its log, its main loop, gossip, or ARP and NDP.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _, pipe};
@@ -15,10 +15,10 @@ use crate::process::{end_of, says, speaker};
 
 /// Port of /healthz on each node.
 const HEALTH_PORT: u16 = 17472;
-/// Tells the process that stops a thread which one.
+/// Environment variable with the ID of the thread to stop.
 const THREAD: &str = "FERROLB_TEST_THREAD";
 
-/// Waits until one of `candidates`, and nobody else, answers the client for each address.
+/// Waits until exactly one host answers the client for each address, and it is one of `candidates`.
 fn one_answers(lab: &Lab, vips: &[IpAddr], candidates: &[String]) {
     lab.wait_for(&format!("one of {candidates:?} answers for each address"), |lab| {
         let answerers = lab.answerers("client", vips).unwrap();
@@ -40,7 +40,7 @@ fn start(lab: &Lab, node: &str, command: &[&str], adapt: impl FnOnce(&mut Comman
 }
 
 #[test]
-fn a_speaker_whose_log_nobody_reads_hands_its_addresses_over_and_ends() {
+fn a_speaker_whose_log_is_not_read_hands_its_addresses_over_and_ends() {
     let Some((lab, _)) = lab_with(Options { services: 5, ..Options::default() }) else { return };
     let vips = lab.wait_for("every service has an address", |lab| {
         let vips: Vec<IpAddr> =
@@ -51,7 +51,7 @@ fn a_speaker_whose_log_nobody_reads_hands_its_addresses_over_and_ends() {
     let others = beside(&lab, &node);
     let (_, pid) = speaker(&lab, &node);
     let (_, command) = run(&lab, &node, &["cat", &format!("/proc/{pid}/cmdline")]);
-    // With so much to say, the main loop writes lines in the middle of the hand-over.
+    // At debug level, the main loop writes lines in the middle of the hand-over.
     let command: Vec<&str> = command.split_terminator('\0').chain(["--log-level=debug"]).collect();
     lab.stop(&node).unwrap();
     let (unread, mut log) = pipe().unwrap();

@@ -1,4 +1,4 @@
-//! The speaker as a process: signals, standstills, keys that change under it, settings of its kernel.
+//! The speaker as a process: signals, stalls, key rotation, kernel settings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -50,7 +50,7 @@ fn set_keys(lab: &Lab, keys: &[&str]) {
 }
 
 #[test]
-fn group_keys_are_replaced_under_traffic_and_nobody_is_taken_for_dead() {
+fn gossip_keys_are_rotated_under_traffic_and_no_node_is_declared_down() {
     let speaker_flags = vec![format!("--record={RECORD}/{{node}}")];
     let Some((lab, vip)) = lab_with(Options { speaker_flags, ..Options::default() }) else { return };
     let owner = settled_owner(&lab, vip);
@@ -73,7 +73,7 @@ fn group_keys_are_replaced_under_traffic_and_nobody_is_taken_for_dead() {
         let replay = played(&lab, &node);
         let told: Vec<&String> = replay.acts.iter().flat_map(|act| &act.told).collect();
         assert!(told.iter().any(|line| line.contains("+node-")), "{told:?}");
-        assert!(!told.iter().any(|line| line.contains("-node-")), "{node} missed somebody: {told:?}");
+        assert!(!told.iter().any(|line| line.contains("-node-")), "{node} lost a member: {told:?}");
     }
     // A speaker that starts now knows only the new key: all encrypt with it.
     let other = beside(&lab, &owner).remove(0);
@@ -127,7 +127,7 @@ fn a_speaker_that_stood_still_answers_nothing_that_was_asked_meanwhile() {
         })
         .unwrap();
     let capture = lab.capture("client", false).unwrap();
-    // Questions for the address wait at the stopped process all the time.
+    // Requests for the address queue up at the stopped process meanwhile.
     let answered = answerers_while(&lab, vip, || lab.resume(&first).unwrap());
     assert_eq!(answered, BTreeSet::from([lab.mac_of(&second).unwrap()]), "{second} owns it, {first} does not");
     wait_for_members(&lab, &first, 3);
@@ -139,7 +139,7 @@ fn a_speaker_that_stood_still_answers_nothing_that_was_asked_meanwhile() {
 }
 
 #[test]
-fn a_speaker_that_stood_still_and_was_missed_by_nobody_announces_again() {
+fn a_stalled_speaker_that_was_not_declared_down_announces_again() {
     let Some((lab, vip)) = lab() else { return };
     let first = settled_owner(&lab, vip);
     for node in beside(&lab, &first) {
@@ -147,8 +147,8 @@ fn a_speaker_that_stood_still_and_was_missed_by_nobody_announces_again() {
     }
     wait_for_members(&lab, &first, 1);
     lab.pause(&first).unwrap();
-    let nobody = lab.answers("client", &[vip], Duration::from_secs(1)).unwrap().remove(&vip).unwrap();
-    assert_eq!(nobody, []);
+    let answers = lab.answers("client", &[vip], Duration::from_secs(1)).unwrap().remove(&vip).unwrap();
+    assert_eq!(answers, []);
     lab.resume(&first).unwrap();
     lab.wait_for("it makes sure that it is still the owner", |lab| {
         (says(lab, &first, "claims confirmed after a stall") > 0).then_some(())
@@ -156,8 +156,8 @@ fn a_speaker_that_stood_still_and_was_missed_by_nobody_announces_again() {
     .unwrap();
     lab.endpoints_on(&[&first]).unwrap();
     client_is_served(&lab, vip);
-    let story = ferrolb(&lab, &first, &["explain", WEB]).unwrap();
-    assert!(story.contains(&format!("announced from {first}")), "{story}");
+    let explanation = ferrolb(&lab, &first, &["explain", WEB]).unwrap();
+    assert!(explanation.contains(&format!("announced from {first}")), "{explanation}");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_setting_of_the_kernel_that_hinders_is_an_event_of_the_node() {
     };
     forwarding(0);
     let event = lab
-        .wait_for("an event tells", |lab| {
+        .wait_for("an event reports it", |lab| {
             lab.events().unwrap().into_iter().find(|event| event["reason"] == "KernelSettings")
         })
         .unwrap();

@@ -29,7 +29,7 @@ pub(crate) fn played(lab: &Lab, node: &str) -> Replay {
     replay(folder.path(), Instant::now()).unwrap()
 }
 
-fn tells(replay: &Replay, what: &str) -> bool {
+fn mentions(replay: &Replay, what: &str) -> bool {
     replay.acts.iter().any(|act| act.told.iter().chain(&act.decided).any(|line| line.contains(what)))
 }
 
@@ -62,16 +62,16 @@ fn a_run_with_a_crash_a_drain_and_other_endpoints_is_played_back_to_the_same_dec
         assert!(replay.steps > 5, "{node}: {replay:#?}");
         assert_eq!((replay.identical, replay.differing), (replay.steps, 0), "{node}: {replay:#?}");
         assert_eq!(replay.lost, 0, "{node}");
-        assert!(tells(&replay, "the program ended on purpose"), "{node}: {replay:#?}");
+        assert!(mentions(&replay, "the program ended on purpose"), "{node}: {replay:#?}");
         let ferrolb = binary("ferrolb").display().to_string();
         let (code, timeline) = run(&lab, &node, &[&ferrolb, "replay", &format!("{RECORD}/{node}")]);
         assert_eq!(code, Some(0), "{timeline}");
         assert!(timeline.contains("endpoints ~default/web"), "{timeline}");
     }
-    assert!(tells(&played(&lab, &first), "the program before ended without a word"));
-    assert!(tells(&played(&lab, &second), &format!("claim {vip}")));
-    assert!(tells(&played(&lab, &second), &format!("nodes ~{second}")));
-    assert!(tells(&played(&lab, &third), &format!("default/web {vip}: announced: this node owns the address")));
+    assert!(mentions(&played(&lab, &first), "the program before ended without a word"));
+    assert!(mentions(&played(&lab, &second), &format!("claim {vip}")));
+    assert!(mentions(&played(&lab, &second), &format!("nodes ~{second}")));
+    assert!(mentions(&played(&lab, &third), &format!("default/web {vip}: announced: this node owns the address")));
 
     // As if another build had decided otherwise. The claims in the record name owners too, and are unchanged.
     let file = format!("{RECORD}/{second}/record-00000001.jsonl");
@@ -80,10 +80,10 @@ fn a_run_with_a_crash_a_drain_and_other_endpoints_is_played_back_to_the_same_dec
     assert_eq!(run(&lab, &second, &["sed", "-i", &edit, &file]), (Some(0), String::new()));
     let ferrolb = binary("ferrolb").display().to_string();
     let replay = [ferrolb.as_str(), "replay", "--differences", &format!("{RECORD}/{second}")];
-    let (code, said) = run(&lab, &second, &replay);
-    assert_eq!(code, Some(1), "{said}");
+    let (code, output) = run(&lab, &second, &replay);
+    assert_eq!(code, Some(1), "{output}");
     for what in ["this build decides otherwise after", "verdicts default/web", "\"owner\":\"somebody\""] {
-        assert!(said.contains(what), "{what}: {said}");
+        assert!(output.contains(what), "{what}: {output}");
     }
 }
 
@@ -97,8 +97,8 @@ fn a_speaker_whose_record_has_no_room_goes_on_says_so_and_records_again() {
         "rm -r {folder} && mkdir {folder} && mount -t tmpfs -o size=64k tmpfs {folder} && \
          dd if=/dev/zero of={folder}/ballast bs=1k count=60 2>&1"
     );
-    let (code, said) = run(&lab, &node, &["sh", "-c", &script]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = run(&lab, &node, &["sh", "-c", &script]);
+    assert_eq!(code, Some(0), "{output}");
     lab.start(&node).unwrap();
     wait_for_members(&lab, &node, 3);
     // It takes part although nothing is recorded.
@@ -121,6 +121,6 @@ fn a_speaker_whose_record_has_no_room_goes_on_says_so_and_records_again() {
     .unwrap();
     lab.stop(&node).unwrap();
     let replay = played(&lab, &node);
-    assert!(replay.lost > 0 && tells(&replay, "No space left on device"), "{replay:#?}");
+    assert!(replay.lost > 0 && mentions(&replay, "No space left on device"), "{replay:#?}");
     assert_eq!((replay.identical, replay.differing), (replay.steps, 0), "{replay:#?}");
 }

@@ -154,8 +154,9 @@ async fn a_cluster_is_prepared_and_the_chart_installed_and_removed() {
 
     shell.run(&block("docs/install.md", "helm uninstall"));
     assert_ne!(shell.run("kubectl get crd -o name"), "");
-    // In a cluster the garbage collector watches every kind. The API server fails to finalize a CRD that nobody has listed yet, and its retry
-    // may be lost until the resync after five minutes (apiextensions-apiserver, pkg/controller/finalizer/crd_finalizer.go).
+    // In a cluster the garbage collector watches every kind. The API server fails to finalize a CRD that has never been listed,
+    // and its retry may be lost until the resync after five minutes (apiextensions-apiserver,
+    // pkg/controller/finalizer/crd_finalizer.go).
     shell.run("kubectl get --all-namespaces \"$(kubectl get crd -o name | cut -d/ -f2 | paste -sd,)\"");
     shell
         .run(&block("docs/install.md", "kubectl get crd").replace("delete namespace", "delete --wait=false namespace"));

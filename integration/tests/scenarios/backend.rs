@@ -1,4 +1,4 @@
-//! A place where manifests are applied and status is read, whichever it is.
+//! Backends of the scenarios, to which manifests are applied and from which status is read: a directory or an API server.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a helper of tests may fail the test")]
 
@@ -10,10 +10,10 @@ use ferrolb_lab::apiserver::{self, ControlPlane, Options, Process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Nothing takes so long, however busy the machine is.
+/// Timeout of a wait, however busy the machine is.
 const DEADLINE: Duration = Duration::from_secs(120);
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(20);
+/// Polling interval.
+const POLL: Duration = Duration::from_millis(20);
 /// The namespace of the configuration.
 pub(crate) const NAMESPACE: &str = "ferrolb-system";
 
@@ -23,7 +23,7 @@ pub(crate) enum Backend {
 }
 
 /// Source of a scenario, with the controller that works on it.
-pub(crate) struct Stage {
+pub(crate) struct Fixture {
     backend: Backend,
     controller: Option<Process>,
     arguments: Vec<String>,
@@ -37,7 +37,7 @@ impl Backend {
         Self::Directory(tempfile::tempdir().unwrap())
     }
 
-    /// `None`, and said so, where the programs cannot be had.
+    /// A backend on an API server; `None`, with the reason printed, where its programs are not available.
     pub(crate) async fn kubernetes() -> Option<Self> {
         let programs = apiserver::available().unwrap()?;
         let cluster = ControlPlane::start(Options::new(programs)).await.unwrap();
@@ -87,31 +87,31 @@ fn file(folder: &Path, kind: &str, namespace: &str, name: &str) -> PathBuf {
 
 // === impl Stage ===
 
-impl Stage {
+impl Fixture {
     pub(crate) fn new(backend: Backend) -> Self {
         Self { backend, controller: None, arguments: Vec::new(), logs: tempfile::tempdir().unwrap() }
     }
 
-    /// Says which scenario plays, for whoever has to find out where one failed.
+    /// Prints the name of the scenario, to locate failures.
     #[expect(clippy::print_stderr, reason = "shown by the test harness when the test fails")]
     pub(crate) fn announce(&self, scenario: &str) {
         eprintln!("{}: {scenario}", self.backend);
     }
 
-    /// A controller at work in an empty place.
+    /// Empties the backend and starts a controller.
     pub(crate) async fn begin(&mut self) {
         self.arguments.clear();
         if let Backend::Kubernetes(cluster) = &self.backend {
             for kind in ["services", "ipaddresspools"] {
                 kubectl(cluster, &["delete", kind, "--all", "--all-namespaces", "--wait=false"], "").await;
             }
-            // Its own Service is there again as soon as the API server looks.
+            // The API server recreates its own Service by itself.
             kubectl(cluster, &["delete", "events", "--all", "--all-namespaces"], "").await;
         }
         self.start();
     }
 
-    /// The controller leaves in order.
+    /// Shuts the controller down in order.
     pub(crate) async fn end(&mut self) {
         if let Some(controller) = self.controller.take() {
             assert!(controller.terminate(DEADLINE).await.unwrap().success());
@@ -128,7 +128,7 @@ impl Stage {
         self.start();
     }
 
-    /// SIGKILL.
+    /// Kills the controller with SIGKILL.
     pub(crate) fn kill(&mut self) {
         if let Some(controller) = self.controller.take() {
             controller.kill().unwrap();
@@ -239,7 +239,7 @@ impl Stage {
                 if seen == addresses {
                     return;
                 }
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL).await;
             }
         });
         assert!(arrived.await.is_ok(), "{}: {service} has {seen:?}, not {addresses:?}\n{}", self.backend, self.log());
@@ -255,10 +255,10 @@ impl Stage {
     }
 
     /// Waits until a Service has an event with this reason, whose message contains `text`.
-    pub(crate) async fn told(&self, service: &str, reason: &str, text: &str) {
-        self.until(&format!("{service} is told {reason} {text}"), async || {
+    pub(crate) async fn has_event(&self, service: &str, reason: &str, text: &str) {
+        self.until(&format!("{service} has the event {reason} {text}"), async || {
             let events = self.events(service).await;
-            events.iter().any(|(told, message)| told == reason && message.contains(text))
+            events.iter().any(|(has_event, message)| has_event == reason && message.contains(text))
         })
         .await;
     }
@@ -288,7 +288,7 @@ impl Stage {
     pub(crate) async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let arrived = tokio::time::timeout(DEADLINE, async {
             while !holds().await {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL).await;
             }
         });
         assert!(arrived.await.is_ok(), "{}: never {what}\n{}", self.backend, self.log());
@@ -305,7 +305,7 @@ impl Stage {
         self.delete("IPAddressPool", NAMESPACE, "marker").await;
     }
 
-    /// The real API server of this stage.
+    /// The API server, if the backend has one.
     pub(crate) fn cluster(&mut self) -> Option<&mut ControlPlane> {
         match &mut self.backend {
             Backend::Kubernetes(cluster) => Some(cluster),

@@ -6,23 +6,23 @@ mod backend;
 mod changes;
 mod trouble;
 
-use backend::{Backend, Stage};
+use backend::{Backend, Fixture};
 
-/// A name and what happens on the stage.
-type Scenario = (&'static str, fn(&mut Stage) -> futures::future::LocalBoxFuture<'_, ()>);
+/// Name and function of a scenario.
+type Scenario = (&'static str, fn(&mut Fixture) -> futures::future::LocalBoxFuture<'_, ()>);
 
-/// Every scenario begins with nothing but the stage.
+/// All scenarios; each begins with an empty backend.
 fn scenarios() -> Vec<Scenario> {
     [allocation::scenarios(), changes::scenarios(), trouble::scenarios()].concat()
 }
 
 async fn play(backend: Backend) {
-    let mut stage = Stage::new(backend);
+    let mut fixture = Fixture::new(backend);
     for (name, scenario) in scenarios() {
-        stage.announce(name);
-        stage.begin().await;
-        scenario(&mut stage).await;
-        stage.end().await;
+        fixture.announce(name);
+        fixture.begin().await;
+        scenario(&mut fixture).await;
+        fixture.end().await;
     }
 }
 

@@ -18,7 +18,7 @@ use crate::common::{NAMESPACE, Stage, VALUES, say, stage};
 const ROUTERS: [&str; 2] = ["tor-1", "tor-2"];
 /// The Service whose addresses go to the routers.
 const API: &str = "default/api";
-/// Its pool, which no Service gets an address of without asking.
+/// The Service's pool, without `autoAssign`.
 const POOL: &str = "
 ipAddressPools:
 - {name: routed, autoAssign: false, addresses: [10.20.0.0/24, \"fd00:10:20::/112\"]}
@@ -26,7 +26,7 @@ bgpAdvertisements:
 - {name: routed, ipAddressPools: [routed]}
 ";
 
-/// The stage with its routers and without the Service; none where one of the two cannot be.
+/// The shared cluster with its routers and without the Service; `None` where cluster or routers cannot run.
 fn routed() -> Option<MutexGuard<'static, Stage>> {
     let stage = stage()?;
     if stage.cluster.lab().layout().routers().next().is_none() {
@@ -38,7 +38,7 @@ fn routed() -> Option<MutexGuard<'static, Stage>> {
     Some(stage)
 }
 
-/// Values with the pool and, below `bgpPeers` and the like, what speakers shall do.
+/// Values with the pool, and `more` (`bgpPeers` and the like).
 fn values(more: &str) -> String {
     format!("{VALUES}{POOL}{more}")
 }
@@ -71,17 +71,17 @@ fn routed_to(stage: &Stage, addresses: &[IpAddr], nodes: &[String]) {
 
 /// BGP sessions with routers of every node's speaker, by node, once all speakers answer.
 fn sessions(stage: &Stage) -> BTreeMap<String, Vec<Value>> {
-    let look = |cluster: &Cluster| {
-        let told = cluster.speakers(&["bgp", "summary"]).ok()?;
+    let all_peers = |cluster: &Cluster| {
+        let summaries = cluster.speakers(&["bgp", "summary"]).ok()?;
         let is_router = |peer: &&Value| peer["node"].is_null();
         let peers = |(node, summary): (&String, &Value)| {
             let routers = summary["peers"].as_array()?.iter().filter(is_router).cloned().collect();
             Some((node.clone(), routers))
         };
-        let all: BTreeMap<_, _> = told.iter().filter_map(peers).collect();
+        let all: BTreeMap<_, _> = summaries.iter().filter_map(peers).collect();
         stage.nodes().iter().all(|node| all.contains_key(node)).then_some(all)
     };
-    stage.cluster.wait_for("every speaker answers", look).unwrap()
+    stage.cluster.wait_for("every speaker answers", all_peers).unwrap()
 }
 
 /// Prefixes of each family that a node advertises to a router: that of a Service, and where speakers distribute routes its pods' network.
@@ -89,9 +89,9 @@ fn prefixes(stage: &Stage) -> u64 {
     1 + u64::from(stage.cluster.lab().layout().has_learned_routes())
 }
 
-/// Waits until so many sessions of every node are as wanted, and there are no others.
-fn all_sessions(stage: &Stage, what: &str, number: usize, wanted: impl Fn(&Value) -> bool) {
-    let well = |peers: &Vec<Value>| peers.len() == number && peers.iter().all(&wanted);
+/// Waits until every node has exactly `number` sessions, and each satisfies `matches`.
+fn all_sessions(stage: &Stage, what: &str, number: usize, matches: impl Fn(&Value) -> bool) {
+    let well = |peers: &Vec<Value>| peers.len() == number && peers.iter().all(&matches);
     stage.cluster.wait_for(what, |_| sessions(stage).values().all(well).then_some(())).unwrap();
 }
 

@@ -64,7 +64,7 @@ fn guard_routers(stage: &Stage, guarded: bool) {
     on_router(stage, "tor-2", &["birdc", "-s", "/run/lab/tor-2/bird.ctl", "configure"]);
 }
 
-/// Removes whatever is made here.
+/// Removes all objects of this module.
 pub(super) fn clear(stage: &Stage) {
     for kind in ["bgppeers", "bgpadvertisements", "bfdprofiles", "communities", "ipaddresspools"] {
         let all = ["delete", &format!("{kind}.metallb.io"), "--all", "--namespace", NAMESPACE];

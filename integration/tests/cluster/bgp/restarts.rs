@@ -1,4 +1,4 @@
-//! Graceful restart: what happens to a speaker takes no route from the routers.
+//! Graceful restart: routers keep their routes when a speaker is killed or updated.
 
 use std::net::IpAddr;
 use std::process::Child;
@@ -6,7 +6,7 @@ use std::process::Child;
 use super::{API, ROUTERS, all_sessions, on_router, prefixes, remove, routed, routed_to, serve, values, vtysh};
 use crate::common::{NAMESPACE, Stage};
 
-/// Peers without BFD: what that notices is meant to be acted on.
+/// Peers without BFD, since a failure that BFD detects is meant to remove the routes.
 const RESTARTS: &str = "
 bgpPeers:
 - {name: one, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, enableGracefulRestart: true}
@@ -16,30 +16,30 @@ bgpPeers:
 /// Processes that record changes of the routes in the routers' kernels. Each writes to a file of its lab.
 struct Monitors(Vec<Child>);
 
-/// The file, the same on all hosts but for the router's name.
-const HEARD: &str = "/run/lab/heard-by-";
+/// Path prefix of the monitors' files; the router's name follows.
+const MONITOR_FILE: &str = "/run/lab/route-monitor-";
 
 impl Monitors {
     fn start(stage: &Stage) -> Self {
         let monitor = |router: &str| {
-            let script = format!("exec ip -4 -o monitor route >{HEARD}{router}");
+            let script = format!("exec ip -4 -o monitor route >{MONITOR_FILE}{router}");
             stage.cluster.lab().command(router, &["sh", "-c", &script]).unwrap().spawn().unwrap()
         };
         let monitors = Self(ROUTERS.map(monitor).into());
-        heard(stage, "192.0.2.1");
+        monitor_output(stage, "192.0.2.1");
         monitors
     }
 
     /// Every change of the route to `address`, by router.
     fn end(mut self, stage: &Stage, address: IpAddr) -> Vec<String> {
         // Earlier changes have been written by then, too.
-        let changes = heard(stage, "192.0.2.2");
+        let changes = monitor_output(stage, "192.0.2.2");
         for monitor in &mut self.0 {
             monitor.kill().unwrap();
             monitor.wait().unwrap();
         }
         for router in ROUTERS {
-            on_router(stage, router, &["rm", &format!("{HEARD}{router}")]);
+            on_router(stage, router, &["rm", &format!("{MONITOR_FILE}{router}")]);
         }
         let is_of_it = |line: &String| line.split_whitespace().any(|word| word == address.to_string());
         changes.into_iter().filter(is_of_it).collect()
@@ -47,15 +47,15 @@ impl Monitors {
 }
 
 /// Adds and removes a route on every router until its monitor has printed that. Returns the monitors' output so far.
-fn heard(stage: &Stage, nowhere: &str) -> Vec<String> {
+fn monitor_output(stage: &Stage, nowhere: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for router in ROUTERS {
         let script = format!(
-            "ip route replace blackhole {nowhere}; ip route del blackhole {nowhere}; cat {HEARD}{router} 2>/dev/null; true"
+            "ip route replace blackhole {nowhere}; ip route del blackhole {nowhere}; cat {MONITOR_FILE}{router} 2>/dev/null; true"
         );
-        let told = |text: String| text.contains(nowhere).then_some(text);
-        let look = || told(on_router(stage, router, &["sh", "-c", &script]));
-        let text = stage.cluster.wait_for(&format!("{router} is listened to"), |_| look()).unwrap();
+        let complete = |text: String| text.contains(nowhere).then_some(text);
+        let output = || complete(on_router(stage, router, &["sh", "-c", &script]));
+        let text = stage.cluster.wait_for(&format!("{router} is monitored"), |_| output()).unwrap();
         lines.extend(text.lines().map(|line| format!("{router}: {line}")));
     }
     lines
@@ -77,7 +77,7 @@ fn killed_and_updated_speakers_keep_their_routes_and_every_connection() {
     let vip = stage.address(API);
     // The values before may have had other pods.
     stage.speakers_are_whole();
-    told(&stage);
+    wait_until_advertised(&stage);
     // What a speaker has sent, a busy router may not have in its kernel yet.
     routed_to(&stage, &[vip], &stage.nodes());
 
@@ -87,7 +87,7 @@ fn killed_and_updated_speakers_keep_their_routes_and_every_connection() {
         stage.cluster.signal_speaker("node-1", "KILL").unwrap();
         let again = |stage: &Stage| (restarts(stage, "node-1") > before).then_some(());
         stage.cluster.wait_for("the kubelet has started it again", |_| again(stage)).unwrap();
-        told(stage);
+        wait_until_advertised(stage);
     });
     let changes = monitors.end(&stage, vip);
     assert_eq!(report.failures, 0, "{report:?}");
@@ -97,7 +97,7 @@ fn killed_and_updated_speakers_keep_their_routes_and_every_connection() {
     let report = stage.under_load(vip, |stage| {
         stage.cluster.install(&values(RESTARTS), &["--set", "speaker.bfd.realtime=true"]).unwrap();
         stage.speakers_are_whole();
-        told(stage);
+        wait_until_advertised(stage);
     });
     let changes = monitors.end(&stage, vip);
     assert_eq!(report.failures, 0, "{report:?}");
@@ -107,8 +107,8 @@ fn killed_and_updated_speakers_keep_their_routes_and_every_connection() {
 }
 
 /// Waits until every speaker has advertised the route to both routers.
-fn told(stage: &Stage) {
-    all_sessions(stage, "both routers are told of the route by all", 2, |peer| {
+fn wait_until_advertised(stage: &Stage) {
+    all_sessions(stage, "all nodes advertise the route to both routers", 2, |peer| {
         peer["state"] == "Established" && peer["families"][0]["sent"] == prefixes(stage)
     });
 }

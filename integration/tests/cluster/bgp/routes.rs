@@ -11,8 +11,8 @@ use crate::common::{NAMESPACE, Stage};
 use crate::monitoring::prometheus_has_answers;
 use crate::scraping::metrics_of_speakers;
 
-/// Peers in both families that BFD watches. The hold time, of which both sides take the shorter one (FRR: 180 s), is longer
-/// than any test waits: whatever is left sooner was left by BFD.
+/// Peers in both families with BFD. The hold time, of which both sides take the shorter one (FRR: 180 s), is longer than any
+/// test waits, so only BFD can end a session in time.
 const WATCHED: &str = "
 bfdProfiles:
 - {name: patient, receiveInterval: 1000, transmitInterval: 1000, detectMultiplier: 3}
@@ -62,14 +62,14 @@ fn watched(stage: &Stage) -> Vec<IpAddr> {
 }
 
 #[test]
-fn routers_have_every_node_side_by_side_and_leave_one_that_dies_by_bfd() {
+fn routers_have_ecmp_over_all_nodes_and_bfd_removes_one_that_dies() {
     let Some(stage) = routed() else { return };
     let addresses = watched(&stage);
     for address in &addresses {
         assert!(stage.ask(*address).starts_with("node-"), "{address}: {}", stage.ask(*address));
     }
-    told_of(&stage);
-    measured(&stage);
+    check_status_and_events(&stage);
+    check_metrics(&stage);
     prometheus_has_answers(&stage);
     spread(&stage, &addresses);
     crate::manual::run_inline_commands(&stage, "frr-v4", "routed");
@@ -83,28 +83,28 @@ fn routers_have_every_node_side_by_side_and_leave_one_that_dies_by_bfd() {
 }
 
 /// Each node's object names the peers; it is restored after a change or deletion, and the event names node and protocol.
-fn told_of(stage: &Stage) {
+fn check_status_and_events(stage: &Stage) {
     let peers = json!(["bird-v4", "bird-v6", "frr-v4", "frr-v6"]);
     let of_it = ["--selector", "metallb.io/service-name=api,metallb.io/service-namespace=default"];
-    let told = || {
+    let has_statuses = || {
         let statuses = listed(stage, "servicebgpstatuses", &of_it);
         let complete = statuses.iter().all(|status| status["status"]["peers"] == peers);
         let node = |status: &Value| status["metadata"]["labels"]["metallb.io/node"].to_string();
         let nodes: BTreeSet<String> = statuses.iter().map(node).collect();
         (complete && nodes.len() == stage.nodes().len()).then_some(())
     };
-    stage.cluster.wait_for("every node's status names all peers", |_| told()).unwrap();
+    stage.cluster.wait_for("every node's status names all peers", |_| has_statuses()).unwrap();
     let name = "bgp-default-api-node-2";
     let table = stage.cluster.kubectl(&["get", "servicebgpstatuses", name, "--namespace", NAMESPACE]).unwrap();
     let lines: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[0], ["NAME", "NODE", "SERVICE", "NAME", "SERVICE", "NAMESPACE"]);
     assert_eq!(lines[1], [name, "node-2", "api", "default"]);
     stage.cluster.kubectl(&["delete", "servicebgpstatus", name, "--namespace", NAMESPACE]).unwrap();
-    stage.cluster.wait_for("a status that was deleted is back", |_| told()).unwrap();
+    stage.cluster.wait_for("a status that was deleted is back", |_| has_statuses()).unwrap();
     let patch = r#"{"status":{"peers":["nobody"]}}"#;
     let change = ["patch", "servicebgpstatus", name, "--namespace", NAMESPACE, "--subresource=status", "--type=merge"];
     stage.cluster.kubectl(&[&change[..], &["--patch", patch]].concat()).unwrap();
-    stage.cluster.wait_for("a status that was changed is as it was", |_| told()).unwrap();
+    stage.cluster.wait_for("a status that was changed is as it was", |_| has_statuses()).unwrap();
     stage
         .cluster
         .wait_for("the event names node and protocol", |cluster| {
@@ -117,7 +117,7 @@ fn told_of(stage: &Stage) {
 }
 
 /// Every metric of MetalLB's is there for every peer under the names that dashboards and alerts know.
-fn measured(stage: &Stage) {
+fn check_metrics(stage: &Stage) {
     // The chart grants it; a kernel that gives each control group a share of real-time gives pods none.
     let realtime = u8::from(!Path::new("/sys/fs/cgroup/cpu/cpu.rt_runtime_us").exists());
     for body in metrics_of_speakers(stage) {
@@ -160,7 +160,7 @@ fn spread(stage: &Stage, addresses: &[IpAddr]) {
 }
 
 #[test]
-fn routers_leave_a_node_that_is_excluded_drained_or_without_speaker_and_nobody_loses_a_connection() {
+fn routers_leave_a_node_that_is_excluded_drained_or_without_speaker_and_no_connection_is_lost() {
     let Some(stage) = routed() else { return };
     let addresses = watched(&stage);
     let count = || sessions(&stage)["node-2"].iter().map(|peer| peer["established"].clone()).collect::<Vec<_>>();

@@ -123,7 +123,7 @@ fn start_bird(lab: &Lab, number: u8, configuration: &str) {
     assert_eq!(run(lab, &node, &["sh", "-c", &script]), (Some(0), String::new()));
 }
 
-/// As the end of a container does: without a word to the peers.
+/// Kills BIRD as the end of a container does: without a NOTIFICATION to the peers.
 fn kill_bird(lab: &Lab, number: u8) {
     let script = format!("kill -9 $(cat /run/lab/bird-{number}.pid)");
     assert_eq!(run(lab, &format!("node-{number}"), &["sh", "-c", &script]).0, Some(0));

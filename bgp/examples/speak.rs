@@ -1,12 +1,13 @@
-//! A speaker to try things with: a few peers, prefixes from a file, commands from standard input.
+//! A minimal speaker for experiments: a few peers, prefixes from a file, commands from standard input.
 //!
 //! ```text
 //! speak --asn 65001 --router-id 192.0.2.1 --peer 192.0.2.2=65000 [--peer ...] [--passive | --both] [--prefixes FILE]
 //!       [--listen PORT] [--commands FIFO]
 //! ```
 //!
-//! Commands, one a line: `announce` (all prefixes of the file), `withdraw` (all), `count N` (the first N), `status`, `quit`. It
-//! begins with all announced. `RUST_LOG=debug` shows every message but UPDATEs. With `--commands` they come from a pipe, which is opened again when its writer closes it.
+//! Commands, one a line: `announce` (all prefixes of the file), `withdraw` (all), `count N` (the first N), `status`, `quit`. It begins with
+//! all announced. `RUST_LOG=debug` shows every message but UPDATEs. With `--commands` the commands come from a pipe, which is opened again
+//! when its writer closes it.
 #![expect(clippy::print_stdout, reason = "what a person asked for goes to standard output")]
 
 #[path = "../tests/interop/interfaces.rs"]
@@ -25,7 +26,7 @@ use ipnet::IpNet;
 use tokio::fs::File;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-/// What was asked for.
+/// Command-line options.
 struct Options {
     asn: u32,
     router_id: Ipv4Addr,
@@ -81,7 +82,7 @@ impl Options {
         self.peers.iter().map(peer).collect()
     }
 
-    /// The first so many prefixes, for every peer.
+    /// The first `count` prefixes, for every peer.
     fn routes(&self, count: usize) -> BTreeMap<PeerName, Arc<RouteSet>> {
         let route = Arc::new(Route::default());
         let set: RouteSet = self.prefixes.iter().take(count).map(|prefix| (*prefix, Arc::clone(&route))).collect();
@@ -98,10 +99,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     handle.set_interfaces(interfaces::interfaces());
     handle.set(options.peers(), options.routes(usize::MAX));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(obey(&options, handle))
+    runtime.block_on(run_commands(&options, handle))
 }
 
-async fn obey(options: &Options, handle: Handle) -> Result<(), Box<dyn Error>> {
+async fn run_commands(options: &Options, handle: Handle) -> Result<(), Box<dyn Error>> {
     loop {
         let input: Box<dyn tokio::io::AsyncRead + Unpin> = match &options.commands {
             Some(pipe) => Box::new(File::open(pipe).await?),

@@ -8,18 +8,18 @@ use ipnet::IpNet;
 
 use crate::wire::{Attributes, Community, LargeCommunity, SegmentKind};
 
-/// Lists of rules, asked one after the other. A route that no rule accepts or rejects is rejected.
+/// A route filter: lists of rules, evaluated in order. A route that no rule accepts or rejects is rejected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter(pub Vec<Arc<[Rule]>>);
 
 /// A rule: where all conditions hold, the operations are applied, and the action decides.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Rule {
-    /// Conditions; none: every route matches.
+    /// Match conditions; empty: every route matches.
     pub conditions: Vec<Condition>,
-    /// Changes of the route, in order.
+    /// Changes to the route's attributes, applied in order.
     pub operations: Vec<Operation>,
-    /// What becomes of the route.
+    /// Action for a matching route.
     pub action: Action,
     /// Explanation for a route that the rule rejects.
     pub reason: Option<Arc<str>>,
@@ -32,22 +32,22 @@ pub enum Action {
     Accept,
     /// The route is rejected.
     Reject,
-    /// The next rule is asked.
+    /// Evaluation continues with the next rule.
     Next,
 }
 
 /// A condition on a route.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Condition {
-    /// The prefix is of the range.
+    /// The prefix is in the range.
     Prefix(PrefixRange),
-    /// The prefix is not of the range.
+    /// The prefix is not in the range.
     NotPrefix(PrefixRange),
-    /// The route was learned from a BGP peer, and is not of this router.
+    /// The route was learned from a BGP peer, not originated by this router.
     Learned,
-    /// The session is one with another AS (`true`), or within the AS.
+    /// The session is eBGP (`true`) or iBGP (`false`).
     External(bool),
-    /// The outgoing interface matches; one that is not known does not.
+    /// The outgoing interface matches; an unknown interface never does.
     Interface(InterfacePattern),
     /// The route has this community.
     Community(Community),
@@ -55,20 +55,20 @@ pub enum Condition {
     LargeCommunity(LargeCommunity),
     /// The AS_PATH begins with these AS numbers.
     AsPathPrefix(Vec<u32>),
-    /// LOCAL_PREF is one of these.
+    /// LOCAL_PREF is in this range.
     LocalPref(RangeInclusive<u32>),
 }
 
-/// A network and its parts, of some lengths.
+/// The prefixes within a network that have certain lengths, as `ge` and `le` of a prefix list select them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PrefixRange {
-    /// The network.
+    /// The covering network.
     pub network: IpNet,
     /// Lengths of the prefixes.
     pub lengths: RangeInclusive<u8>,
 }
 
-/// Name of interfaces in which `*` stands for any text.
+/// Pattern of interface names, in which `*` matches any text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct InterfacePattern(pub Arc<str>);
 
@@ -79,20 +79,20 @@ pub enum Operation {
     AddCommunity(Community),
     /// Adds a large community.
     AddLargeCommunity(LargeCommunity),
-    /// Puts AS numbers in front of the AS_PATH.
+    /// Prepends AS numbers to the AS_PATH.
     Prepend(Vec<u32>),
     /// Sets LOCAL_PREF.
     SetLocalPref(u32),
 }
 
-/// Properties of a route that are no path attributes.
+/// Properties of a route that conditions match on, other than its path attributes.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
     /// The prefix.
     pub prefix: IpNet,
-    /// Whether it was learned from a BGP peer.
+    /// Whether the route was learned from a BGP peer.
     pub learned: bool,
-    /// Whether the session is one with another AS.
+    /// Whether the session is eBGP.
     pub external: bool,
     /// Name of the outgoing interface; `None`: not known.
     pub interface: Option<&'a str>,
@@ -166,7 +166,7 @@ impl Condition {
     }
 }
 
-/// Whether the AS_PATH begins with these AS numbers. An AS_SET ends what can be compared.
+/// Whether the AS_PATH begins with these AS numbers. The comparison stops at the first AS_SET.
 fn begins_with(attributes: &Attributes, asns: &[u32]) -> bool {
     let sequences = attributes.as_path.0.iter().take_while(|segment| segment.kind == SegmentKind::Sequence);
     let mut path = sequences.flat_map(|segment| &segment.asns);
@@ -176,7 +176,7 @@ fn begins_with(attributes: &Attributes, asns: &[u32]) -> bool {
 // === impl PrefixRange ===
 
 impl PrefixRange {
-    /// The network with all of its parts.
+    /// The network and all more specific prefixes.
     pub fn within(network: IpNet) -> Self {
         Self { network, lengths: network.prefix_len()..=network.max_prefix_len() }
     }
@@ -186,7 +186,7 @@ impl PrefixRange {
         Self { network, lengths: network.prefix_len()..=network.prefix_len() }
     }
 
-    /// Whether a prefix is one of them.
+    /// Whether a prefix is in the range.
     pub fn contains(&self, prefix: &IpNet) -> bool {
         self.network.contains(prefix) && self.lengths.contains(&prefix.prefix_len())
     }
@@ -200,7 +200,7 @@ impl InterfacePattern {
         let mut parts = self.0.split('*');
         let (first, last) = (parts.next().unwrap_or_default(), parts.next_back());
         let Some(last) = last else { return name == first };
-        // The first and the last part are where they must be; those between, as early as they can.
+        // The first and the last part are anchored; each part between them matches at its earliest position.
         let Some(mut rest) = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else { return false };
         parts.all(|part| match rest.split_once(part) {
             Some((_, after)) => {
@@ -225,10 +225,10 @@ impl Operation {
     }
 }
 
-/// Adds to a sorted list without repetitions, which is how they are sent.
+/// Inserts into a sorted list without duplicates, the form in which communities are sent.
 fn add<T: Ord>(list: &mut Vec<T>, value: T) {
-    if let Err(place) = list.binary_search(&value) {
-        list.insert(place, value);
+    if let Err(index) = list.binary_search(&value) {
+        list.insert(index, value);
     }
 }
 
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_change_the_route_for_the_rules_behind_them() {
+    fn operations_change_the_route_for_later_rules() {
         let rules = vec![
             Rule {
                 operations: vec![Operation::Prepend(vec![1, 2]), Operation::SetLocalPref(5)],

@@ -23,7 +23,7 @@ pub(crate) fn held() -> usize {
     HELD.get()
 }
 
-/// Most allocated octets since the last call.
+/// Peak of allocated octets since the last call.
 pub(crate) fn peak() -> usize {
     PEAK.replace(HELD.get())
 }

@@ -1,6 +1,6 @@
 """Gives gobgpd its routes, over gRPC: it reads none from a file, and `gobgp mrt inject` leaves some of them out.
 
-gobgp.py COUNT NEXT-HOP: says "ready", then does what each line of standard input says, "announce" or "withdraw", and says "done". Written
+gobgp.py COUNT NEXT-HOP: prints "ready", then runs each command on standard input, "announce" or "withdraw", and prints "done". Written
 for GoBGP 3 (api/gobgp.proto), whose messages are put together by hand: they are few.
 """
 

@@ -1,12 +1,12 @@
-//! How long a sender takes to advertise its routes to BIRD, and what that costs: ferrolb, one that only writes what was packed before
-//! ("packed", the floor), BIRD, FRR and GoBGP, in turn in one run, over a cable between two network namespaces. Needs root and bird2, and for the
-//! others frr, gobgpd and python3-grpcio.
+//! How long a sender takes to advertise its routes to BIRD, and what that costs: ferrolb, a sender that only writes pre-encoded UPDATEs
+//! ("packed", the lower bound), BIRD, FRR and GoBGP, in turn in one run, over a cable between two network namespaces. Needs root and bird2,
+//! and for the others frr, gobgpd and python3-grpcio.
 //!
 //! `deliver [RUNS] [ROUTES,ROUTES...]` (5 and 10000,100000), each with one receiver, and then 20 receivers with 10,000 routes.
 //!
-//! - *new session*: the sender holds the routes; from Established at the receiver to the last route there. Of several receivers, which
-//!   connect when they like, from Established at the last one.
-//! - *withdraw*, *add*: from before the command to the sender to none, and to the last route at the last receiver.
+//! - *new session*: the sender holds the routes; from Established at the receiver to the last route there. With several receivers, which
+//!   connect at different times, from Established at the last one.
+//! - *withdraw*, *add*: from just before the command to the sender until the last receiver has no route, or all routes.
 //!
 //! Processor time is that of the sender's threads. The receiver is asked every 2 ms how many routes it has, which costs it about a
 //! tenth of a millisecond each time.
@@ -38,13 +38,13 @@ use net::Cable;
 use receiver::Receiver;
 use sender::{Kind, Sender};
 
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Timeout of each wait.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Addresses of receivers where there are several; the cable's net has room for them.
 const FIRST_RECEIVER: u8 = 10;
 
-/// What one phase took.
+/// Wall time and processor time of one phase.
 #[derive(Debug, Clone, Copy)]
 struct Phase {
     wall: Duration,
@@ -55,7 +55,7 @@ fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
-        // This program is its own children, too.
+        // The program runs itself as the child process of these two senders.
         ["ferrolb", count, peers @ ..] => return speaker::run(count.parse().unwrap(), peers),
         ["packed", count, peers @ ..] => return packed::run(count.parse().unwrap(), peers.len()),
         _ => {}
@@ -77,26 +77,26 @@ fn main() {
     in_turn(runs, 10_000, 20);
 }
 
-/// All senders in turn, again and again, so that what happens to the machine happens to all.
+/// Runs the senders in rotation, so that load on the machine affects all alike.
 fn in_turn(runs: usize, count: usize, receivers: u8) {
     let mut rows = BTreeMap::<Kind, Vec<(Vec<Phase>, u64)>>::new();
     for _ in 0..runs {
-        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_here()) {
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_installed()) {
             rows.entry(kind).or_default().push(once(kind, count, receivers));
         }
     }
     for (kind, runs) in rows {
-        let column = |place: usize, of: fn(&Phase) -> Duration| {
-            let mut times: Vec<Duration> = runs.iter().filter_map(|(phases, _)| phases.get(place).map(of)).collect();
+        let column = |index: usize, of: fn(&Phase) -> Duration| {
+            let mut times: Vec<Duration> = runs.iter().filter_map(|(phases, _)| phases.get(index).map(of)).collect();
             times.sort_unstable();
             let millis = |time: Option<&Duration>| time.map_or(f64::NAN, |time| time.as_secs_f64() * 1e3);
             (millis(times.first()), millis(times.get(times.len() / 2)), millis(times.last()))
         };
-        let wall = |place| {
-            let (least, middle, most) = column(place, |phase| phase.wall);
+        let wall = |index| {
+            let (least, middle, most) = column(index, |phase| phase.wall);
             format!("{least:.0} / {middle:.0} / {most:.0} ms")
         };
-        let cost = |place| format!("{:.1}", column(place, |phase| phase.processor).1);
+        let cost = |index| format!("{:.1}", column(index, |phase| phase.processor).1);
         let peak = runs.iter().map(|(_, peak)| *peak).max().unwrap_or_default();
         let memory = format!("{}.{} MiB", peak / 1024, peak % 1024 * 10 / 1024);
         let (name, walls, costs) = (kind.name(), [0, 1, 2].map(wall).join(" | "), [0, 1, 2].map(cost).join(", "));
@@ -118,7 +118,7 @@ fn once(kind: Kind, count: usize, receivers: u8) -> (Vec<Phase>, u64) {
     let mut all: Vec<Receiver> = addresses.iter().map(|address| Receiver::start(&cable, *address)).collect();
     let before = sender.processor();
     all.iter_mut().for_each(Receiver::enable);
-    // From when the last session stands there.
+    // Measure from when the last session is established.
     let begin = until(|| all.iter_mut().all(Receiver::is_up).then(Instant::now));
     let mut phases = vec![finish(&mut all, count, begin, before, &sender)];
     for (announce, expected) in [(false, 0), (true, count)] {
@@ -132,10 +132,10 @@ fn once(kind: Kind, count: usize, receivers: u8) -> (Vec<Phase>, u64) {
     (phases, sender.peak())
 }
 
-/// Waits until each receiver has so many routes.
+/// Waits until each receiver has `expected` routes.
 fn finish(all: &mut [Receiver], expected: usize, begin: Instant, before: Duration, sender: &Sender) -> Phase {
     let end = until(|| all.iter_mut().all(|receiver| receiver.routes() == expected).then(Instant::now));
-    // What the sender does behind the last route counts, too.
+    // The sender's work after the last route counts, too.
     thread::sleep(Duration::from_millis(300));
     Phase { wall: end.saturating_duration_since(begin), processor: sender.processor().saturating_sub(before) }
 }
@@ -146,7 +146,7 @@ fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(begin.elapsed() < PATIENCE, "it takes too long");
+        assert!(begin.elapsed() < TIMEOUT, "it takes too long");
         thread::sleep(Duration::from_millis(2));
     }
 }

@@ -1,4 +1,4 @@
-//! The floor: a sender without state that writes what was packed beforehand.
+//! The lower bound: a stateless sender that writes pre-encoded UPDATEs.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpListener, TcpStream};
@@ -19,8 +19,8 @@ const KEEPALIVE: u8 = 4;
 /// Accepts sessions and sends each all routes, then follows standard input: `announce` or `withdraw`, one a line.
 pub(crate) fn run(count: usize, peers: usize) {
     let parameters = Parameters { four_octet_as: true, ..Parameters::default() };
-    let own: Ipv4Addr = OURS.parse().expect("an address");
-    let mut attributes = Attributes::new(NextHop::Address(IpAddr::V4(own)));
+    let local: Ipv4Addr = OURS.parse().expect("an address");
+    let mut attributes = Attributes::new(NextHop::Address(IpAddr::V4(local)));
     attributes.as_path = AsPath(vec![AsSegment { kind: SegmentKind::Sequence, asns: vec![65001] }]);
     let template = Template::new(&attributes, Family::Ipv4, &parameters).expect("attributes");
     let all = || prefixes(count).map(|prefix| (IpNet::from(IpAddr::V4(prefix)), 0));
@@ -29,13 +29,13 @@ pub(crate) fn run(count: usize, peers: usize) {
     Packer::withdraw(Family::Ipv4, &parameters, &mut withdraw).extend(all());
     let mut first = announce.clone();
     encode_end_of_rib(Family::Ipv4, &mut first);
-    let listener = TcpListener::bind((own, 179)).expect("the port");
+    let listener = TcpListener::bind((local, 179)).expect("the port");
     println!("ready");
     std::io::stdout().flush().expect("the parent listens");
     let mut streams: Vec<TcpStream> = thread::scope(|scope| {
         let session = |_| {
             let (stream, _) = listener.accept().expect("a connection");
-            scope.spawn(|| greet(stream, own, &first))
+            scope.spawn(|| open_session(stream, local, &first))
         };
         let sessions: Vec<_> = (0..peers).map(session).collect();
         sessions.into_iter().map(|session| session.join().expect("a session")).collect()
@@ -51,18 +51,18 @@ pub(crate) fn run(count: usize, peers: usize) {
 }
 
 /// Opens a session, and writes the first routes.
-fn greet(mut stream: TcpStream, own: Ipv4Addr, first: &[u8]) -> TcpStream {
+fn open_session(mut stream: TcpStream, local: Ipv4Addr, first: &[u8]) -> TcpStream {
     stream.set_nodelay(true).expect("an option");
     let open = Open {
         asn: 65001,
         hold_time: 0,
-        router_id: own,
+        router_id: local,
         capabilities: vec![Capability::MultiProtocol(Family::Ipv4.afi_safi()), Capability::FourOctetAs(65001)],
     };
-    let mut greeting = BytesMut::new();
-    open.encode(&mut greeting).expect("a message");
-    encode_keepalive(&mut greeting);
-    stream.write_all(&greeting).expect("it is sent");
+    let mut handshake = BytesMut::new();
+    open.encode(&mut handshake).expect("a message");
+    encode_keepalive(&mut handshake);
+    stream.write_all(&handshake).expect("it is sent");
     while read(&mut stream) != KEEPALIVE {}
     stream.write_all(first).expect("it is sent");
     stream

@@ -13,7 +13,7 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// At the far end of the cable, with a session that is not wanted yet.
+    /// Starts BIRD at the far end of the cable, with its session disabled.
     pub(crate) fn start(cable: &Cable, address: Ipv4Addr) -> Self {
         let configuration = format!(
             "router id {address};\nprotocol device {{ scan time 3600; }}\nprotocol bgp p {{\n local {address} as 65000; \
@@ -31,7 +31,7 @@ impl Receiver {
         self.bird.ask("show protocols p").contains("Established")
     }
 
-    /// How many it has.
+    /// Number of routes that BIRD has.
     pub(crate) fn routes(&mut self) -> usize {
         let answer = self.bird.ask("show route count");
         answer
@@ -42,7 +42,7 @@ impl Receiver {
     }
 }
 
-/// A running one, with its control socket open.
+/// A running BIRD, with its control socket open.
 pub(crate) struct Bird {
     process: Child,
     control: BufReader<UnixStream>,
@@ -70,7 +70,7 @@ impl Bird {
         self.answer()
     }
 
-    /// Up to the line that begins with a number and a blank.
+    /// Reads a reply up to its last line, which begins with a code and a space.
     fn answer(&mut self) -> String {
         let mut answer = String::new();
         loop {

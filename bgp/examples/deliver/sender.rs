@@ -21,13 +21,13 @@ pub(crate) enum Kind {
     Gobgp,
 }
 
-/// Ended when dropped.
+/// A running sender; killed when dropped.
 pub(crate) struct Sender {
     count: usize,
-    form: Form,
+    control: Control,
 }
 
-enum Form {
+enum Control {
     /// This program as a child: commands are words, one a line.
     Own { process: Child, commands: ChildStdin },
     /// BIRD reads its routes from a file.
@@ -51,7 +51,7 @@ impl Kind {
         }
     }
 
-    pub(crate) fn is_here(self) -> bool {
+    pub(crate) fn is_installed(self) -> bool {
         let needed: &[&str] = match self {
             Self::Ferrolb | Self::Packed | Self::Bird => &[],
             Self::Frr => &["/usr/lib/frr/bgpd"],
@@ -69,19 +69,19 @@ pub(crate) fn prefixes(count: usize) -> impl Iterator<Item = Ipv4Addr> {
 impl Sender {
     /// Starts a sender that holds all routes and waits for connections.
     pub(crate) fn start(kind: Kind, cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Self {
-        let form = match kind {
-            Kind::Ferrolb => own(cable, "ferrolb", count, peers),
-            Kind::Packed => own(cable, "packed", count, peers),
+        let control = match kind {
+            Kind::Ferrolb => child(cable, "ferrolb", count, peers),
+            Kind::Packed => child(cable, "packed", count, peers),
             Kind::Bird => bird(cable, count, peers),
             Kind::Frr => frr(cable, count, peers),
             Kind::Gobgp => gobgp(cable, count, peers),
         };
-        Self { count, form }
+        Self { count, control }
     }
 
-    /// What has to be done before a command, and is not part of it.
+    /// Prepares a command, outside of the measured time.
     pub(crate) fn prepare(&mut self, announce: bool) {
-        if let Form::Bird { routes, .. } = &self.form {
+        if let Control::Bird { routes, .. } = &self.control {
             std::fs::write(routes, statics(if announce { self.count } else { 0 })).expect("a file");
         }
     }
@@ -89,14 +89,14 @@ impl Sender {
     /// Announces or withdraws all routes.
     pub(crate) fn change(&mut self, announce: bool) {
         let word = if announce { "announce" } else { "withdraw" };
-        match &mut self.form {
-            Form::Own { commands, .. } => writeln!(commands, "{word}").expect("it listens"),
-            Form::Bird { bird, .. } => drop(bird.ask("configure")),
-            Form::Gobgp { commands, output, .. } => {
+        match &mut self.control {
+            Control::Own { commands, .. } => writeln!(commands, "{word}").expect("it listens"),
+            Control::Bird { bird, .. } => drop(bird.ask("configure")),
+            Control::Gobgp { commands, output, .. } => {
                 writeln!(commands, "{word}").expect("it listens");
                 line(output);
             }
-            Form::Frr { namespace, folder, .. } => {
+            Control::Frr { namespace, folder, .. } => {
                 let file = format!("{folder}/{word}.conf");
                 let mut command = namespace.command("vtysh");
                 command.args(["--vty_socket", folder, "--config_dir", folder, "-f", &file]);
@@ -106,9 +106,11 @@ impl Sender {
     }
 
     fn id(&self) -> u32 {
-        match &self.form {
-            Form::Own { process, .. } | Form::Frr { process, .. } | Form::Gobgp { process, .. } => process.id(),
-            Form::Bird { bird, .. } => bird.id(),
+        match &self.control {
+            Control::Own { process, .. } | Control::Frr { process, .. } | Control::Gobgp { process, .. } => {
+                process.id()
+            }
+            Control::Bird { bird, .. } => bird.id(),
         }
     }
 
@@ -122,7 +124,7 @@ impl Sender {
         tasks.filter_map(Result::ok).filter_map(of).sum()
     }
 
-    /// The most memory that was resident, in KiB.
+    /// Peak resident memory, in KiB.
     pub(crate) fn peak(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
@@ -132,10 +134,10 @@ impl Sender {
 
 impl Drop for Sender {
     fn drop(&mut self) {
-        let processes: Vec<&mut Child> = match &mut self.form {
-            Form::Own { process, .. } | Form::Frr { process, .. } => vec![process],
-            Form::Gobgp { process, client, .. } => vec![client, process],
-            Form::Bird { .. } => vec![],
+        let processes: Vec<&mut Child> = match &mut self.control {
+            Control::Own { process, .. } | Control::Frr { process, .. } => vec![process],
+            Control::Gobgp { process, client, .. } => vec![client, process],
+            Control::Bird { .. } => vec![],
         };
         for process in processes {
             drop(process.kill());
@@ -144,14 +146,14 @@ impl Drop for Sender {
     }
 }
 
-fn own(cable: &Cable, role: &str, count: usize, peers: &[Ipv4Addr]) -> Form {
+fn child(cable: &Cable, role: &str, count: usize, peers: &[Ipv4Addr]) -> Control {
     let program = std::env::current_exe().expect("this program");
     let mut command = cable.a().command(&program.to_string_lossy());
     command.args([role, &count.to_string()]).args(peers.iter().map(ToString::to_string));
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a child");
     let (commands, output) = (process.stdin.take().expect("a pipe"), process.stdout.take().expect("a pipe"));
     line(&mut BufReader::new(output));
-    Form::Own { process, commands }
+    Control::Own { process, commands }
 }
 
 /// Waits until a child has written a line.
@@ -166,7 +168,7 @@ fn statics(count: usize) -> String {
     })
 }
 
-fn bird(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
+fn bird(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Control {
     let routes = cable.write("routes.conf", &statics(count));
     let mut configuration = format!(
         "router id {OURS};\nprotocol device {{ scan time 3600; }}\nprotocol static own {{\n ipv4;\n include \"{routes}\";\n}}\n"
@@ -181,10 +183,10 @@ fn bird(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
     }
     let mut bird = Bird::start(cable, &cable.a(), "tx", &configuration);
     until(|| bird.ask("show route count").contains(&format!("{count} of")).then_some(()));
-    Form::Bird { bird, routes }
+    Control::Bird { bird, routes }
 }
 
-fn frr(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
+fn frr(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Control {
     let folder = cable.path("").trim_end_matches('/').to_owned();
     let mut head = format!(
         "router bgp 65001\n bgp router-id {OURS}\n no bgp ebgp-requires-policy\n no bgp network import-check\n coalesce-time 0\n"
@@ -214,10 +216,10 @@ fn frr(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
         let total = text.lines().find_map(|line| line.trim().strip_prefix("Total Prefixes")?.split(':').nth(1));
         (total?.trim().parse() == Ok(count)).then_some(())
     });
-    Form::Frr { process, namespace, folder }
+    Control::Frr { process, namespace, folder }
 }
 
-fn gobgp(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
+fn gobgp(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Control {
     let mut configuration = format!("[global.config]\n as = 65001\n router-id = \"{OURS}\"\n");
     for peer in peers {
         write!(
@@ -232,7 +234,7 @@ fn gobgp(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
     let mut command = namespace.command(GOBGP);
     command.args(["-f", &file, "--api-hosts", "127.0.0.1:50051"]).stdout(Stdio::null()).stderr(Stdio::null());
     let process = command.spawn().expect("gobgpd is installed");
-    // The one that Debian's packages are for.
+    // The interpreter that Debian's Python packages are installed for.
     let mut command = namespace.command("/usr/bin/python3");
     command.args([concat!(env!("CARGO_MANIFEST_DIR"), "/examples/deliver/gobgp.py"), &count.to_string(), OURS]);
     let mut client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python3 is installed");
@@ -241,5 +243,5 @@ fn gobgp(cable: &Cable, count: usize, peers: &[Ipv4Addr]) -> Form {
     line(&mut output);
     writeln!(commands, "announce").expect("it listens");
     line(&mut output);
-    Form::Gobgp { process, client, commands, output }
+    Control::Gobgp { process, client, commands, output }
 }

@@ -38,7 +38,7 @@ pub(crate) fn run(count: usize, peers: &[&str]) {
     println!("ready");
     std::io::stdout().flush().expect("the parent listens");
     for line in std::io::stdin().lines().map_while(Result::ok) {
-        // The set is made anew, as the speaker does at each change.
+        // The set is rebuilt, as the speaker does at each change.
         handle.set(configs.clone(), routes(&set(if line == "announce" { count } else { 0 })));
     }
 }

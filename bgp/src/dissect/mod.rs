@@ -1,7 +1,7 @@
-//! Messages and MRT files for people: messages as a line or as a tree, recorded messages, and dumps of RIBs (RFC 6396).
+//! Diagnostics: messages as a line or a tree of text, and MRT files (RFC 6396) with recorded messages or RIB dumps.
 //!
-//! bgpkit-parser draws the trees and reads the framing of records. The line of a message comes from [`crate::wire`], as a session
-//! decodes it. No session depends on this module.
+//! bgpkit-parser builds the trees and splits a file into records. The line of a message comes from [`crate::wire`], as a session decodes
+//! it. No session depends on this module.
 
 mod mrt;
 mod tables;

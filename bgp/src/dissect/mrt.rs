@@ -45,7 +45,7 @@ pub struct Records<R> {
 /// A file that does not conform to RFC 6396.
 #[derive(Debug, Error)]
 pub enum MrtError {
-    /// No record where one should begin.
+    /// A malformed or truncated record.
     #[error("MRT: {0}")]
     Record(#[from] ParserErrorWithBytes),
     /// A record that ends before its message begins.
@@ -59,7 +59,7 @@ pub enum MrtError {
 // === impl Record ===
 
 impl Record {
-    /// Parameters to decode the message with; what the record does not say counts as negotiated.
+    /// Parameters to decode the message with; features that the record does not show count as negotiated.
     pub fn parameters(&self) -> Parameters {
         parameters(self.local_as != self.peer_as, self.four_octet_as, self.add_path)
     }
@@ -82,7 +82,7 @@ pub fn parameters(external: bool, four_octet_as: bool, add_path: bool) -> Parame
 // === impl Records ===
 
 impl<R: Read> Records<R> {
-    /// The messages of a file, from its beginning.
+    /// Iterates over the messages of `input`.
     pub fn new(input: R) -> Self {
         Self { input, done: false }
     }
@@ -115,8 +115,8 @@ impl<R: Read> Iterator for Records<R> {
     }
 }
 
-/// Whether a record holds a message that was sent, four-octet AS numbers and path identifiers (RFC 6396 section 4.4, RFC 8050
-/// section 4); `None` for records without a message.
+/// The flags `(sent, four_octet_as, add_path)` that the subtype of a record implies (RFC 6396 section 4.4, RFC 8050 section 4); `None` for
+/// records without a message.
 fn subtype(raw: &RawMrtRecord) -> Option<(bool, bool, bool)> {
     if !matches!(raw.common_header.entry_type, EntryType::BGP4MP | EntryType::BGP4MP_ET) {
         return None;

@@ -17,7 +17,7 @@ const RIB_IPV6_UNICAST: u16 = 4;
 const IPV6: u8 = 1;
 const FOUR_OCTET_AS: u8 = 2;
 
-/// A peer of a dump.
+/// An entry of the PEER_INDEX_TABLE.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TablePeer {
     /// BGP Identifier.
@@ -28,7 +28,7 @@ pub struct TablePeer {
     pub asn: u32,
 }
 
-/// Writer of a dump: the peers, then each prefix with its routes from or to them. Path identifiers are left out.
+/// Writer of a RIB dump: the peer index table, then a record for each prefix with its routes. Path identifiers are left out.
 #[derive(Debug)]
 pub struct Tables {
     seconds: u32,
@@ -92,7 +92,7 @@ impl Tables {
         self.record(subtype, &body);
     }
 
-    /// The dump.
+    /// Returns the encoded dump.
     pub fn finish(self) -> Vec<u8> {
         self.out
     }
@@ -106,7 +106,7 @@ impl Tables {
     }
 }
 
-/// Appends octets behind their length of two octets, cut at 65,535.
+/// Appends a two-octet length and the value, truncated to 65,535 octets.
 fn put_value(out: &mut Vec<u8>, octets: &[u8]) {
     let length = u16::try_from(octets.len()).unwrap_or(u16::MAX);
     out.put_u16(length);
@@ -121,7 +121,7 @@ mod tests {
     use crate::wire::{AsPath, AsSegment, Community, LargeCommunity, NextHop, SegmentKind};
 
     #[test]
-    fn another_program_reads_the_tables() {
+    fn bgpkit_parser_reads_the_dump() {
         let peers = [("192.0.2.1", 64_601), ("2001:db8::1", 4_200_000_001)].map(|(address, asn)| TablePeer {
             router_id: Ipv4Addr::new(192, 0, 2, 1),
             address: address.parse().unwrap(),

@@ -7,7 +7,7 @@ use bgpkit_parser::parser::bgp::dissect::dissect_bgp_message;
 
 use crate::wire::{Message, Parameters, Update, decode};
 
-/// Most prefixes that a line names; the rest is counted.
+/// Maximum number of prefixes that a line lists; further ones are only counted.
 const MAX_PREFIXES: usize = 4;
 
 /// A message on one line, such as `UPDATE announces 198.51.100.1/32 next-hop 192.0.2.1 path 64500 origin IGP community
@@ -29,7 +29,7 @@ pub fn summary(message: &[u8], parameters: &Parameters) -> String {
 }
 
 /// An encoded message as a tree: its [`summary`], then a line for each field that bgpkit-parser finds, with the field's octets.
-/// bgpkit-parser expects path identifiers in all NLRI or in none; those of IPv4 decide.
+/// bgpkit-parser expects path identifiers in all NLRI or in none; the ADD-PATH setting of IPv4 applies.
 pub fn tree(message: &[u8], parameters: &Parameters) -> String {
     let width = if parameters.four_octet_as { AsnLength::Bits32 } else { AsnLength::Bits16 };
     let mut out = summary(message, parameters) + "\n";

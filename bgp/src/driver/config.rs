@@ -14,9 +14,9 @@ use crate::session::{self, BfdFailure, Stop};
 pub struct Config {
     /// Port to listen on while a peer may connect; default 179.
     pub listen_port: u16,
-    /// Own addresses to listen on; empty: all.
+    /// Local addresses to listen on; empty: all.
     pub listen_addresses: Vec<IpAddr>,
-    /// This process replaces an earlier one: first sessions say so (RFC 4724 section 3, R bit).
+    /// This process replaces an earlier one: the first session with each peer sets the R bit (RFC 4724 section 3).
     pub restarted: bool,
     /// Seed of the jitter.
     pub seed: u64,
@@ -25,16 +25,16 @@ pub struct Config {
 /// Configuration of a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerConfig {
-    /// Unique; a peer with another name is another peer.
+    /// Unique name. A renamed peer counts as a new peer.
     pub name: PeerName,
-    /// The connection.
+    /// Configuration of the TCP connection.
     pub transport: Transport,
-    /// Lasting addresses of this node, the best first. Those on the interface of the session are named as next hops before others there,
-    /// which another program may have put there for a while. A change keeps the session.
+    /// Permanent addresses of this node, in order of preference. As next hops they take precedence over other addresses of the session's
+    /// interface, which another program may have added temporarily. A change keeps the session.
     pub own_addresses: Vec<IpAddr>,
-    /// The session.
+    /// Configuration of the BGP session.
     pub session: Arc<session::Config>,
-    /// Policy for the routes of both directions.
+    /// Import and export policy.
     pub policy: Policy,
 }
 
@@ -47,7 +47,7 @@ pub enum Bfd {
     Down(BfdFailure),
 }
 
-/// Desired state of the driver: what its owner asked for last.
+/// Desired state of the driver, as last set through the handle.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Spec {
     pub(super) peers: Arc<Vec<PeerConfig>>,
@@ -55,25 +55,25 @@ pub(super) struct Spec {
     pub(super) bfd: BTreeMap<PeerName, BfdState>,
     pub(super) interfaces: Arc<[Interface]>,
     pub(super) next_hop_interfaces: Interfaces,
-    /// Port and addresses to listen on; `None`: those of the [`Config`].
+    /// Port and addresses to listen on; `None`: as in [`Config`].
     pub(super) listen: Option<(u16, Vec<IpAddr>)>,
-    /// Reason that removed peers are given.
+    /// How the sessions of removed peers end.
     pub(super) removal: Removal,
-    /// Reason to end all sessions; `None`: the driver goes on.
+    /// Reason to end all sessions; `None`: the driver keeps running.
     pub(super) stop: Option<Stop>,
 }
 
-/// The treatment of the routes at a peer that is removed.
+/// Whether a peer that is removed from the configuration keeps the routes of this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Removal {
-    /// The peer drops them.
+    /// The peer drops the routes.
     #[default]
     Deleted,
-    /// With graceful restart the peer keeps them: another BGP speaker on this node takes the session over.
+    /// With graceful restart the peer keeps the routes: another BGP speaker on this node takes the session over.
     TakenOver,
 }
 
-/// State of a peer's BFD session. The number of failures shows one that was over before it was looked at.
+/// State of a peer's BFD session. The failure count reveals a flap between two reads of the state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct BfdState {
     pub(super) up: bool,
@@ -92,7 +92,7 @@ impl Default for Config {
 // === impl PeerConfig ===
 
 impl PeerConfig {
-    /// A peer with the default policy and no lasting addresses.
+    /// A peer with the default policy and no preferred next hop addresses.
     pub fn new(name: PeerName, transport: Transport, session: session::Config) -> Self {
         Self { name, transport, own_addresses: Vec::new(), session: Arc::new(session), policy: Policy::default() }
     }

@@ -1,4 +1,4 @@
-//! The owner's end of a running driver.
+//! Handle that controls a running driver.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,14 +18,14 @@ use crate::rib::{AdvertisedRoute, Interfaces, LearnedRoute, PeerName, ReceivedRo
 use crate::session::Stop;
 use crate::wire::Family;
 
-/// Commands that may wait for the driver; a caller waits while there are more.
+/// Capacity of the driver's command queue; a caller waits while it is full.
 pub(super) const COMMANDS: usize = 64;
 
-/// Reason why a command was not given to the driver.
+/// Reason why a command did not reach the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// The driver has ended.
-    #[error("BGP has ended")]
+    #[error("the BGP driver has stopped")]
     Ended,
     /// There is no such peer.
     #[error("no BGP peer has this name")]
@@ -35,8 +35,8 @@ pub enum CommandError {
 /// Controls a running driver. Dropping it closes all connections without a NOTIFICATION, as a crash would: peers with graceful restart keep
 /// the routes.
 ///
-/// The desired state ([`set`](Self::set), [`set_interfaces`](Self::set_interfaces), [`bfd`](Self::bfd)) is that of the last call; of several
-/// calls that follow each other quickly only the last one may be acted upon.
+/// The desired state ([`set`](Self::set), [`set_interfaces`](Self::set_interfaces), [`bfd`](Self::bfd)) is that of the last call; the
+/// driver may skip earlier calls in a quick series.
 #[derive(Debug)]
 pub struct Handle {
     pub(super) spec: watch::Sender<Spec>,
@@ -46,34 +46,34 @@ pub struct Handle {
     pub(super) stop: DropGuard,
 }
 
-/// Follows the learned routes that are in use. Of each prefix only the newest state is kept, so that a reader may be slow.
+/// Reader of changes to the best paths of learned routes. Only the newest state of each prefix is kept, so the reader may be slow.
 #[derive(Debug)]
 pub struct LearnedRoutes(pub(super) Arc<SharedState>);
 
 // === impl LearnedRoutes ===
 
 impl LearnedRoutes {
-    /// Waits until routes may have changed. Can be dropped without loss.
+    /// Waits until routes may have changed. Cancel-safe.
     pub async fn changed(&self) {
         self.0.learned().await;
     }
 
-    /// Has [`take`](Self::take) return all routes again.
+    /// Marks all routes as changed, so that [`take`](Self::take) returns them again.
     pub fn repeat(&self) {
         self.0.with_rib(Rib::repeat_routes);
     }
 
-    /// Has [`take`](Self::take) return the routes to these prefixes again, or that there are none.
+    /// Marks these prefixes as changed, so that [`take`](Self::take) returns each again, without next hops if it has no route.
     pub fn repeat_prefixes(&self, prefixes: impl IntoIterator<Item = IpNet>) {
         self.0.with_rib(|rib| rib.repeat_prefixes(prefixes));
     }
 
-    /// As [`Rib::set_unresolvable`].
+    /// Sets the next hops to which the kernel has no route ([`Rib::set_unresolvable`]). Returns whether the set changed.
     pub fn set_unresolvable(&self, next_hops: BTreeSet<IpAddr>) -> bool {
         self.0.with_rib(|rib| rib.set_unresolvable(next_hops))
     }
 
-    /// The next routes that have changed, `at_most` so many. Fewer: there are no more.
+    /// Takes up to `at_most` changed routes. A shorter result means that none is left.
     pub fn take(&self, at_most: usize) -> Vec<LearnedRoute> {
         self.0.changed_routes(at_most)
     }
@@ -82,11 +82,11 @@ impl LearnedRoutes {
 // === impl Handle ===
 
 impl Handle {
-    /// Sets the peers and the routes to advertise to each, in place of those before. A peer without a set is sent no routes. Of two peers
-    /// with one name the last one counts.
+    /// Replaces the peers and the routes to advertise to each. A peer without an entry in `routes` is sent no routes. If two peers have the
+    /// same name, the last one wins.
     ///
-    /// A session goes on where nothing changed that is part of it: [`session::Config::change`](crate::session::Config::change) and
-    /// [`Transport`](super::Transport) say what ends one. Of the routes the difference is sent.
+    /// A session stays up unless its configuration changes as [`session::Config::change`](crate::session::Config::change) and
+    /// [`Transport`](super::Transport) describe. Only changed routes are sent.
     pub fn set(&self, peers: Vec<PeerConfig>, routes: BTreeMap<PeerName, Arc<RouteSet>>) {
         self.spec.send_modify(|spec| {
             if *spec.peers != peers {
@@ -97,16 +97,16 @@ impl Handle {
         });
     }
 
-    /// Sets what becomes of the routes at peers that [`set`](Self::set) removes from now on.
+    /// Sets whether peers that [`set`](Self::set) removes from now on keep the routes of this node.
     pub fn set_removal(&self, removal: Removal) {
         self.spec.send_if_modified(|spec| std::mem::replace(&mut spec.removal, removal) != removal);
     }
 
-    /// Sets the interfaces of this node: all of them, before the first peer and again at each change. The driver reads none from the kernel.
-    /// It takes from them the link-local address of an unnumbered peer's interface, the interface of a session's local address, and with it
-    /// the local addresses that the session names as next hops and does not accept as such.
+    /// Sets the interfaces of this node: all of them, before the first peer and again at each change. The driver reads none from the
+    /// kernel. It uses them to find the link-local address for an unnumbered peer and the interface of a session. The addresses of that
+    /// interface are the next hops that the session advertises, and rejects in received routes.
     ///
-    /// A session that lacks a next hop for one of its address families begins again when an address comes that gives it one.
+    /// When a session gains or loses a next hop for an address family, the routes of that family are advertised or withdrawn.
     pub fn set_interfaces(&self, interfaces: Vec<Interface>) {
         self.spec.send_if_modified(|spec| {
             let changed = *spec.interfaces != *interfaces;
@@ -134,36 +134,36 @@ impl Handle {
         self.spec.send_modify(|spec| spec.bfd.entry(peer.clone()).or_default().update(bfd));
     }
 
-    /// The status, which changes at most ten times a second. Its sender is gone once the driver has ended. An end that
-    /// [`shutdown`](Self::shutdown) did not request is a bug.
+    /// Subscribes to the status, which changes at most ten times a second. The channel closes when the driver stops; without a call of
+    /// [`shutdown`](Self::shutdown) that is a bug.
     pub fn status(&self) -> watch::Receiver<Arc<Status>> {
         self.status.clone()
     }
 
-    /// The learned routes that are in use, for the kernel. One reader takes each change.
+    /// A reader of the learned routes to install in the kernel. Each change goes to one reader only.
     pub fn learned(&self) -> LearnedRoutes {
         LearnedRoutes(Arc::clone(&self.shared))
     }
 
-    /// The routes that a peer has been sent (Adj-RIB-Out), by prefix; none: there is no such peer.
+    /// The routes advertised to a peer (Adj-RIB-Out), by prefix; `None`: there is no such peer.
     pub fn advertised(&self, peer: &PeerName) -> Option<Vec<AdvertisedRoute>> {
         self.shared.rib_of(peer, Rib::advertised)
     }
 
-    /// The routes that a peer advertises (Adj-RIB-In), by prefix; none: there is no such peer.
+    /// The routes received from a peer (Adj-RIB-In), by prefix; `None`: there is no such peer.
     pub fn received(&self, peer: &PeerName) -> Option<Vec<ReceivedRoute>> {
         self.shared.rib_of(peer, Rib::received)
     }
 
-    /// The routes of exactly this prefix that a peer advertises; none: there is no such peer.
+    /// The routes to exactly this prefix received from a peer; `None`: there is no such peer.
     pub fn received_to(&self, peer: &PeerName, prefix: &IpNet) -> Option<Vec<ReceivedRoute>> {
         self.shared.rib_of(peer, |rib, id| rib.received_to(id, prefix))
     }
 
-    /// Ends the session of a peer (Cease 6/4) and begins a new one; `text` is for the people at its other end (RFC 9003).
+    /// Resets the session of a peer (Cease 6/4); `text` is the Shutdown Communication (RFC 9003).
     ///
     /// # Errors
-    /// When there is no such peer, or the driver has ended.
+    /// There is no such peer, or the driver has ended.
     pub async fn reset(&self, peer: &PeerName, text: &str) -> Result<(), CommandError> {
         self.command(peer, Command::Reset(text.to_owned())).await
     }
@@ -171,22 +171,22 @@ impl Handle {
     /// Asks a peer for its routes again (ROUTE-REFRESH, RFC 2918).
     ///
     /// # Errors
-    /// When there is no such peer, or the driver has ended.
+    /// There is no such peer, or the driver has ended.
     pub async fn refresh(&self, peer: &PeerName, family: Family) -> Result<(), CommandError> {
         self.command(peer, Command::Refresh(family)).await
     }
 
-    /// Sends a copy of each message from or to a peer to `to`, until its receiver is dropped. Messages are left out
-    /// and counted ([`MessageRecord::missed`]) while it is full: a recording delays no session. Up to eight recordings of a peer are
-    /// made at a time; the sender of another one is dropped.
+    /// Sends a copy of each message from or to a peer to `to`, until its receiver is dropped. Messages are left out and counted
+    /// ([`MessageRecord::missed`]) while it is full: a recording delays no session. A peer has at most eight recordings at a time; the
+    /// sender of a ninth is dropped.
     ///
     /// # Errors
-    /// When there is no such peer, or the driver has ended.
+    /// There is no such peer, or the driver has ended.
     pub async fn record(&self, peer: &PeerName, to: mpsc::Sender<MessageRecord>) -> Result<(), CommandError> {
         self.command(peer, Command::Record(to)).await
     }
 
-    /// Ends all sessions for this reason. Returns when the peers have been sent it, after 3 s at the latest.
+    /// Ends all sessions for this reason. Returns when the sessions are closed, after 3 s at the latest.
     pub async fn shutdown(self, stop: Stop) {
         self.spec.send_modify(|spec| spec.stop = Some(stop));
         self.spec.closed().await;

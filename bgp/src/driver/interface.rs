@@ -1,4 +1,4 @@
-//! The network interfaces of this node, as the owner of the driver hands them over.
+//! The network interfaces of this node, and the choice of local next hops among their addresses.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 
@@ -37,13 +37,13 @@ pub(super) fn named<'a>(interfaces: &'a [Interface], name: &str) -> Option<&'a I
     interfaces.iter().find(|interface| interface.name == name)
 }
 
-/// The addresses that a session may name as own next hops: those of the interface that has its local address, `preferred` ones first, then the
-/// `present` ones, so that a next hop changes for a better one only, or when its address goes. `on_link`: the peer is on the link of that
-/// interface and can use a link-local next hop (RFC 2545 section 3).
+/// The local addresses that a session may advertise as next hops, taken from the interface that has its local address. `preferred`
+/// addresses rank first, then the `current` ones, so that a next hop changes only for a better one or when its address is removed.
+/// `on_link`: the peer is on the link of that interface and can use a link-local next hop (RFC 2545 section 3).
 pub(super) fn local_addresses(
     interfaces: &[Interface],
     preferred: &[IpAddr],
-    present: Option<&LocalAddresses>,
+    current: Option<&LocalAddresses>,
     endpoints: &Endpoints,
     on_link: bool,
 ) -> LocalAddresses {
@@ -57,15 +57,15 @@ pub(super) fn local_addresses(
     let mut addresses: Vec<IpAddr> = interface.map(|interface| interface.addresses.clone()).unwrap_or_default();
     // The loopback interface may have addresses that others reach, but ::1 and 127.0.0.0/8 are never among them.
     addresses.retain(|address| !address.is_loopback());
-    let is_present = |address: &IpAddr| {
-        present.is_some_and(|present| match address {
-            IpAddr::V4(address) => present.ipv4 == Some(*address),
-            IpAddr::V6(address) => [present.ipv6, present.link_local].contains(&Some(*address)),
+    let is_current = |address: &IpAddr| {
+        current.is_some_and(|current| match address {
+            IpAddr::V4(address) => current.ipv4 == Some(*address),
+            IpAddr::V6(address) => [current.ipv6, current.link_local].contains(&Some(*address)),
         })
     };
     addresses.sort_by_key(|address| {
         let rank = preferred.iter().position(|preferred| preferred == address).unwrap_or(usize::MAX);
-        (rank, !is_present(address))
+        (rank, !is_current(address))
     });
     let ipv4 = addresses.iter().find_map(|address| match address {
         IpAddr::V4(address) => Some(*address),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_from_the_loopback_interface_names_no_address_that_only_this_node_can_reach() {
+    fn a_session_from_the_loopback_interface_uses_no_loopback_address_as_next_hop() {
         let mut all = [interface(1, &["127.0.0.1", "::1", "2001:db8::1"]), interface(2, &["192.0.2.1"])];
         let endpoints = endpoints("[2001:db8::1]:179", "[2001:db8:9::1]:40000");
         assert_eq!(local_addresses(&all, &[], None, &endpoints, false).ipv4, None);
@@ -129,21 +129,24 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_address_is_named_before_one_that_another_program_has_put_there_for_a_while() {
+    fn a_permanent_address_is_preferred_to_a_temporary_one() {
         let all = [interface(2, &["192.0.2.1", "2001:db8::f10a", "2001:db8::1"]), interface(3, &["2001:db8:1::1"])];
-        let lasting = ["2001:db8:1::1", "2001:db8::1"].map(|address| address.parse().unwrap());
+        let permanent = ["2001:db8:1::1", "2001:db8::1"].map(|address| address.parse().unwrap());
         let endpoints = endpoints("192.0.2.1:179", "192.0.2.2:40000");
-        assert_eq!(local_addresses(&all, &lasting, None, &endpoints, true).ipv6, Some("2001:db8::1".parse().unwrap()));
+        assert_eq!(
+            local_addresses(&all, &permanent, None, &endpoints, true).ipv6,
+            Some("2001:db8::1".parse().unwrap())
+        );
     }
 
     #[test]
-    fn a_next_hop_stays_until_its_address_goes_or_a_lasting_one_comes() {
+    fn a_next_hop_stays_until_its_address_is_removed_or_a_permanent_one_is_added() {
         let endpoints = endpoints("192.0.2.1:179", "192.0.2.2:40000");
-        let mut present = None;
-        let mut named = |addresses: &[&str], lasting: &[IpAddr]| {
+        let mut current = None;
+        let mut named = |addresses: &[&str], permanent: &[IpAddr]| {
             let all = [interface(2, &[&["192.0.2.1"], addresses].concat())];
-            let found = local_addresses(&all, lasting, present.as_ref(), &endpoints, true);
-            present = Some(found);
+            let found = local_addresses(&all, permanent, current.as_ref(), &endpoints, true);
+            current = Some(found);
             (found.ipv6.map(|address| address.to_string()), found.link_local.map(|address| address.to_string()))
         };
         let is =
@@ -151,9 +154,9 @@ mod tests {
         assert_eq!(named(&["2001:db8::5", "fe80::5"], &[]), is(Some("2001:db8::5"), Some("fe80::5")));
         let more = ["2001:db8::4", "2001:db8::5", "fe80::4", "fe80::5"];
         assert_eq!(named(&more, &[]), is(Some("2001:db8::5"), Some("fe80::5")));
-        let lasting = ["2001:db8::4".parse().unwrap()];
-        assert_eq!(named(&more, &lasting), is(Some("2001:db8::4"), Some("fe80::5")));
-        assert_eq!(named(&["2001:db8::6", "fe80::6"], &lasting), is(Some("2001:db8::6"), Some("fe80::6")));
-        assert_eq!(named(&[], &lasting), is(None, None));
+        let permanent = ["2001:db8::4".parse().unwrap()];
+        assert_eq!(named(&more, &permanent), is(Some("2001:db8::4"), Some("fe80::5")));
+        assert_eq!(named(&["2001:db8::6", "fe80::6"], &permanent), is(Some("2001:db8::6"), Some("fe80::6")));
+        assert_eq!(named(&[], &permanent), is(None, None));
     }
 }

@@ -1,7 +1,7 @@
-//! The sockets that peers connect to: one for all of them, and one for each VRF device; or one for each address to listen on.
+//! Listening sockets: one for the default VRF and one for each VRF device, on all addresses or on each configured one.
 //!
-//! The driver listens only while a peer may connect. A port that another program has (another speaker on the node) is an error in the
-//! status and is tried again. Sessions that this node connects for are not affected.
+//! The driver listens only while a peer may connect. If another program holds the port (another BGP speaker on the node), the status shows
+//! the error and the driver retries. Outgoing connections are not affected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,18 +17,18 @@ use super::socket::{self, with_scope};
 use super::status::ListenerStatus;
 use super::transport::{Password, host};
 
-/// Time until a port that could not be opened is tried again: the first time, and at most.
+/// First and longest delay before the next attempt to listen.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
 
 /// Time until connections are accepted again after an error, for example when the process has no file descriptor left.
-const PAUSE: Duration = Duration::from_millis(200);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 
-/// Listeners, by device (without one: on all interfaces) and address (without one: on all).
+/// Listeners, by device (`None`: all interfaces) and address (`None`: all addresses).
 #[derive(Debug)]
 pub(super) struct Listeners {
     port: u16,
-    /// One entry for each listener of a device.
+    /// Addresses to listen on, each with its own socket on each device.
     addresses: Vec<Option<IpAddr>>,
     sockets: BTreeMap<(Option<String>, Option<IpAddr>), Listener>,
 }
@@ -54,7 +54,7 @@ enum ListenSocket {
 #[derive(Debug)]
 pub(super) struct IncomingConnection {
     pub(super) stream: TcpStream,
-    /// An IPv4 address is one, not mapped.
+    /// Address of the peer; never IPv4-mapped.
     pub(super) remote: SocketAddr,
     /// Device of the listener.
     pub(super) device: Option<String>,
@@ -63,7 +63,7 @@ pub(super) struct IncomingConnection {
 // === impl Listeners ===
 
 impl Listeners {
-    /// Listeners on these addresses; none: on all.
+    /// Listeners on these addresses; empty: on all.
     pub(super) fn new(port: u16, addresses: Vec<IpAddr>) -> Self {
         let addresses = if addresses.is_empty() { vec![None] } else { addresses.into_iter().map(Some).collect() };
         Self { port, addresses, sockets: BTreeMap::new() }
@@ -108,7 +108,7 @@ impl Listeners {
         self.sockets.values().filter_map(deadline).min()
     }
 
-    /// Tries failed sockets again. Returns whether the status changed.
+    /// Retries failed sockets and resumes paused ones. Returns whether the status changed.
     pub(super) fn handle_deadline(&mut self, now: Instant) -> bool {
         let mut changed = false;
         for ((device, address), listener) in &mut self.sockets {
@@ -127,7 +127,7 @@ impl Listeners {
         changed
     }
 
-    /// The next connection. To be polled again after a deadline.
+    /// Polls for the next connection. Poll again after each deadline.
     pub(super) fn poll_accept(&mut self, now: Instant, context: &mut Context<'_>) -> Poll<IncomingConnection> {
         for ((device, _), listener) in &mut self.sockets {
             let ListenSocket::Open { listener, paused } = &mut listener.socket else { continue };
@@ -145,7 +145,7 @@ impl Listeners {
                     Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                     Poll::Ready(Err(error)) => {
                         tracing::warn!(error = &error as &dyn std::error::Error, "cannot accept BGP connections");
-                        *paused = now.checked_add(PAUSE);
+                        *paused = now.checked_add(ACCEPT_PAUSE);
                     }
                     Poll::Pending => break,
                 }
@@ -180,7 +180,7 @@ impl ListenSocket {
             Err(error) => {
                 if pause == FIRST_RETRY {
                     let error = &error as &dyn std::error::Error;
-                    tracing::warn!(port, device, error, "cannot listen for BGP peers: passive ones cannot connect");
+                    tracing::warn!(port, device, error, "cannot listen for BGP peers: passive sessions cannot come up");
                 }
                 Self::Failed { error: Arc::new(error), retry: now.checked_add(pause).unwrap_or(now), pause }
             }

@@ -5,14 +5,14 @@
 //! ```text
 //!   Handle ──Spec──> Worker ──PeerSpec, commands, connections──> a task for each peer <──> its sockets
 //!     ^                │                                           │
-//!     └─────Status─────┴──────── Shared: RIB, status of peers <────┘
+//!     └─────Status─────┴─── SharedState: RIB, status of peers <────┘
 //! ```
 //!
-//! A peer's task owns its state machine and its connections. It decodes messages in place, and takes the next part of the routes from the
-//! RIB only when the socket has taken the one before: a peer that does not read delays no other and costs one buffer.
+//! A peer's task owns its state machine and its connections. It decodes messages in place, and pulls the next batch of UPDATEs from the RIB
+//! only when the socket has accepted the previous one: a peer that does not read delays no other and costs one buffer.
 //!
-//! Needs `CAP_NET_BIND_SERVICE` to listen on port 179 and `CAP_NET_RAW` for unnumbered peers (and, before Linux 5.7, devices), in
-//! the network namespace of the thread that calls [`spawn`]. Passwords need none.
+//! Needs `CAP_NET_BIND_SERVICE` to listen on port 179 and `CAP_NET_RAW` for unnumbered peers (and, before Linux 5.7, to bind to a device),
+//! in the network namespace of the thread that calls [`spawn`]. TCP MD5 passwords need no capability.
 
 mod config;
 mod connection;
@@ -51,10 +51,10 @@ use self::worker::Worker;
 /// Reason why the driver could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// The operating system grants no event loop.
-    #[error("the BGP thread gets no event loop")]
+    /// The tokio runtime cannot be created.
+    #[error("cannot create the runtime of the BGP thread")]
     Runtime(#[source] std::io::Error),
-    /// The operating system grants no thread.
+    /// The thread cannot be created.
     #[error("the BGP thread cannot be started")]
     Thread(#[source] std::io::Error),
 }
@@ -62,7 +62,7 @@ pub enum SpawnError {
 /// Starts a driver without peers, which neither connects nor listens.
 ///
 /// # Errors
-/// When the operating system grants no thread or no event loop; nothing was started then.
+/// The runtime or the thread cannot be created; nothing was started then.
 pub fn spawn(config: Config) -> Result<Handle, SpawnError> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build().map_err(SpawnError::Runtime)?;
     let stop = CancellationToken::new();

@@ -8,34 +8,35 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use crate::rib::PeerName;
+use crate::wire::two_octets;
 
-/// Recordings of one peer at a time. The sender of one more is dropped.
-const MOST: usize = 8;
+/// Maximum number of simultaneous recordings of a peer. The sender of a further one is dropped.
+const MAX_RECORDINGS: usize = 8;
 
 /// A BGP message as it was sent or received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageRecord {
     /// Name of the peer; not part of an MRT record.
     pub peer: PeerName,
-    /// When it was read, or given to the socket.
+    /// Time at which the message was read or queued for sending.
     pub at: SystemTime,
     /// Sent or received.
     pub direction: Direction,
-    /// Local end of its connection.
+    /// Local end of the connection.
     pub local: SocketAddr,
-    /// The peer's end.
+    /// Remote end of the connection.
     pub remote: SocketAddr,
-    /// Own AS number.
+    /// Local AS number.
     pub local_asn: u32,
     /// AS number of the peer; 0 before its OPEN.
     pub remote_asn: u32,
-    /// AS numbers in it have four octets.
+    /// AS numbers have four octets.
     pub four_octet_as: bool,
-    /// NLRI in it carry path identifiers.
+    /// NLRI carry path identifiers.
     pub add_path: bool,
     /// The message with its header.
     pub message: Bytes,
-    /// Messages that were left out since the one before, as the receiver was too slow.
+    /// Number of messages dropped since the previous record because the receiver was too slow.
     pub missed: u64,
 }
 
@@ -64,7 +65,7 @@ impl Recorders {
 
     pub(super) fn add(&mut self, to: mpsc::Sender<MessageRecord>) {
         self.0.retain(|(to, _)| !to.is_closed());
-        if self.0.len() < MOST {
+        if self.0.len() < MAX_RECORDINGS {
             self.0.push((to, 0));
         }
     }
@@ -96,10 +97,8 @@ impl MessageRecord {
             body.put_u32(self.remote_asn);
             body.put_u32(self.local_asn);
         } else {
-            // AS_TRANS stands for a number of four octets (RFC 6793).
-            let short = |asn: u32| u16::try_from(asn).unwrap_or(23456);
-            body.put_u16(short(self.remote_asn));
-            body.put_u16(short(self.local_asn));
+            body.put_u16(two_octets(self.remote_asn));
+            body.put_u16(two_octets(self.local_asn));
         }
         body.put_u16(0); // interface index
         let (remote, local) = (self.remote.ip().to_canonical(), self.local.ip().to_canonical());
@@ -141,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_parser_reads_the_record() {
+    fn bgpkit_parser_reads_the_record() {
         let mut message = vec![0xff; 16];
         message.extend_from_slice(&[0, 19, 4]);
         for (local, remote) in [("192.0.2.1:179", "192.0.2.2:40000"), ("[2001:db8::1]:179", "[2001:db8::2]:40000")] {

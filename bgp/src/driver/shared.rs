@@ -13,7 +13,7 @@ use super::transport::Remote;
 use crate::rib::{self, PeerId, PeerName, Rib};
 use crate::session;
 
-/// The RIB and the status of each peer. Both locks are held briefly, and never together but in [`peers`](Self::peers).
+/// The RIB and the status of each peer. Both locks are held briefly, and together only in [`peers`](Self::peers).
 #[derive(Debug, Default)]
 pub(super) struct SharedState {
     rib: Mutex<Rib>,
@@ -22,7 +22,7 @@ pub(super) struct SharedState {
     pub(super) changed: Notify,
     /// Wakes the reader of learned routes.
     learned: Notify,
-    /// Wakes the worker while best paths are to be selected.
+    /// Wakes the worker while best path selection is pending.
     selecting: Notify,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct SharedState {
 #[derive(Debug)]
 struct Entry {
     name: PeerName,
-    /// The last status of the peer's task. Its routes are filled in when it is read.
+    /// The last status of the peer's task. The route counts are filled in on reading.
     status: PeerStatus,
     /// Wakes the peer's task when the RIB has messages for the peer.
     pending: Arc<Notify>,
@@ -41,7 +41,7 @@ struct Entry {
 // === impl SharedState ===
 
 impl SharedState {
-    /// Adds a peer. Returns what wakes its task when the RIB has messages for it.
+    /// Adds a peer. Returns its ID and the notifier that wakes its task when the RIB has messages for it.
     pub(super) fn add(&self, name: &PeerName, policy: rib::Policy, remote: Remote) -> (PeerId, Arc<Notify>) {
         let id = self.rib.lock().add(policy);
         let pending = Arc::new(Notify::new());
@@ -52,7 +52,7 @@ impl SharedState {
         (id, pending)
     }
 
-    /// Takes a peer out of the status while its task ends the session.
+    /// Hides a peer from the status while its task ends the session.
     pub(super) fn delete(&self, id: PeerId) {
         if let Some(entry) = self.peers.lock().get_mut(&id) {
             entry.deleted = true;
@@ -102,7 +102,7 @@ impl SharedState {
         result
     }
 
-    /// Waits until best paths are to be selected.
+    /// Waits until best path selection is pending.
     pub(super) async fn selecting(&self) {
         self.selecting.notified().await;
     }
@@ -112,7 +112,7 @@ impl SharedState {
         self.learned.notified().await;
     }
 
-    /// The next learned routes that have changed.
+    /// Takes up to `at_most` changed learned routes.
     pub(super) fn changed_routes(&self, at_most: usize) -> Vec<rib::LearnedRoute> {
         self.rib.lock().changed_routes(at_most)
     }

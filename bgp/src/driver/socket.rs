@@ -17,7 +17,7 @@ const CS6: u32 = 0xc0;
 /// Connects to `target` with the options of `transport`.
 ///
 /// # Errors
-/// That of the kernel: among others `EADDRNOTAVAIL` for a source address or `ENODEV` for a device that is not there.
+/// The kernel's error, such as `EADDRNOTAVAIL` for a source address or `ENODEV` for a device that does not exist.
 pub(super) async fn connect(
     transport: &Transport,
     target: SocketAddr,
@@ -42,7 +42,7 @@ pub(super) async fn connect(
     TcpSocket::from_std_stream(socket.into()).connect(target).await
 }
 
-/// Sets the options of a connection that was accepted. It has the device and the key of its listener.
+/// Sets the options of an accepted connection, which inherits the device and the key of its listener.
 pub(super) fn accepted(
     stream: &TcpStream,
     transport: &Transport,
@@ -52,18 +52,18 @@ pub(super) fn accepted(
     set_options(&SockRef::from(stream), transport, peer, user_timeout)
 }
 
-/// Changes the key of a connection that has one. Segments with the old key are sent again by TCP until the peer has changed its own (RFC 4808
+/// Changes the TCP MD5 key of a connection that has one. TCP retransmits dropped segments until the peer has changed its key too (RFC 4808
 /// section 2.1).
 pub(super) fn change_key(stream: &TcpStream, peer: IpAddr, password: &Password) -> io::Result<()> {
     sys::set_md5_key(stream, host(peer), Some(password.octets()))
 }
 
-/// Sets how long sent data may stay without an acknowledgement; none: the kernel's time of many minutes.
+/// Sets how long sent data may stay without an acknowledgement (TCP_USER_TIMEOUT); `None`: the kernel's default of many minutes.
 pub(super) fn set_user_timeout(stream: &TcpStream, timeout: Option<Duration>) -> io::Result<()> {
     SockRef::from(stream).set_tcp_user_timeout(timeout)
 }
 
-/// Sets the key for `peers` on a listener; none: removes it.
+/// Sets the key for `peers` on a listener; `None` removes the key.
 pub(super) fn set_listener_key(socket: &TcpListener, peers: IpNet, password: Option<&Password>) -> io::Result<()> {
     sys::set_md5_key(socket, peers, password.map(Password::octets))
 }
@@ -71,18 +71,18 @@ pub(super) fn set_listener_key(socket: &TcpListener, peers: IpNet, password: Opt
 fn set_options(socket: &Socket, transport: &Transport, peer: IpAddr, user_timeout: Option<Duration>) -> io::Result<()> {
     socket.set_tcp_nodelay(true)?;
     socket.set_tcp_user_timeout(user_timeout)?;
-    let (sent, lowest) = (transport.ttl.sent(), transport.ttl.lowest());
-    // An IPv4 connection that a listener of both versions accepted has the options of IPv4, too.
+    let (sent, minimum) = (transport.ttl.sent(), transport.ttl.minimum());
+    // An IPv4 connection takes the IPv4 options, even if a dual-stack listener accepted it.
     match peer {
         IpAddr::V4(_) => {
             socket.set_tos_v4(CS6)?;
             socket.set_ttl_v4(sent.into())?;
-            sys::set_lowest_ttl_v4(socket, lowest)
+            sys::set_min_ttl(socket, minimum)
         }
         IpAddr::V6(_) => {
             socket.set_tclass_v6(CS6)?;
             socket.set_unicast_hops_v6(sent.into())?;
-            sys::set_lowest_hop_limit(socket, lowest)
+            sys::set_min_hop_count(socket, minimum)
         }
     }
 }
@@ -98,7 +98,7 @@ pub(super) fn with_scope(address: IpAddr, port: u16, scope: u32) -> SocketAddr {
     }
 }
 
-/// Listens for both versions of IP where the kernel has both, and on the interface `device` alone where one is given.
+/// Opens a listening socket on `address`, or without one on all addresses (dual-stack if the kernel has IPv6), bound to `device` if given.
 pub(super) fn listen(port: u16, device: Option<&str>, address: Option<IpAddr>) -> io::Result<Socket> {
     let bind = |domain, address: IpAddr| -> io::Result<Socket> {
         let socket = Socket::new(domain, Type::STREAM.nonblocking().cloexec(), Some(Protocol::TCP))?;
@@ -108,7 +108,7 @@ pub(super) fn listen(port: u16, device: Option<&str>, address: Option<IpAddr>) -
             socket.set_unicast_hops_v6(255)?;
             socket.set_tclass_v6(CS6)?;
         }
-        // A peer with GTSM accepts the answer to its SYN only with the highest TTL; the connection gets its own later.
+        // A peer with GTSM accepts the SYN-ACK only with TTL 255; the connection gets its configured TTL after `accept`.
         socket.set_ttl_v4(255)?;
         socket.set_tos_v4(CS6)?;
         if let Some(device) = device {

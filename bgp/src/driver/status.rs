@@ -9,36 +9,36 @@ use super::transport::Remote;
 use crate::rib::{self, PeerName};
 use crate::session;
 
-/// Snapshot of the driver's status. A new one is published when something changed: at once after a pause, else ten times a second.
+/// Snapshot of the driver's status. A new one is published when something changed: at once, but at most ten times a second.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
     /// All configured peers.
     pub peers: BTreeMap<PeerName, PeerStatus>,
-    /// The sockets that peers can connect to; empty while no peer may.
+    /// The listening sockets; empty while no peer may connect.
     pub listeners: Vec<ListenerStatus>,
     /// Router discovery on the interfaces of unnumbered peers, by name of the interface.
     pub neighbors: BTreeMap<String, NeighborStatus>,
-    /// Connections from addresses that are no peer's; they were closed at once.
+    /// Number of connections from addresses that match no peer; they were closed at once.
     pub unknown_sources: u64,
 }
 
 /// Status of a peer.
 #[derive(Debug, Clone)]
 pub struct PeerStatus {
-    /// The router as it is configured.
+    /// Configured address or interface of the peer.
     pub remote: Remote,
-    /// The session.
+    /// State of the session.
     pub session: session::Summary,
-    /// The routes.
+    /// Route counts.
     pub routes: rib::Summary,
-    /// Malformed attributes in its UPDATEs.
+    /// Malformed attributes in the peer's UPDATEs.
     pub malformed: MalformedAttributes,
     /// Local reason that keeps the session from coming up, if there is one.
     pub problem: Option<Problem>,
 }
 
-/// Numbers of malformed attributes since the peer was configured, by their treatment (RFC 7606). One that ends a session is in its last
-/// error instead.
+/// Numbers of malformed attributes since the peer was configured, by their treatment (RFC 7606). An attribute that resets the session
+/// appears as the session's last error instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MalformedAttributes {
     /// Treat-as-withdraw: the routes of their UPDATE counted as withdrawn.
@@ -53,44 +53,43 @@ pub enum Problem {
     /// The configuration of the session is invalid.
     #[error(transparent)]
     Config(#[from] session::ConfigError),
-    /// The interface of the peer is not there, is down, or has no link-local address.
-    #[error("interface {interface} is not there, is down, or has no link-local address")]
+    /// The interface of the peer does not exist, is down, or has no link-local address.
+    #[error("interface {interface} does not exist, is down, or has no link-local address")]
     Interface {
-        /// Its name.
+        /// Name of the interface.
         interface: String,
     },
     /// No router has advertised itself on the interface of an unnumbered peer yet.
     #[error("no router has advertised itself on interface {interface} yet")]
     NoNeighbor {
-        /// Its name.
+        /// Name of the interface.
         interface: String,
     },
-    /// Another peer of the same address has another password. The kernel has one key for an address: connections from there need that of the
-    /// other peer.
-    #[error("peer {other} of the same address has another password, with which connections from there are taken")]
+    /// Another peer with the same address has a different password. The kernel keeps one key for an address, so incoming connections need
+    /// the other peer's password.
+    #[error("peer {other} of the same address has another password, which applies to incoming connections")]
     PasswordConflict {
         /// Name of the other peer.
         other: PeerName,
     },
-    /// The peer is passive and cannot be listened for.
-    #[error("the peer is to connect, and port {port} cannot be listened on: {error}")]
+    /// The peer is passive, and the listening socket cannot be opened.
+    #[error("the session is passive, and port {port} cannot be listened on: {error}")]
     NotListening {
-        /// The port.
+        /// TCP port to listen on.
         port: u16,
-        /// The error; the port is tried again.
+        /// Error of the last attempt, which is repeated.
         error: String,
     },
 }
 
-/// A socket that listens.
+/// Status of a listening socket.
 #[derive(Debug, Clone)]
 pub struct ListenerStatus {
-    /// The device that it is bound to, if any.
+    /// The device that the socket is bound to, if any.
     pub device: Option<String>,
-    /// Its port.
+    /// TCP port.
     pub port: u16,
-    /// Error of the last attempt to open the socket, which is repeated; `None`: the socket is open. Sessions that this node connects for
-    /// are not affected.
+    /// Error of the last attempt to open the socket, which is repeated; `None`: the socket is open. Outgoing connections are not affected.
     pub error: Option<Arc<io::Error>>,
 }
 

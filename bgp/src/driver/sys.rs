@@ -1,4 +1,4 @@
-//! Socket options that no library has: TCP MD5 keys, the lowest TTL that is accepted, and the ICMPv6 filter.
+//! Socket options that socket2 lacks: TCP MD5 keys, the minimum TTL, and the ICMPv6 filter.
 
 use std::io;
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use std::ptr;
 use ipnet::IpNet;
 use socket2::{Domain, SockRef};
 
-/// `TCP_MD5SIG_MAXKEYLEN` of `linux/tcp.h`: octets of a key.
+/// `TCP_MD5SIG_MAXKEYLEN` of `linux/tcp.h`: maximum length of a key in octets.
 pub(super) const LONGEST_KEY: usize = 80;
 
 /// `IPV6_MINHOPCOUNT` of `linux/in6.h`.
@@ -39,12 +39,11 @@ fn set<T>(socket: &impl AsRawFd, level: libc::c_int, option: libc::c_int, value:
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Sets the TCP MD5 key (RFC 2385) for the addresses of `peers` in place of the one before; without a key, segments are not signed any
-/// more. On a listener it is also the key of connections accepted later; those accepted before keep theirs. `socket` may be of IPv6 and
-/// the peers of IPv4.
+/// Sets or replaces the TCP MD5 key (RFC 2385) for the addresses of `peers`; `None` removes the key. On a listener it is also the key of
+/// connections accepted later; those accepted before keep theirs. An IPv6 socket may have IPv4 peers.
 ///
 /// # Errors
-/// `ENOENT` when there is no key to take away, `EINVAL` for one that is too long, `ENOPROTOOPT` from a kernel without.
+/// `ENOENT` when there is no key to remove, `EINVAL` for one that is too long, `ENOPROTOOPT` from a kernel without TCP MD5.
 pub(super) fn set_md5_key<S: AsFd + AsRawFd>(socket: &S, peers: IpNet, key: Option<&[u8]>) -> io::Result<()> {
     let key_octets = key.unwrap_or_default();
     let ipv6 = SockRef::from(socket).domain()? == Domain::IPV6;
@@ -59,9 +58,9 @@ pub(super) fn set_md5_key<S: AsFd + AsRawFd>(socket: &S, peers: IpNet, key: Opti
         interface: 0,
         key: [0; LONGEST_KEY],
     };
-    let place = value.key.get_mut(..key_octets.len()).ok_or_else(|| io::Error::from_raw_os_error(libc::EINVAL))?;
-    place.copy_from_slice(key_octets);
-    // A single address goes without its prefix length, which kernels before 4.13 know, too.
+    let slot = value.key.get_mut(..key_octets.len()).ok_or_else(|| io::Error::from_raw_os_error(libc::EINVAL))?;
+    slot.copy_from_slice(key_octets);
+    // A host address is set without a prefix length, which also works on kernels before 4.13.
     if peers.prefix_len() == peers.max_prefix_len() {
         value.flags = 0;
         value.prefix_length = 0;
@@ -74,8 +73,8 @@ pub(super) fn set_md5_key<S: AsFd + AsRawFd>(socket: &S, peers: IpNet, key: Opti
 fn sockaddr(address: IpAddr) -> [u8; 128] {
     let mut octets = [0; 128];
     let mut put = |at: usize, field: &[u8]| {
-        if let Some(place) = octets.get_mut(at..).and_then(|rest| rest.get_mut(..field.len())) {
-            place.copy_from_slice(field);
+        if let Some(slot) = octets.get_mut(at..).and_then(|rest| rest.get_mut(..field.len())) {
+            slot.copy_from_slice(field);
         }
     };
     let family = |family: libc::c_int| libc::sa_family_t::try_from(family).unwrap_or_default().to_ne_bytes();
@@ -92,18 +91,17 @@ fn sockaddr(address: IpAddr) -> [u8; 128] {
     octets
 }
 
-/// Has the kernel drop IPv4 packets of this connection whose TTL is lower (RFC 5082 section 3); 0: none. The socket may be of either
-/// version of IP.
-pub(super) fn set_lowest_ttl_v4(socket: &impl AsRawFd, ttl: u8) -> io::Result<()> {
+/// Sets the minimum TTL of received IPv4 packets (RFC 5082 section 3); 0 accepts any. The socket may be IPv4 or IPv6.
+pub(super) fn set_min_ttl(socket: &impl AsRawFd, ttl: u8) -> io::Result<()> {
     set(socket, libc::IPPROTO_IP, libc::IP_MINTTL, &libc::c_int::from(ttl))
 }
 
-/// The same for the hop limit of IPv6.
-pub(super) fn set_lowest_hop_limit(socket: &impl AsRawFd, limit: u8) -> io::Result<()> {
+/// Sets the minimum hop limit of received IPv6 packets; 0 accepts any.
+pub(super) fn set_min_hop_count(socket: &impl AsRawFd, limit: u8) -> io::Result<()> {
     set(socket, libc::IPPROTO_IPV6, IPV6_MINHOPCOUNT, &libc::c_int::from(limit))
 }
 
-/// Has `socket` (raw ICMPv6) receive only these types (RFC 3542 section 3.2).
+/// Sets the filter of a raw ICMPv6 socket to pass only these message types (RFC 3542 section 3.2).
 pub(super) fn receive_only(socket: &impl AsRawFd, types: &[u8]) -> io::Result<()> {
     const ICMP6_FILTER: libc::c_int = 1;
     let mut blocked = [u32::MAX; 8];

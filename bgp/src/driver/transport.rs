@@ -1,4 +1,4 @@
-//! The TCP connection to a peer as it is configured.
+//! Configuration of the TCP connection to a peer.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,15 +11,15 @@ use super::sys::LONGEST_KEY;
 /// The port of BGP (RFC 4271 section 8).
 pub const PORT: u16 = 179;
 
-/// The TCP connection to a peer. Any change ends the session, but for another password in place of one, and another source that the
-/// connection has anyway.
+/// Configuration of the TCP connection to a peer. Any change resets the session, except replacing one password by another, and changing the
+/// source to an address that the connection has already.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transport {
-    /// The router.
+    /// Address or interface of the peer.
     pub remote: Remote,
-    /// Port to connect to, default 179; accepted connections come from any.
+    /// Port to connect to, default 179; incoming connections may come from any port.
     pub port: u16,
-    /// Local address of the connection; none: the kernel chooses.
+    /// Local address of the connection; `None`: the kernel chooses.
     pub source: Option<IpAddr>,
     /// Interface, often a VRF device, to which the connection is bound (`SO_BINDTODEVICE`).
     pub device: Option<String>,
@@ -29,14 +29,14 @@ pub struct Transport {
     pub ttl: Ttl,
 }
 
-/// The router at the other end.
+/// How a peer is identified: by address or by interface.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remote {
     /// The router with this address.
     Address(IpAddr),
     /// The router with this link-local address on an interface.
     LinkLocal {
-        /// Its address, of `fe80::/10`.
+        /// Address in `fe80::/10`.
         address: Ipv6Addr,
         /// Name of the interface.
         interface: String,
@@ -51,9 +51,9 @@ pub enum Ttl {
     /// 1: the peer is on the link.
     #[default]
     Adjacent,
-    /// The peer may be so many hops away; 255 for any number.
+    /// Maximum number of hops to the peer; 255 for any number.
     Multihop(u8),
-    /// GTSM (RFC 5082): packets are sent with 255, and those that came over more than so many hops are dropped; 1 to 254.
+    /// GTSM (RFC 5082): packets are sent with TTL 255, and packets that took more than this number of hops are dropped; 1 to 254.
     Security(u8),
 }
 
@@ -61,7 +61,7 @@ pub enum Ttl {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(Arc<[u8]>);
 
-/// A password that cannot be used.
+/// Error for a password that is empty or too long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a TCP MD5 password of {length} octets cannot be used; 1 to {LONGEST_KEY} are possible")]
 pub struct PasswordLengthError {
@@ -76,9 +76,9 @@ impl Transport {
         Self { remote, port: PORT, source: None, device: None, password: None, ttl: Ttl::Adjacent }
     }
 
-    /// Whether a connection from `local` that was made under `self` may serve `next`: all is equal but the password, which can be
-    /// changed on it, and a source that it has anyway.
-    pub(super) fn serves(&self, next: &Self, local: Option<IpAddr>) -> bool {
+    /// Whether a connection from `local` that was opened with `self` can stay under `next`. Only the password, which can be changed in
+    /// place, and the source may differ, and the new source must allow `local`.
+    pub(super) fn is_compatible(&self, next: &Self, local: Option<IpAddr>) -> bool {
         let keys = self.password.is_some() == next.password.is_some();
         let source = self.source == next.source
             || local.is_some_and(|local| next.source.is_none_or(|source| source == local.to_canonical()));
@@ -90,7 +90,7 @@ impl Transport {
 // === impl Remote ===
 
 impl Remote {
-    /// Name of its interface, if it has one.
+    /// Name of the interface of a link-local or unnumbered peer.
     pub fn interface(&self) -> Option<&str> {
         match self {
             Self::Address(_) => None,
@@ -122,7 +122,7 @@ impl Ttl {
     }
 
     /// The lowest TTL of packets that are accepted; 0: any.
-    pub(super) const fn lowest(self) -> u8 {
+    pub(super) const fn minimum(self) -> u8 {
         match self {
             Self::Adjacent | Self::Multihop(_) => 0,
             // RFC 5082 section 3: a neighbour one hop away sends 255, and it arrives as 255.
@@ -137,7 +137,7 @@ impl Password {
     /// The key with these octets.
     ///
     /// # Errors
-    /// When there are none, or more than the 80 that the kernel accepts.
+    /// The key is empty, or longer than the 80 octets that the kernel accepts.
     pub fn new(key: &[u8]) -> Result<Self, PasswordLengthError> {
         if key.is_empty() || key.len() > LONGEST_KEY {
             return Err(PasswordLengthError { length: key.len() });
@@ -156,7 +156,7 @@ impl fmt::Debug for Password {
     }
 }
 
-/// The prefix that has only this address.
+/// The host prefix (/32 or /128) of an address.
 pub(super) fn host(address: IpAddr) -> IpNet {
     IpNet::from(address)
 }
@@ -167,9 +167,9 @@ mod tests {
 
     #[test]
     fn gtsm_accepts_only_packets_that_came_over_as_many_hops() {
-        assert_eq!(Ttl::Security(1).lowest(), 255);
-        assert_eq!(Ttl::Security(2).lowest(), 254);
-        assert_eq!(Ttl::Security(254).lowest(), 2);
+        assert_eq!(Ttl::Security(1).minimum(), 255);
+        assert_eq!(Ttl::Security(2).minimum(), 254);
+        assert_eq!(Ttl::Security(254).minimum(), 2);
         assert_eq!((Ttl::Security(1).sent(), Ttl::Adjacent.sent(), Ttl::Multihop(9).sent()), (255, 1, 9));
     }
 
@@ -187,9 +187,9 @@ mod tests {
         let address = Remote::Address("192.0.2.1".parse().unwrap());
         let key = |text: &str| Some(Password::new(text.as_bytes()).unwrap());
         let old = Transport { password: key("old"), ..Transport::new(address) };
-        assert!(old.serves(&Transport { password: key("new"), ..old.clone() }, None));
-        assert!(!old.serves(&Transport { password: None, ..old.clone() }, None));
-        assert!(!old.serves(&Transport { port: 1179, ..old.clone() }, None));
+        assert!(old.is_compatible(&Transport { password: key("new"), ..old.clone() }, None));
+        assert!(!old.is_compatible(&Transport { password: None, ..old.clone() }, None));
+        assert!(!old.is_compatible(&Transport { port: 1179, ..old.clone() }, None));
     }
 
     #[test]
@@ -200,9 +200,9 @@ mod tests {
         };
         let local = Some("::ffff:198.51.100.7".parse().unwrap());
         let (seven, eight) = (from(Some("198.51.100.7")), from(Some("198.51.100.8")));
-        assert!(from(None).serves(&seven, local) && seven.serves(&from(None), local));
-        assert!(eight.serves(&seven, local), "the router connected to that address");
-        assert!(!seven.serves(&eight, local) && !from(None).serves(&eight, local));
-        assert!(!from(None).serves(&seven, None), "an attempt from elsewhere is begun anew");
+        assert!(from(None).is_compatible(&seven, local) && seven.is_compatible(&from(None), local));
+        assert!(eight.is_compatible(&seven, local), "the router connected to that address");
+        assert!(!seven.is_compatible(&eight, local) && !from(None).is_compatible(&eight, local));
+        assert!(!from(None).is_compatible(&seven, None), "an attempt from another source is restarted");
     }
 }

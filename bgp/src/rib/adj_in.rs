@@ -10,12 +10,13 @@ use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use super::import::{self, ImportRejection};
-use super::{Import, Interfaces, Local, Policy, PrefixCount, Retention, Session, Summary};
+use super::{Import, Interfaces, LocalRouter, Policy, PrefixCount, Retention, Session, Summary};
 use crate::policy::Subject;
 use crate::wire::{Attributes, Community, Family, NextHop, Nlri, PerFamily, Update};
 
-/// Prefixes of a family that are counted at most while the import is closed, or as many as it takes to notice that a limit is exceeded.
-const COUNTED: usize = 10_000;
+/// Maximum number of prefixes of a family that are counted while the import is closed ([`Import::Nothing`]). A higher prefix limit raises
+/// it.
+const MAX_COUNTED: usize = 10_000;
 
 /// Time for which stale routes wait for End-of-RIB after the peer has come back, or for EoRR after BoRR: six minutes, as in FRR. RFC 4724
 /// section 4.2 and RFC 7313 section 4 ask for such a bound.
@@ -24,13 +25,13 @@ const STALE_LIMIT: Duration = Duration::from_secs(360);
 /// A prefix and a path identifier.
 type Key = (IpNet, u32);
 
-/// More prefixes than the configuration allows: the session is to be closed with Cease 6/1 (RFC 4486 section 4).
+/// More prefixes than the configuration allows: the session must be closed with Cease 6/1 (RFC 4486 section 4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("more than the {max} prefixes allowed for {family}")]
 pub struct TooManyPrefixes {
-    /// The family.
+    /// Address family of the limit.
     pub family: Family,
-    /// The limit.
+    /// Maximum number of prefixes.
     pub max: u32,
 }
 
@@ -41,24 +42,24 @@ pub struct ReceivedRoute {
     pub prefix: IpNet,
     /// Path identifier, 0 without ADD-PATH.
     pub path_id: u32,
-    /// The attributes as received, but for LOCAL_PREF where GRACEFUL_SHUTDOWN or the default set it.
+    /// The attributes as received, except LOCAL_PREF where GRACEFUL_SHUTDOWN or the default set it.
     pub attributes: Arc<Attributes>,
-    /// Reason why the route is excluded from the selection of the best path; `None`: it takes part.
+    /// Reason why the route is excluded from the selection of the best path; `None`: the route is a candidate.
     pub rejected: Option<ImportRejection>,
     /// Received in an earlier session.
     pub stale: bool,
     /// The best path of its prefix (Loc-RIB).
     pub best: bool,
     /// The step of the selection at which the route lost to the best path, such as "LOCAL_PREF". Only
-    /// [`Rib::received_to`](super::Rib::received_to) works it out.
+    /// [`Rib::received_to`](super::Rib::received_to) computes it.
     pub lost_by: Option<&'static str>,
 }
 
-/// The routes of a peer.
+/// Adj-RIB-In of one peer.
 #[derive(Debug, Default)]
 pub(super) struct AdjRibIn {
     pub(super) policy: Policy,
-    /// The present session, or the last one while its routes are kept.
+    /// The current session, or the last one while its routes are kept.
     pub(super) session: Option<Arc<Session>>,
     pub(super) up: bool,
     /// The paths to each prefix, in the order of their identifiers.
@@ -69,7 +70,7 @@ pub(super) struct AdjRibIn {
     stale_timers: PerFamily<StaleTimer>,
     /// The highest threshold that has been reported.
     thresholds: PerFamily<Threshold>,
-    /// Families whose first table is complete: the peer has sent End-of-RIB in this session.
+    /// Families whose initial update is complete: the peer has sent End-of-RIB in this session.
     complete: PerFamily<bool>,
 }
 
@@ -96,10 +97,10 @@ struct PathCounts {
 /// Timer after which the stale routes of a family are removed.
 #[derive(Debug, Clone, Copy, Default)]
 enum StaleTimer {
-    /// There are none.
+    /// There are no stale routes.
     #[default]
     Stopped,
-    /// The peer restarts (RFC 4724). The oldest routes are stale `since` then.
+    /// The peer restarts (RFC 4724). `since` is the time at which the oldest routes became stale.
     Restart { since: Instant, until: Instant, long_lived: Duration },
     /// The peer has not come back within its restart time (RFC 9494).
     LongLived { until: Instant },
@@ -113,11 +114,11 @@ enum Threshold {
     #[default]
     None,
     Warning,
-    /// There are more than the limit, which closes no session.
+    /// The limit is exceeded, and is configured only to warn.
     Limit,
 }
 
-/// Attributes of received routes, equal ones kept once. Looked through when it has grown to twice what was in use.
+/// Interned attributes of received routes. Unused entries are removed when the cache has doubled since the last sweep.
 #[derive(Debug, Default)]
 pub(super) struct AttributeCache {
     known: HashSet<Arc<Attributes>, foldhash::fast::RandomState>,
@@ -154,16 +155,16 @@ impl AdjRibIn {
             return PrefixCount { number: self.counts.get(family).all, more: false };
         }
         let number = self.counted.get(family).len();
-        PrefixCount { number, more: number >= self.counted_at_most(family) }
+        PrefixCount { number, more: number >= self.max_counted(family) }
     }
 
     /// Applies an UPDATE: withdrawals, then announcements. Adds the prefixes whose paths changed to `changed`. Returns the families whose
-    /// number of prefixes has just reached the warning or, where more do not close the session, exceeded the limit.
+    /// number of prefixes has just reached the warning or, if the limit only warns, exceeded it.
     pub(super) fn receive(
         &mut self,
         update: &Update<'_>,
         cache: &mut AttributeCache,
-        local: &Local,
+        local: &LocalRouter,
         changed: &mut Vec<IpNet>,
     ) -> Result<PerFamily<bool>, TooManyPrefixes> {
         let import = self.policy.import.clone();
@@ -196,16 +197,16 @@ impl AdjRibIn {
     /// Counts a prefix; its route is not kept.
     fn count(&mut self, key: Key) {
         let family = Family::of(&key.0);
-        let most = self.counted_at_most(family);
+        let max = self.max_counted(family);
         let counted = self.counted.get_mut(family);
-        if counted.len() < most {
+        if counted.len() < max {
             counted.insert(key);
         }
     }
 
-    fn counted_at_most(&self, family: Family) -> usize {
+    fn max_counted(&self, family: Family) -> usize {
         let limit = self.policy.limits.get(family).map_or(0, |limit| usize::try_from(limit.max).unwrap_or(usize::MAX));
-        COUNTED.max(limit.saturating_add(1))
+        MAX_COUNTED.max(limit.saturating_add(1))
     }
 
     /// Compares the number of prefixes with the limit. Returns whether a higher threshold is reached than at the last call. Stale routes do
@@ -227,9 +228,9 @@ impl AdjRibIn {
         Ok(reached > std::mem::replace(self.thresholds.get_mut(family), reached))
     }
 
-    /// Changes the policy, which may open or close the import, or accept other prefixes. Returns the prefixes whose paths are gone, or count
-    /// again or no more.
-    pub(super) fn set_policy(&mut self, policy: Policy, cache: &mut AttributeCache, local: &Local) -> Vec<IpNet> {
+    /// Changes the policy, which may open or close the import, or accept other prefixes. Returns the prefixes whose paths were removed,
+    /// accepted or rejected by the change.
+    pub(super) fn set_policy(&mut self, policy: Policy, cache: &mut AttributeCache, local: &LocalRouter) -> Vec<IpNet> {
         let before = std::mem::replace(&mut self.policy, policy).import;
         if before == self.policy.import {
             return Vec::new();
@@ -249,8 +250,8 @@ impl AdjRibIn {
         Family::ALL.map(|family| self.remove_all(family)).concat()
     }
 
-    /// Applies the import policy again to the paths that are there. Returns the prefixes for which that made a difference.
-    pub(super) fn filter_again(&mut self, cache: &mut AttributeCache, local: &Local) -> Vec<IpNet> {
+    /// Applies the import policy again to all stored paths. Returns the prefixes whose paths changed.
+    pub(super) fn filter_again(&mut self, cache: &mut AttributeCache, local: &LocalRouter) -> Vec<IpNet> {
         let Some(session) = self.session.clone() else { return Vec::new() };
         let import = self.policy.import.clone();
         let mut filter = |prefix: &IpNet, mut path: Path| {
@@ -263,7 +264,7 @@ impl AdjRibIn {
     /// Begins a session. Returns the prefixes of stale paths that are gone.
     pub(super) fn established(&mut self, now: Instant, session: Arc<Session>) -> Vec<IpNet> {
         // The session may replace one whose end was not reported.
-        let mut gone = if self.up { self.down(now, PerFamily::default()) } else { Vec::new() };
+        let mut removed = if self.up { self.down(now, PerFamily::default()) } else { Vec::new() };
         for family in Family::ALL {
             if *session.keeps_stale.get(family) && *session.parameters.families.get(family) {
                 let timer = self.stale_timers.get_mut(family);
@@ -272,26 +273,26 @@ impl AdjRibIn {
                     *timer = StaleTimer::Restart { since, until, long_lived: Duration::ZERO };
                 }
             } else {
-                gone.extend(self.sweep(family));
+                removed.extend(self.sweep(family));
             }
         }
         self.session = Some(session);
         self.up = true;
         self.complete = PerFamily::default();
         self.thresholds = PerFamily::default();
-        gone
+        removed
     }
 
-    /// Takes note of End-of-RIB.
+    /// Records that End-of-RIB was received.
     pub(super) fn end_of_rib(&mut self, family: Family) {
         *self.complete.get_mut(family) = true;
     }
 
-    /// Whether the first table of the session is complete.
+    /// Whether the peer has sent End-of-RIB for every negotiated family.
     pub(super) fn is_complete(&self) -> bool {
-        let carried = self.session.as_ref().filter(|_| self.up).map(|session| session.parameters.families);
-        carried.is_some_and(|carried| {
-            Family::ALL.iter().all(|family| !carried.get(*family) || *self.complete.get(*family))
+        let negotiated = self.session.as_ref().filter(|_| self.up).map(|session| session.parameters.families);
+        negotiated.is_some_and(|negotiated| {
+            Family::ALL.iter().all(|family| !negotiated.get(*family) || *self.complete.get(*family))
         })
     }
 
@@ -300,21 +301,20 @@ impl AdjRibIn {
         self.up = false;
         let n_bit = self.session.as_ref().is_some_and(|session| session.notification_restart);
         self.counted = PerFamily::default();
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         for family in Family::ALL {
             let (restart_time, mut long_lived) = match *retention.get(family) {
                 Retention::Drop => (Duration::ZERO, Duration::ZERO),
                 Retention::Stale { restart_time, long_lived } => (restart_time, long_lived),
             };
             if restart_time.is_zero() && long_lived.is_zero() {
-                gone.extend(self.remove_all(family));
+                removed.extend(self.remove_all(family));
                 *self.stale_timers.get_mut(family) = StaleTimer::Stopped;
                 continue;
             }
             let mut since = now;
             match *self.stale_timers.get(family) {
-                // RFC 9494 section 4.2: the time runs on until End-of-RIB; a session in between that did not come so far does not prolong
-                // it.
+                // RFC 9494 section 4.2: the timer keeps running until End-of-RIB; a session that ends before End-of-RIB does not extend it.
                 StaleTimer::LongLived { until } => {
                     let left = until.saturating_duration_since(now);
                     long_lived = long_lived.min(left.saturating_sub(restart_time));
@@ -324,8 +324,8 @@ impl AdjRibIn {
                     since = first;
                 }
                 // RFC 4724 section 4.2: stale routes do not survive another restart.
-                StaleTimer::Restart { .. } => gone.extend(self.sweep(family)),
-                // Routes that a refresh had not come to yet are as good as the rest.
+                StaleTimer::Restart { .. } => removed.extend(self.sweep(family)),
+                // Routes that an unfinished refresh has not repeated yet are retained like the others.
                 StaleTimer::Stopped | StaleTimer::Refresh { .. } => {}
             }
             self.mark_stale(family);
@@ -335,11 +335,11 @@ impl AdjRibIn {
                 StaleTimer::Restart { since, until: now.checked_add(restart_time).unwrap_or(now), long_lived }
             };
         }
-        gone.extend(self.handle_deadline(now).into_iter().flat_map(|(_, gone)| gone));
-        gone
+        removed.extend(self.handle_deadline(now).into_iter().flat_map(|(_, removed)| removed));
+        removed
     }
 
-    /// The peer begins to advertise all routes of a family again: those that are there are stale.
+    /// Handles BoRR (RFC 7313): marks all routes of the family as stale.
     pub(super) fn refresh_begins(&mut self, now: Instant, family: Family) {
         if self.counts.get(family).all > 0 {
             self.mark_stale(family);
@@ -380,7 +380,7 @@ impl AdjRibIn {
         self.change_all(family, |_, path| Some(Path { stale: true, ..path }));
     }
 
-    /// RFC 9494 section 4.2: stale routes get the community LLGR_STALE; those with NO_LLGR go.
+    /// RFC 9494 section 4.2: stale routes get the community LLGR_STALE; routes with NO_LLGR are removed.
     fn mark_long_lived(&mut self, family: Family) -> Vec<IpNet> {
         self.change_all(family, |_, mut path| {
             if !path.stale {
@@ -410,8 +410,8 @@ impl AdjRibIn {
     /// Removes all paths of a family. Returns the prefix of each.
     fn remove_all(&mut self, family: Family) -> Vec<IpNet> {
         *self.counts.get_mut(family) = PathCounts::default();
-        let gone = std::mem::take(self.paths.get_mut(family));
-        gone.iter().flat_map(|(prefix, paths)| std::iter::repeat_n(prefix, paths.len())).collect()
+        let removed = std::mem::take(self.paths.get_mut(family));
+        removed.iter().flat_map(|(prefix, paths)| std::iter::repeat_n(prefix, paths.len())).collect()
     }
 
     /// Replaces or removes each path of a family. Returns the prefix of each that changed.
@@ -436,12 +436,12 @@ impl AdjRibIn {
         let (table, counts) = (self.paths.get_mut(family), self.counts.get_mut(family));
         let mut paths = table.get(&prefix).cloned().unwrap_or_default();
         let found = paths.binary_search_by_key(&id, |path| path.id);
-        if let Ok(place) = found {
-            counts.subtract(&paths.remove(place));
+        if let Ok(index) = found {
+            counts.subtract(&paths.remove(index));
         }
-        if let (Some(path), Ok(place) | Err(place)) = (path, found) {
+        if let (Some(path), Ok(index) | Err(index)) = (path, found) {
             counts.add(&path);
-            paths.insert(place, path);
+            paths.insert(index, path);
         }
         table.set(prefix, (!paths.is_empty()).then_some(paths));
         found.is_ok()
@@ -451,13 +451,14 @@ impl AdjRibIn {
 // === impl Path ===
 
 impl Path {
-    /// Applies the import policy to the path as it was received. What the session rejects stays rejected.
+    /// Applies the import policy to the path as it was received. A path that failed a check of the session (a loop, for example) stays
+    /// rejected.
     fn filter(
         &mut self,
         import: &Import,
         prefix: &IpNet,
         session: &Session,
-        local: &Local,
+        local: &LocalRouter,
         cache: &mut AttributeCache,
     ) {
         if self.rejected.is_some_and(|rejected| rejected != ImportRejection::Policy) {
@@ -488,13 +489,13 @@ impl Path {
     }
 }
 
-/// Name of the interface behind which a next hop is, if that is known.
+/// Name of the interface that leads to a next hop, if known.
 pub(super) fn interface_to<'a>(next_hop: &NextHop, interfaces: &'a Interfaces) -> Option<&'a str> {
     let address = match next_hop {
         NextHop::Address(address) => *address,
         NextHop::LinkLocal { global, .. } => (*global).into(),
     };
-    // Of the networks that contain an address the longest is the last.
+    // In the map's order the longest match is the last one.
     interfaces.iter().rfind(|(network, _)| network.contains(&address)).map(|(_, name)| &**name)
 }
 

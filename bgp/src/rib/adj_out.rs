@@ -8,11 +8,11 @@ use ipnet::IpNet;
 
 use super::delta::Delta;
 use super::export::Export;
-use super::transition::{Kind, Sent, Transition};
+use super::transition::{Kind, SentCounts, Transition};
 use super::{PeerId, Route, RouteSet, Session, Summary};
 use crate::wire::{Attributes, Family, PerFamily};
 
-/// A route that a peer has been sent.
+/// A route that was advertised to a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdvertisedRoute {
     /// The prefix.
@@ -26,38 +26,38 @@ pub struct AdvertisedRoute {
 /// The routes that are advertised to each peer.
 #[derive(Debug, Default)]
 pub(super) struct AdjRibsOut {
-    /// The set of each peer whose session has just come up: the same one, so that they begin together.
+    /// The empty set, shared by all peers whose session has just come up, so that they join the same transition.
     empty: Arc<RouteSet>,
     peers: BTreeMap<PeerId, AdjRibOut>,
     groups: BTreeMap<u64, UpdateGroup>,
-    /// Sets in use, so that equal ones are kept once.
+    /// Interned route sets.
     sets: Vec<Weak<RouteSet>>,
-    /// The last number of a group or a transition.
-    last_number: u64,
+    /// The last ID given to a group or a transition.
+    last_id: u64,
 }
 
 /// The routes that are advertised to one peer.
 #[derive(Debug, Default)]
 struct AdjRibOut {
-    /// The routes as the owner gave them.
+    /// The routes from [`Rib::set_routes`](super::Rib::set_routes).
     routes: Arc<RouteSet>,
-    /// Advertise them with GRACEFUL_SHUTDOWN.
+    /// Whether to advertise the routes with GRACEFUL_SHUTDOWN.
     graceful_shutdown: bool,
-    /// The routes to advertise, which follow from these two.
+    /// The routes to advertise: `routes` with `graceful_shutdown` applied.
     desired: Arc<RouteSet>,
-    /// The update group; none while the session is down. All below is of the session.
+    /// The update group; `None` while the session is down. The fields below are state of the session.
     group: Option<u64>,
-    /// The routes that the peer has been sent; during a transition, those before it.
+    /// The routes that were advertised to the peer; during a transition, its base set.
     advertised: Arc<RouteSet>,
-    /// The transition that the peer goes through.
+    /// The peer's transition in progress.
     transition: Option<u64>,
-    /// Families whose End-of-RIB is due: the first table is not complete.
+    /// Families whose End-of-RIB is due: the initial update is not complete.
     end_of_rib: PerFamily<bool>,
-    /// Families that the peer asked for again.
+    /// Families with a pending ROUTE-REFRESH request.
     refresh: PerFamily<bool>,
-    /// Prefixes whose own route the peer has received or lost. Only where learned routes are passed on.
+    /// Prefixes whose local route was advertised or withdrawn. Tracked only if learned routes are re-advertised to the peer.
     changed: Vec<IpNet>,
-    sent: Sent,
+    sent: SentCounts,
 }
 
 /// Peers whose sessions advertise routes in the same way.
@@ -98,43 +98,43 @@ impl AdjRibsOut {
         }
     }
 
-    /// Begins a session; `passes_on`: learned routes follow the own ones.
-    pub(super) fn established(&mut self, peer: PeerId, session: &Session, passes_on: bool) {
+    /// Begins a session; `readvertises`: learned routes are advertised after the local ones.
+    pub(super) fn established(&mut self, peer: PeerId, session: &Session, readvertises: bool) {
         self.down(peer);
         let Some(adj_out) = self.peers.get_mut(&peer) else { return };
-        let export = Export::new(session, passes_on);
+        let export = Export::new(session, readvertises);
         adj_out.advertised = Arc::clone(&self.empty);
         adj_out.end_of_rib = export.parameters.families;
         self.join_group(peer, export);
     }
 
-    /// Has learned routes follow the own ones in a session that is up. Returns the families whose End-of-RIB, and those whose refresh, is not
-    /// complete.
-    pub(super) fn pass_on(&mut self, peer: PeerId) -> [PerFamily<bool>; 2] {
+    /// Enables the re-advertisement of learned routes in an established session. Returns the families with a pending End-of-RIB, and those
+    /// with a pending refresh.
+    pub(super) fn enable_readvertisement(&mut self, peer: PeerId) -> [PerFamily<bool>; 2] {
         let Some(export) = self.leave_group(peer) else { return <_>::default() };
         self.join_group(peer, export.with_learned_routes());
         self.peers.get(&peer).map(|adj_out| [adj_out.end_of_rib, adj_out.refresh]).unwrap_or_default()
     }
 
-    /// Advertises the next hops of `session`, which has other local addresses than before, in place of those that the peer was sent.
+    /// Replaces the advertised next hops after the local addresses of `session` have changed.
     pub(super) fn set_next_hops(&mut self, peer: PeerId, session: &Session) {
         let group = self.peers.get(&peer).and_then(|adj_out| self.groups.get(&adj_out.group?));
-        let Some(passes_on) = group.map(|group| group.export.passes_on) else { return };
-        let export = Export::new(session, passes_on);
+        let Some(readvertises) = group.map(|group| group.export.readvertises) else { return };
+        let export = Export::new(session, readvertises);
         if group.is_some_and(|group| group.export == export) {
             return;
         }
         let Some(old) = self.leave_group(peer) else { return };
         let Some(advertised) = self.peers.get(&peer).map(|adj_out| Arc::clone(&adj_out.advertised)) else { return };
-        let advertised = self.intern(Arc::new(old.name_next_hops(&advertised, &export)));
+        let advertised = self.intern(Arc::new(old.pin_next_hops(&advertised, &export)));
         if let Some(adj_out) = self.peers.get_mut(&peer) {
             adj_out.advertised = advertised;
         }
         self.join_group(peer, export);
     }
 
-    /// Takes a peer out of its update group in the middle of a session. A refresh under way begins again. Returns the export parameters of the
-    /// group; `None`: the session is down.
+    /// Takes a peer out of its update group in the middle of a session. A refresh in progress restarts. Returns the export parameters of
+    /// the group; `None`: the session is down.
     fn leave_group(&mut self, peer: PeerId) -> Option<Export> {
         self.interrupt(peer);
         let adj_out = self.peers.get_mut(&peer)?;
@@ -157,8 +157,8 @@ impl AdjRibsOut {
     fn join_group(&mut self, peer: PeerId, export: Export) {
         let known = self.groups.iter().find(|(_, group)| group.export == export).map(|(number, _)| *number);
         let number = known.unwrap_or_else(|| {
-            self.last_number = self.last_number.wrapping_add(1);
-            self.last_number
+            self.last_id = self.last_id.wrapping_add(1);
+            self.last_id
         });
         if let Some(adj_out) = self.peers.get_mut(&peer) {
             adj_out.group = Some(number);
@@ -197,7 +197,7 @@ impl AdjRibsOut {
         }
     }
 
-    /// Whether a peer is sent an own route to a prefix.
+    /// Whether a local route to a prefix is advertised to a peer.
     pub(super) fn advertises(&self, peer: PeerId, prefix: &IpNet) -> bool {
         self.peers.get(&peer).is_some_and(|adj_out| {
             let group = adj_out.group.and_then(|number| self.groups.get(&number));
@@ -210,7 +210,7 @@ impl AdjRibsOut {
         self.peers.get(&peer).is_some_and(|adj_out| adj_out.transition.is_some() || adj_out.next().is_some())
     }
 
-    /// Takes the prefixes whose own route a peer has received or lost, if learned routes are passed on to it.
+    /// Takes the prefixes whose local route was advertised or withdrawn, if learned routes are re-advertised to the peer.
     pub(super) fn take_changed(&mut self, peer: PeerId) -> Vec<IpNet> {
         self.peers.get_mut(&peer).map(|adj_out| std::mem::take(&mut adj_out.changed)).unwrap_or_default()
     }
@@ -242,19 +242,19 @@ impl AdjRibsOut {
         summary.updates_sent = adj_out.sent.updates;
         summary.pending = self.pending(peer);
         let Some(group) = adj_out.group.and_then(|number| self.groups.get(&number)) else { return };
-        // The routes of both families are in one list. Which prefixes have one matters only where some cannot be advertised.
+        // The routes of both families are in one list. The prefixes are scanned only if some route cannot be advertised.
         summary.unsent = PerFamily::from_fn(|family| {
             let rejected = |route: &Arc<Route>| group.export.check(route, family).err();
             if desired.count(family) == 0 || desired.routes().iter().all(|route| rejected(route).is_none()) {
                 return None;
             }
             (0..desired.count(family))
-                .filter_map(|place| desired.at(family, place).and_then(|(_, number)| desired.route(number)))
+                .filter_map(|index| desired.at(family, index).and_then(|(_, number)| desired.route(number)))
                 .find_map(rejected)
         });
     }
 
-    /// The routes that a peer has been sent, by prefix.
+    /// The routes that were advertised to a peer, by prefix.
     pub(super) fn advertised(&self, peer: PeerId) -> Vec<AdvertisedRoute> {
         let Some(adj_out) = self.peers.get(&peer) else { return Vec::new() };
         let Some(group) = adj_out.group.and_then(|number| self.groups.get(&number)) else { return Vec::new() };
@@ -279,7 +279,7 @@ impl AdjRibsOut {
         routes
     }
 
-    /// The transition that a peer goes through. Begins the next one where it is between two.
+    /// The peer's transition in progress. If there is none, begins the next one that is due.
     fn transition(&mut self, peer: PeerId) -> Option<u64> {
         let adj_out = self.peers.get(&peer)?;
         if adj_out.transition.is_some() {
@@ -297,10 +297,10 @@ impl AdjRibsOut {
             return Some(number);
         }
         let transition = Transition::new(Arc::clone(&base), Arc::clone(&next), kind, &group.export);
-        self.last_number = self.last_number.wrapping_add(1);
-        let number = self.last_number;
+        self.last_id = self.last_id.wrapping_add(1);
+        let number = self.last_id;
         group.transitions.insert(number, transition);
-        // Members with the same sets go the same way, so that it is encoded once.
+        // Members with the same sets join the same transition, so that it is encoded once.
         let members = group.members.clone();
         for member in members {
             let Some(other) = self.peers.get(&member) else { continue };
@@ -326,7 +326,7 @@ impl AdjRibsOut {
         }
     }
 
-    /// Works out which routes to advertise to a peer, after they or graceful shutdown changed.
+    /// Recomputes the desired routes of a peer after its routes or graceful shutdown changed.
     fn update_desired(&mut self, peer: PeerId) {
         let Some(adj_out) = self.peers.get(&peer) else { return };
         let desired = if adj_out.graceful_shutdown {
@@ -343,10 +343,10 @@ impl AdjRibsOut {
         self.interrupt(peer);
     }
 
-    /// Ends a peer's transition where it is: it leads elsewhere now.
+    /// Ends a peer's transition at its current position, because its target is out of date.
     fn interrupt(&mut self, peer: PeerId) {
         let Some(adj_out) = self.peers.get_mut(&peer) else { return };
-        // A refresh goes on to its end even so: the peer may have dropped every route that does not come again.
+        // A refresh always runs to its end: the peer may drop every route that the refresh does not repeat.
         let Some(group) = adj_out.group.and_then(|number| self.groups.get_mut(&number)) else { return };
         let Some(transition) = adj_out.transition.and_then(|number| group.transitions.get_mut(&number)) else { return };
         if matches!(transition.kind, Kind::Refresh(_)) {
@@ -362,14 +362,14 @@ impl AdjRibsOut {
         group.leave(peer, adj_out.transition.take());
     }
 
-    /// Numbers of groups, of sets in use, and of transitions under way.
+    /// Numbers of groups, of sets in use, and of transitions in progress.
     #[cfg(test)]
     pub(super) fn usage(&self) -> (usize, usize, usize) {
         let sets = self.sets.iter().filter(|set| set.strong_count() > 0).count();
         (self.groups.len(), sets, self.groups.values().map(|group| group.transitions.len()).sum())
     }
 
-    /// The set in use that is equal to this one, or this one from now on.
+    /// Returns the interned set that equals `routes`, and interns `routes` if there is none.
     fn intern(&mut self, routes: Arc<RouteSet>) -> Arc<RouteSet> {
         if routes.is_empty() {
             return Arc::clone(&self.empty);
@@ -387,14 +387,14 @@ impl AdjRibsOut {
 
 impl AdjRibOut {
     fn set_advertised(&mut self, routes: Arc<RouteSet>, export: &Export) {
-        if export.passes_on {
+        if export.readvertises {
             let delta = Delta::between(&self.advertised, &routes, export);
             self.changed.extend(delta.prefixes(&self.advertised, &routes));
         }
         self.advertised = routes;
     }
 
-    /// The next transition of a peer that goes through none: changes before a refresh.
+    /// Kind of the next transition that is due. Changes take precedence over a refresh.
     fn next(&self) -> Option<Kind> {
         self.group?;
         if !Arc::ptr_eq(&self.advertised, &self.desired) || self.end_of_rib != PerFamily::default() {

@@ -1,6 +1,6 @@
 //! The best of several paths to a prefix (RFC 4271 section 9.1.2, with RFC 4456 section 9 and RFC 9494 section 4.3).
 //!
-//! Paths drop out step by step until one is left. Comparing pairs would not do: MULTI_EXIT_DISC makes pairs intransitive, and the best
+//! Each step eliminates paths until one is left. Pairwise comparison would not work: MULTI_EXIT_DISC makes it intransitive, and the best
 //! path must not depend on the order of arrival.
 
 use std::cmp::Reverse;
@@ -24,19 +24,19 @@ pub(super) struct Candidate<'a> {
 /// A step of the selection: its name, and a function that keeps the paths that are best by it.
 type Step = (&'static str, fn(&mut Vec<Candidate<'_>>));
 
-/// The steps up to e) of RFC 4271 section 9.1.2.2. That one, the interior cost, is skipped: this speaker has no interior routing.
+/// The steps up to e) of RFC 4271 section 9.1.2.2. Step e), the interior cost, is skipped: this speaker has no interior routing.
 const PREFERENCES: [Step; 7] = [
     // Deviation: section 9.1.2 excludes unresolvable routes. Here they are the last choice, as in BIRD (`bgp_rte_better`), so that a route
-    // reflector whose address goes for a moment withdraws nothing from its clients.
-    ("unresolvable next hop", |paths| keep_least(paths, |path| !path.resolvable)),
+    // reflector that briefly loses its address withdraws nothing from its clients.
+    ("unresolvable next hop", |paths| keep_lowest(paths, |path| !path.resolvable)),
     // RFC 9494 section 4.3.
-    ("LLGR_STALE", |paths| keep_least(paths, |path| path.attributes.communities.contains(&Community::LLGR_STALE))),
+    ("LLGR_STALE", |paths| keep_lowest(paths, |path| path.attributes.communities.contains(&Community::LLGR_STALE))),
     // Section 9.1.1: the degree of preference.
-    ("LOCAL_PREF", |paths| keep_least(paths, |path| Reverse(path.attributes.local_pref.unwrap_or(Route::LOCAL_PREF)))),
-    ("AS_PATH length", |paths| keep_least(paths, |path| path.attributes.as_path.hops())),
-    ("ORIGIN", |paths| keep_least(paths, |path| path.attributes.origin)),
-    ("MED", keep_least_med),
-    ("eBGP over iBGP", |paths| keep_least(paths, |path| !path.session.parameters.external)),
+    ("LOCAL_PREF", |paths| keep_lowest(paths, |path| Reverse(path.attributes.local_pref.unwrap_or(Route::LOCAL_PREF)))),
+    ("AS_PATH length", |paths| keep_lowest(paths, |path| path.attributes.as_path.hops())),
+    ("ORIGIN", |paths| keep_lowest(paths, |path| path.attributes.origin)),
+    ("MED", keep_lowest_med),
+    ("eBGP over iBGP", |paths| keep_lowest(paths, |path| !path.session.parameters.external)),
 ];
 
 /// The best path, and the others that are as good by all [`PREFERENCES`] (multipath).
@@ -45,18 +45,18 @@ pub(super) fn select(mut candidates: Vec<Candidate<'_>>) -> Option<(Candidate<'_
         step(&mut candidates);
     }
     let mut multipath = if candidates.len() > 1 { candidates.clone() } else { Vec::new() };
-    keep_least(&mut candidates, Candidate::router_id);
+    keep_lowest(&mut candidates, Candidate::router_id);
     // RFC 4456 section 9: between f) and g).
-    keep_least(&mut candidates, |path| path.attributes.cluster_list.len());
-    keep_least(&mut candidates, Candidate::address);
+    keep_lowest(&mut candidates, |path| path.attributes.cluster_list.len());
+    keep_lowest(&mut candidates, Candidate::address);
     // Several paths of one peer (RFC 7911), which the RFC leaves open.
-    keep_least(&mut candidates, |path| (path.path_id, path.peer));
+    keep_lowest(&mut candidates, |path| (path.path_id, path.peer));
     let best = candidates.first().copied()?;
     multipath.retain(|path| (path.peer, path.path_id) != (best.peer, best.path_id));
     Some((best, multipath))
 }
 
-/// Name of the step at which a candidate drops out; `None`: it carries traffic.
+/// Name of the step that eliminates a candidate; `None`: it is the best path or a multipath.
 pub(super) fn lost_by(mut candidates: Vec<Candidate<'_>>, peer: PeerId, path_id: u32) -> Option<&'static str> {
     PREFERENCES.into_iter().find_map(|(name, step)| {
         step(&mut candidates);
@@ -64,16 +64,16 @@ pub(super) fn lost_by(mut candidates: Vec<Candidate<'_>>, peer: PeerId, path_id:
     })
 }
 
-fn keep_least<'a, K: Ord>(candidates: &mut Vec<Candidate<'a>>, key: impl Fn(&Candidate<'a>) -> K) {
+fn keep_lowest<'a, K: Ord>(candidates: &mut Vec<Candidate<'a>>, key: impl Fn(&Candidate<'a>) -> K) {
     if candidates.len() > 1
-        && let Some(least) = candidates.iter().map(&key).min()
+        && let Some(lowest) = candidates.iter().map(&key).min()
     {
-        candidates.retain(|candidate| key(candidate) == least);
+        candidates.retain(|candidate| key(candidate) == lowest);
     }
 }
 
 /// Step c): only paths through the same neighbouring AS are compared; a path without MED has 0.
-fn keep_least_med(candidates: &mut Vec<Candidate<'_>>) {
+fn keep_lowest_med(candidates: &mut Vec<Candidate<'_>>) {
     if candidates.len() < 2 {
         return;
     }
@@ -84,7 +84,7 @@ fn keep_least_med(candidates: &mut Vec<Candidate<'_>>) {
 // === impl Candidate ===
 
 impl Candidate<'_> {
-    /// The AS that the path was learned from: the first of AS_PATH; none for a path that begins in this router's AS.
+    /// The AS that the path was learned from: the first of AS_PATH; `None` for a path that originates in this router's AS.
     fn neighbor_as(&self) -> Option<u32> {
         self.attributes.as_path.first()
     }

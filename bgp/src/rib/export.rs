@@ -1,5 +1,5 @@
-//! Export policy: the path attributes that a session sends (RFC 4271 section 5.1), and for learned routes whether they may go on (section
-//! 9.1.3, RFC 4456).
+//! Export policy: the path attributes that a session sends (RFC 4271 section 5.1), and for learned routes whether they may be re-advertised
+//! (section 9.1.3, RFC 4456).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,23 +13,23 @@ use crate::wire::{
     SegmentKind,
 };
 
-/// Path identifier of own routes where identifiers are sent: each prefix has one path, so that it never changes.
-pub(super) const OWN_PATH_ID: u32 = 1;
+/// Path identifier of advertised routes with ADD-PATH: each prefix has one path, so that it never changes.
+pub(super) const PATH_ID: u32 = 1;
 
-/// More than an UPDATE of one prefix takes whose lists are empty: header and lengths 23, ORIGIN 4, AS_PATH and AS4_PATH with one
-/// AS 20, MED 7, LOCAL_PREF 7, MP_REACH_NLRI with two next hops 41, OTC 7, prefix and path identifier 21, heads of lists 12.
+/// Upper bound in octets of an UPDATE with one prefix and empty attribute lists: header and lengths 23, ORIGIN 4, AS_PATH and AS4_PATH with
+/// one AS 20, MED 7, LOCAL_PREF 7, MP_REACH_NLRI with two next hops 41, OTC 7, prefix and path identifier 21, headers of lists 12.
 const EMPTY_UPDATE: usize = 160;
 
 /// Reason why a route is not advertised to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ExportRejection {
-    /// The peer does not carry the family.
+    /// The address family was not negotiated.
     NotNegotiated,
-    /// IPv4 over a session of IPv6, without an IPv4 address on the interface and without RFC 8950.
+    /// An IPv4 route on an IPv6 session, without an IPv4 address on the interface and without RFC 8950.
     NoIpv4NextHop,
-    /// IPv6 over a session of IPv4, without an IPv6 address on the interface.
+    /// An IPv6 route on an IPv4 session, without an IPv6 address on the interface.
     NoIpv6NextHop,
-    /// The route names a next hop of the other version of IP, and RFC 8950 was not negotiated for that.
+    /// The route has a next hop of the other IP version, and RFC 8950 was not negotiated for that.
     ForeignNextHop,
     /// The attributes do not fit into a message.
     TooLong,
@@ -56,17 +56,17 @@ pub(super) struct Export {
     pub(super) parameters: Parameters,
     /// BoRR and EoRR are sent around a refresh (RFC 7313).
     pub(super) enhanced_refresh: bool,
-    /// Learned routes follow the own ones, and End-of-RIB or EoRR follows them.
-    pub(super) passes_on: bool,
+    /// Learned routes are advertised after the local ones, so End-of-RIB or EoRR has to wait for them.
+    pub(super) readvertises: bool,
     asn: u32,
     role: Option<Role>,
-    own_next_hop: PerFamily<Result<NextHop, ExportRejection>>,
+    local_next_hop: PerFamily<Result<NextHop, ExportRejection>>,
 }
 
 // === impl Export ===
 
 impl Export {
-    pub(super) fn new(session: &Session, passes_on: bool) -> Self {
+    pub(super) fn new(session: &Session, readvertises: bool) -> Self {
         let mut parameters = session.parameters.clone();
         // Parameters for receiving do not matter for update groups.
         parameters.max_receive = parameters.max_send;
@@ -74,62 +74,62 @@ impl Export {
         parameters.add_path.ipv6.receive = false;
         Self {
             enhanced_refresh: session.enhanced_refresh,
-            passes_on,
+            readvertises,
             asn: session.asn,
             role: session.role,
-            own_next_hop: PerFamily::from_fn(|family| own_next_hop(session, family)),
+            local_next_hop: PerFamily::from_fn(|family| local_next_hop(session, family)),
             parameters,
         }
     }
 
-    /// The same where learned routes follow.
+    /// The same parameters with re-advertisement of learned routes.
     pub(super) fn with_learned_routes(&self) -> Self {
-        Self { passes_on: true, ..self.clone() }
+        Self { readvertises: true, ..self.clone() }
     }
 
-    /// The routes that a peer was sent with these parameters, as a session with `other` ones sees them: the own next hop of a family that has
-    /// another one there is named.
-    pub(super) fn name_next_hops(&self, advertised: &RouteSet, other: &Self) -> RouteSet {
+    /// Rewrites the routes that were advertised with these parameters for comparison under `other`: where the local next hop of a family
+    /// differs, the routes get the old one as their explicit next hop.
+    pub(super) fn pin_next_hops(&self, advertised: &RouteSet, other: &Self) -> RouteSet {
         let mut known = BTreeMap::<(Family, *const Route), Option<Arc<Route>>>::new();
         let routes = advertised.iter().filter_map(|(prefix, route)| {
             let family = Family::of(&prefix);
-            let named = known.entry((family, Arc::as_ptr(route))).or_insert_with(|| {
+            let pinned = known.entry((family, Arc::as_ptr(route))).or_insert_with(|| {
                 self.check(route, family).ok()?;
-                if self.own_next_hop.get(family) == other.own_next_hop.get(family) {
+                if self.local_next_hop.get(family) == other.local_next_hop.get(family) {
                     return Some(Arc::clone(route));
                 }
                 Some(Arc::new(Route { next_hop: self.next_hop(route, family).ok(), ..Route::clone(route) }))
             });
-            Some((prefix, Arc::clone(named.as_ref()?)))
+            Some((prefix, Arc::clone(pinned.as_ref()?)))
         });
         routes.collect()
     }
 
-    /// Whether the session carries the family.
+    /// Whether the family was negotiated.
     pub(super) fn carries(&self, family: Family) -> bool {
         *self.parameters.families.get(family)
     }
 
-    /// Path identifier of what is sent.
+    /// Path identifier of advertised routes; 0 without ADD-PATH.
     pub(super) fn path_id(&self, family: Family) -> u32 {
         let AddPath { send, .. } = *self.parameters.add_path.get(family);
-        if send { OWN_PATH_ID } else { 0 }
+        if send { PATH_ID } else { 0 }
     }
 
-    /// Next hop of an own route for prefixes of a family.
+    /// Next hop of a local route for prefixes of a family.
     fn next_hop(&self, route: &Route, family: Family) -> Result<NextHop, ExportRejection> {
         if !self.carries(family) {
             return Err(ExportRejection::NotNegotiated);
         }
-        let Some(next_hop) = route.next_hop else { return *self.own_next_hop.get(family) };
+        let Some(next_hop) = route.next_hop else { return *self.local_next_hop.get(family) };
         let ipv4 = matches!(next_hop, NextHop::Address(IpAddr::V4(_)));
         let native = ipv4 == (family == Family::Ipv4);
-        // RFC 8950 knows IPv4 routes over IPv6 next hops only.
+        // RFC 8950 defines IPv4 routes over IPv6 next hops only.
         let extended = family == Family::Ipv4 && *self.parameters.extended_next_hop.get(family);
         if native || extended { Ok(next_hop) } else { Err(ExportRejection::ForeignNextHop) }
     }
 
-    /// Whether an own route can be advertised for prefixes of a family.
+    /// Whether a local route can be advertised for prefixes of a family.
     pub(super) fn check(&self, route: &Route, family: Family) -> Result<(), ExportRejection> {
         self.next_hop(route, family)?;
         let lists = [
@@ -143,13 +143,13 @@ impl Export {
         if length <= self.parameters.max_send { Ok(()) } else { Err(ExportRejection::TooLong) }
     }
 
-    /// The attributes of an own route for prefixes of a family.
+    /// The attributes of a local route for prefixes of a family.
     pub(super) fn attributes(&self, route: &Route, family: Family) -> Result<Attributes, ExportRejection> {
         let next_hop = self.next_hop(route, family)?;
         let external = self.parameters.external;
         let mut asns = route.as_path_prefix.clone();
         if external {
-            // RFC 4271 section 5.1.2 b: this router's AS, and as often again as the policy asks for.
+            // RFC 4271 section 5.1.2 b: this router's AS, and the configured number of prepends.
             asns.extend(std::iter::repeat_n(self.asn, usize::from(route.prepend).saturating_add(1)));
         }
         let segment = (!asns.is_empty()).then_some(AsSegment { kind: SegmentKind::Sequence, asns });
@@ -176,8 +176,8 @@ impl Export {
     }
 }
 
-/// The attributes of a route that `from` advertises towards another peer with this policy. `cluster_id`: one of the two is a client of this
-/// route reflector; none: nothing is reflected between them.
+/// The attributes with which a route learned from `from` is advertised to `to`, under the policy of `to`. `cluster_id` is set if one of the
+/// two is a client of this route reflector; `None`: no reflection between them.
 pub(super) fn learned(
     route: &Attributes,
     subject: &Subject<'_>,
@@ -192,7 +192,7 @@ pub(super) fn learned(
     if has(Community::NO_ADVERTISE) || external && (has(Community::NO_EXPORT) || has(Community::NO_EXPORT_SUBCONFED)) {
         return Err(ExportRejection::Community);
     }
-    // RFC 9494 section 4.3: not to peers that do not know the community. Here to no peer at all.
+    // RFC 9494 section 4.3: not to peers without the LLGR capability. This speaker advertises such a route to no peer.
     if has(Community::LLGR_STALE) {
         return Err(ExportRejection::LongLivedStale);
     }
@@ -205,7 +205,7 @@ pub(super) fn learned(
         if marks_only_to_customer(to.role) {
             attributes.otc.get_or_insert(to.asn);
         }
-        // RFC 4271 section 5.1.2 b. What a filter prepends stands in front of it, as in BIRD.
+        // RFC 4271 section 5.1.2 b. AS numbers that a filter prepends come before the local AS, as in BIRD.
         attributes.as_path.prepend(to.asn, 1);
     } else if !from.parameters.external {
         // RFC 4456 sections 6 and 8.
@@ -218,19 +218,19 @@ pub(super) fn learned(
         attributes = filter.apply(subject, &attributes).ok_or(ExportRejection::Policy)?.into_owned();
     }
     if external {
-        leave_as(&mut attributes);
+        strip_for_ebgp(&mut attributes);
     }
     match policy.next_hop {
-        NextHopMode::Auto if external => attributes.next_hop = own_next_hop(to, Family::of(&subject.prefix))?,
-        NextHopMode::Own => attributes.next_hop = own_next_hop(to, Family::of(&subject.prefix))?,
+        NextHopMode::Auto if external => attributes.next_hop = local_next_hop(to, Family::of(&subject.prefix))?,
+        NextHopMode::Own => attributes.next_hop = local_next_hop(to, Family::of(&subject.prefix))?,
         NextHopMode::Auto | NextHopMode::Keep => {}
     }
     Ok(attributes)
 }
 
-/// Removes the attributes of a learned route that stay in this AS.
-fn leave_as(attributes: &mut Attributes) {
-    // RFC 4271 sections 5.1.5 and 5.1.4 (a received MED goes no further, also by way of an internal peer), RFC 4456 section 8.
+/// Removes the attributes of a learned route that must not leave the AS.
+fn strip_for_ebgp(attributes: &mut Attributes) {
+    // RFC 4271 sections 5.1.5 and 5.1.4 (a received MED is not propagated, even if it arrived over iBGP), RFC 4456 section 8.
     attributes.local_pref = None;
     attributes.med = None;
     attributes.originator_id = None;
@@ -240,13 +240,13 @@ fn leave_as(attributes: &mut Attributes) {
 }
 
 /// Whether routes get Only To Customer towards a peer: a customer, a peer or a client of a route server must not pass them to a provider
-/// (RFC 9234 section 5, egress rule 1). Own routes, too.
+/// (RFC 9234 section 5, egress rule 1). That applies to local routes too.
 fn marks_only_to_customer(role: Option<Role>) -> bool {
     matches!(role, Some(Role::Provider | Role::Peer | Role::RouteServer))
 }
 
-/// Local address that a session names as next hop.
-fn own_next_hop(session: &Session, family: Family) -> Result<NextHop, ExportRejection> {
+/// The local address that a session advertises as next hop (next-hop-self).
+fn local_next_hop(session: &Session, family: Family) -> Result<NextHop, ExportRejection> {
     if !session.parameters.families.get(family) {
         return Err(ExportRejection::NotNegotiated);
     }
@@ -254,8 +254,8 @@ fn own_next_hop(session: &Session, family: Family) -> Result<NextHop, ExportReje
     match (family, addresses.local.to_canonical()) {
         (Family::Ipv4, IpAddr::V4(local)) => Ok(NextHop::Address(local.into())),
         (Family::Ipv4, IpAddr::V6(local)) => {
-            // Where the peer takes it (RFC 8950), the address that the session is known to work with comes first: an IPv4
-            // address of the interface may be one that the peer has no route to.
+            // Where the peer accepts it (RFC 8950), the address that the session is known to work with comes first: an IPv4 address of the
+            // interface may be one that the peer has no route to.
             if session.parameters.extended_next_hop.ipv4 {
                 Ok(ipv6_next_hop(local, session))
             } else {
@@ -273,8 +273,8 @@ fn own_next_hop(session: &Session, family: Family) -> Result<NextHop, ExportReje
 /// The local IPv6 address of a session as next hop.
 fn ipv6_next_hop(local: Ipv6Addr, session: &Session) -> NextHop {
     if local.is_unicast_link_local() {
-        // RFC 2545 section 3 wants a global address beside the link-local one. Deviation: where the interface has none the
-        // link-local one stands in both places, as FRR does it, which every peer on the link can use.
+        // RFC 2545 section 3 requires a global address beside the link-local one. Deviation: where the interface has none the link-local
+        // address fills both fields, as in FRR; every peer on the link can use it.
         NextHop::LinkLocal { global: session.addresses.ipv6.unwrap_or(local), link_local: local }
     } else {
         with_link_local(local, session.addresses.link_local)
@@ -308,15 +308,15 @@ impl fmt::Display for ExportRejection {
             }
             Self::NoIpv6NextHop => "no IPv6 next hop: the session runs over IPv4, and the interface has no IPv6 address",
             Self::ForeignNextHop => {
-                "its next hop is of the other version of IP, which the peer does not accept for this family (RFC 8950)"
+                "its next hop is of the other IP version, which the peer does not accept for this family (RFC 8950)"
             }
             Self::TooLong => "its communities and prepended AS numbers do not fit into one message",
             Self::NoRoute => "there is no such route, or the session is down",
             Self::Source => "the peer itself advertises it",
-            Self::Community => "it has a well-known community that forbids it",
+            Self::Community => "it has the community NO_ADVERTISE, NO_EXPORT or NO_EXPORT_SUBCONFED",
             Self::LongLivedStale => "it is long-lived stale",
             Self::Internal => "both peers are internal, and neither is a client of this route reflector",
-            Self::OnlyToCustomer => "it has Only To Customer, and the peer is no customer",
+            Self::OnlyToCustomer => "it has Only To Customer, and the peer is not a customer",
             Self::Policy => "the export filter rejects it",
         })
     }

@@ -21,7 +21,7 @@ pub enum ImportRejection {
     RouteLeak,
     /// The AS_PATH of an external peer does not begin with the peer's AS (RFC 4271 section 6.3).
     FirstAs,
-    /// The next hop is an own address (RFC 4271 section 5.1.3).
+    /// The next hop is a local address (RFC 4271 section 5.1.3).
     OwnNextHop,
     /// The import policy does not accept the route.
     Policy,
@@ -65,7 +65,7 @@ fn check(
         return Some(ImportRejection::AsLoop);
     }
     // RFC 4271 section 5.1.3.
-    if is_own(&attributes.next_hop, session) {
+    if is_local(&attributes.next_hop, session) {
         return Some(ImportRejection::OwnNextHop);
     }
     if session.parameters.external {
@@ -92,17 +92,17 @@ fn is_leaked(attributes: &Attributes, session: &Session) -> bool {
     }
 }
 
-fn is_own(next_hop: &NextHop, session: &Session) -> bool {
+fn is_local(next_hop: &NextHop, session: &Session) -> bool {
     let addresses = &session.addresses;
-    let own = |address: IpAddr| {
+    let is_local_address = |address: IpAddr| {
         address == addresses.local.to_canonical()
-            || addresses.ipv4.is_some_and(|own| address == own)
-            || addresses.ipv6.is_some_and(|own| address == own)
-            || addresses.link_local.is_some_and(|own| address == own)
+            || addresses.ipv4.is_some_and(|local| address == local)
+            || addresses.ipv6.is_some_and(|local| address == local)
+            || addresses.link_local.is_some_and(|local| address == local)
     };
     match next_hop {
-        NextHop::Address(address) => own(*address),
-        NextHop::LinkLocal { link_local, .. } => own((*link_local).into()),
+        NextHop::Address(address) => is_local_address(*address),
+        NextHop::LinkLocal { link_local, .. } => is_local_address((*link_local).into()),
     }
 }
 
@@ -111,12 +111,12 @@ fn is_own(next_hop: &NextHop, session: &Session) -> bool {
 impl fmt::Display for ImportRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::AsLoop => "the own AS is in its AS_PATH",
+            Self::AsLoop => "the local AS is in its AS_PATH",
             Self::OriginatorLoop => "this router originated it (ORIGINATOR_ID)",
             Self::ClusterLoop => "this route reflector has reflected it already (CLUSTER_LIST)",
             Self::RouteLeak => "it is a route leak (Only To Customer, RFC 9234)",
             Self::FirstAs => "its AS_PATH does not begin with the AS of the peer",
-            Self::OwnNextHop => "its next hop is an own address",
+            Self::OwnNextHop => "its next hop is an address of this node",
             Self::Policy => "the import policy does not accept it",
         })
     }

@@ -1,4 +1,4 @@
-//! Learned routes for the kernel: the next hops of the best path and of those that are as good.
+//! Learned routes for the kernel: the next hops of the best path and of its equal-cost paths (ECMP).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,12 +12,12 @@ use crate::wire::{Attributes, ExtendedCommunity, NextHop};
 /// Largest weight of a next hop, as in Linux.
 const MAX_WEIGHT: u16 = 256;
 
-/// A learned route that is in use, or its end.
+/// The selected route to a learned prefix, or its withdrawal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LearnedRoute {
     /// The prefix.
     pub prefix: IpNet,
-    /// All next hops, in order, each once; empty: there is no route to the prefix any more.
+    /// All next hops, sorted and without duplicates; empty: there is no route to the prefix any more.
     pub next_hops: Vec<WeightedNextHop>,
     /// LOCAL_PREF of the best path; 0: it has none.
     pub local_pref: u32,
@@ -26,11 +26,11 @@ pub struct LearnedRoute {
 /// A next hop of a learned route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WeightedNextHop {
-    /// Its address. That of an IPv4 route may be of IPv6 (RFC 8950).
+    /// Address of the next hop. An IPv4 route may have an IPv6 next hop (RFC 8950).
     pub address: IpAddr,
     /// Index of the interface, for a link-local address.
     pub interface: Option<u32>,
-    /// Its share of the traffic, 1 to 256: by link bandwidth where all paths have one (RFC 10005).
+    /// Share of the traffic, 1 to 256: by link bandwidth where all paths have one (RFC 10005).
     pub weight: u16,
 }
 
@@ -39,12 +39,12 @@ pub(super) fn next_hops(best: &BestPath, adj_in: &BTreeMap<PeerId, AdjRibIn>) ->
     let paths: Vec<&BestPath> = std::iter::once(best).chain(&best.multipath).collect();
     let bandwidths: Option<Vec<f32>> = paths.iter().map(|path| bandwidth(&path.attributes)).collect();
     let bandwidths = bandwidths.filter(|_| paths.len() > 1).unwrap_or_default();
-    let most = bandwidths.iter().copied().fold(0.0, f32::max);
+    let max_bandwidth = bandwidths.iter().copied().fold(0.0, f32::max);
     let mut next_hops = Vec::with_capacity(paths.len());
     for (number, path) in paths.into_iter().enumerate() {
         let session = adj_in.get(&path.peer).and_then(|adj_in| adj_in.session.as_deref());
         let (address, interface) = next_hop(&path.attributes, session);
-        let weight = bandwidths.get(number).map_or(1, |bandwidth| weight(*bandwidth, most));
+        let weight = bandwidths.get(number).map_or(1, |bandwidth| weight(*bandwidth, max_bandwidth));
         next_hops.push(WeightedNextHop { address, interface, weight });
     }
     next_hops.sort_unstable();
@@ -54,13 +54,14 @@ pub(super) fn next_hops(best: &BestPath, adj_in: &BTreeMap<PeerId, AdjRibIn>) ->
 
 /// The address that packets of a path are sent to, and the interface of a link-local one.
 ///
-/// Of two addresses (RFC 2545 section 3) the global one counts, as in BIRD (`bgp_apply_next_hop`): beside the global address of a third
-/// router, FRR names its own link-local one. On an unnumbered link only the link-local address is known to be a neighbour.
+/// Of two addresses (RFC 2545 section 3) the global one is used, as in BIRD (`bgp_apply_next_hop`): beside the global address of a third
+/// router, FRR sends its own link-local one. On an unnumbered link only the link-local address is known to be a neighbour.
 pub(super) fn next_hop(attributes: &Attributes, session: Option<&Session>) -> (IpAddr, Option<u32>) {
-    let own = session.map(|session| session.addresses);
-    let interface = own.and_then(|own| own.interface);
+    let addresses = session.map(|session| session.addresses);
+    let interface = addresses.and_then(|addresses| addresses.interface);
     let is_link_local = |address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
-    let unnumbered = interface.is_some() && own.is_some_and(|own| own.ipv6.is_none() || is_link_local(own.local));
+    let unnumbered =
+        interface.is_some() && addresses.is_some_and(|ours| ours.ipv6.is_none() || is_link_local(ours.local));
     let address = match attributes.next_hop {
         NextHop::Address(address) => address,
         NextHop::LinkLocal { global, link_local } if unnumbered || global.is_unspecified() => link_local.into(),
@@ -75,7 +76,7 @@ fn bandwidth(attributes: &Attributes) -> Option<f32> {
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "between 1 and 256")]
-fn weight(bandwidth: f32, most: f32) -> u16 {
-    let share = if most > 0.0 { bandwidth / most } else { 1.0 };
+fn weight(bandwidth: f32, max_bandwidth: f32) -> u16 {
+    let share = if max_bandwidth > 0.0 { bandwidth / max_bandwidth } else { 1.0 };
     (share * f32::from(MAX_WEIGHT)).clamp(1.0, f32::from(MAX_WEIGHT)).round() as u16
 }

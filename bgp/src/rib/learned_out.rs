@@ -1,5 +1,5 @@
-//! Learned routes that are passed on (Adj-RIB-Out): by a route reflector (RFC 4456), or to another AS. Own routes are sets, which peers share;
-//! these follow changes by prefix, so that one that flaps among 1,000,000 costs no more than among ten.
+//! Adj-RIB-Out of learned routes, which are re-advertised by a route reflector (RFC 4456) or to another AS. Local routes are sets that
+//! peers share. Learned routes are tracked by prefix instead, so that a flap among 1,000,000 routes costs no more than among ten.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -9,33 +9,33 @@ use bytes::BytesMut;
 use ferrolb_table::{PrefixSet, Table};
 use ipnet::IpNet;
 
-use super::export::OWN_PATH_ID;
+use super::export::PATH_ID;
 use super::transition::pack;
 use super::{AdvertisedRoute, PeerId, Session};
 use crate::wire::{
     Attributes, Family, Packer, Parameters, PerFamily, RefreshKind, RouteRefresh, Template, encode_end_of_rib,
 };
 
-/// Prefixes that are looked at in one pull. With different attributes each they take some 30 KiB.
-const PREFIXES: usize = 256;
+/// Number of prefixes that one pull processes. With different attributes each they take some 30 KiB.
+const PREFIXES_PER_PULL: usize = 256;
 
-/// The learned routes that are passed on to each peer with a session.
+/// The learned routes that are re-advertised to each peer with a session.
 #[derive(Debug, Default)]
-pub(super) struct LearnedOut {
-    peers: BTreeMap<PeerId, Peer>,
+pub(super) struct LearnedRibsOut {
+    peers: BTreeMap<PeerId, LearnedRibOut>,
 }
 
-/// The learned routes that are passed on to one peer.
+/// The learned routes that are re-advertised to one peer.
 #[derive(Debug)]
-struct Peer {
+struct LearnedRibOut {
     parameters: Parameters,
-    /// Prefixes whose route may be another than the one that the peer has.
+    /// Prefixes whose route may differ from the advertised one.
     dirty: PrefixSet,
-    /// The routes that the peer has been sent.
+    /// The routes that were advertised to the peer.
     sent: Table<Arc<Attributes>>,
     counts: PerFamily<usize>,
-    /// Prefixes whose route is sent even if the peer has it: it asked for it.
-    again: PrefixSet,
+    /// Prefixes whose route is sent even if the peer has it, for a route refresh.
+    resend: PrefixSet,
     enhanced_refresh: bool,
     /// Families whose End-of-RIB is due.
     end_of_rib: PerFamily<bool>,
@@ -44,10 +44,10 @@ struct Peer {
     updates: u64,
 }
 
-// === impl LearnedOut ===
+// === impl LearnedRibsOut ===
 
-impl LearnedOut {
-    /// Begins to pass on the routes of these prefixes to a peer; `end_of_rib`: families whose End-of-RIB follows them.
+impl LearnedRibsOut {
+    /// Begins to re-advertise the routes of these prefixes to a peer; `end_of_rib`: families whose End-of-RIB follows them.
     pub(super) fn begin(
         &mut self,
         peer: PeerId,
@@ -55,12 +55,12 @@ impl LearnedOut {
         prefixes: impl Iterator<Item = IpNet>,
         end_of_rib: PerFamily<bool>,
     ) {
-        let mut state = Peer {
+        let mut state = LearnedRibOut {
             parameters: session.parameters.clone(),
             dirty: PrefixSet::default(),
             sent: Table::default(),
             counts: PerFamily::default(),
-            again: PrefixSet::default(),
+            resend: PrefixSet::default(),
             enhanced_refresh: session.enhanced_refresh,
             end_of_rib,
             end_of_refresh: PerFamily::default(),
@@ -70,7 +70,7 @@ impl LearnedOut {
         self.peers.insert(peer, state);
     }
 
-    /// Whether routes are passed on to a peer, or were in its present session.
+    /// Whether routes are re-advertised to a peer, or were in its current session.
     pub(super) fn contains(&self, peer: PeerId) -> bool {
         self.peers.contains_key(&peer)
     }
@@ -79,19 +79,19 @@ impl LearnedOut {
         self.peers.remove(&peer);
     }
 
-    /// The peers to which routes are passed on.
+    /// The peers to which routes are re-advertised.
     pub(super) fn peers(&self) -> impl Iterator<Item = PeerId> {
         self.peers.keys().copied()
     }
 
-    /// Takes note of prefixes whose route may have changed for all peers.
+    /// Marks prefixes as dirty for all peers.
     pub(super) fn changed(&mut self, prefixes: &[IpNet]) {
         for peer in self.peers.values_mut() {
             peer.dirty.extend(prefixes.iter().copied());
         }
     }
 
-    /// Takes note of prefixes whose route a peer lost, or has from this router itself.
+    /// Marks prefixes whose local route was advertised or withdrawn: either way the peer no longer has the learned route.
     pub(super) fn replaced(&mut self, peer: PeerId, prefixes: Vec<IpNet>) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             for prefix in &prefixes {
@@ -106,20 +106,20 @@ impl LearnedOut {
         if let Some(peer) = self.peers.get_mut(&peer).filter(|peer| *peer.parameters.families.get(family)) {
             let due = if peer.enhanced_refresh { &mut peer.end_of_refresh } else { &mut peer.end_of_rib };
             *due.get_mut(family) = true;
-            peer.again.extend(peer.sent.prefixes().filter(|prefix| Family::of(prefix) == family));
-            peer.dirty.extend(peer.again.iter());
+            peer.resend.extend(peer.sent.prefixes().filter(|prefix| Family::of(prefix) == family));
+            peer.dirty.extend(peer.resend.iter());
         }
     }
 
-    /// Whether [`pull`](Self::pull) would write something; `may_end`: the marks of the end may be sent.
+    /// Whether [`pull`](Self::pull) would write something; `may_end`: End-of-RIB and EoRR may be sent.
     pub(super) fn pending(&self, peer: PeerId, may_end: bool) -> bool {
-        let ends = |peer: &Peer| [peer.end_of_rib, peer.end_of_refresh] != [PerFamily::default(); 2];
-        let pending = |peer: &Peer| !peer.dirty.is_empty() || (may_end && ends(peer));
+        let ends = |peer: &LearnedRibOut| [peer.end_of_rib, peer.end_of_refresh] != [PerFamily::default(); 2];
+        let pending = |peer: &LearnedRibOut| !peer.dirty.is_empty() || (may_end && ends(peer));
         self.peers.get(&peer).is_some_and(pending)
     }
 
-    /// Writes the next changes for a peer, towards the `desired` route of each prefix, and the marks of the end where it `may_end`. Returns
-    /// whether there are more.
+    /// Writes the next changes for a peer, towards the `desired` route of each prefix, and End-of-RIB or EoRR if `may_end`. Returns whether
+    /// there are more.
     pub(super) fn pull(
         &mut self,
         id: PeerId,
@@ -130,21 +130,21 @@ impl LearnedOut {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let mut withdrawn = PerFamily::<Vec<IpNet>>::default();
         let mut announced = HashMap::<_, (Template, Vec<IpNet>), foldhash::fast::RandomState>::default();
-        for prefix in peer.dirty.take(PREFIXES) {
-            let (family, again) = (Family::of(&prefix), peer.again.remove(&prefix));
+        for prefix in peer.dirty.take(PREFIXES_PER_PULL) {
+            let (family, resend) = (Family::of(&prefix), peer.resend.remove(&prefix));
             let attributes = desired(&prefix);
-            if !again && attributes.is_some() && peer.sent.get(&prefix) == attributes.as_ref() {
+            if !resend && attributes.is_some() && peer.sent.get(&prefix) == attributes.as_ref() {
                 continue;
             }
-            // A route whose attributes do not fit into a message is none, also in place of one that the peer has.
-            let together = attributes.and_then(|attributes| match announced.entry((family, Arc::clone(&attributes))) {
+            // A route whose attributes do not fit into a message counts as absent, so an advertised one is withdrawn.
+            let batch = attributes.and_then(|attributes| match announced.entry((family, Arc::clone(&attributes))) {
                 Entry::Occupied(entry) => Some((attributes, entry.into_mut())),
                 Entry::Vacant(entry) => {
                     let template = Template::new(&attributes, family, &peer.parameters).ok()?;
                     Some((attributes, entry.insert((template, Vec::new()))))
                 }
             });
-            if let Some((attributes, (_, prefixes))) = together {
+            if let Some((attributes, (_, prefixes))) = batch {
                 let new = peer.sent.set(prefix, Some(attributes)).is_none();
                 let count = peer.counts.get_mut(family);
                 *count = count.saturating_add(usize::from(new));
@@ -184,13 +184,13 @@ impl LearnedOut {
         self.pending(id, may_end)
     }
 
-    /// Numbers of routes that the peer has been sent, and of UPDATE messages.
+    /// Numbers of advertised routes, and of UPDATE messages.
     pub(super) fn sent(&self, peer: PeerId) -> (PerFamily<usize>, u64) {
         let Some(peer) = self.peers.get(&peer) else { return <_>::default() };
         (peer.counts, peer.updates)
     }
 
-    /// The routes that a peer has been sent, by prefix.
+    /// The routes that were advertised to a peer, by prefix.
     pub(super) fn advertised(&self, peer: PeerId) -> impl Iterator<Item = AdvertisedRoute> {
         self.peers.get(&peer).into_iter().flat_map(|peer| {
             peer.sent.iter().map(|(prefix, attributes)| AdvertisedRoute {
@@ -202,10 +202,10 @@ impl LearnedOut {
     }
 }
 
-// === impl Peer ===
+// === impl LearnedRibOut ===
 
-impl Peer {
-    /// Takes note that the peer has no route to a prefix any more; `false`: it had none.
+impl LearnedRibOut {
+    /// Removes a prefix from the advertised routes. Returns whether it was advertised.
     fn forget(&mut self, prefix: &IpNet) -> bool {
         let had = self.sent.set(*prefix, None).is_some();
         let count = self.counts.get_mut(Family::of(prefix));
@@ -213,8 +213,8 @@ impl Peer {
         had
     }
 
-    /// Path identifier of what is sent: each prefix has one path.
+    /// Path identifier of advertised routes: each prefix has one path.
     fn path_id(&self, family: Family) -> u32 {
-        if self.parameters.add_path.get(family).send { OWN_PATH_ID } else { 0 }
+        if self.parameters.add_path.get(family).send { PATH_ID } else { 0 }
     }
 }

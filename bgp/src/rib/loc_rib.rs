@@ -16,17 +16,17 @@ use crate::wire::Attributes;
 /// The best path to a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct BestPath {
-    /// The peer that advertises it.
+    /// The peer that advertises the path.
     pub peer: PeerId,
     /// Path identifier, 0 without ADD-PATH.
     pub path_id: u32,
     /// The attributes as they are in the peer's Adj-RIB-In.
     pub attributes: Arc<Attributes>,
-    /// Paths that are as good and lead traffic as well (multipath). They have none themselves.
+    /// Equal-cost paths that carry traffic as well. Their own `multipath` is empty.
     pub multipath: Box<[Self]>,
 }
 
-/// The best paths.
+/// Loc-RIB: the best path of each prefix.
 #[derive(Debug, Default)]
 pub(super) struct LocRib {
     paths: Table<BestPath>,
@@ -60,7 +60,7 @@ impl LocRib {
         candidates
     }
 
-    /// Selects the best path again for prefixes of which a path changed. Returns those whose best path did.
+    /// Selects the best path again for prefixes with a changed path. Returns the prefixes whose best path changed.
     pub(super) fn select(&mut self, mut prefixes: Vec<IpNet>, adj_in: &BTreeMap<PeerId, AdjRibIn>) -> Vec<IpNet> {
         prefixes.retain(|prefix| {
             let candidates = self.candidates(prefix, adj_in);
@@ -83,8 +83,8 @@ impl LocRib {
         self.paths.prefixes()
     }
 
-    /// Counts all prefixes as changed.
-    pub(super) fn repeat(&mut self) {
+    /// Marks all prefixes as changed.
+    pub(super) fn mark_all_changed(&mut self) {
         self.changed.extend(self.paths.prefixes());
     }
 }

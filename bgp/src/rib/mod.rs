@@ -1,12 +1,11 @@
 //! The Routing Information Base (RFC 4271 section 3.2): the routes that each peer advertises, the best path to each prefix, and the routes
 //! that are advertised to each peer.
 //!
-//! Advertising is state, not a queue: each peer has the set of routes that is desired ([`RouteSet`]) and the set that it has been sent, and
-//! [`Rib::pull`] writes the next part of the difference when the peer's socket takes it. So a burst of changes collapses, and a peer that
-//! reads slowly costs no memory that grows. Peers with equal sets and equal sessions are an update group: what is encoded for one of them
-//! is written to all.
+//! Advertising is state, not a queue: each peer has a desired set of routes ([`RouteSet`]) and an advertised set, and [`Rib::pull`] writes
+//! the next part of the difference when the peer's socket accepts it. So a burst of changes collapses, and a peer that reads slowly does
+//! not make memory grow. Peers with equal sets and equal sessions are an update group: what is encoded for one of them is written to all.
 //!
-//! Pure: no clock, no socket. Outputs of [`Rib::poll`] are to be taken after every call that changes something.
+//! Pure: no clock, no socket. Take the outputs with [`Rib::poll`] after every call that changes something.
 
 mod adj_in;
 mod adj_out;
@@ -46,15 +45,15 @@ use crate::policy::Subject;
 use crate::wire::{Attributes, Family, PerFamily, Update};
 use adj_in::{AdjRibIn, AttributeCache};
 use adj_out::AdjRibsOut;
-use learned_out::LearnedOut;
+use learned_out::LearnedRibsOut;
 use loc_rib::LocRib;
 
-/// Names of interfaces, by the networks of the next hops behind them.
+/// Names of interfaces, by the networks of the next hops that they lead to.
 pub type Interfaces = BTreeMap<IpNet, Arc<str>>;
 
-/// Properties of this router that rules for routes refer to.
+/// Properties of this router that import and export policy refer to.
 #[derive(Debug, Default)]
-struct Local {
+struct LocalRouter {
     interfaces: Interfaces,
     /// The BGP Identifiers and cluster IDs of all sessions so far: peers may be configured with different ones.
     identifiers: BTreeSet<Ipv4Addr>,
@@ -64,23 +63,24 @@ struct Local {
 #[derive(Debug, Default)]
 pub struct Rib {
     last_id: u32,
-    local: Local,
+    local: LocalRouter,
     adj_in: BTreeMap<PeerId, AdjRibIn>,
     attributes: AttributeCache,
-    best_paths: LocRib,
-    /// Prefixes whose best path is still to be selected again.
+    loc_rib: LocRib,
+    /// Prefixes whose best path selection is pending.
     unselected: Vec<IpNet>,
     adj_out: AdjRibsOut,
-    learned_out: LearnedOut,
-    /// Whether the first tables of the peers are complete.
+    learned_out: LearnedRibsOut,
+    /// Whether the initial updates of the peers are complete.
     deferral: Deferral,
-    /// Outputs: peers that messages wait for.
+    /// Outputs: peers with messages to send.
     pending: BTreeSet<PeerId>,
     /// Outputs: numbers of stale routes that were removed.
     swept: BTreeMap<(PeerId, Family), usize>,
 }
 
-/// Selection deferral (RFC 4724 section 4.1). While the first tables of peers are incomplete, no End-of-RIB follows what is passed on.
+/// Selection deferral (RFC 4724 section 4.1). Until the initial updates of the peers are complete, no End-of-RIB follows re-advertised
+/// routes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Deferral {
     /// There was no session yet.
@@ -91,23 +91,23 @@ enum Deferral {
     Over,
 }
 
-/// Longest selection deferral. A peer that is down has come back by then, or does not.
-const DEFERRAL: Duration = Duration::from_secs(120);
+/// Longest selection deferral. A peer that is still down by then is not waited for.
+const MAX_DEFERRAL: Duration = Duration::from_secs(120);
 
-/// Prefixes whose best path is selected at a time: in release builds that takes some 10 ms. A peer that goes with 1,000,000 routes delays no
-/// KEEPALIVE.
-const SELECTED_AT_ONCE: usize = 10_000;
+/// Number of prefixes in one round of best path selection, which takes about 10 ms in release builds. So the loss of a peer with 1,000,000
+/// routes delays no KEEPALIVE.
+const SELECTION_BATCH: usize = 10_000;
 
 /// Work for the owner of the RIB, and events for the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Output {
-    /// Messages wait for the peer: `pull` when its socket takes them.
+    /// The peer has messages to send: call `pull` when its socket is writable.
     Pending(PeerId),
     /// Stale routes of a peer were removed, or became long-lived stale.
     Swept {
         /// The peer.
         peer: PeerId,
-        /// The family.
+        /// Address family of the routes.
         family: Family,
         /// Number of routes.
         routes: usize,
@@ -122,7 +122,7 @@ impl Rib {
         Self::default()
     }
 
-    /// Adds a peer whose session is down and which has no routes to be sent.
+    /// Adds a peer whose session is down and which has no routes to advertise.
     pub fn add(&mut self, policy: Policy) -> PeerId {
         self.last_id = self.last_id.saturating_add(1);
         let peer = PeerId(self.last_id);
@@ -144,40 +144,39 @@ impl Rib {
 
     /// Changes the policy of a peer, which takes effect at once. A limit holds from the peer's next UPDATE on.
     ///
-    /// Returns whether the peer is to be asked for its routes (ROUTE-REFRESH): those that it advertised while the import was closed are not
-    /// known.
+    /// Returns whether a ROUTE-REFRESH must be sent to the peer: routes that it advertised while the import was closed were not kept.
     pub fn set_policy(&mut self, peer: PeerId, policy: Policy) -> bool {
         self.adj_out.set_graceful_shutdown(peer, policy.graceful_shutdown);
         self.check_pending(peer);
         let Some(adj_in) = self.adj_in.get_mut(&peer) else { return false };
-        let opens = !adj_in.policy.import.is_open() && policy.import.is_open();
-        // Routes that the session itself rejected, or no more does, have to come again.
+        let needs_refresh = !adj_in.policy.import.is_open() && policy.import.is_open();
+        // The checks for loops and the first AS run on receipt only, so a change of their settings needs a refresh.
         let checks = |policy: &Policy| (policy.cluster_id, policy.allowed_local_asns, policy.any_first_as);
-        let opens = opens || (policy.import.is_open() && checks(&adj_in.policy) != checks(&policy));
-        let (exports_differ, passes_on) = (!adj_in.policy.exports_like(&policy), policy.pass_on);
-        let (gone, up) = (adj_in.set_policy(policy, &mut self.attributes, &self.local), adj_in.up);
-        self.select(gone);
-        if up && passes_on && !self.learned_out.contains(peer) {
-            self.begin_to_pass_on(peer);
+        let needs_refresh = needs_refresh || (policy.import.is_open() && checks(&adj_in.policy) != checks(&policy));
+        let (exports_differ, readvertises) = (!adj_in.policy.has_same_export(&policy), policy.pass_on);
+        let (removed, up) = (adj_in.set_policy(policy, &mut self.attributes, &self.local), adj_in.up);
+        self.select(removed);
+        if up && readvertises && !self.learned_out.contains(peer) {
+            self.start_readvertising(peer);
         }
         if exports_differ {
-            self.learned_out.changed(&self.best_paths.prefixes().collect::<Vec<_>>());
+            self.learned_out.changed(&self.loc_rib.prefixes().collect::<Vec<_>>());
             self.pending.extend(self.learned_out.peers());
         }
-        opens && up
+        needs_refresh && up
     }
 
-    /// Passes routes on in a session that is up.
-    fn begin_to_pass_on(&mut self, peer: PeerId) {
+    /// Begins to re-advertise learned routes in an established session.
+    fn start_readvertising(&mut self, peer: PeerId) {
         let Some(session) = self.adj_in.get(&peer).and_then(|adj_in| adj_in.session.as_ref()) else { return };
-        let [end_of_rib, refresh] = self.adj_out.pass_on(peer);
-        self.learned_out.begin(peer, session, self.best_paths.prefixes(), end_of_rib);
+        let [end_of_rib, refresh] = self.adj_out.enable_readvertisement(peer);
+        self.learned_out.begin(peer, session, self.loc_rib.prefixes(), end_of_rib);
         for family in Family::ALL.into_iter().filter(|family| *refresh.get(*family)) {
             self.learned_out.refresh(peer, family);
         }
     }
 
-    /// Sets the names of the interfaces behind which next hops are. Filters may ask for them.
+    /// Sets the names of the interfaces that lead to next hops, for filters that match on them.
     pub fn set_interfaces(&mut self, interfaces: Interfaces) {
         if self.local.interfaces == interfaces {
             return;
@@ -188,17 +187,17 @@ impl Rib {
             changed.extend(adj_in.filter_again(&mut self.attributes, &self.local));
         }
         self.select(changed);
-        self.learned_out.changed(&self.best_paths.prefixes().collect::<Vec<_>>());
+        self.learned_out.changed(&self.loc_rib.prefixes().collect::<Vec<_>>());
         self.pending.extend(self.learned_out.peers());
     }
 
-    /// Sets the next hops to which the kernel has no route: any other path is better. Returns whether they are others than before.
+    /// Sets the next hops to which the kernel has no route: any other path is better. Returns whether the set changed.
     pub fn set_unresolvable(&mut self, next_hops: BTreeSet<IpAddr>) -> bool {
-        let changed = &self.best_paths.unresolvable ^ &next_hops;
+        let changed = &self.loc_rib.unresolvable ^ &next_hops;
         if changed.is_empty() {
             return false;
         }
-        self.best_paths.unresolvable = next_hops;
+        self.loc_rib.unresolvable = next_hops;
         let mut prefixes = Vec::new();
         for adj_in in self.adj_in.values() {
             let next_hop = |path: &adj_in::Path| learned::next_hop(&path.attributes, adj_in.session.as_deref()).0;
@@ -209,7 +208,7 @@ impl Rib {
         true
     }
 
-    /// Sets the routes to advertise to a peer, in place of those before. Peers that are given the same set, or equal ones, share its memory.
+    /// Replaces the routes to advertise to a peer. Peers that are given the same set, or equal ones, share its memory.
     pub fn set_routes(&mut self, peer: PeerId, routes: Arc<RouteSet>) {
         self.adj_out.set_routes(peer, routes);
         self.check_pending(peer);
@@ -218,33 +217,33 @@ impl Rib {
     /// Begins a session: the peer has none of the routes yet.
     pub fn established(&mut self, now: Instant, peer: PeerId, session: Session) {
         let policy = self.adj_in.get(&peer).map(|adj_in| &adj_in.policy);
-        let passes_on = policy.is_some_and(|policy| policy.pass_on);
+        let readvertises = policy.is_some_and(|policy| policy.pass_on);
         let cluster_id = policy.and_then(|policy| policy.cluster_id);
         self.local.identifiers.extend([Some(session.router_id), cluster_id].into_iter().flatten());
-        self.adj_out.established(peer, &session, passes_on);
+        self.adj_out.established(peer, &session, readvertises);
         self.learned_out.down(peer);
-        if passes_on {
-            self.learned_out.begin(peer, &session, self.best_paths.prefixes(), session.parameters.families);
+        if readvertises {
+            self.learned_out.begin(peer, &session, self.loc_rib.prefixes(), session.parameters.families);
         }
         if self.deferral == Deferral::Waiting {
-            self.deferral = now.checked_add(DEFERRAL).map_or(Deferral::Over, Deferral::Until);
+            self.deferral = now.checked_add(MAX_DEFERRAL).map_or(Deferral::Over, Deferral::Until);
         }
         self.check_pending(peer);
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
-            let gone = adj_in.established(now, Arc::new(session));
-            self.select(gone);
+            let removed = adj_in.established(now, Arc::new(session));
+            self.select(removed);
         }
     }
 
-    /// Changes the own addresses of a session that is up. Routes whose next hop is another one now are announced again, and those without any
-    /// are withdrawn.
+    /// Changes the local addresses of an established session. Routes whose next hop changes are advertised again, and routes left without
+    /// one are withdrawn.
     pub fn set_addresses(&mut self, peer: PeerId, addresses: LocalAddresses) {
         let Some(adj_in) = self.adj_in.get_mut(&peer).filter(|adj_in| adj_in.up) else { return };
         let Some(session) = &mut adj_in.session else { return };
         Arc::make_mut(session).addresses = addresses;
         self.adj_out.set_next_hops(peer, session);
         if self.learned_out.contains(peer) {
-            self.learned_out.changed(&self.best_paths.prefixes().collect::<Vec<_>>());
+            self.learned_out.changed(&self.loc_rib.prefixes().collect::<Vec<_>>());
             self.pending.extend(self.learned_out.peers());
         }
         self.check_pending(peer);
@@ -256,13 +255,13 @@ impl Rib {
         self.learned_out.down(peer);
         self.pending.remove(&peer);
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
-            let gone = adj_in.down(now, retention);
-            self.select(gone);
+            let removed = adj_in.down(now, retention);
+            self.select(removed);
         }
     }
 
-    /// Applies an UPDATE of a peer. Returns the families whose number of prefixes has just reached the warning or, where more do not close
-    /// the session, exceeded the limit.
+    /// Applies an UPDATE of a peer. Returns the families whose number of prefixes has just reached the warning or, if the limit only warns,
+    /// exceeded it.
     ///
     /// # Errors
     ///
@@ -284,42 +283,42 @@ impl Rib {
         result
     }
 
-    /// Sends a peer all routes of a family again: it asked for them (ROUTE-REFRESH, subtype 0).
+    /// Sends a peer all routes of a family again, at its request (ROUTE-REFRESH, subtype 0).
     pub fn refresh(&mut self, peer: PeerId, family: Family) {
         self.adj_out.refresh(peer, family);
         self.learned_out.refresh(peer, family);
         self.check_pending(peer);
     }
 
-    /// The peer begins to advertise all routes of a family again (BoRR, RFC 7313): those that are there are stale.
+    /// Handles BoRR (RFC 7313): marks the peer's routes of a family as stale.
     pub fn refresh_begins(&mut self, now: Instant, peer: PeerId, family: Family) {
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
             adj_in.refresh_begins(now, family);
         }
     }
 
-    /// The peer has advertised all routes of a family (EoRR, or End-of-RIB): those that are still stale are removed.
+    /// Handles EoRR or End-of-RIB: removes the peer's routes of a family that are still stale.
     pub fn refresh_ends(&mut self, peer: PeerId, family: Family) {
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
-            let gone = adj_in.sweep(family);
-            self.sweep(peer, family, gone);
+            let removed = adj_in.sweep(family);
+            self.sweep(peer, family, removed);
         }
     }
 
-    /// Appends the next messages for a peer: whole ones, `at_most` octets of them but at least one message. Returns whether
-    /// there are more. So that no message is cut, up to one message's length may be left of `at_most` even so.
+    /// Appends the next whole messages for a peer: up to `at_most` octets, but at least one message. Returns whether more are pending, even
+    /// if up to one message's length of `at_most` is unused.
     pub fn pull(&mut self, peer: PeerId, out: &mut BytesMut, at_most: usize) -> bool {
         if self.adj_out.pull(peer, out, at_most) {
             return true;
         }
         self.learned_out.replaced(peer, self.adj_out.take_changed(peer));
-        let Self { adj_in, adj_out, attributes, best_paths, learned_out, deferral, local, .. } = self;
+        let Self { adj_in, adj_out, attributes, loc_rib, learned_out, deferral, local, .. } = self;
         let desired = |prefix: &IpNet| {
-            let passes_on = adj_in.get(&peer).is_some_and(|adj_in| adj_in.policy.pass_on);
-            if !passes_on || adj_out.advertises(peer, prefix) {
+            let readvertises = adj_in.get(&peer).is_some_and(|adj_in| adj_in.policy.pass_on);
+            if !readvertises || adj_out.advertises(peer, prefix) {
                 return None;
             }
-            export_to(adj_in, best_paths, local, prefix, peer).ok().map(|route| attributes.intern(route))
+            export_to(adj_in, loc_rib, local, prefix, peer).ok().map(|route| attributes.intern(route))
         };
         learned_out.pull(peer, out, *deferral == Deferral::Over, desired)
     }
@@ -332,19 +331,19 @@ impl Rib {
     /// When [`handle_deadline`](Self::handle_deadline) is due.
     pub fn next_deadline(&self) -> Option<Instant> {
         let deferral = if let Deferral::Until(until) = self.deferral { Some(until) } else { None };
-        // It concerns only those that routes are passed on to.
+        // The deferral matters only if routes are re-advertised to some peer.
         let deferral = deferral.filter(|_| self.learned_out.peers().next().is_some());
         self.adj_in.values().filter_map(AdjRibIn::next_deadline).chain(deferral).min()
     }
 
-    /// Removes stale routes whose time is over.
+    /// Removes stale routes whose timer has expired.
     pub fn handle_deadline(&mut self, now: Instant) {
         let mut changed = Vec::new();
         for (peer, adj_in) in &mut self.adj_in {
-            changed.extend(adj_in.handle_deadline(now).into_iter().map(|(family, gone)| (*peer, family, gone)));
+            changed.extend(adj_in.handle_deadline(now).into_iter().map(|(family, removed)| (*peer, family, removed)));
         }
-        for (peer, family, gone) in changed {
-            self.sweep(peer, family, gone);
+        for (peer, family, removed) in changed {
+            self.sweep(peer, family, removed);
         }
         if let Deferral::Until(until) = self.deferral
             && until <= now
@@ -353,7 +352,7 @@ impl Rib {
         }
     }
 
-    /// The next output; none: nothing is left.
+    /// The next output; `None` when there is none left.
     pub fn poll(&mut self) -> Option<Output> {
         if let Some(peer) = self.pending.pop_first() {
             return Some(Output::Pending(peer));
@@ -364,27 +363,28 @@ impl Rib {
         None
     }
 
-    /// Has [`changed_routes`](Self::changed_routes) return every route again.
+    /// Marks all routes as changed, so that [`changed_routes`](Self::changed_routes) returns them again.
     pub fn repeat_routes(&mut self) {
-        self.best_paths.repeat();
+        self.loc_rib.mark_all_changed();
     }
 
-    /// Has [`changed_routes`](Self::changed_routes) return the routes to these prefixes again, or that there are none.
+    /// Marks these prefixes as changed, so that [`changed_routes`](Self::changed_routes) returns each again, without next hops if it has no
+    /// route.
     pub fn repeat_prefixes(&mut self, prefixes: impl IntoIterator<Item = IpNet>) {
-        self.best_paths.changed.extend(prefixes);
+        self.loc_rib.changed.extend(prefixes);
     }
 
-    /// Whether [`changed_routes`](Self::changed_routes) has some.
+    /// Whether [`changed_routes`](Self::changed_routes) would return a route.
     pub fn has_changed_routes(&self) -> bool {
-        !self.best_paths.changed.is_empty()
+        !self.loc_rib.changed.is_empty()
     }
 
-    /// Learned routes whose best path, or a path that is as good, changed since they were taken here last: `at_most` so many. However often
-    /// a route changes in between, it comes once.
+    /// Takes up to `at_most` learned routes whose best path or multipaths changed since the last call. A route that changed several times
+    /// is returned once.
     pub fn changed_routes(&mut self, at_most: usize) -> Vec<LearnedRoute> {
-        let changed = self.best_paths.changed.take(at_most);
+        let changed = self.loc_rib.changed.take(at_most);
         let route = |prefix| {
-            let best = self.best_paths.get(&prefix);
+            let best = self.loc_rib.get(&prefix);
             LearnedRoute {
                 prefix,
                 next_hops: best.map(|best| learned::next_hops(best, &self.adj_in)).unwrap_or_default(),
@@ -397,27 +397,27 @@ impl Rib {
     /// The next prefix whose best path changed.
     #[cfg(test)]
     fn next_changed(&mut self) -> Option<IpNet> {
-        self.best_paths.changed.take(1).pop()
+        self.loc_rib.changed.take(1).pop()
     }
 
-    /// Numbers of a peer's routes.
+    /// Route counts of a peer.
     pub fn summary(&self, peer: PeerId) -> Summary {
         let mut summary = Summary::default();
         if let Some(adj_in) = self.adj_in.get(&peer) {
             adj_in.summarize(&mut summary);
         }
         self.adj_out.summarize(peer, &mut summary);
-        let (passed_on, updates) = self.learned_out.sent(peer);
+        let (readvertised, updates) = self.learned_out.sent(peer);
         for family in Family::ALL {
             for count in [summary.sent.get_mut(family), summary.desired.get_mut(family)] {
-                *count = count.saturating_add(*passed_on.get(family));
+                *count = count.saturating_add(*readvertised.get(family));
             }
         }
         summary.updates_sent = summary.updates_sent.saturating_add(updates);
         summary
     }
 
-    /// The routes that a peer has been sent (Adj-RIB-Out), by prefix.
+    /// The routes advertised to a peer (Adj-RIB-Out), by prefix.
     pub fn advertised(&self, peer: PeerId) -> Vec<AdvertisedRoute> {
         let mut routes = self.adj_out.advertised(peer);
         routes.extend(self.learned_out.advertised(peer));
@@ -425,16 +425,16 @@ impl Rib {
         routes
     }
 
-    /// The routes that a peer advertises (Adj-RIB-In), by prefix; empty while the import is closed.
+    /// The routes received from a peer (Adj-RIB-In), by prefix; empty while the import is closed.
     pub fn received(&self, peer: PeerId) -> Vec<ReceivedRoute> {
         let paths = self.adj_in.get(&peer).into_iter().flat_map(AdjRibIn::paths);
         paths.map(|(prefix, path)| self.received_route(peer, prefix, path)).collect()
     }
 
-    /// The routes of exactly this prefix that a peer advertises.
+    /// The routes to exactly this prefix received from a peer.
     pub fn received_to(&self, peer: PeerId, prefix: &IpNet) -> Vec<ReceivedRoute> {
         let paths = self.adj_in.get(&peer).into_iter().flat_map(|adj_in| adj_in.paths_to(prefix));
-        let lost_by = |id| best_path::lost_by(self.best_paths.candidates(prefix, &self.adj_in), peer, id);
+        let lost_by = |id| best_path::lost_by(self.loc_rib.candidates(prefix, &self.adj_in), peer, id);
         let route = |path: &adj_in::Path| ReceivedRoute {
             lost_by: lost_by(path.id).filter(|_| path.rejected.is_none()),
             ..self.received_route(peer, *prefix, path)
@@ -449,23 +449,23 @@ impl Rib {
             attributes: Arc::clone(&path.attributes),
             rejected: path.rejected,
             stale: path.stale,
-            best: self.best_paths.get(&prefix).is_some_and(|best| best.peer == peer && best.path_id == path.id),
+            best: self.loc_rib.get(&prefix).is_some_and(|best| best.peer == peer && best.path_id == path.id),
             lost_by: None,
         }
     }
 
-    /// The best path to a prefix (Loc-RIB). Own routes are not among the candidates.
+    /// The best path to a prefix (Loc-RIB). Local routes are not among the candidates.
     pub fn best_path(&self, prefix: &IpNet) -> Option<&BestPath> {
-        self.best_paths.get(prefix)
+        self.loc_rib.get(prefix)
     }
 
     /// The best path to a prefix with the attributes that it has, or would have, towards a peer.
     ///
     /// # Errors
     ///
-    /// The rule that keeps it from the peer.
+    /// The reason why the route is not advertised to the peer.
     pub fn export(&self, prefix: &IpNet, to: PeerId) -> Result<Attributes, ExportRejection> {
-        export_to(&self.adj_in, &self.best_paths, &self.local, prefix, to)
+        export_to(&self.adj_in, &self.loc_rib, &self.local, prefix, to)
     }
 
     /// Whether [`select_next`](Self::select_next) has something to do.
@@ -473,9 +473,9 @@ impl Rib {
         !self.unselected.is_empty()
     }
 
-    /// Selects the best paths of some more prefixes.
+    /// Selects the best paths of the next batch of prefixes.
     pub fn select_next(&mut self) {
-        let rest = self.unselected.len().saturating_sub(SELECTED_AT_ONCE);
+        let rest = self.unselected.len().saturating_sub(SELECTION_BATCH);
         let next = self.unselected.split_off(rest);
         self.unselected.shrink_to_fit();
         self.select_now(next);
@@ -483,16 +483,16 @@ impl Rib {
 
     /// Selects the best paths of these prefixes again: at once where they are few, else with [`select_next`](Self::select_next).
     fn select(&mut self, mut prefixes: Vec<IpNet>) {
-        if prefixes.len() > SELECTED_AT_ONCE {
+        if prefixes.len() > SELECTION_BATCH {
             self.unselected.append(&mut prefixes);
         } else {
             self.select_now(prefixes);
         }
     }
 
-    /// Selects the best paths of these prefixes, and takes note of what has to be passed on.
+    /// Selects the best paths of these prefixes, and marks the changed ones for re-advertisement.
     fn select_now(&mut self, prefixes: Vec<IpNet>) {
-        let changed = self.best_paths.select(prefixes, &self.adj_in);
+        let changed = self.loc_rib.select(prefixes, &self.adj_in);
         if !changed.is_empty() {
             self.learned_out.changed(&changed);
             self.pending.extend(self.learned_out.peers());
@@ -518,24 +518,24 @@ impl Rib {
         }
     }
 
-    /// Takes note of stale routes that were removed or changed.
-    fn sweep(&mut self, peer: PeerId, family: Family, gone: Vec<IpNet>) {
-        if !gone.is_empty() {
+    /// Counts stale routes that were removed or changed, and selects their best paths again.
+    fn sweep(&mut self, peer: PeerId, family: Family, removed: Vec<IpNet>) {
+        if !removed.is_empty() {
             let swept = self.swept.entry((peer, family)).or_default();
-            *swept = swept.saturating_add(gone.len());
+            *swept = swept.saturating_add(removed.len());
         }
-        self.select(gone);
+        self.select(removed);
     }
 }
 
 fn export_to(
     adj_in: &BTreeMap<PeerId, AdjRibIn>,
-    best_paths: &LocRib,
-    local: &Local,
+    loc_rib: &LocRib,
+    local: &LocalRouter,
     prefix: &IpNet,
     to: PeerId,
 ) -> Result<Attributes, ExportRejection> {
-    let best = best_paths.get(prefix).ok_or(ExportRejection::NoRoute)?;
+    let best = loc_rib.get(prefix).ok_or(ExportRejection::NoRoute)?;
     if best.peer == to {
         return Err(ExportRejection::Source);
     }

@@ -1,4 +1,4 @@
-//! A peer as the RIB knows it: name, policy, and what its session agreed on.
+//! A peer as the RIB knows it: name, policy, and the negotiated parameters of its session.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -14,7 +14,7 @@ use crate::wire::{Parameters, PerFamily, Role};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerName(Arc<str>);
 
-/// Number of a peer in one [`Rib`](super::Rib); never used again for another peer.
+/// Identifier of a peer in one [`Rib`](super::Rib); never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub(super) u32);
 
@@ -24,60 +24,60 @@ pub struct PeerId(pub(super) u32);
 pub struct Policy {
     /// Import policy for the routes that the peer advertises.
     pub import: Import,
-    /// Limits on the prefixes that the peer may advertise, by family; none: any number.
+    /// Limits on the prefixes that the peer may advertise, by family; `None`: no limit.
     pub limits: PerFamily<Option<PrefixLimit>>,
     /// The peer is a client of this route reflector (RFC 4456).
     pub reflector_client: bool,
     /// Cluster ID of this route reflector (RFC 4456); `None`: its BGP Identifier.
     pub cluster_id: Option<Ipv4Addr>,
-    /// Learned routes are passed on to the peer, where RFC 4271 section 9.1.3 and RFC 4456 allow it.
+    /// Learned routes are re-advertised to the peer, where RFC 4271 section 9.1.3 and RFC 4456 allow it.
     pub pass_on: bool,
-    /// Export filter for the routes that are passed on; `None`: all are.
+    /// Export filter for re-advertised routes; `None` accepts all.
     pub export: Option<Filter>,
-    /// Next hop of the routes that are passed on.
+    /// Next hop of re-advertised routes.
     pub next_hop: NextHopMode,
     /// How often this router's AS may be in the AS_PATH of a route that is used (FRR `allowas-in`).
     pub allowed_local_asns: u8,
-    /// Routes of another AS are used whichever AS their AS_PATH begins with (FRR `no bgp enforce-first-as`).
+    /// eBGP routes are accepted whichever AS their AS_PATH begins with (FRR `no bgp enforce-first-as`).
     pub any_first_as: bool,
-    /// Announce everything with GRACEFUL_SHUTDOWN, and LOCAL_PREF 0 to internal peers (RFC 8326): the node is about to go.
+    /// Announce everything with GRACEFUL_SHUTDOWN, and LOCAL_PREF 0 to internal peers (RFC 8326): the node is draining.
     pub graceful_shutdown: bool,
 }
 
-/// Import policy: the use of the routes that a peer advertises.
+/// Import policy: which of the routes received from a peer are accepted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub enum Import {
-    /// Prefixes are counted and routes dropped (RFC 8212: no import without a policy).
+    /// The import is closed: prefixes are counted and routes dropped (RFC 8212: no import without a policy).
     #[default]
     Nothing,
-    /// Routes to these prefixes, and to parts of them, take part in the selection of the best path.
+    /// Routes to these prefixes, and to more specific ones, take part in the selection of the best path.
     Within(Arc<[IpNet]>),
     /// All routes take part in the selection of the best path.
     Everything,
-    /// Routes that this filter accepts take part in the selection of the best path, as it has changed them.
+    /// Routes that this filter accepts take part in the selection of the best path, with the filter's changes.
     Filtered(Filter),
 }
 
-/// Next hop of routes that are passed on.
+/// Next hop of re-advertised routes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum NextHopMode {
-    /// That of the route within the AS, and this router's towards another one (RFC 4271 section 5.1.3).
+    /// Unchanged over iBGP, this router's address over eBGP (RFC 4271 section 5.1.3).
     #[default]
     Auto,
-    /// Always this router's (FRR `next-hop-self force`).
+    /// Always this router's address (FRR `next-hop-self force`).
     Own,
-    /// Always that of the route (FRR `attribute-unchanged next-hop`).
+    /// Always unchanged (FRR `attribute-unchanged next-hop`).
     Keep,
 }
 
-/// A bound on the prefixes of a family.
+/// Limit on the prefixes of a family that a peer may advertise (FRR `maximum-prefix`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct PrefixLimit {
     /// Number of prefixes that are allowed.
     pub max: u32,
-    /// From this share of `max` on there is a warning; percent, 1 to 100.
+    /// Warning threshold in percent of `max`, 1 to 100.
     pub warning: u8,
-    /// More than `max` close the session (Cease 6/1); otherwise that is a warning as well.
+    /// Whether exceeding `max` closes the session (Cease 6/1) or only warns.
     pub close: bool,
 }
 
@@ -93,7 +93,7 @@ pub struct Session {
     pub asn: u32,
     /// AS number of this router, which differs from `asn` where a local AS is configured; a path with either is a loop.
     pub router_asn: u32,
-    /// Own BGP Identifier in this session; also the cluster's number where routes are reflected.
+    /// Local BGP Identifier in this session; also the default cluster ID for route reflection.
     pub router_id: Ipv4Addr,
     /// AS number of the peer.
     pub peer_asn: u32,
@@ -103,23 +103,23 @@ pub struct Session {
     pub peer_address: IpAddr,
     /// Configured role of this router towards the peer, whether or not the peer sent one (RFC 9234 section 5).
     pub role: Option<Role>,
-    /// The addresses that may be named as own next hop.
+    /// The local addresses that may be advertised as next hop.
     pub addresses: LocalAddresses,
-    /// Families whose stale routes wait for the peer's End-of-RIB: graceful restart was negotiated again and its F bit is set
-    /// (RFC 4724 section 4.2). Stale routes of others go at once.
+    /// Families whose stale routes wait for the peer's End-of-RIB: graceful restart was negotiated again and its F bit is set (RFC 4724
+    /// section 4.2). Stale routes of other families are removed at once.
     pub keeps_stale: PerFamily<bool>,
     /// Both speakers set the N bit: stale routes survive the end of this session (RFC 8538 section 4.1).
     pub notification_restart: bool,
 }
 
-/// Own addresses towards a peer, which may be named as next hop.
+/// Local addresses towards a peer, which may be advertised as next hop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LocalAddresses {
     /// Local end of the session.
     pub local: IpAddr,
-    /// IPv4 address of the interface behind which the peer is; for IPv4 over a session of IPv6.
+    /// IPv4 address of the interface that leads to the peer; for IPv4 routes on an IPv6 session.
     pub ipv4: Option<Ipv4Addr>,
-    /// Global IPv6 address of that interface; for IPv6 over a session of IPv4, or of a link-local one.
+    /// Global IPv6 address of that interface; for IPv6 routes on an IPv4 or link-local session.
     pub ipv6: Option<Ipv6Addr>,
     /// Link-local address of that interface, when the peer is on the link (RFC 2545 section 3).
     pub link_local: Option<Ipv6Addr>,
@@ -145,8 +145,8 @@ pub enum Retention {
 // === impl Policy ===
 
 impl Policy {
-    /// Whether learned routes are passed on in the same way.
-    pub(super) fn exports_like(&self, other: &Self) -> bool {
+    /// Whether both policies re-advertise learned routes in the same way.
+    pub(super) fn has_same_export(&self, other: &Self) -> bool {
         let of = |policy: &Self| (policy.reflector_client, policy.cluster_id, policy.pass_on, policy.next_hop);
         of(self) == of(other) && self.export == other.export
     }
@@ -165,7 +165,7 @@ impl Import {
         match self {
             Self::Nothing => false,
             Self::Within(prefixes) => prefixes.iter().any(|allowed| allowed.contains(prefix)),
-            // What a filter says depends on more than the prefix.
+            // The result of a filter depends on more than the prefix.
             Self::Everything | Self::Filtered(_) => true,
         }
     }

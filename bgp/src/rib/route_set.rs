@@ -1,5 +1,5 @@
-//! A set of own routes, immutable and shared: those to advertise to a peer, and those that it has been sent. The difference of two sets is
-//! one walk over both.
+//! An immutable, shared set of local routes: the desired or the advertised routes of a peer. The difference of two sets takes one pass over
+//! both.
 //!
 //! 100,000 routes take 1.2 MB (IPv4) or 2.4 MB (IPv6): sorted prefixes, each with the number of its route.
 
@@ -12,11 +12,11 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::Route;
 use crate::wire::{Community, Family};
 
-/// Own routes by prefix. Made by `collect()` from `(IpNet, Arc<Route>)`: of a prefix that comes twice the last one stays, host bits
-/// are dropped. Sets with equal routes are equal, however they were made.
+/// Local routes by prefix. Built by `collect()` from `(IpNet, Arc<Route>)`: the last entry of a repeated prefix wins, and host bits are
+/// dropped. Sets with equal routes are equal, however they were made.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct RouteSet {
-    /// The different routes, in the order in which the prefixes refer to them first.
+    /// The distinct routes, in the order in which the prefixes refer to them first.
     routes: Arc<[Arc<Route>]>,
     ipv4: Arc<[(Ipv4Net, u32)]>,
     ipv6: Arc<[(Ipv6Net, u32)]>,
@@ -87,17 +87,17 @@ impl RouteSet {
         self.routes.get(usize::try_from(number).ok()?)
     }
 
-    /// Prefix and number of the route at this place of a family.
-    pub(super) fn at(&self, family: Family, place: usize) -> Option<(IpNet, u32)> {
+    /// Prefix and number of the route at this index of a family.
+    pub(super) fn at(&self, family: Family, index: usize) -> Option<(IpNet, u32)> {
         match family {
-            Family::Ipv4 => self.ipv4.get(place).map(|(prefix, number)| (IpNet::V4(*prefix), *number)),
-            Family::Ipv6 => self.ipv6.get(place).map(|(prefix, number)| (IpNet::V6(*prefix), *number)),
+            Family::Ipv4 => self.ipv4.get(index).map(|(prefix, number)| (IpNet::V4(*prefix), *number)),
+            Family::Ipv6 => self.ipv6.get(index).map(|(prefix, number)| (IpNet::V6(*prefix), *number)),
         }
     }
 
     /// The set of these prefixes, which are sorted and have no repetitions, with numbers that refer to `given`.
     ///
-    /// Numbers the routes again in the order in which the prefixes refer to them, and drops those without a prefix.
+    /// Renumbers the routes in the order in which the prefixes refer to them, and drops those without a prefix.
     pub(super) fn canonical(
         given: &[Arc<Route>],
         mut ipv4: Vec<(Ipv4Net, u32)>,
@@ -125,7 +125,8 @@ impl FromIterator<(IpNet, Arc<Route>)> for RouteSet {
     fn from_iter<I: IntoIterator<Item = (IpNet, Arc<Route>)>>(routes: I) -> Self {
         let mut distinct = Vec::<Arc<Route>>::new();
         let mut by_value = HashMap::<Arc<Route>, u32, foldhash::fast::RandomState>::default();
-        // Most routes come as one `Arc` for many prefixes, which is known by its address. Only those in `distinct`, which stay where they are.
+        // Most routes are one `Arc` for many prefixes, so look them up by pointer first. Only pointers into `distinct`, which keeps them
+        // alive.
         let mut by_address = HashMap::<*const Route, u32, foldhash::fast::RandomState>::default();
         let mut number_of = |route: Arc<Route>| {
             if let Some(number) = by_address.get(&Arc::as_ptr(&route)) {
@@ -163,7 +164,7 @@ fn find<P: Ord>(sorted: &[(P, u32)], prefix: &P) -> Option<u32> {
     sorted.get(at).map(|(_, number)| *number)
 }
 
-/// Sorts by prefix. Of equal prefixes the last one stays.
+/// Sorts by prefix. The last of equal prefixes wins.
 fn sort_and_deduplicate<P: Ord>(routes: &mut Vec<(P, u32)>) {
     if routes.is_sorted_by(|(a, _), (b, _)| a < b) {
         return;

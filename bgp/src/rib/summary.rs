@@ -1,14 +1,14 @@
-//! Numbers of a peer's routes, for status and metrics.
+//! Route counts of a peer, for status and metrics.
 
 use super::ExportRejection;
 use crate::wire::PerFamily;
 
-/// Numbers of a peer's routes.
+/// Route counts of a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Prefixes that the peer has been sent (Adj-RIB-Out).
+    /// Prefixes that were advertised to the peer (Adj-RIB-Out).
     pub sent: PerFamily<usize>,
-    /// Prefixes that are to be advertised to the peer.
+    /// Prefixes that should be advertised to the peer.
     pub desired: PerFamily<usize>,
     /// Messages wait to be written.
     pub pending: bool,
@@ -26,11 +26,11 @@ pub struct Summary {
     pub updates_sent: u64,
 }
 
-/// A number of prefixes.
+/// A count of prefixes that may be capped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PrefixCount {
-    /// The number.
+    /// Number of prefixes counted.
     pub number: usize,
-    /// There may be more: while the import is closed only the first ten thousand are counted, or as many as the limit asks for.
+    /// The count is capped: while the import is closed, counting stops at 10,000, or just above a higher prefix limit.
     pub more: bool,
 }

@@ -1,8 +1,8 @@
-//! The way from one set of routes to another as messages, which members of an update group go together.
+//! Transitions: the messages that take the members of an update group from one set of routes to another.
 //!
-//! All that is to be sent is numbered: withdrawals, then by family the announcements and the end marker. The position of a member is such a
-//! number, and which numbers a message covers depends on nothing but the number it begins with. So members read the same messages at their
-//! own pace: the first one encodes, the others copy, and one that lags too far behind for that encodes for itself.
+//! Each item to send has a position: first the withdrawals, then by family the announcements and the end marker. Each member is at such a
+//! position, and the items of a message depend only on the position at which it begins. So members read the same messages at their own
+//! pace: the first one encodes, the others copy, and a member that lags behind the cache encodes for itself.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -15,19 +15,19 @@ use super::export::Export;
 use super::{PeerId, RouteSet};
 use crate::wire::{Family, Packer, PerFamily, RefreshKind, RouteRefresh, Template, encode_end_of_rib};
 
-/// Encoded octets that are kept for members that are behind: 100,000 prefixes of IPv4.
-const CACHE: usize = 512 * 1024;
+/// Size in octets of the cache of messages for lagging members: enough for 100,000 IPv4 prefixes.
+const CACHE_SIZE: usize = 512 * 1024;
 
 /// Kind of a transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// The difference of two sets, and End-of-RIB of the families whose first table it completes.
+    /// The difference of two sets, and End-of-RIB of the families whose initial update it completes.
     Update(PerFamily<bool>),
     /// All routes of a family again, for a peer that asked for them.
     Refresh(Family),
 }
 
-/// A difference on its way to members of an update group.
+/// The difference of two route sets, while it is being sent to members of an update group.
 #[derive(Debug)]
 pub(super) struct Transition {
     pub(super) base: Arc<RouteSet>,
@@ -41,20 +41,20 @@ pub(super) struct Transition {
     cache: MessageCache,
     /// The attributes that were encoded last, with the family and number of their route.
     template: Option<(Family, u32, Template)>,
-    /// The routes of members that left at some position.
-    left: Option<(usize, Weak<RouteSet>)>,
+    /// The position at which a member was last interrupted, and the routes advertised up to there.
+    interrupted: Option<(usize, Weak<RouteSet>)>,
 }
 
 /// Numbers of prefixes and messages that a peer was sent.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Sent {
-    /// Prefixes that the peer has in the present session.
+pub(super) struct SentCounts {
+    /// Prefixes that the peer has in the current session.
     pub(super) prefixes: PerFamily<usize>,
     /// UPDATE messages, in all sessions.
     pub(super) updates: u64,
 }
 
-/// A run of numbers with the same content.
+/// A range of positions with the same kind of content.
 #[derive(Debug, Clone, Copy)]
 struct Section {
     content: Content,
@@ -78,25 +78,25 @@ enum Content {
 /// A message that was encoded.
 #[derive(Debug, Clone, Copy)]
 struct Message {
-    /// The numbers that it covers.
+    /// The positions that the message covers.
     begin: usize,
     end: usize,
-    /// In octets.
+    /// Length in octets.
     length: usize,
     family: Family,
     /// Prefixes that are new to the peer.
     added: usize,
-    /// Prefixes that it no longer has.
+    /// Prefixes that the message withdraws.
     removed: usize,
     is_update: bool,
 }
 
-/// Messages that follow each other, each with the place of its octets.
+/// Consecutive encoded messages, each with the offset of its octets.
 #[derive(Debug, Default)]
 struct MessageCache {
     messages: VecDeque<(usize, Message)>,
     octets: BytesMut,
-    /// Octets that were dropped from the front. Places count them.
+    /// Octets that were dropped from the front. Offsets include them.
     dropped: usize,
 }
 
@@ -119,7 +119,7 @@ impl Transition {
             positions: BTreeMap::new(),
             cache: MessageCache::default(),
             template: None,
-            left: None,
+            interrupted: None,
         }
     }
 
@@ -128,7 +128,7 @@ impl Transition {
         self.positions.insert(peer, 0);
     }
 
-    /// Whether it has no members.
+    /// Whether the transition has no members.
     pub(super) fn is_empty(&self) -> bool {
         self.positions.is_empty()
     }
@@ -139,17 +139,18 @@ impl Transition {
         self.trim();
     }
 
-    /// The routes that a member has which is about to leave, and the families whose End-of-RIB it was sent. Members that leave at the
-    /// same position get the same set, so that they can go on together.
+    /// The routes that were advertised to a leaving member, and the families whose End-of-RIB it was sent. Members that leave at the same
+    /// position get the same set, so that they can share the next transition.
     pub(super) fn interrupt(&mut self, peer: PeerId) -> (Arc<RouteSet>, PerFamily<bool>) {
         let position = self.position(peer);
         let ended = PerFamily::from_fn(|family| {
             let is_end = |section: &&Section| section.content == Content::EndOfRib && section.family == family;
             self.sections.iter().find(is_end).is_some_and(|section| section.end <= position)
         });
-        let known = self.left.as_ref().filter(|(at, _)| *at == position).and_then(|(_, left)| left.upgrade());
+        let known =
+            self.interrupted.as_ref().filter(|(at, _)| *at == position).and_then(|(_, routes)| routes.upgrade());
         let advertised = known.unwrap_or_else(|| self.advertised(peer));
-        self.left = Some((position, Arc::downgrade(&advertised)));
+        self.interrupted = Some((position, Arc::downgrade(&advertised)));
         (advertised, ended)
     }
 
@@ -174,15 +175,15 @@ impl Transition {
         self.positions.get(&peer).copied().unwrap_or_default()
     }
 
-    /// Writes the next messages for a member, until `begin` of `out` is followed by nearly `at_most` octets. Returns whether the member is at
-    /// the end.
+    /// Writes the next messages for a member, until `out` holds nearly `at_most` octets after offset `begin`. Returns whether the member is
+    /// at the end.
     pub(super) fn pull(
         &mut self,
         peer: PeerId,
         export: &Export,
         out: &mut BytesMut,
         (begin, at_most): (usize, usize),
-        sent: &mut Sent,
+        sent: &mut SentCounts,
     ) -> bool {
         let mut position = self.position(peer);
         while position < self.total {
@@ -192,8 +193,8 @@ impl Transition {
             }
             let cached = self.cache.read(position, out);
             let Some(message) = cached.or_else(|| self.encode(position, export, out)) else {
-                // A difference has only what can be encoded. If it had more, the peer would wait for ever.
-                debug_assert!(false, "number {position} has no message");
+                // A delta holds only routes that can be encoded. Skip any other, or the peer would wait for ever.
+                debug_assert!(false, "position {position} has no message");
                 position = position.saturating_add(1);
                 continue;
             };
@@ -219,7 +220,7 @@ impl Transition {
         }
     }
 
-    /// Writes the message that begins with a number.
+    /// Writes the message that begins at a position.
     fn encode(&mut self, begin: usize, export: &Export, out: &mut BytesMut) -> Option<Message> {
         let section = *self.sections.iter().find(|section| (section.begin..section.end).contains(&begin))?;
         let (start, family) = (out.len(), section.family);
@@ -227,15 +228,15 @@ impl Transition {
         let mut message = Message { begin, end: section.end, length: 0, family, added: 0, removed: 0, is_update: true };
         match section.content {
             Content::Withdrawals => {
-                let places = self.delta.withdrawn.get(family).get(offset..)?.iter();
-                let prefixes = places.filter_map(|place| self.base.at(family, usize::try_from(*place).ok()?));
+                let indices = self.delta.withdrawn.get(family).get(offset..)?.iter();
+                let prefixes = indices.filter_map(|index| self.base.at(family, usize::try_from(*index).ok()?));
                 let packer = Packer::withdraw(family, &export.parameters, out);
                 message.removed = pack(packer, export.path_id(family), prefixes.map(|(prefix, _)| prefix));
                 message.end = begin.saturating_add(message.removed);
             }
             Content::Announcements => {
                 let announced = self.delta.announced.get(family).get(offset..)?;
-                let (_, number) = self.next.at(family, announced.first()?.place())?;
+                let (_, number) = self.next.at(family, announced.first()?.index())?;
                 if !matches!(&self.template, Some((of, route, _)) if *of == family && *route == number) {
                     let attributes = export.attributes(self.next.route(number)?, family).ok()?;
                     let template = Template::new(&attributes, family, &export.parameters).ok()?;
@@ -244,7 +245,7 @@ impl Transition {
                 let (_, _, template) = self.template.as_ref()?;
                 let prefixes = announced
                     .iter()
-                    .map_while(|announced| self.next.at(family, announced.place()))
+                    .map_while(|announced| self.next.at(family, announced.index()))
                     .take_while(|(_, route)| *route == number)
                     .map(|(prefix, _)| prefix);
                 let packer = Packer::announce(template, &export.parameters, out);
@@ -279,7 +280,7 @@ pub(super) fn pack(mut packer: Packer<'_>, path_id: u32, prefixes: impl Iterator
     count
 }
 
-/// Numbers all that is to be sent.
+/// Assigns positions to all items to send. Returns the sections and the total.
 fn sections(delta: &Delta, kind: Kind, export: &Export) -> (Vec<Section>, usize) {
     let (mut sections, mut total) = (Vec::new(), 0);
     let mut add = |content: Content, family: Family, length: usize| {
@@ -297,16 +298,16 @@ fn sections(delta: &Delta, kind: Kind, export: &Export) -> (Vec<Section>, usize)
         match kind {
             Kind::Update(completes) => {
                 add(Content::Announcements, family, announced);
-                add(Content::EndOfRib, family, usize::from(*completes.get(family) && !export.passes_on));
+                add(Content::EndOfRib, family, usize::from(*completes.get(family) && !export.readvertises));
             }
             Kind::Refresh(asked) if asked == family => {
-                // RFC 7313 section 4. Without it nothing marks the end, and End-of-RIB does no harm: it removes routes of an earlier session
-                // that were not sent again (RFC 4724 section 4.2).
+                // RFC 7313 section 4. Without enhanced route refresh nothing marks the end, and End-of-RIB does no harm: it removes routes
+                // of an earlier session that were not sent again (RFC 4724 section 4.2).
                 let enhanced = export.enhanced_refresh;
                 add(Content::BeginOfRefresh, family, usize::from(enhanced));
                 add(Content::Announcements, family, announced);
                 let end = if enhanced { Content::EndOfRefresh } else { Content::EndOfRib };
-                add(end, family, usize::from(!export.passes_on));
+                add(end, family, usize::from(!export.readvertises));
             }
             Kind::Refresh(_) => {}
         }
@@ -317,28 +318,28 @@ fn sections(delta: &Delta, kind: Kind, export: &Export) -> (Vec<Section>, usize)
 // === impl MessageCache ===
 
 impl MessageCache {
-    /// Copies the message that begins with a number, if it is here.
+    /// Copies the message that begins at a position, if it is cached.
     fn read(&self, begin: usize, out: &mut BytesMut) -> Option<Message> {
         let at = self.messages.binary_search_by_key(&begin, |(_, message)| message.begin).ok()?;
-        let (place, message) = *self.messages.get(at)?;
-        let start = place.checked_sub(self.dropped)?;
+        let (offset, message) = *self.messages.get(at)?;
+        let start = offset.checked_sub(self.dropped)?;
         out.extend_from_slice(self.octets.get(start..start.checked_add(message.length)?)?);
         Some(message)
     }
 
-    /// Keeps the last message of `out`, if it follows those that are here.
+    /// Keeps the last message of `out`, if it directly follows the cached ones.
     fn append(&mut self, message: Message, out: &BytesMut) {
         let octets = out.len().checked_sub(message.length).and_then(|at| out.get(at..));
         let follows = self.messages.back().is_none_or(|(_, last)| last.end == message.begin);
         let Some(octets) = octets.filter(|_| follows) else { return };
-        while self.octets.len().saturating_add(octets.len()) > CACHE && self.pop() {}
+        while self.octets.len().saturating_add(octets.len()) > CACHE_SIZE && self.pop() {}
         self.messages.push_back((self.dropped.saturating_add(self.octets.len()), message));
         self.octets.extend_from_slice(octets);
     }
 
-    /// Drops the messages that end at or before a number.
-    fn drop_before(&mut self, number: usize) {
-        while self.messages.front().is_some_and(|(_, message)| message.end <= number) && self.pop() {}
+    /// Drops the messages that end at or before a position.
+    fn drop_before(&mut self, position: usize) {
+        while self.messages.front().is_some_and(|(_, message)| message.end <= position) && self.pop() {}
     }
 
     fn pop(&mut self) -> bool {

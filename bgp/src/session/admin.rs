@@ -12,7 +12,7 @@ use crate::wire::{Family, Notification, RefreshKind, RouteRefresh};
 // === impl Peer ===
 
 impl Peer {
-    /// Events 1 to 7.
+    /// The start events 1 and 3 to 7 of RFC 4271 section 8.1.2.
     pub(super) fn start(&mut self, now: Instant) {
         if self.admin != AdminState::Stopped {
             return;
@@ -24,7 +24,7 @@ impl Peer {
         self.connect(now);
     }
 
-    /// Events 2 and 8.
+    /// ManualStop and AutomaticStop (events 2 and 8).
     pub(super) fn stop(&mut self, now: Instant, stop: &Stop) {
         let closed = self
             .end_all(now, |session| (DownReason::Stopped(stop.clone()), graceful::stop_notification(session, stop)));

@@ -14,11 +14,11 @@ pub struct Config {
     pub mode: Mode,
     /// AS number of this router.
     pub asn: u32,
-    /// AS number that this router has towards the peer, where it differs (FRR `local-as`).
+    /// AS number that this router presents to the peer, where it differs (FRR `local-as`).
     pub local_asn: Option<u32>,
     /// AS number that the peer must have.
     pub remote_as: RemoteAs,
-    /// BGP Identifier of this router: any but 0.0.0.0.
+    /// BGP Identifier of this router: any except 0.0.0.0.
     pub router_id: Ipv4Addr,
     /// Offered hold time: 0 (none), or 3 to 65,535 s. The smaller one of both speakers applies. Default 90 s.
     pub hold_time: Duration,
@@ -38,7 +38,7 @@ pub struct Config {
     pub extended_messages: bool,
     /// Send such messages where negotiated, not only receive them. Larger messages delay what follows them. Default false.
     pub send_extended_messages: bool,
-    /// Graceful restart. `None`: not offered, and routes go with the session.
+    /// Graceful restart. `None`: not offered, and routes are removed when the session ends.
     pub graceful_restart: Option<GracefulRestart>,
     /// BGP Role of this router, for external peers (RFC 9234).
     pub role: Option<Role>,
@@ -67,13 +67,13 @@ pub enum Mode {
 pub enum RemoteAs {
     /// This AS number.
     Exactly(u32),
-    /// Any AS number but that of this router.
+    /// Any AS number except the local one (eBGP).
     External,
-    /// The AS number of this router.
+    /// The local AS number (iBGP).
     Internal,
 }
 
-/// Pauses between attempts to connect: `first`, doubled each time up to `max`, and up to a quarter shorter at random.
+/// Exponential backoff between attempts to connect: `first`, doubled each time up to `max`, and up to a quarter shorter at random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retry {
     /// Pause after the first failure. Default 1 s.
@@ -89,7 +89,7 @@ pub struct FamilyConfig {
     pub enabled: bool,
     /// Offer several paths to a prefix (RFC 7911).
     pub add_path: Option<AddPathMode>,
-    /// Offer next hops of the other version of IP (RFC 8950).
+    /// Offer next hops of the other IP version (RFC 8950).
     pub extended_next_hop: bool,
 }
 
@@ -273,13 +273,13 @@ impl Config {
 
     /// Effect on the session when `new` replaces this configuration.
     ///
-    /// The session is reset where the OPEN of this side would differ, where the peer's OPEN might be refused, and where the
-    /// negotiated parameters would differ. The rest is live: timers change at once, names and bounds with the next session.
+    /// The session is reset where the local OPEN would differ, where the peer's OPEN might be refused, and where the negotiated parameters
+    /// would differ. The rest is live: timers change at once, the host name and limits with the next session.
     pub fn change(&self, new: &Self) -> Change {
         if self == new {
             return Change::Nothing;
         }
-        // A name, and the F bit of the next restart, are not worth a reset.
+        // The host name, and the F bit of the next restart, are not worth a reset.
         let mut old = self.clone();
         old.host.clone_from(&new.host);
         if let (Some(old), Some(new)) = (&mut old.graceful_restart, &new.graceful_restart) {

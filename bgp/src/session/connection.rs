@@ -36,7 +36,7 @@ pub(super) enum Direction {
     Incoming,
 }
 
-/// State of a connection, with what is known in it.
+/// State of a connection, with the data of that state.
 #[derive(Debug)]
 pub(super) enum Phase {
     /// TCP handshake.

@@ -13,8 +13,8 @@ use super::{
 use crate::wire::notification::{cease, code, state_machine};
 use crate::wire::{Notification, Open, RefreshKind, RouteRefresh, message_type};
 
-/// Number of failures whose pause is 4 s by default. After a collision with a session that the peer has from before, this side
-/// connects in such steps, so that it is soon back when that session ends.
+/// Failure count that gives a pause of 4 s by default. After a collision with an older session that the peer still holds, this side retries
+/// at that interval, so that it is back soon after that session ends.
 const COLLISION_FAILURES: u32 = 3;
 
 // === impl Peer ===
@@ -92,14 +92,14 @@ impl Peer {
         }
     }
 
-    /// Events 27 and 28. The RIB handles the contents.
+    /// UpdateMsg and UpdateMsgErr (events 27 and 28). The RIB handles the contents.
     pub(super) fn receive_update(&mut self, now: Instant, id: ConnectionId) {
         if self.expect_established(now, id, message_type::UPDATE) {
             self.summary.counters.updates_received += 1;
         }
     }
 
-    /// Events 24 and 25.
+    /// NotifMsgVerErr and NotifMsg (events 24 and 25).
     fn receive_notification(&mut self, now: Instant, id: ConnectionId, notification: Notification) {
         let sent = self.find(id).and_then(|connection| match &connection.phase {
             Phase::OpenSent { sent, .. } => Some(CapabilitySet::of(sent)),
@@ -111,7 +111,7 @@ impl Peer {
         self.end(now, id, DownReason::Received(notification), None);
     }
 
-    /// Events 19 and 20.
+    /// BGPOpen, also while the DelayOpenTimer runs (events 19 and 20).
     fn receive_open(&mut self, now: Instant, id: ConnectionId, received: Open) {
         let Some(connection) = self.find(id) else { return };
         if let Phase::Delayed { endpoints } = connection.phase {
@@ -136,7 +136,7 @@ impl Peer {
         self.send(id, Message::Keepalive);
     }
 
-    /// Event 26.
+    /// KeepAliveMsg (event 26).
     fn receive_keepalive(&mut self, now: Instant, id: ConnectionId) {
         let Some(connection) = self.find(id) else { return };
         let Phase::OpenConfirm { session } = &connection.phase else {
@@ -308,8 +308,8 @@ impl Peer {
         }
         let collision = matches!(&reason, DownReason::Received(notification)
             if (notification.code, notification.subcode) == (code::CEASE, cease::COLLISION));
-        // Where both sides connect, one of two connections is to be closed. Where only this side does, the peer has a session with another
-        // speaker at this address, or with an earlier process of this one.
+        // Where both sides connect, one of two connections is closed as a matter of course. Where only this side does, the peer has a
+        // session with another speaker at this address, or with an earlier process of this one.
         let expected = collision && self.config.mode != Mode::Active;
         if !expected {
             self.record_failed_attempt(now, reason);
@@ -327,17 +327,17 @@ impl Peer {
     }
 }
 
-/// Direction of the connection that survives a collision: that of the speaker with the higher BGP Identifier (RFC 4271 section 6.8),
-/// of equal ones with the higher AS number (RFC 6286 section 2.3).
-pub(super) fn surviving_direction(own: &Open, peer: &Open) -> Direction {
-    if (own.router_id, own.asn) > (peer.router_id, peer.asn) { Direction::Outgoing } else { Direction::Incoming }
+/// Direction of the connection that survives a collision: the one opened by the speaker with the higher BGP Identifier (RFC 4271 section
+/// 6.8) or, if these are equal, the higher AS number (RFC 6286 section 2.3).
+pub(super) fn surviving_direction(local: &Open, peer: &Open) -> Direction {
+    if (local.router_id, local.asn) > (peer.router_id, peer.asn) { Direction::Outgoing } else { Direction::Incoming }
 }
 
 /// Whether a new connection of the peer replaces the established session: the peer has restarted, and its end of the old connection
 /// is gone (RFC 4724 section 4.2).
 ///
-/// Deviation: a session of the last half minute stays unless the peer says that it has restarted. RFC 4724 would end it for any
-/// OPEN, and so for a second connection that was opened at the same time.
+/// Deviation: a session younger than 30 s stays unless the peer sets the R bit. RFC 4724 would end it for any OPEN, and so for a second
+/// connection that was opened at the same time.
 fn replaces(established: &Session, new: &Session, age: Duration) -> bool {
     established.retains_routes() && (new.peer_restarted || age >= timers::SETTLED)
 }

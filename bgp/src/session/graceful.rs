@@ -31,8 +31,8 @@ fn is_restart(session: &Session, reason: &DownReason) -> bool {
     }
 }
 
-/// The NOTIFICATION that ends a session, or a connection without one. `None`: TCP is closed without, so that the peer keeps the
-/// routes.
+/// The NOTIFICATION that ends a session, or a connection without one. `None`: TCP is closed without a NOTIFICATION, so that the peer keeps
+/// the routes.
 pub(super) fn stop_notification(session: Option<&Session>, stop: &Stop) -> Option<Notification> {
     let last = |notification| final_notification(session, notification);
     match stop {
@@ -47,8 +47,8 @@ pub(super) fn stop_notification(session: Option<&Session>, stop: &Stop) -> Optio
     }
 }
 
-/// The NOTIFICATION after which the peer keeps no route of this speaker: a Hard Reset where both speakers know that (RFC 8538 section
-/// 5.1, FRR `bgp_notify_send_hard_reset`). Any other one ends graceful restart by itself (RFC 4724 section 4).
+/// The NOTIFICATION after which the peer keeps no route of this speaker: a Hard Reset where both speakers support it (RFC 8538 section 5.1,
+/// FRR `bgp_notify_send_hard_reset`). Any other one ends graceful restart by itself (RFC 4724 section 4).
 pub(super) fn final_notification(session: Option<&Session>, notification: Notification) -> Notification {
     match session {
         Some(session) if session.notification_restart => notification.hard_reset(),

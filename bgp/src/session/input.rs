@@ -60,7 +60,7 @@ pub enum Input {
     Closed {
         /// The connection.
         connection: ConnectionId,
-        /// The error, unless the peer closed the connection in order.
+        /// The error, unless the peer closed the connection cleanly.
         error: Option<String>,
     },
     /// The socket accepts no more bytes, and some are unsent (RFC 9687).
@@ -72,7 +72,7 @@ pub enum Input {
     Progress {
         /// The connection.
         connection: ConnectionId,
-        /// Others are still unsent.
+        /// Whether more bytes are still unsent.
         pending: bool,
     },
     /// The BFD session of the peer went from up to down, not to administratively down.
@@ -83,7 +83,7 @@ pub enum Input {
     PrefixLimit {
         /// Address family of the limit.
         family: Family,
-        /// The limit.
+        /// Maximum number of prefixes.
         max: u32,
     },
     /// Requests the routes of the peer again. Ignored where the peer does not support that
@@ -108,12 +108,12 @@ pub enum Stop {
         /// Shutdown Communication.
         text: String,
     },
-    /// The node is drained: Cease 6/2, within a Hard Reset 6/9 where the peer knows that, so that it drops the routes.
+    /// The node is drained: Cease 6/2, within a Hard Reset 6/9 where the peer supports it, so that it drops the routes.
     Drained {
         /// Shutdown Communication.
         text: String,
     },
-    /// The peer was removed from the configuration: Cease 6/3, within a Hard Reset where the peer knows that.
+    /// The peer was removed from the configuration: Cease 6/3, within a Hard Reset where the peer supports it.
     Deleted,
     /// An operator resets the session: Cease 6/4. The peer stays started.
     Reset {

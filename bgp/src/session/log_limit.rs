@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use super::DownReason;
 
-/// Least time between two equal events.
+/// Minimum time between two equal events.
 const INTERVAL: Duration = Duration::from_secs(600);
 
-/// Most different events that are remembered. A further one replaces the one that was logged longest ago.
+/// Maximum number of distinct events that are remembered. A further one replaces the one that was logged longest ago.
 const MAX_EVENTS: usize = 8;
 
-/// Logged events.
+/// Rate limiter: the last log line of each distinct event.
 #[derive(Debug, Default)]
 pub(super) struct LogLimit(Vec<LastLine>);
 
@@ -20,7 +20,7 @@ struct LastLine {
     /// Reason of the failure; `None`: a connection was refused.
     reason: Option<DownReason>,
     at: Instant,
-    /// Equal events since.
+    /// Number of equal events suppressed since then.
     suppressed: u32,
 }
 

@@ -15,9 +15,9 @@ use crate::wire::{
 /// Addresses and ports of a TCP connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Endpoints {
-    /// End of this speaker.
+    /// Local end.
     pub local: SocketAddr,
-    /// End of the peer.
+    /// Remote end.
     pub remote: SocketAddr,
 }
 
@@ -35,7 +35,7 @@ pub struct Session {
     pub sent: Arc<Open>,
     /// OPEN of the peer.
     pub received: Arc<Open>,
-    /// AS number of this router. That of the sent OPEN differs where a local AS is configured.
+    /// AS number of this router. The number in the sent OPEN differs where a local AS is configured.
     pub router_asn: u32,
     /// Configured role of this router, whether or not the peer advertised one; external peers only (RFC 9234).
     pub role: Option<Role>,
@@ -43,13 +43,13 @@ pub struct Session {
     pub hold_time: Duration,
     /// The peer answers ROUTE-REFRESH (RFC 2918).
     pub route_refresh: bool,
-    /// Markers surround the answer to a ROUTE-REFRESH (RFC 7313).
+    /// Enhanced route refresh: BoRR and EoRR surround the answer to a ROUTE-REFRESH (RFC 7313).
     pub enhanced_refresh: bool,
     /// Families whose routes the peer keeps while this speaker restarts (RFC 4724).
     pub peer_helps: PerFamily<bool>,
     /// How long the routes of a restarting peer are kept.
     pub retention: PerFamily<Retention>,
-    /// Graceful restart applies to NOTIFICATION and an expired hold timer, and both speakers know Hard Reset (RFC 8538).
+    /// Graceful restart applies to NOTIFICATION and an expired hold timer, and both speakers support Hard Reset (RFC 8538).
     pub notification_restart: bool,
     /// R bit of the peer: it has restarted.
     pub peer_restarted: bool,
@@ -86,29 +86,29 @@ impl Session {
         connection: ConnectionId,
         endpoints: Endpoints,
     ) -> Self {
-        let (own, peer) = (Capabilities::of(sent), Capabilities::of(&received));
+        let (local, peer) = (Capabilities::of(sent), Capabilities::of(&received));
         let (sent_families, received_families) = (families(sent), families(&received));
         let families = PerFamily::from_fn(|family| *sent_families.get(family) && *received_families.get(family));
-        let extended = own.extended_message && peer.extended_message;
+        let extended = local.extended_message && peer.extended_message;
         let parameters = Parameters {
-            four_octet_as: own.four_octet_as && peer.four_octet_as,
+            four_octet_as: local.four_octet_as && peer.four_octet_as,
             external: sent.asn != received.asn,
             max_send: if extended && config.send_extended_messages { MAX_EXTENDED_MESSAGE } else { MAX_MESSAGE },
-            // RFC 8654 section 4: a speaker may send them to a peer that has advertised the capability.
+            // RFC 8654 section 4: a speaker may send extended messages to a peer that has advertised the capability.
             max_receive: if extended { MAX_EXTENDED_MESSAGE } else { MAX_MESSAGE },
             families,
             // RFC 7911 section 4: used where one speaker sends and the other receives.
-            add_path: PerFamily::from_fn(|family| match (own.add_path(family), peer.add_path(family)) {
-                (Some(own), Some(peer)) if *families.get(family) => {
-                    AddPath { receive: own.receives() && peer.sends(), send: own.sends() && peer.receives() }
+            add_path: PerFamily::from_fn(|family| match (local.add_path(family), peer.add_path(family)) {
+                (Some(local), Some(peer)) if *families.get(family) => {
+                    AddPath { receive: local.receives() && peer.sends(), send: local.sends() && peer.receives() }
                 }
                 _ => AddPath::default(),
             }),
             extended_next_hop: PerFamily::from_fn(|family| {
-                *families.get(family) && own.extended_next_hop(family) && peer.extended_next_hop(family)
+                *families.get(family) && local.extended_next_hop(family) && peer.extended_next_hop(family)
             }),
         };
-        let retention = PerFamily::from_fn(|family| match own.graceful {
+        let retention = PerFamily::from_fn(|family| match local.graceful {
             Some(_) if *families.get(family) => peer.retention(config, family),
             _ => Retention::Drop,
         });
@@ -119,13 +119,13 @@ impl Session {
             router_asn: config.asn,
             role: config.own_role(),
             hold_time: Duration::from_secs(sent.hold_time.min(received.hold_time).into()),
-            route_refresh: own.route_refresh && peer.route_refresh,
-            enhanced_refresh: own.enhanced_refresh && peer.enhanced_refresh,
+            route_refresh: local.route_refresh && peer.route_refresh,
+            enhanced_refresh: local.enhanced_refresh && peer.enhanced_refresh,
             peer_helps: PerFamily::from_fn(|family| {
-                *families.get(family) && peer.graceful.is_some() && own.forwarding(family).is_some()
+                *families.get(family) && peer.graceful.is_some() && local.forwarding(family).is_some()
             }),
             retention,
-            notification_restart: own.graceful.is_some_and(|own| own.notification)
+            notification_restart: local.graceful.is_some_and(|local| local.notification)
                 && peer.graceful.is_some_and(|peer| peer.notification),
             peer_restarted: peer.graceful.is_some_and(|peer| peer.restarting),
             keeps_stale: PerFamily::from_fn(|family| {
@@ -186,7 +186,7 @@ impl<'a> Capabilities<'a> {
         capabilities
     }
 
-    // Where a capability names a family more than once, the last entry counts.
+    // Where a capability names a family more than once, the last entry wins.
 
     fn add_path(&self, family: Family) -> Option<AddPathMode> {
         self.add_path.iter().rev().find(|(named, _)| *named == family.afi_safi()).map(|(_, mode)| *mode)

@@ -12,7 +12,7 @@ use crate::wire::{
 pub(super) enum CapabilitySet {
     #[default]
     All,
-    /// Address families and the four-octet AS number, without which there are no IPv6 routes and no long AS numbers. Routers that
+    /// Address families and the four-octet AS number, without which there are no IPv6 routes and no AS numbers above 65535. Routers that
     /// know these may refuse newer ones.
     Basic,
     Empty,
@@ -28,12 +28,12 @@ impl CapabilitySet {
     }
 
     /// The next set to offer to a peer with this configuration after an OPEN Message Error with this subcode; all capabilities again when
-    /// fewer did not help. An OPEN without capabilities means IPv4 unicast, so that only a peer for IPv4 alone gets one.
+    /// fewer did not help. An OPEN without capabilities means IPv4 unicast, so only an IPv4-only peer gets one.
     pub(super) fn after(self, subcode: u8, config: &Config) -> Self {
-        let ipv4_alone = !config.families.ipv6.enabled;
+        let ipv4_only = !config.families.ipv6.enabled;
         match (self, subcode) {
             // The peer knows no capabilities at all.
-            (Self::All | Self::Basic, open::PARAMETER) | (Self::Basic, open::UNSPECIFIC) if ipv4_alone => Self::Empty,
+            (Self::All | Self::Basic, open::PARAMETER) | (Self::Basic, open::UNSPECIFIC) if ipv4_only => Self::Empty,
             // The peer lacks a family, or refuses whatever it does not know (FRR `strict-capability-match`).
             (Self::All, open::UNSPECIFIC | open::CAPABILITY) => Self::Basic,
             _ => Self::All,
@@ -173,7 +173,7 @@ impl Config {
     }
 }
 
-/// AFI of next hops of the other version of IP.
+/// AFI of next hops of the other IP version.
 pub(super) fn other_afi(family: Family) -> u16 {
     match family {
         Family::Ipv4 => Family::Ipv6.afi_safi().afi,

@@ -184,7 +184,7 @@ impl Model {
 
     fn step(&mut self, op: Op) {
         if let Op::Advance(milliseconds) = op {
-            // Late timers are as good as punctual ones.
+            // Timers that fire late must work like punctual ones.
             self.now += Duration::from_millis(milliseconds.into());
             self.deadline();
         } else if matches!(op, Op::Deadline) {
@@ -283,7 +283,7 @@ proptest! {
         for op in ops {
             model.step(op);
         }
-        // However it stands, stopping ends all of it.
+        // In any state, a stop closes all connections.
         model.step(Op::Stop(Stop::Deleted));
         assert!(model.open.is_empty() && model.connecting.is_empty());
         assert_eq!((model.peer.next_deadline(), model.state), (None, State::Idle));

@@ -9,7 +9,7 @@ use super::{BfdFailure, ConnectionId, Session, State, Stop};
 use crate::rib::Retention;
 use crate::wire::{EncodeError, Family, Notification, Open, PerFamily, RouteRefresh, encode_keepalive};
 
-/// An action for the driver. Actions are to be carried out in their order.
+/// An action for the driver. The driver carries out actions in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
     /// Connect to the peer, and answer with [`Input::Connected`](super::Input::Connected) or
@@ -69,20 +69,20 @@ pub enum Output {
 /// A message other than UPDATE.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Type 1.
+    /// OPEN, type 1.
     Open(Open),
-    /// Type 3.
+    /// NOTIFICATION, type 3.
     Notification(Notification),
-    /// Type 4.
+    /// KEEPALIVE, type 4.
     Keepalive,
-    /// Type 5.
+    /// ROUTE-REFRESH, type 5.
     RouteRefresh(RouteRefresh),
 }
 
-/// Manner of closing a connection.
+/// How a connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloseMode {
-    /// After all messages are sent; a second is enough for that.
+    /// After all messages are sent, within a second.
     Flush,
     /// At once, since the peer reads nothing.
     Abort,
@@ -118,7 +118,7 @@ pub enum DownReason {
     Bfd(BfdFailure),
     /// The session was stopped.
     Stopped(Stop),
-    /// The configuration changed in what was negotiated (6/6).
+    /// A negotiated parameter changed in the configuration (6/6).
     Configuration,
     /// The peer advertised more prefixes than allowed (6/1).
     PrefixLimit(Family),

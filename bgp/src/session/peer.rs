@@ -38,7 +38,7 @@ pub struct Peer {
     pub(super) restarting_until: Option<Instant>,
     /// Capabilities of the next OPEN.
     pub(super) capabilities: CapabilitySet,
-    /// All but `next_attempt` and `session`, which follow from the connections.
+    /// State and counters, except `next_attempt` and `session`, which are derived on reading.
     pub(super) summary: Summary,
     pub(super) log_limit: LogLimit,
     outputs: VecDeque<Output>,
@@ -48,11 +48,11 @@ pub struct Peer {
 /// Desired state of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AdminState {
-    /// No session.
+    /// No session is desired.
     Stopped,
-    /// A session.
+    /// A session is desired.
     Started,
-    /// A session, but not before this time, or before an operator resets it: the peer exceeded its prefix limit.
+    /// The peer exceeded its prefix limit: no session until this time or, without one, until an operator resets it.
     PrefixLimit { until: Option<Instant> },
 }
 
@@ -116,7 +116,7 @@ impl Peer {
             Input::Progress { connection, pending } => self.restart_send_hold_timer(now, connection, pending),
             Input::BfdDown(failure) => self.bfd_down(now, failure),
             Input::BfdUp => {
-                // A router in BFD strict mode may refuse the first attempt still. The next ones come as soon as after a first failure.
+                // A router in BFD strict mode may still refuse the first attempt, so restart the backoff.
                 self.summary.failures = 0;
                 if self.connect_retry_timer.is_some() {
                     self.connect(now);
@@ -266,7 +266,7 @@ impl Peer {
     // --- Errors and state ---
 
     /// Records a failed attempt. Some routers send a NOTIFICATION once, and then close every connection for minutes without one: the
-    /// NOTIFICATION says more.
+    /// NOTIFICATION is more informative, so it stays the last error.
     pub(super) fn record_failed_attempt(&mut self, now: Instant, reason: DownReason) {
         let notification = |last: &LastError| {
             matches!(last.reason, DownReason::Received(_) | DownReason::Sent(_))

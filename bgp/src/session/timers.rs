@@ -19,16 +19,16 @@ pub(super) const COLLISION_AVOIDANCE: Duration = Duration::from_secs(5);
 /// How long a second connection beside an established session may take to send its OPEN.
 pub(super) const SECOND_OPEN: Duration = Duration::from_secs(10);
 
-/// A session that was established for this time restarts the count of failures when it ends.
+/// Uptime after which the end of a session restarts the failure count.
 pub(super) const STABLE: Duration = Duration::from_secs(60);
 
-/// A session that was established for this time cannot have been opened at the same time as a new connection.
+/// Uptime after which a new connection cannot be a simultaneous open that collides with the session.
 pub(super) const SETTLED: Duration = Duration::from_secs(30);
 
 /// Shortest default of the send hold time (RFC 9687 section 4).
 const SEND_HOLD: Duration = Duration::from_secs(480);
 
-/// A random time of 75 to 100 percent (RFC 4271 section 10).
+/// A random duration of 75 to 100 percent of `time` (RFC 4271 section 10).
 pub(super) fn jitter(random: &mut StdRng, time: Duration) -> Duration {
     time.mul_f64(random.random_range(0.75..=1.0))
 }
@@ -41,8 +41,8 @@ pub(super) fn pause(retry: Retry, failures: u32, random: &mut StdRng) -> Duratio
 
 /// Time between KEEPALIVEs, before jitter; `None` without a hold time (RFC 4271 section 4.4).
 pub(super) fn keepalive(config: &Config, hold_time: Duration) -> Option<Duration> {
-    let most = (!hold_time.is_zero()).then_some(hold_time / 3)?;
-    Some(config.keepalive.map_or(most, |configured| configured.min(most)))
+    let max = (!hold_time.is_zero()).then_some(hold_time / 3)?;
+    Some(config.keepalive.map_or(max, |configured| configured.min(max)))
 }
 
 /// SendHoldTime: how long the peer may read nothing; `None` without a hold time (RFC 9687 section 3).

@@ -10,8 +10,7 @@ use super::{Community, ExtendedCommunity, LargeCommunity};
 /// Stands in for an AS number that does not fit into two octets (RFC 6793 section 9).
 pub const AS_TRANS: u32 = 23_456;
 
-/// The path attributes of a route. Lists whose order means nothing are sorted and without repetition, so that equal routes
-/// have equal attributes.
+/// The path attributes of a route. Lists whose order is irrelevant are sorted and deduplicated, so that equal routes have equal attributes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Attributes {
     /// ORIGIN, code 1.
@@ -203,7 +202,7 @@ impl fmt::Display for AsPath {
     }
 }
 
-/// An AS number for a field of two octets: AS_TRANS where it does not fit.
+/// An AS number for a two-octet field: AS_TRANS where it does not fit.
 pub(crate) fn two_octets(asn: u32) -> u16 {
     const { assert!(AS_TRANS == 23_456) };
     u16::try_from(asn).unwrap_or(23_456)

@@ -14,7 +14,7 @@ pub enum Capability {
     MultiProtocol(AfiSafi),
     /// Code 2 (RFC 2918).
     RouteRefresh,
-    /// Code 5: families with the AFI of other next hops that their routes may have (RFC 8950).
+    /// Code 5: address families, each with a next hop AFI that its routes may use (RFC 8950).
     ExtendedNextHop(Vec<(AfiSafi, u16)>),
     /// Code 6: messages of up to 65,535 octets (RFC 8654).
     ExtendedMessage,
@@ -181,8 +181,8 @@ impl Capability {
                     let (family, mode) = (AfiSafi::decode(cursor)?, cursor.u8()?);
                     Some(AddPathMode::decode(mode).map(|mode| (family, mode)))
                 })?;
-                // Deviation: RFC 7911 section 4 wants the whole capability ignored for one mode that does not exist. The peer
-                // would go on to send path identifiers for the other families, and they would be read as prefixes.
+                // Deviation: RFC 7911 section 4 ignores the whole capability if one mode is undefined. The peer would still send path
+                // identifiers for the other families, and they would be read as prefixes.
                 Self::AddPath(modes.into_iter().flatten().collect())
             }
             code::ENHANCED_ROUTE_REFRESH => Self::EnhancedRouteRefresh,

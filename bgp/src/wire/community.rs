@@ -28,10 +28,10 @@ pub struct LargeCommunity {
     pub local2: u32,
 }
 
-/// Link Bandwidth Extended Community (draft-ietf-idr-link-bandwidth): the share of traffic that a next hop is to get.
+/// Link Bandwidth Extended Community (RFC 10005): the weight of a next hop.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LinkBandwidth {
-    /// The community leaves the AS that attached it. Many receivers want that on external sessions.
+    /// The community leaves the AS that attached it. Many receivers require that on external sessions.
     pub transitive: bool,
     /// AS that attached the community; AS_TRANS for a number of four octets.
     pub asn: u16,
@@ -109,7 +109,7 @@ impl ExtendedCommunity {
         Self([kind, subtype::LINK_BANDWIDTH, high, low, a, b, c, d])
     }
 
-    /// Decodes a link bandwidth; `None` for other communities, and for a bandwidth that is negative or no number.
+    /// Decodes a link bandwidth; `None` for other communities, and for a bandwidth that is negative or not finite.
     pub fn as_link_bandwidth(&self) -> Option<LinkBandwidth> {
         let [kind, subtype, high, low, value @ ..] = self.0;
         let bytes_per_second = f32::from_be_bytes(value);

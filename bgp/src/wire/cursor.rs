@@ -50,14 +50,14 @@ impl<'a> Cursor<'a> {
         self.array().map(u32::from_be_bytes)
     }
 
-    /// A value behind its length of one octet.
+    /// A value with a one-octet length prefix.
     #[inline]
     pub(crate) fn value_u8(&mut self) -> Option<&'a [u8]> {
         let length = self.u8()?;
         self.take(length.into())
     }
 
-    /// A value behind its length of two octets.
+    /// A value with a two-octet length prefix.
     #[inline]
     pub(crate) fn value_u16(&mut self) -> Option<&'a [u8]> {
         let length = self.u16()?;

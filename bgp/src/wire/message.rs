@@ -11,15 +11,15 @@ use super::{Open, Parameters, RouteRefresh, Update};
 /// A received message. An UPDATE borrows from the received bytes.
 #[derive(Debug, Clone)]
 pub enum Message<'a> {
-    /// Type 1.
+    /// OPEN, type 1.
     Open(Open),
-    /// Type 2, with the error handling of RFC 7606 applied.
+    /// UPDATE, type 2, with the error handling of RFC 7606 applied.
     Update(Update<'a>),
-    /// Type 3.
+    /// NOTIFICATION, type 3.
     Notification(Notification),
-    /// Type 4.
+    /// KEEPALIVE, type 4.
     KeepAlive,
-    /// Type 5.
+    /// ROUTE-REFRESH, type 5.
     RouteRefresh(RouteRefresh),
 }
 

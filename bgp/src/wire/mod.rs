@@ -16,7 +16,7 @@
 //! ```
 //!
 //! [`Open`], [`Notification`] and [`RouteRefresh`] encode themselves. An UPDATE consists of a [`Template`] and the prefixes that a
-//! [`Packer`] puts behind it:
+//! [`Packer`] appends to it:
 //!
 //! ```
 //! use bytes::BytesMut;

@@ -25,11 +25,11 @@ const FIXED_LEN: usize = 29;
 /// An OPEN message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Open {
-    /// AS number: of the Four-octet AS capability, else of My Autonomous System.
+    /// AS number: from the Four-octet AS capability, else from My Autonomous System.
     pub asn: u32,
     /// Hold Time in seconds: 0, or 3 and more.
     pub hold_time: u16,
-    /// BGP Identifier: any but 0 (RFC 6286).
+    /// BGP Identifier: any except 0 (RFC 6286).
     pub router_id: Ipv4Addr,
     /// Capabilities in the received order.
     pub capabilities: Vec<Capability>,

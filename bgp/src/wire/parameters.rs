@@ -2,12 +2,12 @@
 
 use super::{MAX_MESSAGE, PerFamily};
 
-/// All that encoding and decoding depend on; constant from the second OPEN on.
+/// The negotiated parameters that encoding and decoding depend on; constant once both OPENs are exchanged.
 ///
 /// The default holds before the OPENs: an external peer, AS numbers of two octets, messages of 4,096 octets, IPv4 unicast only.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Parameters {
-    /// AS numbers have four octets (RFC 6793). Otherwise AS_TRANS stands in for long ones, and AS4_PATH carries them.
+    /// AS numbers have four octets (RFC 6793). Otherwise AS_TRANS stands in for numbers above 65535, and AS4_PATH carries them.
     pub four_octet_as: bool,
     /// The peer is in another AS: no LOCAL_PREF, and its AS_PATH begins with its AS.
     pub external: bool,
@@ -15,11 +15,11 @@ pub struct Parameters {
     pub max_send: usize,
     /// Longest message to receive: 4,096 or 65,535 octets.
     pub max_receive: usize,
-    /// Families that both speakers carry. Routes of other families are ignored.
+    /// Families that both speakers have enabled. Routes of other families are ignored.
     pub families: PerFamily<bool>,
     /// Path identifiers in NLRI (RFC 7911).
     pub add_path: PerFamily<AddPath>,
-    /// Next hops of the other version of IP (RFC 8950), in both directions.
+    /// Next hops of the other IP version (RFC 8950), in both directions.
     pub extended_next_hop: PerFamily<bool>,
 }
 

@@ -10,7 +10,7 @@ use super::cursor::Cursor;
 
 /// Prefixes of a field of an UPDATE, each with its path identifier (0 without ADD-PATH).
 ///
-/// Host bits are masked: the bits behind a prefix in its last octet mean nothing (RFC 4271 section 4.3).
+/// Host bits are masked: the trailing bits of a prefix's last octet are irrelevant (RFC 4271 section 4.3).
 #[derive(Debug, Clone, Copy)]
 pub struct Prefixes<'a> {
     family: Family,

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-/// Negotiated parameters, from the least to the most.
+/// Negotiated parameters, from the fewest features to the most.
 pub(crate) fn sessions() -> Vec<Parameters> {
     let both = PerFamily { ipv4: true, ipv6: true };
     let paths = AddPath { receive: true, send: true };
@@ -144,7 +144,7 @@ pub(crate) fn mutate(corpus: &[Vec<u8>], rng: &mut StdRng, bytes: &mut Vec<u8>) 
     bytes.clear();
     bytes.extend_from_slice(&corpus[rng.random_range(0..corpus.len())]);
     for _ in 0..rng.random_range(0..5_u32) {
-        // The marker is seldom what matters.
+        // Mutations of the marker are rarely interesting.
         let (from, length) = (if rng.random_range(0..64) == 0 { 0 } else { 16 }, bytes.len());
         let at = if length <= from { 0 } else { rng.random_range(from..length) };
         match rng.random_range(0..9_u32) {

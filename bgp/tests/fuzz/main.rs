@@ -88,7 +88,7 @@ fn check_again(update: &Update<'_>, parameters: &Parameters, out: &mut BytesMut)
     }
 }
 
-/// Whether attributes are equal but for the Partial flag of unrecognized ones.
+/// Whether attributes are equal except for the Partial flag of unrecognized ones.
 #[cfg(test)]
 fn same(read: &Attributes, sent: &Attributes) -> bool {
     let plain = |attributes: &Attributes| {
@@ -142,7 +142,7 @@ fn mutated_messages_neither_panic_nor_use_much_memory_nor_change_when_encoded_ag
     let (mut bytes, mut out) = (Vec::with_capacity(1 << 16), BytesMut::with_capacity(1 << 18));
     let (mut executions, mut understood, mut refused, mut withdrawn, mut worst) = (0_u64, 0_u64, 0_u64, 0_u64, 0.0_f64);
     while if budget.is_zero() { executions < iterations } else { now().duration_since(begin) < budget } {
-        // The clock is not looked at for every message.
+        // The clock is not read for every message.
         for _ in 0..1_000 {
             executions += 1;
             corpus::mutate(&corpus, &mut rng, &mut bytes);

@@ -2,24 +2,24 @@
 
 mod announce;
 mod establish;
-mod keep;
+mod graceful_restart;
 mod learn;
 mod limits;
 mod transport;
 
-pub(crate) use limits::openbgpd_turns_down_what_was_negotiated;
+pub(crate) use limits::openbgpd_refuses_a_negotiated_refresh;
 
 use crate::daemon::Kind;
 
 /// A row of the table.
 pub(crate) struct Feature {
     pub(crate) key: &'static str,
-    /// For people.
+    /// Description of the feature in the table.
     pub(crate) what: &'static str,
-    /// Why it cannot be tested with a daemon.
+    /// The reason why the feature cannot be tested with a daemon; `None`: it can.
     pub(crate) cannot: fn(Kind) -> Option<&'static str>,
     pub(crate) run: fn(Kind) -> Result<(), String>,
-    /// About how many seconds it takes, to begin with the slowest.
+    /// Approximate duration in seconds, so that the slowest tests start first.
     pub(crate) slow: u32,
 }
 
@@ -37,7 +37,7 @@ const fn row(
     Feature { key, what, cannot, run, slow }
 }
 
-/// ExaBGP has neither a RIB nor a table of the kernel.
+/// ExaBGP has neither a RIB nor kernel routes.
 const NO_RIB: &str = "ExaBGP reports the routes that it receives and keeps none";
 
 const ONE_SIDE: &str = "ExaBGP either connects or listens, never both for one peer";
@@ -93,9 +93,27 @@ pub(crate) const FEATURES: &[Feature] = &[
     row("refresh", "Route refresh requested by the router", 3, limits::cannot_be_asked, limits::refresh_asked),
     row("refresh-ours", "Route refresh requested by ferrolb", 3, limits::cannot_answer, limits::refresh),
     row("max-prefix", "Too many prefixes: Cease 6/1", 3, always, limits::max_prefix),
-    row("gr", "Graceful restart of ferrolb: the router keeps the route", 8, keep::cannot_help, keep::restart),
-    row("gr-helper", "Graceful restart of the router: ferrolb keeps its route", 8, keep::cannot_restart, keep::help),
-    row("llgr", "Long-lived graceful restart of ferrolb (RFC 9494)", 8, keep::cannot_long_lived, keep::long_lived),
+    row(
+        "gr",
+        "Graceful restart of ferrolb: the router keeps the route",
+        8,
+        graceful_restart::cannot_help,
+        graceful_restart::restart,
+    ),
+    row(
+        "gr-helper",
+        "Graceful restart of the router: ferrolb keeps its route",
+        8,
+        graceful_restart::cannot_restart,
+        graceful_restart::help,
+    ),
+    row(
+        "llgr",
+        "Long-lived graceful restart of ferrolb (RFC 9494)",
+        8,
+        graceful_restart::cannot_long_lived,
+        graceful_restart::long_lived,
+    ),
     row(
         "shutdown",
         "The shutdown text of ferrolb arrives (RFC 9003)",

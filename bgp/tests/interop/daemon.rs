@@ -1,4 +1,4 @@
-//! The routers: each daemon of Debian with a configuration made from what a cell wants, and what it is asked about what it sees.
+//! The routers: Debian's routing daemons, each with the configuration that a test needs, and queries of their state.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
@@ -42,17 +42,17 @@ pub(crate) struct Router {
     pub(crate) password: Option<&'static str>,
     pub(crate) gtsm: bool,
     pub(crate) hold: u16,
-    /// It restarts gracefully, and helps others.
+    /// Graceful restart, as restarting speaker and as helper.
     pub(crate) graceful_restart: bool,
     pub(crate) long_lived: bool,
-    /// Several paths a prefix are taken.
+    /// The router receives several paths to a prefix (ADD-PATH).
     pub(crate) add_path: bool,
     pub(crate) four_octet_as: bool,
-    /// Prefixes that it announces.
+    /// Prefixes that the router announces.
     pub(crate) announces: Vec<&'static str>,
     /// The neighbor is found on the interface.
     pub(crate) unnumbered: bool,
-    /// It is a route reflector, and both our addresses are its clients.
+    /// The router is a route reflector, and both our addresses are its clients.
     pub(crate) reflects: bool,
 }
 
@@ -102,7 +102,7 @@ impl Kind {
         }
     }
 
-    /// Its program.
+    /// Path of the daemon's executable.
     pub(crate) fn program(self) -> &'static str {
         match self {
             Self::Frr => "/usr/lib/frr/bgpd",
@@ -320,7 +320,7 @@ impl Daemon {
         fs::read_to_string(format!("{}output", self.folder)).unwrap_or_default()
     }
 
-    /// Its log.
+    /// The log of the daemon.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(format!("{}log", self.folder)).unwrap_or_default()
     }
@@ -362,7 +362,7 @@ impl Daemon {
         self.launch(cable);
     }
 
-    /// Stops the processes or lets them go on: stopped, they neither read nor write.
+    /// Stops the processes or resumes them: stopped, they neither read nor write.
     pub(crate) fn freeze(&self, frozen: bool) {
         let signal = if frozen { nix::sys::signal::Signal::SIGSTOP } else { nix::sys::signal::Signal::SIGCONT };
         for child in &self.children {

@@ -1,7 +1,7 @@
 //! Sessions with real routers: each feature with each daemon of Debian, in network namespaces of their own.
 //!
-//! The result is the table of `docs/interop.md`; `BLESS=1` writes it. `CELLS=frr/gtsm,bird` tries some only and compares nothing.
-//! Skipped, and saying so, without the rights to make namespaces or without the daemons.
+//! The result is the table of `docs/interop.md`; `BLESS=1` writes it. `CELLS=frr/gtsm,bird` tries some only and compares nothing. Skipped
+//! with a message without the rights to make namespaces or without the daemons.
 
 #[cfg(test)]
 mod cells;
@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use table::Mark;
 
 /// Cells that are tried at the same time. They mostly wait.
-const AT_ONCE: usize = 10;
+const CONCURRENCY: usize = 10;
 
 #[test]
 fn every_feature_works_with_every_router_that_has_it() {
@@ -69,7 +69,7 @@ fn every_feature_works_with_every_router_that_has_it() {
     todo.sort_by_key(|(feature, _)| std::cmp::Reverse(feature.slow));
     let (next, failures) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 while let Some((feature, kind)) = todo.get(next.fetch_add(1, Ordering::Relaxed)) {
                     if let Err(error) = try_cell(feature, *kind) {
@@ -91,7 +91,7 @@ fn every_feature_works_with_every_router_that_has_it() {
 }
 
 #[test]
-fn openbgpd_turns_down_a_refresh_for_the_reason_that_the_page_gives() {
+fn openbgpd_refuses_a_refresh_for_the_documented_reason() {
     if let Some(obstacle) = net::obstacle() {
         println!("skipped: {obstacle}");
         return;
@@ -100,7 +100,7 @@ fn openbgpd_turns_down_a_refresh_for_the_reason_that_the_page_gives() {
         println!("skipped: OpenBGPD is not installed; `lab/setup.sh bgp` does that");
         return;
     }
-    cells::openbgpd_turns_down_what_was_negotiated().unwrap_or_else(|error| panic!("{error}"));
+    cells::openbgpd_refuses_a_negotiated_refresh().unwrap_or_else(|error| panic!("{error}"));
 }
 
 fn try_cell(feature: &Feature, kind: Kind) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! A cable with a network namespace on each end: `a` is speaker, `b` the router's.
+//! A cable with a network namespace on each end: `a` is the speaker's, `b` the router's.
 
 use std::fs::File;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nix::sched::{CloneFlags, setns};
 use tempfile::TempDir;
 
-/// Long enough for any machine.
+/// Timeout of each wait, long enough for any machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Addresses of our end and of the router's.
@@ -30,13 +30,13 @@ pub(crate) fn obstacle() -> Option<&'static str> {
     (capabilities & needed != needed).then_some("making network namespaces needs root")
 }
 
-/// Both ends. Removed when dropped.
+/// Two network namespaces joined by a veth pair. Removed when dropped.
 pub(crate) struct Cable {
     prefix: String,
     folder: TempDir,
 }
 
-/// One end.
+/// The network namespace at one end of the cable.
 #[derive(Clone)]
 pub(crate) struct Namespace(String);
 
@@ -97,7 +97,7 @@ impl Drop for Cable {
 }
 
 impl Namespace {
-    /// A command that runs here.
+    /// A command that runs in this namespace.
     pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.0, program]);
@@ -110,7 +110,7 @@ impl Namespace {
         String::from_utf8_lossy(&run(&mut command).stdout).into_owned()
     }
 
-    /// Runs `action` on a thread here; threads it starts are here too.
+    /// Runs `action` on a thread in this namespace, which the threads that it starts inherit.
     pub(crate) fn inside<T: Send>(&self, action: impl FnOnce() -> T + Send) -> T {
         let namespace = File::open(Path::new("/var/run/netns").join(&self.0)).expect("the namespace");
         thread::scope(|scope| {
@@ -129,7 +129,7 @@ fn run(command: &mut Command) -> Output {
     output
 }
 
-/// Waits until `condition` holds. The error is `what` did not happen.
+/// Waits until `condition` holds. On timeout the error names `what`.
 pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) -> Result<(), String> {
     #[expect(clippy::disallowed_methods, reason = "a deadline of a test")]
     let begin = Instant::now();

@@ -1,4 +1,4 @@
-//! Two drivers, for what no router shows.
+//! Two drivers against each other, for behaviour that cannot be tested with a router.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -87,7 +87,7 @@ fn a_recording_that_is_not_read_delays_no_session_and_counts_what_it_missed() {
     let name = PeerName::from("keyed");
     eventually("the session is up", || times_up(&near, "keyed") == Some(1)).expect("a session");
     let (to, mut recording) = tokio::sync::mpsc::channel(8);
-    // The ROUTE-REFRESH behind it shows that it has begun.
+    // The ROUTE-REFRESH that follows shows that the recording has begun.
     crate::speaker::block_on(near.record(&name, to)).expect("the peer is there");
     crate::speaker::block_on(near.refresh(&name, Family::Ipv4)).expect("the peer is there");
     recording.blocking_recv().expect("a message");
@@ -167,7 +167,7 @@ fn an_unsigned_connection_gets_no_session_with_an_unnumbered_peer_that_has_a_pas
     let mut unnumbered = peers(false, "key").remove(0);
     unnumbered.transport.remote = Remote::Interface("eth0".to_owned());
     near.set(vec![unnumbered], BTreeMap::new());
-    // No router has advertised itself there, so that the kernel has no address to ask a signature of.
+    // No router has advertised itself there, so that the kernel has no address for which to require a signature.
     let shown = cable.a().ip("-6 -o addr show dev eth0 scope link");
     let address = shown.split_whitespace().find_map(|word| word.strip_suffix("/64")).expect("an address").to_owned();
     let number = cable.b().ip("-o link show eth0");

@@ -37,7 +37,7 @@ pub(crate) fn peer() -> PeerConfig {
     }
 }
 
-/// The same with another configuration of the session.
+/// A peer with a changed configuration of the session.
 pub(crate) fn with(mut peer: PeerConfig, change: impl FnOnce(&mut session::Config)) -> PeerConfig {
     change(Arc::make_mut(&mut peer.session));
     peer
@@ -47,7 +47,7 @@ pub(crate) fn mode(mode: Mode) -> PeerConfig {
     with(peer(), |session| session.mode = mode)
 }
 
-/// Graceful restart of both families, kept for so long.
+/// Graceful restart of both families, with this restart time.
 pub(crate) fn restarting(seconds: u64) -> PeerConfig {
     with(peer(), |session| {
         session.graceful_restart = Some(GracefulRestart {
@@ -121,15 +121,15 @@ impl Speaker {
     }
 
     /// A part of the peer's status; none: the peer is not there yet.
-    pub(crate) fn see<T>(&self, look: impl FnOnce(&PeerStatus) -> T) -> Option<T> {
-        self.status().peers.get(&self.config.name).map(look)
+    pub(crate) fn peer_status<T>(&self, read: impl FnOnce(&PeerStatus) -> T) -> Option<T> {
+        self.status().peers.get(&self.config.name).map(read)
     }
 
     /// Waits until the peer's status fulfils a condition.
     pub(crate) fn wait(&self, what: &str, mut condition: impl FnMut(&PeerStatus) -> bool) -> Result<(), String> {
-        let seen = eventually(what, || self.see(&mut condition).unwrap_or_default());
+        let seen = eventually(what, || self.peer_status(&mut condition).unwrap_or_default());
         seen.map_err(|error| {
-            let session = self.see(|peer| {
+            let session = self.peer_status(|peer| {
                 let error = peer.session.last_error.as_ref().map(|error| error.reason.to_string());
                 let capabilities = peer.session.session.as_ref().map(|session| session.received.capabilities.clone());
                 format!("{} {error:?} {:?} {capabilities:?} {:?}", peer.session.state, peer.problem, peer.routes.unsent)
@@ -144,7 +144,7 @@ impl Speaker {
 
     /// How often the session was up.
     pub(crate) fn times_up(&self) -> u64 {
-        self.see(|peer| peer.session.established).unwrap_or_default()
+        self.peer_status(|peer| peer.session.established).unwrap_or_default()
     }
 
     /// Waits until the last error of the session is this.
@@ -169,7 +169,7 @@ impl Speaker {
         block_on(self.handle.refresh(&self.config.name, family)).expect("the peer is there");
     }
 
-    /// Ends in order.
+    /// Shuts the driver down cleanly.
     pub(crate) fn shutdown(self, stop: session::Stop) {
         block_on(self.handle.shutdown(stop));
     }

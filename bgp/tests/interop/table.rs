@@ -10,13 +10,13 @@ use crate::daemon::Kind;
 /// Result of a feature with a daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mark {
-    /// It works.
+    /// The feature works.
     Works,
-    /// It cannot be tested, for this reason.
+    /// The feature cannot be tested, for this reason.
     Cannot(&'static str),
 }
 
-/// All of the page.
+/// The text of the page.
 pub(crate) fn write(marks: &BTreeMap<(&'static str, Kind), Mark>) -> String {
     let mut text = String::from(
         "# Interoperability\n\n\

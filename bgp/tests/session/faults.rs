@@ -35,7 +35,7 @@ impl Simulation {
             Fault::Reset => {
                 for stream in 0..self.streams.len() {
                     if self.streams[stream].is_alive() {
-                        let (one, other) = (self.travel(), self.travel());
+                        let (one, other) = (self.latency(), self.latency());
                         self.after(one, Event::Reset { stream, at: 0 });
                         self.after(other, Event::Reset { stream, at: 1 });
                     }
@@ -90,8 +90,8 @@ impl Simulation {
             let state = self.streams[stream].ends[node].state;
             self.streams[stream].ends[node].vanish();
             if state == TcpState::Open && powered {
-                let travel = self.travel();
-                self.after(travel, Event::Reset { stream, at: 1 - node });
+                let latency = self.latency();
+                self.after(latency, Event::Reset { stream, at: 1 - node });
             }
         }
         let generation = self.nodes[node].generation;

@@ -22,10 +22,10 @@ impl Simulation {
             }
             return;
         }
-        let travel = self.travel();
+        let latency = self.latency();
         let listens =
             self.nodes[listener].process.as_ref().is_some_and(|process| process.peer.config().mode != Mode::Active);
-        self.after(travel, Event::SynAck { stream, refused: !listens });
+        self.after(latency, Event::SynAck { stream, refused: !listens });
         if listens {
             let process = self.nodes[listener].process.as_mut().unwrap();
             let connection = process.peer.next_connection();
@@ -60,7 +60,7 @@ impl Simulation {
     pub(crate) fn arrive(&mut self, stream: usize, from: usize) {
         let to = 1 - from;
         if let Some(until) = self.down_until.filter(|until| self.now < *until) {
-            let wait = until - self.now + self.travel();
+            let wait = until - self.now + self.latency();
             self.after(wait, Event::Arrive { stream, from });
             return;
         }
@@ -92,8 +92,8 @@ impl Simulation {
     /// Resets the stream at node `at`: the kernel of the other node does not know the connection.
     pub(crate) fn answer_with_reset(&mut self, stream: usize, at: usize) {
         if self.nodes[1 - at].powered {
-            let travel = self.travel();
-            self.after(travel, Event::Reset { stream, at });
+            let latency = self.latency();
+            self.after(latency, Event::Reset { stream, at });
         }
     }
 
@@ -132,8 +132,8 @@ impl Simulation {
     /// Sends segments, which arrive in their order.
     pub(crate) fn depart(&mut self, stream: usize, from: usize, parts: usize) {
         for _ in 0..parts {
-            let travel = self.travel();
-            self.after(travel, Event::Arrive { stream, from });
+            let latency = self.latency();
+            self.after(latency, Event::Arrive { stream, from });
         }
     }
 

@@ -145,8 +145,8 @@ impl Simulation {
             std::mem::take(&mut self.events).into_iter().partition::<BTreeMap<_, _>, _>(|(_, event)| late(event));
         self.events = others;
         for event in waiting.into_values() {
-            let travel = self.travel();
-            self.after(travel, event);
+            let latency = self.latency();
+            self.after(latency, event);
         }
         for node in 0..2 {
             self.nodes[node].stalled_until = None;
@@ -186,7 +186,7 @@ impl Simulation {
                 }
                 _ => {
                     let (_, event) = self.events.pop_first().unwrap();
-                    self.happen(event);
+                    self.handle_event(event);
                 }
             }
         }
@@ -199,7 +199,7 @@ impl Simulation {
     }
 
     /// Latency of a packet.
-    pub(crate) fn travel(&mut self) -> Duration {
+    pub(crate) fn latency(&mut self) -> Duration {
         seconds(&mut self.random, self.latency / 2.0, self.latency)
     }
 
@@ -209,7 +209,7 @@ impl Simulation {
 
     // --- Events ---
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Syn { stream, attempt } => self.syn(stream, attempt),
             Event::SynAck { stream, refused } => self.syn_ack(stream, refused),
@@ -262,8 +262,8 @@ impl Simulation {
                 assert_eq!(process.streams.insert(connection, stream), None);
                 self.streams.push(Stream::new(node));
                 self.streams[stream].ends[node].connection = Some(connection);
-                let travel = self.travel();
-                self.after(travel, Event::Syn { stream, attempt: 0 });
+                let latency = self.latency();
+                self.after(latency, Event::Syn { stream, attempt: 0 });
             }
             Output::Send { connection, message } => self.send(node, connection, &message),
             Output::Close { connection, how } => self.close(node, connection, how),

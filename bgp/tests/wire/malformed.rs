@@ -1,6 +1,6 @@
 //! Error handling of RFC 7606 and of the documents of newer attributes: one case a clause, for external and internal peers.
 //!
-//! Where other implementations decide otherwise, the reason for ours stands at the case.
+//! Where other implementations decide otherwise, a comment at the case gives the reason.
 
 use ferrolb_bgp::wire::{AttributeError, AttributeErrorKind, Disposition, Parameters, notification};
 
@@ -24,7 +24,7 @@ use Outcome::{Accepted, Discarded, Reset, Withdrawn};
 /// Clause, the attribute (flags, code, value), and the outcome for an external and for an internal peer.
 type Case = (&'static str, (u8, u8, &'static [u8]), Outcome, Outcome);
 
-/// A next hop of IPv6 with AFI and SAFI, the reserved octet and a prefix behind it.
+/// A next hop of IPv6 with AFI and SAFI, the reserved octet and a prefix after it.
 macro_rules! reach {
     ($length:literal, [$($hop:literal),*]) => {
         &[0, 2, 1, $length, $($hop,)* 0, 32, 0x20, 1, 0x0d, 0xb8]
@@ -170,7 +170,7 @@ const CASES: &[Case] = &[
     ("RFC 9234 5: three octets", (0xc0, 35, &[0, 0xfd, 0xe9]), Withdrawn, Withdrawn),
     ("RFC 9234 5: five octets", (0xc0, 35, &[0, 0, 0, 0xfd, 0xe9]), Withdrawn, Withdrawn),
     ("RFC 7607: AS 0 only to customer", (0xc0, 35, &[0, 0, 0, 0]), Withdrawn, Withdrawn),
-    // Others withdraw the route for the second; RFC 6793 sections 4.1 and 6 want both discarded.
+    // Others withdraw the route for the second; RFC 6793 sections 4.1 and 6 discard both.
     ("RFC 6793 4.1: AS4_PATH on a session with four octets", (0xc0, 17, &[2, 1, 0, 1, 0, 1]), Discarded, Discarded),
     ("RFC 6793 4.1: AS4_PATH, no such segment", (0xc0, 17, &[0, 1, 0, 1, 0, 1]), Discarded, Discarded),
     ("RFC 6793 4.1: AS4_AGGREGATOR", (0xc0, 18, &[0, 1, 0, 1, 192, 0, 2, 1]), Discarded, Discarded),
@@ -203,7 +203,7 @@ const CASES: &[Case] = &[
     ("RFC 4271 4.3: the lower four bits mean nothing", (0x4f & 0xef, 1, &[0]), Accepted, Accepted),
 ];
 
-/// Valid attributes but for those of a code.
+/// Valid attributes, except the one with the code `without`.
 fn good(parameters: &Parameters, without: u8) -> Vec<u8> {
     let mut all = vec![
         attribute(0x40, 1, &[0]),
@@ -281,7 +281,7 @@ fn without_a_mandatory_attribute_the_routes_are_withdrawn() {
         }];
         assert_eq!(one_update(&bytes, &parameters).errors(), errors);
     }
-    // RFC 4271 section 5.1.5 wants LOCAL_PREF within an AS; others use 100 without it, and so may the decision process.
+    // RFC 4271 section 5.1.5 requires LOCAL_PREF within an AS; others use 100 without it, and so may the decision process.
     let bytes = update(&[], &good(&internal(), 5), &[24, 198, 51, 100]);
     assert_eq!(outcome(&bytes, 5, &internal()), Accepted);
 }

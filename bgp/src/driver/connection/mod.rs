@@ -1,4 +1,4 @@
-//! One TCP connection of a peer, with the octets that were read and not decoded, and the messages that wait to be written.
+//! One TCP connection of a peer, with its receive buffer and its send queue.
 
 mod outgoing;
 
@@ -17,13 +17,13 @@ use super::socket;
 use super::transport::Password;
 use crate::session::Endpoints;
 
-/// How long a connection that is closed may take to write its last messages.
-const FLUSH: Duration = Duration::from_secs(1);
+/// Time limit for writing the last messages of a closing connection.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Octets that are read at most before they are decoded: the longest message (RFC 8654), or many short ones.
-const READ: usize = 65_536;
+/// Size of the receive buffer in octets: the longest message (RFC 8654), or many short ones.
+const RECEIVE_BUFFER: usize = 65_536;
 
-/// A TCP connection that is up.
+/// An established TCP connection.
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: TcpStream,
@@ -39,10 +39,10 @@ pub(super) struct Connection {
 
 impl Connection {
     /// # Errors
-    /// When the other side is gone already.
+    /// The peer has closed the connection already.
     pub(super) fn new(stream: TcpStream, remote: SocketAddr) -> io::Result<Self> {
         let mut local = stream.local_addr()?;
-        // A listener of both versions of IP gives mapped addresses.
+        // A dual-stack listener returns IPv4-mapped addresses.
         if remote.is_ipv4() {
             local = SocketAddr::new(local.ip().to_canonical(), local.port());
         }
@@ -55,40 +55,40 @@ impl Connection {
         })
     }
 
-    /// Adds a control message, which goes before routes.
+    /// Queues a control message, which is sent ahead of UPDATEs.
     pub(super) fn control(&mut self, message: &[u8]) {
         self.outgoing.control(message);
     }
 
-    /// The buffer for the next part of the routes; none while the one before is not written.
+    /// The buffer for the next batch of UPDATEs; `None` while the previous batch is not written.
     pub(super) fn routes(&mut self) -> Option<&mut BytesMut> {
         self.outgoing.routes()
     }
 
-    /// Messages wait for the socket.
+    /// Whether unsent messages are queued.
     pub(super) fn is_blocked(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
     /// Reads from the socket, once. Returns the number of octets; zero: the peer has closed its side.
     pub(super) fn fill(&mut self) -> io::Result<usize> {
-        let room = READ.saturating_sub(self.incoming.len());
+        let room = RECEIVE_BUFFER.saturating_sub(self.incoming.len());
         if room == 0 {
-            // A whole message is there that was not decoded.
+            // A full buffer holds a complete message, which should have been decoded.
             return Err(io::ErrorKind::InvalidData.into());
         }
         self.incoming.reserve(room);
         self.stream.try_read_buf(&mut self.incoming)
     }
 
-    /// Writes until the socket is full or nothing waits. Returns the number of octets.
+    /// Writes until the socket is full or the queue is empty. Returns the number of octets.
     pub(super) fn write(&mut self) -> io::Result<usize> {
         let mut octets: usize = 0;
         while !self.outgoing.is_empty() {
             match self.stream.try_write_vectored(&self.outgoing.slices()) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => {
-                    self.outgoing.written(written);
+                    self.outgoing.advance(written);
                     octets = octets.saturating_add(written);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -98,7 +98,8 @@ impl Connection {
         Ok(octets)
     }
 
-    /// Waits until the socket can be read, or written while messages wait. Returns whether it can be read; an error shows itself there.
+    /// Polls until the socket is readable, or writable while messages are queued. Returns whether it is readable; the next read or write
+    /// reports an error.
     pub(super) fn poll_ready(&self, context: &mut Context<'_>) -> Poll<bool> {
         let readable = self.stream.poll_read_ready(context).is_ready();
         let writable = !self.outgoing.is_empty() && self.stream.poll_write_ready(context).is_ready();
@@ -113,8 +114,8 @@ impl Connection {
         socket::change_key(&self.stream, self.endpoints.remote.ip(), password)
     }
 
-    /// Writes the last messages, closes this side, and waits until the peer has closed its side, all within a second. To close with octets
-    /// unread would be a reset, which may overtake the NOTIFICATION.
+    /// Writes the last messages, closes this side, and waits until the peer has closed its side, all within a second. Closing with unread
+    /// octets would send a TCP reset, which may overtake the NOTIFICATION.
     pub(super) async fn flush(mut self) {
         self.outgoing.drop_routes();
         let flush = async {
@@ -133,11 +134,11 @@ impl Connection {
                 }
             }
         };
-        let result: Result<io::Result<()>, _> = time::timeout(FLUSH, flush).await;
+        let result: Result<io::Result<()>, _> = time::timeout(FLUSH_TIMEOUT, flush).await;
         tracing::trace!(remote = %self.endpoints.remote, ?result, "connection closed");
     }
 
-    /// Closes at once, with a reset: the peer does not read.
+    /// Closes at once with a TCP reset, for a peer that does not read.
     pub(super) fn abort(self) {
         if let Err(error) = socket2::SockRef::from(&self.stream).set_linger(Some(Duration::ZERO)) {
             tracing::trace!(error = &error as &dyn std::error::Error, "connection closed without a reset");

@@ -1,34 +1,35 @@
-//! Messages that wait to be written to a peer.
+//! Send queue of a connection.
 //!
-//! There are two kinds: control (OPEN, KEEPALIVE, NOTIFICATION, ROUTE-REFRESH), which is small, and routes (UPDATE), of which one buffer at a
-//! time is taken from the RIB. Control goes first, at the next boundary between messages, so that a keepalive never waits for routes.
+//! The queue holds control messages (OPEN, KEEPALIVE, NOTIFICATION, ROUTE-REFRESH), which are small, and one batch of UPDATEs from the RIB.
+//! Control messages go first, at the next message boundary, so that a KEEPALIVE never waits for routes.
 
 use std::io::IoSlice;
 
 use bytes::{Buf as _, BytesMut};
 
-/// Octets of a header, and the place of the length in it (RFC 4271 section 4.1).
-const HEADER: usize = 19;
+use crate::wire::HEADER_LEN;
+
+/// Position of the Length field in the message header (RFC 4271 section 4.1).
 const LENGTH: std::ops::Range<usize> = 16..18;
 
-/// Messages that wait: whole ones, but for one of the routes that is partly written.
+/// Unsent messages. The first message of `routes` may be partly written.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     control: BytesMut,
     routes: BytesMut,
-    /// Octets that are left of the message of `routes` that is partly written.
+    /// Unsent octets of the partly written message in `routes`.
     partial: usize,
 }
 
 // === impl Outgoing ===
 
 impl Outgoing {
-    /// Adds a control message behind those that wait.
+    /// Appends a control message to the queue.
     pub(super) fn control(&mut self, message: &[u8]) {
         self.control.extend_from_slice(message);
     }
 
-    /// The buffer for the next part of the routes; none while one waits.
+    /// The buffer for the next batch of UPDATEs; `None` while the previous batch is not written.
     pub(super) fn routes(&mut self) -> Option<&mut BytesMut> {
         self.routes.is_empty().then_some(&mut self.routes)
     }
@@ -37,7 +38,7 @@ impl Outgoing {
         self.control.is_empty() && self.routes.is_empty()
     }
 
-    /// Drops the routes, but for a message that is partly written: the session ends.
+    /// Drops the queued UPDATEs at the end of a session, except a partly written one.
     pub(super) fn drop_routes(&mut self) {
         self.routes.truncate(self.partial);
     }
@@ -48,8 +49,8 @@ impl Outgoing {
         [IoSlice::new(partial), IoSlice::new(&self.control), IoSlice::new(rest)]
     }
 
-    /// Removes so many octets of [`slices`](Self::slices), which were written.
-    pub(super) fn written(&mut self, mut octets: usize) {
+    /// Removes the first `octets` of [`slices`](Self::slices) after they were written.
+    pub(super) fn advance(&mut self, mut octets: usize) {
         let of_partial = octets.min(self.partial);
         self.routes.advance(of_partial);
         self.partial = self.partial.saturating_sub(of_partial);
@@ -59,7 +60,7 @@ impl Outgoing {
         self.control.advance(of_control);
         octets = octets.saturating_sub(of_control).min(self.routes.len());
 
-        // The routes that were written behind the control messages end inside a message, or between two.
+        // The write may have ended inside an UPDATE: find the end of that message.
         let mut at = 0;
         while at < octets {
             let length = message_length(self.routes.get(at..).unwrap_or_default());
@@ -70,7 +71,7 @@ impl Outgoing {
             self.routes.advance(octets);
         }
         if self.routes.is_empty() {
-            // Advancing gave the room away; a new buffer of the size in use is taken from the allocator when needed.
+            // Advancing has used up the capacity. Free the allocation; the next batch allocates what it needs.
             self.routes = BytesMut::new();
         }
     }
@@ -78,7 +79,7 @@ impl Outgoing {
 
 fn message_length(message: &[u8]) -> usize {
     let length = message.get(LENGTH).and_then(|octets| <[u8; 2]>::try_from(octets).ok());
-    length.map_or(HEADER, |octets| usize::from(u16::from_be_bytes(octets)).max(HEADER))
+    length.map_or(HEADER_LEN, |octets| usize::from(u16::from_be_bytes(octets)).max(HEADER_LEN))
 }
 
 #[cfg(test)]
@@ -98,7 +99,7 @@ mod tests {
         let all: Vec<u8> = outgoing.slices().iter().flat_map(|slice| slice.to_vec()).collect();
         let octets = octets.min(all.len());
         out.extend_from_slice(&all[..octets]);
-        outgoing.written(octets);
+        outgoing.advance(octets);
     }
 
     #[test]

@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 
 use super::message::Message;
 
-/// Time between two advertisements: short, so that a router that lost this node finds it again soon; FRR takes the same for
+/// Time between two advertisements: short, so that a router that lost this node finds it again soon; FRR uses the same interval for
 /// unnumbered peers.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Router lifetime that this node advertises: three intervals.
 const LIFETIME: Duration = Duration::from_secs(30);
 
-/// Least time between two advertisements to all nodes (RFC 4861 section 10, MIN_DELAY_BETWEEN_RAS).
-const LEAST_DELAY: Duration = Duration::from_secs(3);
+/// Minimum time between two advertisements to all nodes (RFC 4861 section 10, MIN_DELAY_BETWEEN_RAS).
+const MIN_DELAY_BETWEEN_RAS: Duration = Duration::from_secs(3);
 
-/// Solicitations on a new link, and the time between them (RFC 4861 section 10, MAX_RTR_SOLICITATIONS and
+/// Number of solicitations on a new link, and the time between them (RFC 4861 section 10, MAX_RTR_SOLICITATIONS and
 /// RTR_SOLICITATION_INTERVAL).
 const SOLICITATIONS: u8 = 3;
 const SOLICITATION_INTERVAL: Duration = Duration::from_secs(4);
@@ -33,12 +33,12 @@ pub(super) struct Links {
 #[derive(Debug)]
 struct Link {
     /// Link-local address of this node; its scope is the interface.
-    own: SocketAddrV6,
-    /// The router, and until when no other one takes its place.
+    local: SocketAddrV6,
+    /// The router, and the end of its lifetime, before which no other router replaces it.
     router: Option<(SocketAddrV6, Instant)>,
     advertised: Option<Instant>,
     next_advertisement: Instant,
-    /// Solicitations that are left to send.
+    /// Number of solicitations still to send.
     solicitations: u8,
     next_solicitation: Instant,
 }
@@ -46,21 +46,21 @@ struct Link {
 // === impl Links ===
 
 impl Links {
-    /// Discovers routers on these links and no others; `own` are the link-local addresses of this node. An interface that was
+    /// Discovers routers on these links and no others; `local` are the link-local addresses of this node. An interface that was
     /// removed and created again is a new link.
-    pub(super) fn set(&mut self, now: Instant, own: &BTreeMap<String, SocketAddrV6>) {
+    pub(super) fn set(&mut self, now: Instant, local: &BTreeMap<String, SocketAddrV6>) {
         let messages = &mut self.messages;
         self.links.retain(|name, link| {
-            let keep = own.get(name) == Some(&link.own);
+            let keep = local.get(name) == Some(&link.local);
             if !keep {
                 // RFC 4861 section 6.2.5: the last advertisement has a lifetime of zero.
-                messages.push((link.own.scope_id(), Message::Advertisement { lifetime: Duration::ZERO }));
+                messages.push((link.local.scope_id(), Message::Advertisement { lifetime: Duration::ZERO }));
             }
             keep
         });
-        for (name, own) in own {
+        for (name, local) in local {
             self.links.entry(name.clone()).or_insert(Link {
-                own: *own,
+                local: *local,
                 router: None,
                 advertised: None,
                 next_advertisement: now,
@@ -71,14 +71,14 @@ impl Links {
         self.handle_deadline(now);
     }
 
-    /// Takes a message that was received. Returns whether the router of the link changed.
+    /// Handles a received message. Returns whether the router of the link changed.
     pub(super) fn handle(&mut self, now: Instant, from: SocketAddrV6, message: Message) -> bool {
-        let link = self.links.values_mut().find(|link| link.own.scope_id() == from.scope_id());
-        // Some switches send own packets back.
-        let Some(link) = link.filter(|link| link.own.ip() != from.ip()) else { return false };
+        let link = self.links.values_mut().find(|link| link.local.scope_id() == from.scope_id());
+        // Some switches reflect this node's packets.
+        let Some(link) = link.filter(|link| link.local.ip() != from.ip()) else { return false };
         match message {
             Message::Solicitation => {
-                let earliest = link.advertised.and_then(|at| at.checked_add(LEAST_DELAY)).unwrap_or(now);
+                let earliest = link.advertised.and_then(|at| at.checked_add(MIN_DELAY_BETWEEN_RAS)).unwrap_or(now);
                 link.next_advertisement = link.next_advertisement.min(earliest.max(now));
                 self.handle_deadline(now);
                 false
@@ -98,7 +98,7 @@ impl Links {
 
     pub(super) fn handle_deadline(&mut self, now: Instant) {
         for link in self.links.values_mut() {
-            let index = link.own.scope_id();
+            let index = link.local.scope_id();
             if link.next_advertisement <= now {
                 link.advertised = Some(now);
                 link.next_advertisement = now.checked_add(INTERVAL).unwrap_or(now);
@@ -122,7 +122,7 @@ impl Links {
 
 impl Link {
     fn advertisement(&mut self, now: Instant, from: SocketAddrV6, lifetime: Duration) -> bool {
-        // Of two routers the first one counts as long as it advertises itself; one that stops sends a lifetime of zero.
+        // The first router stays selected while it keeps advertising; a router that stops sends a lifetime of zero.
         if self.router.is_some_and(|(router, until)| router.ip() != from.ip() && now < until) {
             return false;
         }
@@ -149,7 +149,7 @@ mod tests {
     const LAST_ADVERTISEMENT: Message = Message::Advertisement { lifetime: Duration::ZERO };
 
     fn start() -> Instant {
-        #[expect(clippy::disallowed_methods, reason = "some moment to begin with")]
+        #[expect(clippy::disallowed_methods, reason = "an arbitrary origin of time")]
         Instant::now()
     }
 
@@ -158,12 +158,12 @@ mod tests {
         SocketAddrV6::new([0xfe80, 0, 0, 0, 0, 0, 0, host].into(), 0, 0, index)
     }
 
-    const OWN: u16 = 1;
+    const LOCAL: u16 = 1;
     const ROUTER: u16 = 2;
     const OTHER: u16 = 3;
 
     fn on_eth0(index: u32) -> BTreeMap<String, SocketAddrV6> {
-        BTreeMap::from([("eth0".to_owned(), address(OWN, index))])
+        BTreeMap::from([("eth0".to_owned(), address(LOCAL, index))])
     }
 
     fn sent(links: &mut Links) -> Vec<Message> {
@@ -205,10 +205,10 @@ mod tests {
         sent(&mut links);
         links.handle(start, address(ROUTER, 2), Message::Solicitation);
         assert!(sent(&mut links).is_empty());
-        assert_eq!(links.next_deadline(), Some(start + LEAST_DELAY));
-        links.handle_deadline(start + LEAST_DELAY);
+        assert_eq!(links.next_deadline(), Some(start + MIN_DELAY_BETWEEN_RAS));
+        links.handle_deadline(start + MIN_DELAY_BETWEEN_RAS);
         assert_eq!(sent(&mut links), [ADVERTISEMENT]);
-        let later = start + LEAST_DELAY + LEAST_DELAY;
+        let later = start + MIN_DELAY_BETWEEN_RAS + MIN_DELAY_BETWEEN_RAS;
         links.handle(later, address(ROUTER, 2), Message::Solicitation);
         assert!(sent(&mut links).contains(&ADVERTISEMENT));
     }
@@ -217,8 +217,8 @@ mod tests {
     fn a_second_router_takes_over_when_the_first_withdraws_or_falls_silent() {
         let (start, mut links) = (start(), Links::default());
         links.set(start, &on_eth0(2));
-        let [own, router, other] = [OWN, ROUTER, OTHER].map(|host| address(host, 2));
-        assert!(!links.handle(start, own, ADVERTISEMENT), "an own packet that came back");
+        let [local, router, other] = [LOCAL, ROUTER, OTHER].map(|host| address(host, 2));
+        assert!(!links.handle(start, local, ADVERTISEMENT), "a reflected packet of this node");
         assert!(links.handle(start, router, ADVERTISEMENT));
         assert!(!links.handle(start, other, ADVERTISEMENT));
         assert!(!links.handle(start, router, LAST_ADVERTISEMENT), "sessions with it may go on");
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_that_is_made_anew_has_no_router_yet_and_the_old_link_gets_a_last_advertisement() {
+    fn a_recreated_interface_has_no_router_yet_and_the_old_link_gets_a_last_advertisement() {
         let (start, mut links) = (start(), Links::default());
         links.set(start, &on_eth0(2));
         links.handle(start, address(ROUTER, 2), ADVERTISEMENT);

@@ -36,10 +36,10 @@ impl Message {
         }
     }
 
-    /// The message that a raw socket received; none: it is not valid (RFC 4861 sections 6.1.1 and 6.1.2). The kernel has checked
-    /// the checksum.
+    /// Decodes a message from a raw socket; `None` if it is invalid (RFC 4861 sections 6.1.1 and 6.1.2). The kernel has checked the
+    /// checksum.
     pub(super) fn decode(octets: &[u8], from: &SocketAddrV6, hop_limit: u8) -> Option<Self> {
-        // A router on the way would have lowered it.
+        // A lower hop limit means that a router has forwarded the message.
         if hop_limit != 255 {
             return None;
         }
@@ -55,7 +55,7 @@ impl Message {
         }
     }
 
-    /// The multicast group that it is sent to: all routers, or all nodes.
+    /// The destination multicast group: all routers, or all nodes.
     pub(super) const fn destination(self) -> Ipv6Addr {
         match self {
             Self::Solicitation => Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2),

@@ -1,7 +1,7 @@
-//! Router discovery on the interfaces of unnumbered peers (RFC 4861 section 6): the router's advertisements carry its address, and the
-//! router learns the address of this node from the node's.
+//! Router discovery on the interfaces of unnumbered peers (RFC 4861 section 6): the router and this node learn each other's link-local
+//! address from router advertisements.
 //!
-//! [`message`] encodes and decodes, [`links`] decides what is sent when and which router counts, [`socket`] is the edge.
+//! [`message`] encodes and decodes, [`links`] decides what is sent when and selects the router, [`socket`] does the I/O.
 
 mod links;
 mod message;
@@ -18,15 +18,15 @@ use super::interface::{self, Interface};
 use super::now;
 use super::status::NeighborStatus;
 
-/// Time until the socket is opened again when that failed.
+/// Delay before the next attempt to open the socket.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Router discovery on some interfaces. The socket is open only while there are any.
+/// Router discovery on the interfaces of unnumbered peers. The socket is open only while there is such an interface.
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
     names: Vec<String>,
-    /// Link-local address of this node on each of them that can be used.
-    own: BTreeMap<String, SocketAddrV6>,
+    /// Link-local address of this node on each usable interface.
+    local: BTreeMap<String, SocketAddrV6>,
     links: Links,
     socket: Option<IcmpSocket>,
     retry: Option<Instant>,
@@ -37,15 +37,15 @@ pub(super) struct Discovery {
 impl Discovery {
     /// Discovers routers on the interfaces with these names and on no others.
     pub(super) fn set(&mut self, now: Instant, names: Vec<String>, interfaces: &[Interface]) {
-        let own = names.iter().filter_map(|name| {
-            let own = interface::named(interfaces, name)?.link_local()?;
-            Some((name.clone(), own))
+        let local = names.iter().filter_map(|name| {
+            let local = interface::named(interfaces, name)?.link_local()?;
+            Some((name.clone(), local))
         });
-        let own = own.collect();
-        if self.names == names && self.own == own {
+        let local = local.collect();
+        if self.names == names && self.local == local {
             return;
         }
-        (self.names, self.own) = (names, own);
+        (self.names, self.local) = (names, local);
         if self.socket.is_none() && !self.names.is_empty() {
             self.open(now);
         }
@@ -70,13 +70,13 @@ impl Discovery {
 
     fn update(&mut self, now: Instant) {
         let Some(socket) = &self.socket else { return };
-        for (interface, own) in &self.own {
-            if let Err(error) = socket.join(own.scope_id()) {
+        for (interface, local) in &self.local {
+            if let Err(error) = socket.join(local.scope_id()) {
                 let error = &error as &dyn std::error::Error;
-                tracing::debug!(interface, error, "router solicitations are not received");
+                tracing::debug!(interface, error, "cannot join the all-routers multicast group");
             }
         }
-        self.links.set(now, &self.own);
+        self.links.set(now, &self.local);
         self.send();
     }
 
@@ -84,9 +84,14 @@ impl Discovery {
         let messages = self.links.take_messages();
         let Some(socket) = &self.socket else { return };
         for (index, message) in messages {
-            // The interface may have gone a moment ago; the next `set` says so.
+            // The interface may have just been removed; the next `set` reports that.
             if let Err(error) = socket.send(index, message) {
-                tracing::debug!(index, ?message, error = &error as &dyn std::error::Error, "not sent");
+                tracing::debug!(
+                    index,
+                    ?message,
+                    error = &error as &dyn std::error::Error,
+                    "cannot send a router discovery message"
+                );
             }
         }
     }
@@ -103,7 +108,7 @@ impl Discovery {
             Ok(None) => false,
             Err(error) => {
                 // For example ENETDOWN of an interface that went down: the kernel reports it once.
-                tracing::debug!(error = &error as &dyn std::error::Error, "router advertisements were not read");
+                tracing::debug!(error = &error as &dyn std::error::Error, "cannot receive router advertisements");
                 false
             }
         }

@@ -12,16 +12,16 @@ use tokio::net::UdpSocket;
 use super::message::{ADVERTISEMENT, Message, SOLICITATION};
 use crate::driver::sys;
 
-/// All routers on the link: its members receive solicitations.
+/// The all-routers multicast group, to which solicitations are sent.
 const ALL_ROUTERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2);
 
-/// Octets that are read of a message. Options behind them are cut off, which makes a message malformed at worst.
+/// Size of the receive buffer in octets. Options beyond it are truncated, which makes a message malformed at worst.
 const BUFFER: usize = 2048;
 
 /// Sends and receives router solicitations and advertisements.
 #[derive(Debug)]
 pub(super) struct IcmpSocket {
-    /// For the event loop alone; no call that is special to UDP is made on it.
+    /// The raw socket, wrapped only to register it with tokio; no UDP-specific call is made on it.
     socket: UdpSocket,
 }
 
@@ -37,7 +37,7 @@ impl IcmpSocket {
         Ok(Self { socket: UdpSocket::from_std(socket.into())? })
     }
 
-    /// Receives the solicitations of an interface from now on. Advertisements go to all nodes, this one included.
+    /// Joins the all-routers group on an interface, to receive solicitations. Advertisements go to all nodes and need no membership.
     pub(super) fn join(&self, index: u32) -> io::Result<()> {
         match SockRef::from(&self.socket).join_multicast_v6(&ALL_ROUTERS, index) {
             Err(error) if error.raw_os_error() == Some(libc::EADDRINUSE) => Ok(()),
@@ -51,7 +51,7 @@ impl IcmpSocket {
         SockRef::from(&self.socket).send_to(&message.encode(), &destination.into()).map(drop)
     }
 
-    /// Waits for a message; none: it was not valid. The scope of its sender is the interface.
+    /// Waits for a message; `None` if it is invalid. The scope of the source address is the interface.
     pub(super) async fn receive(&self) -> io::Result<Option<(SocketAddrV6, Message)>> {
         self.socket.async_io(Interest::READABLE, || self.read()).await
     }

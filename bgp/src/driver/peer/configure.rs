@@ -37,13 +37,13 @@ impl Task {
                 self.input(Input::Refresh { family });
             }
         }
-        // A change that ends the session ends it once, for the reason of the state machine where it has one.
+        // A change resets the session only once. The state machine's reason takes precedence over that of the transport.
         let resets = old.session.change(&new.session) == Change::Reset;
         if old.session != new.session {
             self.input(Input::Configure(Arc::clone(&new.session)));
         }
         let local = self.session.as_ref().map(|(session, _)| session.endpoints.local.ip());
-        if !old.transport.serves(&new.transport, local) {
+        if !old.transport.is_compatible(&new.transport, local) {
             if !resets {
                 self.input(Input::Stop(Stop::Reconfigured));
             }
@@ -113,20 +113,20 @@ impl Task {
         }
     }
 
-    /// Local addresses that a session between these endpoints names as next hops, in place of the `present` ones.
-    pub(super) fn local_addresses(&self, endpoints: &Endpoints, present: Option<&LocalAddresses>) -> LocalAddresses {
+    /// The local next hop addresses of a session between these endpoints; `current` are the ones in use.
+    pub(super) fn local_addresses(&self, endpoints: &Endpoints, current: Option<&LocalAddresses>) -> LocalAddresses {
         let on_link = matches!(self.config.transport.ttl, Ttl::Adjacent | Ttl::Security(1));
-        interface::local_addresses(&self.interfaces, &self.config.own_addresses, present, endpoints, on_link)
+        interface::local_addresses(&self.interfaces, &self.config.own_addresses, current, endpoints, on_link)
     }
 
-    /// Has the session announce other next hops where the interfaces or their preference have changed.
+    /// Updates the next hops of the session after a change of the interfaces or the preferred addresses.
     fn update_addresses(&mut self) {
-        let Some((session, present)) = &self.session else { return };
-        let now = self.local_addresses(&session.endpoints, Some(present));
-        if now == *present {
+        let Some((session, current)) = &self.session else { return };
+        let addresses = self.local_addresses(&session.endpoints, Some(current));
+        if addresses == *current {
             return;
         }
-        self.session = Some((Arc::clone(session), now));
-        self.shared.with_rib(|rib| rib.set_addresses(self.id, now));
+        self.session = Some((Arc::clone(session), addresses));
+        self.shared.with_rib(|rib| rib.set_addresses(self.id, addresses));
     }
 }

@@ -1,5 +1,5 @@
-//! The task of one peer: it carries out the outputs of the peer's state machine ([`session`](crate::session)), and feeds it with what
-//! happens on the sockets.
+//! The task of one peer: it carries out the outputs of the peer's state machine ([`session`](crate::session)), and passes socket events to
+//! it.
 //!
 //! It waits for its desired state, commands, timers, its sockets and the RIB, all of them cancel-safe.
 
@@ -33,8 +33,8 @@ use crate::rib::{self, LocalAddresses, PeerId};
 use crate::session::{ConnectionId, Input, Peer as StateMachine, Session, Stop};
 use crate::wire::{Family, Parameters};
 
-/// Commands and connections that may wait for a peer's task. When there are more, connections are closed and commands dropped,
-/// with a line in the log: the peer connects again, and a person can repeat the command.
+/// Capacity of a peer task's queue of commands and accepted connections. On overflow connections are closed and commands dropped, with a
+/// log line: the peer connects again, and an operator can repeat the command.
 pub(super) const COMMANDS: usize = 16;
 
 /// Desired state of a peer, and what it depends on.
@@ -46,11 +46,11 @@ pub(super) struct PeerSpec {
     pub(super) interfaces: Arc<[Interface]>,
     /// The router on the interface of an unnumbered peer; its scope is the interface.
     pub(super) router: Option<SocketAddrV6>,
-    /// The password of another peer with the same address is in force.
+    /// Set if another peer with the same address has a different password, which is in force.
     pub(super) conflict: Option<Problem>,
     /// Problem of a newer configuration, which is not in force; `None`: the newest is in force.
     pub(super) invalid: Option<Problem>,
-    /// Reason to end the session; `None`: the session goes on. The task ends once the reason was sent to the peer.
+    /// Reason to end the session; `None`: the session stays up. The task ends once the reason was sent to the peer.
     pub(super) stop: Option<Stop>,
 }
 
@@ -59,7 +59,7 @@ pub(super) struct PeerSpec {
 pub(super) enum Command {
     /// Take over a connection that the peer opened.
     Accept(TcpStream, SocketAddr),
-    /// Begin a new session; the text is for the people at the other end.
+    /// Reset the session, with this Shutdown Communication (RFC 9003).
     Reset(String),
     /// Ask the peer for its routes again.
     Refresh(Family),
@@ -76,12 +76,12 @@ pub(super) struct Task {
     id: PeerId,
     spec: watch::Receiver<PeerSpec>,
     commands: mpsc::Receiver<Command>,
-    /// The RIB has messages for the peer.
+    /// Notified when the RIB has messages for the peer.
     pending: Arc<Notify>,
-    /// Runs connections that write their last messages.
+    /// Tracks the tasks that flush closing connections.
     tracker: TaskTracker,
     machine: StateMachine,
-    // The desired state that the machine knows.
+    // The desired state as last applied to the state machine.
     config: Arc<PeerConfig>,
     interfaces: Arc<[Interface]>,
     router: Option<SocketAddrV6>,
@@ -89,7 +89,7 @@ pub(super) struct Task {
     stopping: bool,
     connecting: BTreeMap<ConnectionId, (SocketAddr, Connecting)>,
     connections: BTreeMap<ConnectionId, Connection>,
-    /// The session that is up, and the local addresses that it names as next hops.
+    /// The established session, and its local next hop addresses.
     session: Option<(Arc<Session>, LocalAddresses)>,
     /// The RIB may have messages for the peer.
     has_routes: bool,
@@ -104,7 +104,7 @@ pub(super) struct Task {
 
 /// Event that woke the task.
 enum Wake {
-    /// False: the worker is gone.
+    /// The desired state changed; `false`: the worker has stopped.
     Spec(bool),
     Command(Option<Command>),
     Timer,
@@ -167,7 +167,7 @@ impl Task {
         loop {
             self.handle_outputs();
             self.write();
-            // Writing finds broken connections; what follows from that may have to be written, too.
+            // A write can detect a broken connection, and the resulting outputs may need another write.
             while self.handle_outputs() {
                 self.write();
             }
@@ -186,7 +186,7 @@ impl Task {
                 Wake::Socket(_, false) => {}
                 Wake::Rib => self.has_routes = true,
             }
-            // Messages first, whatever woke the task: what was read may refute what a timer would decide.
+            // Timers come last: a message that was just read may have restarted the hold timer.
             self.machine.handle_deadline(now());
         }
         self.shared.remove(self.id);
@@ -249,14 +249,14 @@ impl Task {
         self.shared.set_status(self.id, status);
     }
 
-    /// How long TCP may wait for an acknowledgement: as long as the peer may be silent.
+    /// TCP_USER_TIMEOUT until the session is established: the configured hold time.
     fn user_timeout(&self) -> Option<Duration> {
         Some(self.config.session.hold_time).filter(|hold_time| !hold_time.is_zero())
     }
 }
 
-/// Sets the timer if it would fire too late. One that fires too early only finds that nothing is due. So a hold timer that moves with
-/// each message costs nothing.
+/// Rearms the timer only if it would fire too late; firing too early is harmless. So restarting the hold timer with each message costs
+/// nothing.
 fn arm(timer: Pin<&mut Sleep>, armed: &mut Option<Instant>, deadline: Option<Instant>) {
     let Some(deadline) = deadline else { return };
     if armed.is_none_or(|armed| deadline < armed) {

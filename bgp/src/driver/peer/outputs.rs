@@ -13,7 +13,7 @@ use super::super::{now, socket};
 use super::{Connecting, Task};
 use crate::rib::Retention;
 use crate::session::{CloseMode, ConnectionId, Event, Input, Message, Output, Refresh, Session, State, send_hold};
-use crate::wire::{EncodeError, Family, PerFamily, encode_keepalive};
+use crate::wire::{Family, PerFamily};
 
 impl Task {
     /// Carries out all outputs. Returns whether there were any.
@@ -67,7 +67,7 @@ impl Task {
         }
     }
 
-    /// The error of an attempt to connect, with the option that it is about.
+    /// The text of a connect error, with a hint at the setting that may have caused it.
     fn explain(&self, error: &io::Error) -> String {
         let transport = &self.config.transport;
         match (error.raw_os_error(), &transport.password, transport.source, &transport.device) {
@@ -94,7 +94,7 @@ impl Task {
             }
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
-                tracing::debug!(peer = %self.config.name, error, "an accepted connection was closed already");
+                tracing::debug!(peer = %self.config.name, error, "cannot set up an accepted BGP connection");
             }
         }
     }
@@ -102,7 +102,7 @@ impl Task {
     fn send(&mut self, connection: ConnectionId, message: &Message) {
         let Some(to) = self.connections.get_mut(&connection) else { return };
         let mut octets = BytesMut::new();
-        if let Err(error) = encode(message, &mut octets) {
+        if let Err(error) = message.encode(&mut octets) {
             // The configuration does not fit into an OPEN: there can be no session.
             let cause = &error as &dyn std::error::Error;
             tracing::error!(peer = %self.config.name, error = cause, "a BGP message cannot be encoded");
@@ -169,17 +169,9 @@ impl Task {
             Event::Failed { reason, suppressed } => {
                 tracing::info!(%peer, %reason, suppressed, "BGP session did not come up");
             }
-            Event::Refused { suppressed } => tracing::info!(%peer, suppressed, "refused a connection of the peer"),
+            Event::Refused { suppressed } => {
+                tracing::info!(%peer, suppressed, "refused a connection from the BGP peer");
+            }
         }
     }
-}
-
-fn encode(message: &Message, out: &mut BytesMut) -> Result<(), EncodeError> {
-    match message {
-        Message::Open(open) => open.encode(out)?,
-        Message::Notification(notification) => notification.encode(out),
-        Message::Keepalive => encode_keepalive(out),
-        Message::RouteRefresh(refresh) => refresh.encode(out),
-    }
-    Ok(())
 }

@@ -12,7 +12,7 @@ use super::Task;
 use crate::session::{ConnectionId, Endpoints, Input, Message, Session};
 use crate::wire::{self, Disposition, Parameters, Update};
 
-/// Least time between two lines of the log about malformed attributes of a peer; all of them are counted.
+/// Minimum time between two log lines about a peer's malformed attributes; every one is counted.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Task {
@@ -44,7 +44,7 @@ impl Task {
                 Ok(None) => break,
                 Err(notification) => {
                     tracing::debug!(peer = %self.config.name, ?notification, "received a malformed message");
-                    // The message that ends a session is the one that a recording is made for.
+                    // Record the malformed message too: it explains why the session ended.
                     let malformed = incoming.get(..first_length(&incoming)).unwrap_or_default();
                     self.record(id, Direction::Received, malformed);
                     self.input(Input::Malformed { connection: id, notification });
@@ -82,14 +82,14 @@ impl Task {
         match self.shared.with_rib(|rib| rib.receive(self.id, update)) {
             Ok(warnings) => {
                 for (family, _) in warnings.iter().filter(|(_, warning)| **warning) {
-                    tracing::warn!(peer = %self.config.name, %family, "the number of prefixes of the peer is near its limit");
+                    tracing::warn!(peer = %self.config.name, %family, "the BGP peer is near or above its prefix limit");
                 }
             }
             Err(limit) => self.input(Input::PrefixLimit { family: limit.family, max: limit.max }),
         }
     }
 
-    /// RFC 7606 section 8: malformed attributes are counted and logged, but not as often as the peer sends them.
+    /// RFC 7606 section 8: malformed attributes are counted, and logged with a rate limit.
     fn count_errors(&mut self, update: &Update<'_>) {
         let Some(first) = update.errors().first() else { return };
         for error in update.errors() {
@@ -108,7 +108,7 @@ impl Task {
         }
     }
 
-    /// The session that is up, if it runs over this connection.
+    /// The established session, if it runs over this connection.
     pub(super) fn session_of(&self, connection: ConnectionId) -> Option<&Arc<Session>> {
         self.session.as_ref().map(|(session, _)| session).filter(|session| session.connection == connection)
     }
@@ -141,14 +141,14 @@ impl Task {
             remote_asn: session.map(|session| session.received.asn).unwrap_or_default(),
             four_octet_as: parameters.is_none_or(|parameters| parameters.four_octet_as),
             add_path,
-            // A copy: a slice of the buffer would keep all of it.
+            // A copy: a slice would keep the whole buffer alive.
             message: Bytes::copy_from_slice(message),
             missed: 0,
         };
         self.recorders.record(&record);
     }
 
-    /// Records the messages of a part of the routes.
+    /// Records each message of a batch of UPDATEs.
     pub(super) fn record_all(&mut self, id: ConnectionId, mut messages: &[u8]) {
         while let Some((message, rest)) =
             messages.split_at_checked(first_length(messages)).filter(|_| !messages.is_empty())
@@ -159,7 +159,7 @@ impl Task {
     }
 }
 
-/// Length of the first message by its header; that of all octets where it is longer.
+/// Length of the first message according to its header, at most the length of `octets`.
 fn first_length(octets: &[u8]) -> usize {
     let length = octets.get(16..18).and_then(|length| <[u8; 2]>::try_from(length).ok());
     length

@@ -1,4 +1,4 @@
-//! The task that owns the others: it starts and ends the tasks of peers, hands them connections that they accept, and publishes the status.
+//! The driver's main task: it starts and stops the tasks of peers, passes accepted connections to them, and publishes the status.
 
 mod peers;
 mod status;
@@ -26,7 +26,7 @@ use crate::rib::{PeerName, Rib};
 use crate::session::Stop;
 
 /// How long the sessions of all peers may take to end.
-const SHUTDOWN: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The driver's main task: it owns the listening sockets and router discovery, and runs a task for each peer.
 pub(super) struct Worker {
@@ -53,14 +53,14 @@ pub(super) struct Worker {
 /// Event that woke the task.
 enum Wake {
     Stop,
-    /// False: the owner is gone.
+    /// The desired state changed; `false`: the handle was dropped.
     Spec(bool),
     Command(Option<(PeerName, Command)>),
     Accepted(IncomingConnection),
     /// Whether a router changed.
     Discovery(bool),
     Status,
-    /// Best paths are to be selected.
+    /// Best path selection is pending.
     Selecting,
     Timer,
 }
@@ -96,7 +96,7 @@ impl Worker {
         }
     }
 
-    /// Runs until the driver is stopped or its owner is gone.
+    /// Runs until the driver is stopped or the handle is dropped.
     pub(super) async fn run(mut self) {
         loop {
             match self.wait().await {
@@ -112,7 +112,7 @@ impl Worker {
                     if let Some(handle) = self.peers.get(&peer)
                         && handle.commands.try_send(command).is_err()
                     {
-                        tracing::warn!(%peer, "dropped a command, as too many wait for the peer");
+                        tracing::warn!(%peer, "dropped a command for the BGP peer: its queue is full");
                     }
                 }
                 Wake::Accepted(accepted) => self.accept(accepted),
@@ -169,7 +169,7 @@ impl Worker {
             peer.spec.send_modify(|spec| spec.stop = Some(stop.clone()));
         }
         self.tracker.close();
-        if timeout(SHUTDOWN, self.tracker.wait()).await.is_err() {
+        if timeout(SHUTDOWN_TIMEOUT, self.tracker.wait()).await.is_err() {
             tracing::warn!("the sessions of some BGP peers did not end in time");
         }
     }

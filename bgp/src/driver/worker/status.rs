@@ -1,4 +1,4 @@
-//! Publishes the status: at once when it was not published for a while, else ten times a second.
+//! Publishes the status: at once after a change, but at most ten times a second.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use crate::driver::status::{ListenerStatus, Problem, Status};
 use crate::rib::PeerName;
 use crate::session::{Mode, State};
 
-/// Least time between two of them.
+/// Minimum time between two publications.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 // === impl Worker ===

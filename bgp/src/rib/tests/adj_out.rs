@@ -25,7 +25,7 @@ fn a_hundred_thousand_equal_routes_take_124_updates_at_first_live_and_in_withdra
 }
 
 #[test]
-fn withdrawals_come_first_then_routes_by_attributes_and_the_end_behind_the_last_of_each_family() {
+fn withdrawals_come_first_then_routes_by_attributes_then_end_of_rib_of_each_family() {
     let (mut rib, peer, mut receiver) = with_peer(&session());
     let (red, blue) = (with_community(1), with_community(2));
     let mixed = set(&[
@@ -46,7 +46,7 @@ fn withdrawals_come_first_then_routes_by_attributes_and_the_end_behind_the_last_
 }
 
 #[test]
-fn the_end_of_the_first_table_is_in_the_same_flush_even_without_routes() {
+fn end_of_rib_is_in_the_same_flush_as_the_initial_update_even_without_routes() {
     let (mut rib, peer, mut receiver) = with_peer(&session());
     let mut out = BytesMut::new();
     assert!(!rib.pull(peer, &mut out, 65_536));
@@ -93,7 +93,7 @@ fn a_refresh_sends_one_family_again_between_its_markers() {
     session.enhanced_refresh = true;
     let (mut rib, peer, mut receiver) = with_peer(&session);
     rib.set_routes(peer, set(&[("192.0.2.1/32", &plain()), ("2001:db8:1::/48", &plain())]));
-    // Requested before the first table is sent: RFC 7313 section 4 wants its end first.
+    // Requested before the initial update is sent: RFC 7313 section 4 requires End-of-RIB first.
     rib.refresh(peer, Family::Ipv4);
     receiver.read(&drain(&mut rib, peer, 65_536));
     assert_eq!(receiver.log, ["+1", "end Ipv4", "+1", "end Ipv6", "Begin Ipv4", "+1", "End Ipv4"]);
@@ -118,7 +118,7 @@ fn a_refresh_without_markers_ends_with_end_of_rib() {
 }
 
 #[test]
-fn a_change_in_the_middle_of_a_refresh_comes_behind_its_end() {
+fn a_change_during_a_refresh_is_sent_after_the_refresh() {
     let mut session = session();
     session.enhanced_refresh = true;
     let (mut rib, peer, mut receiver) = with_peer(&session);
@@ -138,7 +138,7 @@ fn a_change_in_the_middle_of_a_refresh_comes_behind_its_end() {
 }
 
 #[test]
-fn graceful_shutdown_marks_every_route_and_takes_it_back() {
+fn graceful_shutdown_marks_every_route_until_it_is_turned_off() {
     for session in [session(), internal()] {
         let (mut rib, peer, mut receiver) = with_peer(&session);
         rib.set_routes(peer, set(&[("192.0.2.1/32", &with_community(5)), ("2001:db8:1::/48", &plain())]));
@@ -151,7 +151,7 @@ fn graceful_shutdown_marks_every_route_and_takes_it_back() {
             assert_eq!(attributes.communities.last(), Some(&Community::GRACEFUL_SHUTDOWN));
             assert_eq!(attributes.local_pref, (!session.parameters.external).then_some(0));
         }
-        // What comes now is marked too.
+        // Routes that are added now are marked too.
         rib.set_routes(peer, set(&[("192.0.2.1/32", &with_community(5)), ("192.0.2.2/32", &plain())]));
         receiver.read(&drain(&mut rib, peer, 65_536));
         assert!(receiver.known.values().all(|it| it.communities.contains(&Community::GRACEFUL_SHUTDOWN)));
@@ -193,11 +193,11 @@ fn a_family_without_a_next_hop_has_its_reason_in_the_summary_and_the_other_one_i
 }
 
 #[test]
-fn another_next_hop_is_announced_for_its_family_alone_and_one_that_goes_takes_the_routes_along() {
+fn a_new_next_hop_is_announced_for_its_family_only_and_a_lost_one_withdraws_the_routes() {
     let (mut rib, peer, mut receiver) = with_peer(&session());
     rib.set_routes(peer, set(&[("192.0.2.1/32", &plain()), ("2001:db8:1::/48", &plain())]));
     receiver.read(&drain(&mut rib, peer, 65_536));
-    let mut told = |ipv6: Option<&str>| {
+    let mut advertise_with = |ipv6: Option<&str>| {
         rib.set_addresses(peer, LocalAddresses { ipv6: ipv6.map(parse), link_local: None, ..session().addresses });
         receiver.log.clear();
         receiver.read(&drain(&mut rib, peer, 65_536));
@@ -206,10 +206,10 @@ fn another_next_hop_is_announced_for_its_family_alone_and_one_that_goes_takes_th
         (receiver.log.join(" "), next_hop)
     };
     let address = |text: &str| Some(NextHop::Address(parse(text)));
-    assert_eq!(told(Some("2001:db8::7")), ("+1".to_owned(), address("2001:db8::7")));
-    assert_eq!(told(Some("2001:db8::7")), (String::new(), address("2001:db8::7")));
-    assert_eq!(told(None), ("-1".to_owned(), None));
-    assert_eq!(told(Some("2001:db8::8")), ("+1".to_owned(), address("2001:db8::8")));
+    assert_eq!(advertise_with(Some("2001:db8::7")), ("+1".to_owned(), address("2001:db8::7")));
+    assert_eq!(advertise_with(Some("2001:db8::7")), (String::new(), address("2001:db8::7")));
+    assert_eq!(advertise_with(None), ("-1".to_owned(), None));
+    assert_eq!(advertise_with(Some("2001:db8::8")), ("+1".to_owned(), address("2001:db8::8")));
 }
 
 #[test]

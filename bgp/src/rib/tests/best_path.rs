@@ -46,7 +46,7 @@ fn winner(rows: &[&Row]) -> usize {
 }
 
 #[test]
-fn each_rule_decides_before_those_behind_it() {
+fn each_rule_takes_precedence_over_later_ones() {
     // Ordered from the last rule to the first: each row is better than all before it.
     let mut rows = vec![
         ("the start", row(|_, session| session.peer_address = parse("10.0.0.9"))),
@@ -173,7 +173,7 @@ fn med_is_compared_only_between_paths_through_the_same_as_and_the_order_of_arriv
 }
 
 #[test]
-fn of_several_paths_of_one_peer_the_lower_identifier_stays() {
+fn the_lower_path_identifier_wins_among_paths_of_one_peer() {
     let mut first = row(|_, _| {});
     let mut second = row(|_, _| {});
     (first.path_id, second.path_id) = (8, 3);

@@ -1,4 +1,4 @@
-//! Own routes as a session advertises them.
+//! Local routes as a session advertises them.
 
 use super::*;
 use crate::rib::export::Export;
@@ -19,7 +19,7 @@ fn address(text: &str) -> NextHop {
 }
 
 #[test]
-fn a_plain_route_has_the_own_as_and_nothing_optional_for_an_external_peer() {
+fn a_plain_route_has_the_local_as_and_nothing_optional_for_an_external_peer() {
     let attributes = exported(&session(), &Route::default(), Family::Ipv4).unwrap();
     let expected = Attributes { as_path: sequence(&[64_512]), ..Attributes::new(address("10.0.0.1")) };
     assert_eq!(attributes, expected);

@@ -1,4 +1,4 @@
-//! What becomes of routes that peers advertise.
+//! Import of the routes that peers advertise.
 
 use super::*;
 use crate::rib::import::apply;
@@ -96,7 +96,7 @@ fn loops_and_foreign_paths_are_rejected_with_their_reason() {
 
 #[test]
 fn the_rules_of_only_to_customer_hold() {
-    // Own role, attribute, what is then kept or why the route is rejected (RFC 9234 section 5).
+    // Local role, received OTC, and the resulting OTC or why the route is rejected (RFC 9234 section 5).
     for (role, otc, expected) in [
         (None, None, Ok(None)),
         (None, Some(7), Ok(Some(7))),
@@ -128,7 +128,7 @@ fn the_rules_of_only_to_customer_hold() {
 
 #[test]
 fn local_pref_is_set_for_external_peers_and_kept_within_the_as() {
-    let judged = |session: &Session, local_pref, communities: &[Community]| {
+    let imported_local_pref = |session: &Session, local_pref, communities: &[Community]| {
         let mut attributes = Attributes { local_pref, communities: communities.to_vec(), ..route(&[]) };
         if session.parameters.external {
             attributes.as_path = route(&[session.peer_asn]).as_path;
@@ -136,12 +136,12 @@ fn local_pref_is_set_for_external_peers_and_kept_within_the_as() {
         assert_eq!(apply(&mut attributes, session, &Policy::default(), &own_identifiers()), None);
         attributes.local_pref
     };
-    let leaving = [Community::GRACEFUL_SHUTDOWN];
-    assert_eq!(judged(&session(), Some(900), &[]), Some(100));
-    assert_eq!(judged(&session(), None, &leaving), Some(0), "RFC 8326");
-    assert_eq!(judged(&internal(), Some(900), &[]), Some(900));
-    assert_eq!(judged(&internal(), None, &[]), Some(100));
-    assert_eq!(judged(&internal(), Some(0), &leaving), Some(0));
+    let graceful_shutdown = [Community::GRACEFUL_SHUTDOWN];
+    assert_eq!(imported_local_pref(&session(), Some(900), &[]), Some(100));
+    assert_eq!(imported_local_pref(&session(), None, &graceful_shutdown), Some(0), "RFC 8326");
+    assert_eq!(imported_local_pref(&internal(), Some(900), &[]), Some(900));
+    assert_eq!(imported_local_pref(&internal(), None, &[]), Some(100));
+    assert_eq!(imported_local_pref(&internal(), Some(0), &graceful_shutdown), Some(0));
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn a_rejected_route_is_seen_but_not_chosen() {
 }
 
 #[test]
-fn a_better_route_that_becomes_a_loop_gives_way() {
+fn a_best_path_that_becomes_a_loop_is_replaced() {
     let session = session();
     let (mut rib, peer, sender) = importing(Import::Everything, &session, None);
     receive(&mut rib, peer, &session, &sender.announces(&[("192.0.2.0/24", 0)], &route(&[64_513]))).unwrap();
@@ -346,7 +346,7 @@ fn a_policy_of_prefixes_keeps_other_routes_out_of_use_until_it_allows_them() {
 }
 
 #[test]
-fn learned_routes_have_the_next_hops_of_all_paths_that_are_as_good_with_their_weights() {
+fn learned_routes_have_the_weighted_next_hops_of_all_equal_cost_paths() {
     let (mut rib, prefix) = (Rib::new(), "192.0.2.0/24");
     let mut peers = Vec::new();
     for number in 2..5_u8 {
@@ -385,13 +385,13 @@ fn learned_routes_have_the_next_hops_of_all_paths_that_are_as_good_with_their_we
 }
 
 #[test]
-fn a_peer_that_goes_with_very_many_routes_takes_them_along_step_by_step() {
+fn the_routes_of_a_lost_peer_are_removed_in_batches() {
     let count = 25_000;
     let local = Ipv4Addr::new(10, 0, 0, 2);
     let addresses = LocalAddresses { local: local.into(), ipv4: Some(local), ..session().addresses };
-    let (mut teller, from, _) = with_peer(&Session { asn: 64_513, peer_asn: 64_512, addresses, ..session() });
-    teller.set_routes(from, hosts(count, &plain()));
-    let octets = drain(&mut teller, from, usize::MAX);
+    let (mut remote_rib, from, _) = with_peer(&Session { asn: 64_513, peer_asn: 64_512, addresses, ..session() });
+    remote_rib.set_routes(from, hosts(count, &plain()));
+    let octets = drain(&mut remote_rib, from, usize::MAX);
     let mut rib = Rib::new();
     let peer = rib.add(Policy { import: Import::Everything, ..Policy::default() });
     rib.established(start(), peer, session());

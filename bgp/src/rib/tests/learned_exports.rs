@@ -20,7 +20,7 @@ fn learned() -> Attributes {
     }
 }
 
-/// Each end with whether it is a client of this route reflector.
+/// Exports a route between two sessions; each comes with whether its peer is a client of this route reflector.
 fn exported(
     attributes: &Attributes,
     (from, from_client): (&Session, bool),
@@ -33,7 +33,7 @@ fn exported(
 }
 
 #[test]
-fn to_another_as_goes_the_own_as_and_next_hop_and_what_is_internal_stays() {
+fn ebgp_export_sets_the_local_as_and_next_hop_and_strips_internal_attributes() {
     let (external, internal) = (session(), internal());
     let other = Session { asn: 65_000, ..session() };
     let expected =
@@ -78,7 +78,7 @@ fn between_internal_peers_only_a_route_reflector_advertises() {
 }
 
 #[test]
-fn communities_and_staleness_keep_a_route_here() {
+fn well_known_communities_and_llgr_stale_prevent_export() {
     let (external, internal) = (session(), internal());
     for (community, inside, outside) in [
         (Community::NO_ADVERTISE, Err(ExportRejection::Community), Err(ExportRejection::Community)),

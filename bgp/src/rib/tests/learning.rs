@@ -40,7 +40,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Routes that differ in preference; one loops, one does not want to live long.
+/// Routes that differ in preference; one has an AS loop, one has NO_LLGR.
 fn route(peer: usize, kind: u8, family: Family) -> Attributes {
     let mut asns = vec![64_513];
     asns.extend(std::iter::repeat_n(1, usize::from(kind % 3)));
@@ -59,7 +59,7 @@ fn route(peer: usize, kind: u8, family: Family) -> Attributes {
     }
 }
 
-struct Lab {
+struct Harness {
     rib: Rib,
     now: Instant,
     peers: Vec<(PeerId, Session, bool, Import)>,
@@ -69,9 +69,9 @@ struct Lab {
     followed: BTreeMap<IpNet, Option<BestPath>>,
 }
 
-// === impl Lab ===
+// === impl Harness ===
 
-impl Lab {
+impl Harness {
     fn new() -> Self {
         let mut rib = Rib::new();
         let peers = (0..PEERS).map(|number| {
@@ -133,7 +133,7 @@ impl Lab {
             Step::RefreshBegins { peer, second } => {
                 if self.peers[peer].2 {
                     self.rib.refresh_begins(self.now, self.peers[peer].0, family(second));
-                    // All routes are to come again; one that does not may go at any time.
+                    // The peer must repeat all routes; a route that it does not repeat may be removed at any time.
                     self.fresh[peer].retain(|prefix| Family::of(prefix) != family(second));
                 }
             }
@@ -222,14 +222,14 @@ proptest! {
 
     #[test]
     fn the_best_path_and_the_numbers_follow_the_routes_of_the_peers(steps in proptest::collection::vec(step(), 1..80)) {
-        let mut lab = Lab::new();
+        let mut harness = Harness::new();
         for step in &steps {
-            lab.step(step);
-            lab.check();
+            harness.step(step);
+            harness.check();
         }
-        lab.step(&Step::Pass(10_000));
-        lab.check();
-        prop_assert_eq!(lab.rib.next_deadline(), None);
+        harness.step(&Step::Pass(10_000));
+        harness.check();
+        prop_assert_eq!(harness.rib.next_deadline(), None);
     }
 }
 

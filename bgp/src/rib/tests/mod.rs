@@ -1,4 +1,4 @@
-//! The RIB against a receiver that has nothing but the octets.
+//! Tests of the RIB against a receiver that sees only the encoded messages.
 
 mod adj_out;
 mod best_path;
@@ -8,8 +8,8 @@ mod learned_exports;
 mod learning;
 #[cfg(feature = "dissect")]
 mod oracle;
-mod passing_on;
 mod properties;
+mod readvertisement;
 mod restarts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use proptest::test_runner::{Config, RngSeed};
 use super::*;
 use crate::wire::{AddPath, Attributes, Community, Message, Parameters, RefreshKind, Template, decode};
 
-/// The peer's side of a session: the routes that it has, and whether each message made sense.
+/// The peer's side of a session: the routes that it has, and checks that each message is consistent.
 #[derive(Debug)]
 struct Receiver {
     parameters: Parameters,
@@ -33,9 +33,9 @@ struct Receiver {
     again: PerFamily<Option<BTreeSet<(IpNet, u32)>>>,
     ends: PerFamily<usize>,
     refreshed: PerFamily<usize>,
-    /// Routes may come twice, and new ones in a refresh: one without markers was requested, or one that learned routes are part of.
+    /// Allows duplicate routes, and new ones during a refresh: for a refresh without markers, or one that includes learned routes.
     repeats: bool,
-    /// Each message in a word.
+    /// A short summary of each message.
     log: Vec<String>,
 }
 
@@ -159,7 +159,7 @@ fn session() -> Session {
     }
 }
 
-/// The same within one AS.
+/// An iBGP session, otherwise like [`session`].
 fn internal() -> Session {
     let mut session = session();
     session.parameters.external = false;
@@ -240,14 +240,14 @@ impl Sender {
     }
 }
 
-/// Has the RIB receive one UPDATE.
+/// Passes one UPDATE to the RIB.
 fn receive(rib: &mut Rib, peer: PeerId, session: &Session, octets: &[u8]) -> Result<PerFamily<bool>, TooManyPrefixes> {
     let Ok(Some((Message::Update(update), _))) = decode(octets, &session.parameters) else { panic!("no UPDATE") };
     assert!(update.errors().is_empty(), "{:?}", update.errors());
     rib.receive(peer, &update)
 }
 
-/// `CASES` runs more of them.
+/// Configuration of proptest; the variable `CASES` sets the number of cases.
 fn cases() -> Config {
     let cases = std::env::var("CASES").map_or(128, |cases| cases.parse().unwrap());
     Config { cases, rng_seed: RngSeed::Fixed(20_260_101), failure_persistence: None, ..Config::default() }

@@ -1,4 +1,4 @@
-//! Another reader of what is written: bgpkit-parser.
+//! Cross-check of the encoded UPDATEs with bgpkit-parser.
 
 use bgpkit_parser::models::{self, AsnLength, BgpMessage, MetaCommunity};
 use bgpkit_parser::parser::bgp::parse_bgp_message;
@@ -6,7 +6,7 @@ use bgpkit_parser::parser::bgp::parse_bgp_message;
 use super::*;
 
 #[test]
-fn another_parser_reads_the_same_routes() {
+fn bgpkit_parser_reads_the_same_routes() {
     let (mut rib, peer, mut receiver) = with_peer(&session());
     let mut known = BTreeMap::<IpNet, Vec<u32>>::new();
     let odd = (0..3000_u32).map(|number| {

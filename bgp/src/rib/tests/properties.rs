@@ -6,14 +6,14 @@ use proptest::prelude::*;
 use super::*;
 use crate::wire::NextHop;
 
-/// A set by the index of the route that each prefix of a small world has, if any.
-type World = Vec<Option<u8>>;
+/// A route set as the index of each prefix's route, if it has one.
+type Assignment = Vec<Option<u8>>;
 
 #[derive(Debug, Clone)]
 enum Step {
-    Routes(u8, World),
-    /// All peers are given the same.
-    AllRoutes(World),
+    Routes(u8, Assignment),
+    /// All peers get the same set.
+    AllRoutes(Assignment),
     /// One prefix changes for all peers.
     Change(u8, Option<u8>),
     Pull(u8, u16),
@@ -28,7 +28,7 @@ enum Step {
 const PEERS: u8 = 4;
 const PREFIXES: usize = 40;
 
-fn world() -> impl Strategy<Value = World> {
+fn assignment() -> impl Strategy<Value = Assignment> {
     prop_oneof![
         proptest::collection::vec(proptest::option::of(0..5_u8), PREFIXES),
         (0..5_u8).prop_map(|route| vec![Some(route); PREFIXES]),
@@ -39,8 +39,8 @@ fn world() -> impl Strategy<Value = World> {
 fn step() -> impl Strategy<Value = Step> {
     let prefix = u8::try_from(PREFIXES).unwrap();
     prop_oneof![
-        2 => (0..PEERS, world()).prop_map(|(peer, world)| Step::Routes(peer, world)),
-        3 => world().prop_map(Step::AllRoutes),
+        2 => (0..PEERS, assignment()).prop_map(|(peer, assignment)| Step::Routes(peer, assignment)),
+        3 => assignment().prop_map(Step::AllRoutes),
         3 => (0..prefix, proptest::option::of(0..5_u8)).prop_map(|(prefix, route)| Step::Change(prefix, route)),
         8 => (0..PEERS, 0..1500_u16).prop_map(|(peer, most)| Step::Pull(peer, most)),
         1 => (0..PEERS, any::<bool>()).prop_map(|(peer, second)| Step::Refresh(peer, second)),
@@ -66,7 +66,7 @@ fn prefix(number: usize) -> IpNet {
     parse(&text)
 }
 
-/// Some differ in nothing that an external peer sees, one cannot be advertised to a peer without RFC 8950.
+/// The route with this index. Some differ in nothing that an external peer sees, one cannot be advertised to a peer without RFC 8950.
 fn route(number: u8) -> Arc<Route> {
     Arc::new(match number {
         0 => Route::default(),
@@ -91,13 +91,13 @@ fn next_hop(choice: u8, ipv4: bool, session: &Session) -> Option<NextHop> {
     }
 }
 
-fn routes(world: &World) -> Arc<RouteSet> {
-    let routes = world.iter().enumerate().filter_map(|(number, choice)| Some((prefix(number), route((*choice)?))));
+fn routes(assignment: &Assignment) -> Arc<RouteSet> {
+    let routes = assignment.iter().enumerate().filter_map(|(number, choice)| Some((prefix(number), route((*choice)?))));
     Arc::new(routes.collect())
 }
 
-/// Two peers of one group, one within the AS with identifiers of paths, one that takes IPv6 next hops and refreshes with
-/// markers. Messages are short, so that there are many.
+/// Two peers of one group, one within the AS with ADD-PATH, one that takes IPv6 next hops and refreshes with markers. Messages are short,
+/// so that there are many.
 fn sessions() -> [Session; 4] {
     let mut external = session();
     external.parameters.max_send = 200;
@@ -110,14 +110,14 @@ fn sessions() -> [Session; 4] {
     [external.clone(), external, inside, extended]
 }
 
-struct Lab {
+struct Harness {
     rib: Rib,
-    peers: Vec<(PeerId, Session, Option<Receiver>, World, bool)>,
+    peers: Vec<(PeerId, Session, Option<Receiver>, Assignment, bool)>,
 }
 
-// === impl Lab ===
+// === impl Harness ===
 
-impl Lab {
+impl Harness {
     fn new() -> Self {
         let mut rib = Rib::new();
         let peers = sessions().map(|session| {
@@ -129,13 +129,15 @@ impl Lab {
 
     fn step(&mut self, step: &Step) {
         match step {
-            Step::Routes(number, world) => self.set(usize::from(*number), world.clone()),
-            Step::AllRoutes(world) => (0..self.peers.len()).for_each(|number| self.set(number, world.clone())),
+            Step::Routes(number, assignment) => self.set(usize::from(*number), assignment.clone()),
+            Step::AllRoutes(assignment) => {
+                (0..self.peers.len()).for_each(|number| self.set(number, assignment.clone()))
+            }
             Step::Change(prefix, route) => {
                 for number in 0..self.peers.len() {
-                    let mut world = self.peers[number].3.clone();
-                    world[usize::from(*prefix)] = *route;
-                    self.set(number, world);
+                    let mut assignment = self.peers[number].3.clone();
+                    assignment[usize::from(*prefix)] = *route;
+                    self.set(number, assignment);
                 }
             }
             Step::Pull(number, most) => {
@@ -160,7 +162,7 @@ impl Lab {
                 session.addresses.link_local = link_local.then(|| parse("fe80::1"));
                 self.rib.set_addresses(*peer, session.addresses);
                 if let Some(receiver) = receiver {
-                    // A refresh under way begins again.
+                    // A refresh in progress restarts.
                     receiver.repeats |= receiver.again.iter().any(|(_, again)| again.is_some());
                 }
             }
@@ -179,9 +181,9 @@ impl Lab {
         }
     }
 
-    fn set(&mut self, number: usize, world: World) {
-        self.rib.set_routes(self.peers[number].0, routes(&world));
-        self.peers[number].3 = world;
+    fn set(&mut self, number: usize, assignment: Assignment) {
+        self.rib.set_routes(self.peers[number].0, routes(&assignment));
+        self.peers[number].3 = assignment;
     }
 
     fn pull(&mut self, number: usize, most: usize) -> bool {
@@ -206,15 +208,15 @@ impl Lab {
     fn settle(&mut self) {
         for number in 0..self.peers.len() {
             while self.pull(number, 1000) {}
-            let (peer, session, receiver, world, shutdown) = &self.peers[number];
+            let (peer, session, receiver, assignment, shutdown) = &self.peers[number];
             let Some(receiver) = receiver else { continue };
             let advertised = self.rib.advertised(*peer);
             let held = receiver.known.iter().map(|((prefix, path_id), attributes)| (*prefix, *path_id, attributes));
             let ours = advertised.iter().map(|route| (route.prefix, route.path_id, &*route.attributes));
             assert_eq!(held.collect::<Vec<_>>(), ours.collect::<Vec<_>>());
-            // And by the desired routes, not by the RIB's own account.
+            // Compare with the desired routes too, not only with what the RIB reports.
             let path_id = u32::from(session.parameters.add_path.ipv4.send);
-            for (number, choice) in world.iter().enumerate() {
+            for (number, choice) in assignment.iter().enumerate() {
                 let prefix = prefix(number);
                 let known = receiver.known.get(&(prefix, path_id));
                 let ipv4 = matches!(prefix, IpNet::V4(_));
@@ -252,21 +254,21 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..60),
         rest in proptest::collection::vec(step(), 0..20),
     ) {
-        let mut lab = Lab::new();
+        let mut harness = Harness::new();
         for step in &steps {
-            lab.step(step);
+            harness.step(step);
         }
-        lab.settle();
+        harness.settle();
         for step in &rest {
-            lab.step(step);
+            harness.step(step);
         }
-        lab.settle();
+        harness.settle();
     }
 
     #[test]
     fn the_size_of_pulls_does_not_change_a_single_octet(
-        before in world(),
-        after in world(),
+        before in assignment(),
+        after in assignment(),
         cuts in proptest::collection::vec(0..1200_usize, 1..12),
     ) {
         let session = sessions()[0].clone();
@@ -275,9 +277,9 @@ proptest! {
         for peer in [whole, cut] {
             rib.established(start(), peer, session.clone());
         }
-        for world in [before, after] {
+        for assignment in [before, after] {
             for peer in [whole, cut] {
-                rib.set_routes(peer, routes(&world));
+                rib.set_routes(peer, routes(&assignment));
             }
             let mut pieces = BytesMut::new();
             for most in cuts.iter().cycle() {

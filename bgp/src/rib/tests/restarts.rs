@@ -7,7 +7,7 @@ const PREFIX: &str = "192.0.2.0/24";
 const OTHER: &str = "198.51.100.0/24";
 
 /// A peer that has advertised two prefixes of IPv4 and one of IPv6.
-struct Lab {
+struct Harness {
     rib: Rib,
     peer: PeerId,
     session: Session,
@@ -28,9 +28,9 @@ fn stale(restart: u64, long_lived: u64) -> PerFamily<Retention> {
     })
 }
 
-// === impl Lab ===
+// === impl Harness ===
 
-impl Lab {
+impl Harness {
     fn new(communities: &[Community]) -> Self {
         let mut session = session();
         session.keeps_stale = PerFamily { ipv4: true, ipv6: true };
@@ -38,11 +38,11 @@ impl Lab {
         let peer = rib.add(Policy { import: Import::Everything, ..Policy::default() });
         rib.established(now, peer, session.clone());
         let sender = Sender::new(&session);
-        let mut lab = Self { rib, peer, session, sender, now };
-        lab.announce(PREFIX, communities);
-        lab.announce(OTHER, &[]);
-        lab.announce("2001:db8:1::/48", &[]);
-        lab
+        let mut harness = Self { rib, peer, session, sender, now };
+        harness.announce(PREFIX, communities);
+        harness.announce(OTHER, &[]);
+        harness.announce("2001:db8:1::/48", &[]);
+        harness
     }
 
     fn announce(&mut self, prefix: &str, communities: &[Community]) {
@@ -84,181 +84,181 @@ impl Lab {
 }
 
 #[test]
-fn without_graceful_restart_everything_goes_with_the_session() {
-    let mut lab = Lab::new(&[]);
-    lab.down(PerFamily::default());
-    assert_eq!(lab.best(), Vec::<String>::new());
-    assert_eq!(lab.rib.next_deadline(), None);
+fn without_graceful_restart_all_routes_are_removed_with_the_session() {
+    let mut harness = Harness::new(&[]);
+    harness.down(PerFamily::default());
+    assert_eq!(harness.best(), Vec::<String>::new());
+    assert_eq!(harness.rib.next_deadline(), None);
 }
 
 #[test]
 fn stale_routes_stay_best_until_the_restart_time_is_over() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(120, 0));
-    assert_eq!(lab.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"]);
-    assert_eq!(lab.rib.summary(lab.peer).stale, PerFamily { ipv4: 2, ipv6: 1 });
-    outputs(&mut lab.rib);
-    lab.pass(Duration::from_secs(119));
-    assert_eq!(lab.best().len(), 3);
-    lab.pass(Duration::from_secs(1));
-    assert_eq!(lab.best().len(), 0);
-    let swept = |family, routes| Output::Swept { peer: lab.peer, family, routes };
-    assert_eq!(outputs(&mut lab.rib)[..2], [swept(Family::Ipv4, 2), swept(Family::Ipv6, 1)]);
-    assert_eq!(lab.rib.next_deadline(), None);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(120, 0));
+    assert_eq!(harness.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"]);
+    assert_eq!(harness.rib.summary(harness.peer).stale, PerFamily { ipv4: 2, ipv6: 1 });
+    outputs(&mut harness.rib);
+    harness.pass(Duration::from_secs(119));
+    assert_eq!(harness.best().len(), 3);
+    harness.pass(Duration::from_secs(1));
+    assert_eq!(harness.best().len(), 0);
+    let swept = |family, routes| Output::Swept { peer: harness.peer, family, routes };
+    assert_eq!(outputs(&mut harness.rib)[..2], [swept(Family::Ipv4, 2), swept(Family::Ipv6, 1)]);
+    assert_eq!(harness.rib.next_deadline(), None);
 }
 
 #[test]
 fn end_of_rib_removes_the_stale_routes_of_its_family() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(120, 0));
-    lab.pass(MINUTE);
-    lab.up();
-    lab.announce(OTHER, &[]);
-    assert_eq!(lab.best(), ["192.0.2.0/24*", "198.51.100.0/24", "2001:db8:1::/48*"]);
-    lab.pass(3 * MINUTE);
-    assert_eq!(lab.best().len(), 3, "the restart time ends with the session that comes up");
-    lab.end(Family::Ipv4);
-    assert_eq!(lab.best(), ["198.51.100.0/24", "2001:db8:1::/48*"]);
-    lab.end(Family::Ipv6);
-    assert_eq!(lab.best(), ["198.51.100.0/24"]);
-    assert_eq!(lab.rib.next_deadline(), None);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(120, 0));
+    harness.pass(MINUTE);
+    harness.up();
+    harness.announce(OTHER, &[]);
+    assert_eq!(harness.best(), ["192.0.2.0/24*", "198.51.100.0/24", "2001:db8:1::/48*"]);
+    harness.pass(3 * MINUTE);
+    assert_eq!(harness.best().len(), 3, "the restart time ends with the session that comes up");
+    harness.end(Family::Ipv4);
+    assert_eq!(harness.best(), ["198.51.100.0/24", "2001:db8:1::/48*"]);
+    harness.end(Family::Ipv6);
+    assert_eq!(harness.best(), ["198.51.100.0/24"]);
+    assert_eq!(harness.rib.next_deadline(), None);
 }
 
 #[test]
 fn a_peer_that_never_sends_end_of_rib_does_not_keep_stale_routes_for_ever() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(120, 0));
-    lab.up();
-    lab.announce(OTHER, &[]);
-    lab.pass(6 * MINUTE);
-    assert_eq!(lab.best(), ["198.51.100.0/24"]);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(120, 0));
+    harness.up();
+    harness.announce(OTHER, &[]);
+    harness.pass(6 * MINUTE);
+    assert_eq!(harness.best(), ["198.51.100.0/24"]);
 }
 
 #[test]
 fn families_whose_forwarding_state_is_lost_are_dropped_when_the_session_comes_up() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(120, 0));
-    lab.session.keeps_stale.ipv4 = false;
-    lab.up();
-    assert_eq!(lab.best(), ["2001:db8:1::/48*"]);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(120, 0));
+    harness.session.keeps_stale.ipv4 = false;
+    harness.up();
+    assert_eq!(harness.best(), ["2001:db8:1::/48*"]);
 }
 
 #[test]
 fn a_session_that_replaces_one_whose_end_was_not_reported_begins_without_routes() {
-    let mut lab = Lab::new(&[]);
-    lab.up();
-    assert_eq!(lab.best(), Vec::<String>::new());
+    let mut harness = Harness::new(&[]);
+    harness.up();
+    assert_eq!(harness.best(), Vec::<String>::new());
 }
 
 #[test]
 fn stale_routes_do_not_survive_a_second_restart() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(120, 0));
-    lab.up();
-    lab.announce(OTHER, &[]);
-    lab.down(stale(120, 0));
-    assert_eq!(lab.best(), ["198.51.100.0/24*"]);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(120, 0));
+    harness.up();
+    harness.announce(OTHER, &[]);
+    harness.down(stale(120, 0));
+    assert_eq!(harness.best(), ["198.51.100.0/24*"]);
 }
 
 #[test]
 fn with_the_n_bit_stale_routes_survive_sessions_without_end_of_rib_for_six_minutes() {
-    let mut lab = Lab::new(&[]);
-    lab.session.notification_restart = true;
-    lab.down(stale(120, 0));
+    let mut harness = Harness::new(&[]);
+    harness.session.notification_restart = true;
+    harness.down(stale(120, 0));
     for minute in 1..=6 {
-        lab.pass(Duration::from_secs(60));
-        lab.up();
-        lab.down(stale(120, 0));
-        assert_eq!(lab.best().len(), if minute < 6 { 3 } else { 0 }, "minute {minute}");
+        harness.pass(Duration::from_secs(60));
+        harness.up();
+        harness.down(stale(120, 0));
+        assert_eq!(harness.best().len(), if minute < 6 { 3 } else { 0 }, "minute {minute}");
     }
 }
 
 #[test]
 fn long_lived_stale_routes_are_marked_and_come_last_and_some_ask_not_to_be_kept() {
-    let mut lab = Lab::new(&[Community::NO_LLGR]);
-    let backup = lab.rib.add(Policy { import: Import::Everything, ..Policy::default() });
-    let session = Session { peer_router_id: parse("10.0.0.9"), ..lab.session.clone() };
-    lab.rib.established(lab.now, backup, session.clone());
+    let mut harness = Harness::new(&[Community::NO_LLGR]);
+    let backup = harness.rib.add(Policy { import: Import::Everything, ..Policy::default() });
+    let session = Session { peer_router_id: parse("10.0.0.9"), ..harness.session.clone() };
+    harness.rib.established(harness.now, backup, session.clone());
     let mut worse = route(&[]);
     worse.as_path.prepend(64_513, 5);
-    receive(&mut lab.rib, backup, &session, &lab.sender.announces(&[(OTHER, 0)], &worse)).unwrap();
-    let best = |lab: &Lab| lab.rib.best_path(&parse(OTHER)).map(|best| best.peer);
-    assert_eq!(best(&lab), Some(lab.peer));
+    receive(&mut harness.rib, backup, &session, &harness.sender.announces(&[(OTHER, 0)], &worse)).unwrap();
+    let best = |harness: &Harness| harness.rib.best_path(&parse(OTHER)).map(|best| best.peer);
+    assert_eq!(best(&harness), Some(harness.peer));
 
-    lab.down(stale(120, 3600));
-    assert_eq!(best(&lab), Some(lab.peer), "stale routes are as good as before (RFC 4724)");
-    lab.pass(2 * MINUTE);
-    assert_eq!(best(&lab), Some(backup), "long-lived stale ones are not (RFC 9494)");
-    let learned = lab.rib.received(lab.peer);
+    harness.down(stale(120, 3600));
+    assert_eq!(best(&harness), Some(harness.peer), "stale routes are as good as before (RFC 4724)");
+    harness.pass(2 * MINUTE);
+    assert_eq!(best(&harness), Some(backup), "long-lived stale ones are not (RFC 9494)");
+    let learned = harness.rib.received(harness.peer);
     assert_eq!(
         learned.iter().map(|learned| learned.prefix.to_string()).collect::<Vec<_>>(),
         [OTHER, "2001:db8:1::/48"]
     );
     assert!(learned.iter().all(|learned| learned.attributes.communities == [Community::LLGR_STALE]));
-    lab.pass(59 * MINUTE);
-    assert_eq!(lab.rib.received(lab.peer).len(), 2);
-    lab.pass(MINUTE);
-    assert_eq!(lab.rib.received(lab.peer).len(), 0);
-    assert_eq!(best(&lab), Some(backup));
+    harness.pass(59 * MINUTE);
+    assert_eq!(harness.rib.received(harness.peer).len(), 2);
+    harness.pass(MINUTE);
+    assert_eq!(harness.rib.received(harness.peer).len(), 0);
+    assert_eq!(best(&harness), Some(backup));
 }
 
 #[test]
 fn the_long_lived_stale_time_runs_on_until_end_of_rib() {
-    let mut lab = Lab::new(&[]);
-    lab.down(stale(0, 3600));
-    assert_eq!(lab.best().len(), 3, "a restart time of zero begins the long-lived one");
-    lab.pass(30 * MINUTE);
-    lab.up();
-    lab.announce(OTHER, &[]);
-    lab.down(stale(0, 3600));
-    assert_eq!(lab.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"], "nothing is lost in between");
-    lab.pass(29 * MINUTE);
-    assert_eq!(lab.best().len(), 3);
-    lab.pass(MINUTE);
-    assert_eq!(lab.best().len(), 0, "and nothing is kept for longer");
-    // After End-of-RIB the time begins anew.
-    lab.up();
-    lab.announce(OTHER, &[]);
-    lab.end(Family::Ipv4);
-    lab.down(stale(0, 3600));
-    lab.pass(59 * MINUTE);
-    assert_eq!(lab.best(), ["198.51.100.0/24*"]);
+    let mut harness = Harness::new(&[]);
+    harness.down(stale(0, 3600));
+    assert_eq!(harness.best().len(), 3, "a restart time of zero begins the long-lived one");
+    harness.pass(30 * MINUTE);
+    harness.up();
+    harness.announce(OTHER, &[]);
+    harness.down(stale(0, 3600));
+    assert_eq!(harness.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"], "nothing is lost in between");
+    harness.pass(29 * MINUTE);
+    assert_eq!(harness.best().len(), 3);
+    harness.pass(MINUTE);
+    assert_eq!(harness.best().len(), 0, "and nothing is kept for longer");
+    // After End-of-RIB the timer starts again.
+    harness.up();
+    harness.announce(OTHER, &[]);
+    harness.end(Family::Ipv4);
+    harness.down(stale(0, 3600));
+    harness.pass(59 * MINUTE);
+    assert_eq!(harness.best(), ["198.51.100.0/24*"]);
 }
 
 #[test]
 fn an_enhanced_refresh_removes_the_routes_that_did_not_come_again() {
-    let mut lab = Lab::new(&[]);
-    lab.rib.refresh_begins(lab.now, lab.peer, Family::Ipv4);
-    assert_eq!(lab.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48"]);
-    lab.announce(PREFIX, &[]);
-    lab.rib.refresh_ends(lab.peer, Family::Ipv4);
-    assert_eq!(lab.best(), ["192.0.2.0/24", "2001:db8:1::/48"]);
-    // One whose end never comes.
-    lab.rib.refresh_begins(lab.now, lab.peer, Family::Ipv4);
-    lab.pass(6 * MINUTE);
-    assert_eq!(lab.best(), ["2001:db8:1::/48"]);
+    let mut harness = Harness::new(&[]);
+    harness.rib.refresh_begins(harness.now, harness.peer, Family::Ipv4);
+    assert_eq!(harness.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48"]);
+    harness.announce(PREFIX, &[]);
+    harness.rib.refresh_ends(harness.peer, Family::Ipv4);
+    assert_eq!(harness.best(), ["192.0.2.0/24", "2001:db8:1::/48"]);
+    // A refresh whose EoRR never comes.
+    harness.rib.refresh_begins(harness.now, harness.peer, Family::Ipv4);
+    harness.pass(6 * MINUTE);
+    assert_eq!(harness.best(), ["2001:db8:1::/48"]);
 }
 
 #[test]
 fn a_session_that_fails_in_the_middle_of_a_refresh_leaves_all_its_routes_stale() {
-    let mut lab = Lab::new(&[]);
-    lab.rib.refresh_begins(lab.now, lab.peer, Family::Ipv4);
-    lab.announce(OTHER, &[]);
-    lab.down(stale(120, 0));
-    assert_eq!(lab.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"]);
-    lab.pass(2 * MINUTE);
-    assert_eq!(lab.best(), Vec::<String>::new());
+    let mut harness = Harness::new(&[]);
+    harness.rib.refresh_begins(harness.now, harness.peer, Family::Ipv4);
+    harness.announce(OTHER, &[]);
+    harness.down(stale(120, 0));
+    assert_eq!(harness.best(), ["192.0.2.0/24*", "198.51.100.0/24*", "2001:db8:1::/48*"]);
+    harness.pass(2 * MINUTE);
+    assert_eq!(harness.best(), Vec::<String>::new());
 }
 
 #[test]
 fn stale_routes_do_not_count_towards_the_limit() {
-    let mut lab = Lab::new(&[]);
+    let mut harness = Harness::new(&[]);
     let limit = Some(PrefixLimit { max: 2, warning: 100, close: true });
     let limits = PerFamily { ipv4: limit, ipv6: None };
-    lab.rib.set_policy(lab.peer, Policy { import: Import::Everything, limits, ..Policy::default() });
-    lab.down(stale(120, 0));
-    lab.up();
-    lab.announce("203.0.113.0/24", &[]);
-    lab.announce("203.0.112.0/24", &[]);
-    assert_eq!(lab.best().len(), 5);
+    harness.rib.set_policy(harness.peer, Policy { import: Import::Everything, limits, ..Policy::default() });
+    harness.down(stale(120, 0));
+    harness.up();
+    harness.announce("203.0.113.0/24", &[]);
+    harness.announce("203.0.112.0/24", &[]);
+    assert_eq!(harness.best().len(), 5);
 }

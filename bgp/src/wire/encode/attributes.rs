@@ -8,10 +8,10 @@ use crate::wire::attribute_code::{self as code, flag};
 use crate::wire::attributes::two_octets;
 use crate::wire::{Aggregator, AsPath, Attributes, NextHop, Parameters, SegmentKind};
 
-/// Most AS numbers in one segment: their count has one octet.
+/// Maximum number of AS numbers in one segment: their count has one octet.
 const MAX_SEGMENT: usize = 255;
 
-/// Appends all attributes but MP_REACH_NLRI. NEXT_HOP is for prefixes in the NLRI field.
+/// Appends all attributes except MP_REACH_NLRI. NEXT_HOP is for prefixes in the NLRI field.
 pub(super) fn encode(attributes: &Attributes, in_nlri_field: bool, parameters: &Parameters, out: &mut BytesMut) {
     let (internal, four_octet_as) = (!parameters.external, parameters.four_octet_as);
     put(out, code::ORIGIN, &[attributes.origin as u8]);
@@ -78,8 +78,8 @@ pub(crate) fn encode_table_attributes(attributes: &Attributes, out: &mut BytesMu
     }
 }
 
-/// RFC 6793 section 4.2.2: AS4_PATH and AS4_AGGREGATOR carry AS numbers that do not fit into two octets, and are sent only where
-/// there are such. Confederation segments stay out.
+/// RFC 6793 section 4.2.2: AS4_PATH and AS4_AGGREGATOR carry AS numbers that do not fit into two octets, and are sent only if there are
+/// any. Confederation segments are omitted.
 fn put_as4(attributes: &Attributes, out: &mut BytesMut) {
     let is_long = |asn: u32| u16::try_from(asn).is_err();
     if attributes.as_path.0.iter().flat_map(|segment| &segment.asns).any(|asn| is_long(*asn)) {
@@ -141,7 +141,7 @@ fn put_with_flags(out: &mut BytesMut, flags: u8, code: u8, value: &[u8]) {
         out.put_slice(&[flags, code, length]);
     } else {
         out.put_slice(&[flags | flag::EXTENDED_LENGTH, code]);
-        // Longer values do not fit into a message, which refuses the whole template.
+        // A longer value does not fit into a message, so `Template::new` fails.
         out.put_u16(u16::try_from(value.len()).unwrap_or(u16::MAX));
     }
     out.put_slice(value);

@@ -1,7 +1,7 @@
 //! Encoding of UPDATEs and KEEPALIVEs into a buffer of the caller.
 //!
-//! A [`Template`] holds the encoded path attributes of routes on a session. A [`Packer`] puts as many prefixes behind them as a
-//! message holds, and begins the next message. Neither allocates for a prefix.
+//! A [`Template`] holds the encoded path attributes of routes on a session. A [`Packer`] adds as many prefixes to them as a message holds,
+//! and begins the next message. Neither allocates for a prefix.
 
 mod attributes;
 mod packer;
@@ -21,7 +21,7 @@ use super::{Family, NextHop};
 /// Reason why a message cannot be encoded. Nothing was written then.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EncodeError {
-    /// A capability is longer than its length of one octet can say.
+    /// A capability is longer than its one-octet length field allows.
     #[error("capability {code}: {octets} octets do not fit into 255")]
     CapabilityTooLong {
         /// Capability code.

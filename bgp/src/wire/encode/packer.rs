@@ -7,7 +7,7 @@ use super::template::{LONGEST_PREFIX, Template, UPDATE_FIXED};
 use crate::wire::header::{HEADER_LEN, message_type, patch_length};
 use crate::wire::{Family, Parameters};
 
-/// Octets that the buffer grows by at least: most messages carry a prefix or two.
+/// Minimum growth of the buffer in octets: most messages carry a prefix or two.
 const MIN_GROWTH: usize = 256;
 
 /// MP_UNREACH_NLRI up to its prefixes.
@@ -26,13 +26,13 @@ pub struct Packer<'a> {
     path_ids: bool,
     /// Longest message in octets.
     longest: usize,
-    /// Where the unfinished message begins.
+    /// Offset of the unfinished message.
     start: usize,
-    /// Where its prefixes begin.
+    /// Offset of the first prefix of that message.
     prefixes: usize,
-    /// Where its next prefix goes.
+    /// Offset for the next prefix.
     at: usize,
-    /// Where its prefixes must end; 0 without an unfinished message, so that nothing fits.
+    /// Offset at which the prefixes must end; 0 without an unfinished message, so that nothing fits.
     limit: usize,
     messages: usize,
 }
@@ -78,8 +78,8 @@ impl<'a> Packer<'a> {
         if self.at + octets.len() > self.out.len() {
             self.grow();
         }
-        if let Some(place) = self.out.get_mut(self.at..self.at + octets.len()) {
-            place.copy_from_slice(&octets);
+        if let Some(slot) = self.out.get_mut(self.at..self.at + octets.len()) {
+            slot.copy_from_slice(&octets);
         }
         self.at += length;
     }
@@ -182,7 +182,7 @@ impl Extend<(IpNet, u32)> for Packer<'_> {
     }
 }
 
-/// Encodes a prefix at the front of `out`; returns its length in octets. What follows in `out` means nothing.
+/// Encodes a prefix at the front of `out`; returns its length in octets. The rest of `out` is unspecified.
 #[inline]
 fn encode_prefix<const N: usize>(
     out: &mut [u8; LONGEST_PREFIX + 3],
@@ -191,8 +191,8 @@ fn encode_prefix<const N: usize>(
     address: &[u8; N],
 ) -> usize {
     let before = if let Some(path_id) = path_id {
-        if let Some(place) = out.first_chunk_mut() {
-            *place = path_id.to_be_bytes();
+        if let Some(slot) = out.first_chunk_mut() {
+            *slot = path_id.to_be_bytes();
         }
         4
     } else {
@@ -200,8 +200,8 @@ fn encode_prefix<const N: usize>(
     };
     if let Some((first, rest)) = out.get_mut(before..).and_then(<[u8]>::split_first_mut) {
         *first = bits;
-        if let Some(place) = rest.first_chunk_mut() {
-            *place = *address;
+        if let Some(slot) = rest.first_chunk_mut() {
+            *slot = *address;
         }
     }
     before + 1 + usize::from(bits.div_ceil(8))

@@ -16,7 +16,7 @@ pub use codes::{cease, code, header, open, refresh, state_machine, update};
 /// Longest data that is sent, in octets: the message stays within the length that every peer can receive.
 const MAX_DATA: usize = MAX_MESSAGE - HEADER_LEN - 2;
 
-/// Most capabilities that the text of an error names.
+/// Maximum number of capabilities that the text of an error lists.
 const MAX_CAPABILITIES: usize = 4;
 
 /// A NOTIFICATION message: the error that ends a session.
@@ -120,8 +120,8 @@ impl Notification {
         }
     }
 
-    /// Shutdown Communication: the text of the operator who shut the session down or reset it (RFC 9003). That of a Hard Reset is
-    /// in [`Self::inner`].
+    /// Shutdown Communication: the text of the operator who shut the session down or reset it (RFC 9003). For a Hard Reset it is in
+    /// [`Self::inner`].
     ///
     /// Control characters are replaced, so that a peer neither moves a terminal's cursor nor begins a line of a log. A malformed
     /// text (no UTF-8, or shorter than its length says) is given in hexadecimal.
@@ -172,7 +172,7 @@ impl fmt::Display for Notification {
             write!(f, "{}{capability}", if number == 0 { ": " } else { ", " })?;
         }
         match (self.inner(), self.communication()) {
-            // A Hard Reset inside another one is not looked into: a peer could nest them a thousand times.
+            // A Hard Reset inside another one is not unwrapped: a peer could nest them a thousand times.
             (Some(inner), _) if !inner.is_hard_reset() => write!(f, ": {inner}"),
             (None, Some(communication)) => write!(f, ", \"{communication}\""),
             _ => Ok(()),

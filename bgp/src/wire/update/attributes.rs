@@ -48,7 +48,7 @@ pub(super) fn decode(update: &Update<'_>, next_hop: NextHop) -> Attributes {
             code::AS4_AGGREGATOR => as4_aggregator = aggregator(value, true),
             code::NEXT_HOP | code::MP_REACH_NLRI | code::MP_UNREACH_NLRI => {}
             _ if attribute.flags & flag::TRANSITIVE != 0 => attributes.unknown.push(UnknownAttribute {
-                // The width of the length belongs to the message.
+                // The Extended Length flag belongs to the encoding, not to the attribute.
                 flags: attribute.flags & (flag::OPTIONAL | flag::TRANSITIVE | flag::PARTIAL),
                 code: attribute.code,
                 value: attribute.value.to_vec(),

@@ -69,16 +69,16 @@ pub enum AttributeErrorKind {
     /// AS 0 (RFC 7607; RFC 9234 for Only To Customer).
     #[error("AS 0 is reserved")]
     AsZero,
-    /// Next hop that is no unicast address of a host, or that the session does not allow.
+    /// Next hop that is not a unicast address of a host, or that the session does not allow.
     #[error("invalid next hop")]
     NextHop,
-    /// Next hop length in octets that the address family does not have. The prefixes behind the next hop cannot be found then.
+    /// Next hop length in octets that the address family does not have. The prefixes after the next hop cannot be found then.
     #[error("invalid next hop length of {0} octets")]
     NextHopLength(usize),
     /// Prefix that is longer than an address or than the rest of the attribute.
     #[error("invalid prefix length")]
     Prefixes,
-    /// Attribute of internal sessions from an external peer.
+    /// An iBGP-only attribute from an external peer.
     #[error("attribute of internal sessions from an external peer")]
     Internal,
     /// AS4_PATH or AS4_AGGREGATOR on a session with four-octet AS numbers (RFC 6793 section 4.1).
@@ -124,7 +124,7 @@ impl AttributeError {
         let discard = match (kind, attribute) {
             (Kind::Missing | Kind::NextHop | Kind::Overrun | Kind::UnrecognizedWellKnown, _) => false,
             (Kind::Repeated | Kind::Internal | Kind::FourOctetAs | Kind::Unsupported, _) => true,
-            // RFC 7311 section 4, RFC 9552 section 6.3.2, RFC 8669 section 6. An unrecognized attribute says nothing of the route.
+            // RFC 7311 section 4, RFC 9552 section 6.3.2, RFC 8669 section 6. An unrecognized attribute does not affect the route.
             (Kind::Flags(_), _) => {
                 matches!(attribute, code::AIGP | code::LINK_STATE | code::PREFIX_SID)
                     || code::flags(attribute).is_none()

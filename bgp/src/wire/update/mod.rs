@@ -1,8 +1,8 @@
 //! UPDATE (RFC 4271 section 4.3), decoded in place, with the error handling of RFC 7606 applied.
 //!
-//! A malformed attribute either ends the session (decoding fails with a NOTIFICATION), or has the routes withdrawn
-//! ([`Update::withdrawn`] returns them, [`Update::announced`] does not), or is left out of [`Update::attributes`].
-//! [`Update::errors`] returns each error for logs and counters.
+//! A malformed attribute either ends the session (decoding fails with a NOTIFICATION), or causes treat-as-withdraw of the routes
+//! ([`Update::withdrawn`] returns them, [`Update::announced`] does not), or is left out of [`Update::attributes`]. [`Update::errors`]
+//! returns each error for logs and counters.
 
 mod as4;
 mod attribute_list;
@@ -126,7 +126,7 @@ impl<'a> Update<'a> {
                 }
             }
         } else if let Some(error) = self.errors.iter().find(|error| error.disposition == Disposition::TreatAsWithdraw) {
-            // RFC 7606 section 5.2: where no routes are found they may be what is malformed.
+            // RFC 7606 section 5.2: if no routes are found, the malformed part may hide them, so the session is reset.
             return Err(self.notification(error));
         }
         Ok(())
@@ -138,8 +138,8 @@ impl<'a> Update<'a> {
         error.notification(attribute.map_or(&[], |attribute| attribute.octets))
     }
 
-    /// The withdrawn prefixes of both families with their path identifiers; where an error calls for treat-as-withdraw, the
-    /// announced ones as well. To be applied before [`Self::announced`]: a prefix in both is announced (RFC 4271 section 4.3).
+    /// The withdrawn prefixes of both families with their path identifiers; where an error calls for treat-as-withdraw, the announced ones
+    /// as well. Apply them before [`Self::announced`]: a prefix in both is announced (RFC 4271 section 4.3).
     pub fn withdrawn(&self) -> impl Iterator<Item = (IpNet, u32)> + 'a {
         let announced = self.treat_as_withdraw().then_some([self.nlri.prefixes, self.reach.prefixes]);
         [self.withdrawn, self.unreach].into_iter().chain(announced.into_iter().flatten()).flatten()
@@ -156,12 +156,12 @@ impl<'a> Update<'a> {
         attributes::decode(self, next_hop)
     }
 
-    /// The received attributes, malformed ones included; of repeated ones the first.
+    /// The received attributes, malformed ones included; only the first of a repeated attribute.
     pub fn raw_attributes(&self) -> impl Iterator<Item = RawAttribute<'a>> {
         AttributeList::new(self.attributes).flatten()
     }
 
-    /// Whether an error has the announced routes withdrawn.
+    /// Whether an error calls for treat-as-withdraw of the announced routes.
     pub fn treat_as_withdraw(&self) -> bool {
         self.errors.iter().any(|error| error.disposition == Disposition::TreatAsWithdraw)
     }

@@ -14,14 +14,14 @@ use crate::wire::{AfiSafi, Family, NextHop, Parameters, Prefixes};
 impl<'a> Update<'a> {
     pub(super) fn decode_next_hop(&mut self, value: &[u8]) -> Result<(), AttributeErrorKind> {
         self.nlri.next_hop = next_hop(value).ok_or(AttributeErrorKind::Length(value.len()))?;
-        // NEXT_HOP means nothing without routes in the NLRI field (RFC 4760 section 3).
+        // NEXT_HOP is ignored without routes in the NLRI field (RFC 4760 section 3).
         let usable = self.nlri.prefixes.is_empty() || is_usable(&self.nlri.next_hop);
         if usable { Ok(()) } else { Err(AttributeErrorKind::NextHop) }
     }
 
     pub(super) fn decode_reach(&mut self, value: &'a [u8], parameters: &Parameters) -> Result<(), AttributeErrorKind> {
         let mut cursor = Cursor::new(value);
-        // The octet behind the next hop is reserved, and ignored.
+        // The octet after the next hop is reserved, and ignored.
         let (Some(afi_safi), Some(octets), Some(_reserved)) =
             (AfiSafi::decode(&mut cursor), cursor.value_u8(), cursor.u8())
         else {
@@ -72,7 +72,7 @@ impl<'a> Update<'a> {
     }
 }
 
-/// RFC 4760 section 3, RFC 2545 section 3, RFC 8950 section 3.
+/// Decodes a next hop of 4, 16 or 32 octets (RFC 4760 section 3, RFC 2545 section 3, RFC 8950 section 3).
 fn next_hop(octets: &[u8]) -> Option<NextHop> {
     let mut cursor = Cursor::new(octets);
     let mut ipv6 = || cursor.array::<16>().map(Ipv6Addr::from);
@@ -81,7 +81,7 @@ fn next_hop(octets: &[u8]) -> Option<NextHop> {
         16 => ipv6().map(|address| NextHop::Address(IpAddr::V6(address))),
         32 => {
             let (global, link_local) = (ipv6()?, ipv6()?);
-            // Some routers send another address in the second place; the global one is usable without it.
+            // Some routers send another address in the second field; the global one is usable without it.
             let on_link = link_local.is_unicast_link_local();
             Some(if on_link { NextHop::LinkLocal { global, link_local } } else { NextHop::Address(global.into()) })
         }

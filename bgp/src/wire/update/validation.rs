@@ -85,8 +85,8 @@ fn check_aggregator(value: &[u8], four_octet_as: bool) -> Result<(), AttributeEr
 
 /// RFC 7606 section 7.2, RFC 7607 section 2, RFC 5065 section 5.
 ///
-/// Deviation: AS_SETs are accepted, unlike RFC 9774 section 3 wants it: routers that aggregate still send them, and
-/// whether such a route is used is a matter of import.
+/// Deviation: AS_SETs are accepted, contrary to RFC 9774 section 3: routers that aggregate still send them, and whether such a route is
+/// used is a matter of import policy.
 fn check_as_path(value: &[u8], four_octet_as: bool, external: bool) -> Result<(), AttributeErrorKind> {
     let mut cursor = Cursor::new(value);
     while let Some(kind) = cursor.u8() {

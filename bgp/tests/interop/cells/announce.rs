@@ -1,4 +1,4 @@
-//! The attributes of routes arrive.
+//! Path attributes arrive at the router.
 
 use ferrolb_bgp::rib::Route;
 use ferrolb_bgp::session::RemoteAs;
@@ -111,7 +111,7 @@ pub(super) fn add_path(kind: Kind) -> Result<(), String> {
     let config = with(peer(), |session| session.families.ipv4.add_path = Some(AddPathMode::Both));
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
-    let agreed = speaker.see(|peer| {
+    let agreed = speaker.peer_status(|peer| {
         let session = peer.session.session.as_ref()?;
         Some((session.parameters.add_path.ipv4.send, session.parameters.add_path.ipv4.receive))
     });

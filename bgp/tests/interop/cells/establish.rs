@@ -1,4 +1,4 @@
-//! Sessions come up in every way that they can.
+//! Session establishment in all its variants.
 
 use std::thread;
 
@@ -11,8 +11,8 @@ use crate::daemon::{Daemon, Kind, Router, Side};
 use crate::net::{Cable, OURS6, THEIRS6, eventually};
 use crate::speaker::{OUR_ROUTE, OUR_ROUTE6, Speaker, mode, peer, set, with};
 
-/// The route appears at the router, and goes when we take it back.
-fn comes_and_goes(speaker: &mut Speaker, router: &Daemon, prefix: &str) -> Result<(), String> {
+/// The route appears at the router, and disappears when the speaker withdraws it.
+fn advertises_and_withdraws(speaker: &mut Speaker, router: &Daemon, prefix: &str) -> Result<(), String> {
     speaker.up()?;
     eventually(&format!("{prefix} appears"), || !router.route(prefix).is_empty())?;
     speaker.announce(set(&[], &Route::default()));
@@ -23,7 +23,7 @@ pub(super) fn active(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let router = Router::default().start(kind, &cable);
     let mut speaker = Speaker::start(&cable, peer(), set(&[OUR_ROUTE], &Route::default()));
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 pub(super) fn passive(kind: Kind) -> Result<(), String> {
@@ -31,7 +31,7 @@ pub(super) fn passive(kind: Kind) -> Result<(), String> {
     let mut speaker = Speaker::start(&cable, mode(Mode::Passive), set(&[OUR_ROUTE], &Route::default()));
     eventually("we listen", || speaker.status().listeners.iter().any(|listener| listener.error.is_none()))?;
     let router = Router { side: Side::Active, ..Router::default() }.start(kind, &cable);
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 pub(super) fn cannot_both(kind: Kind) -> Option<&'static str> {
@@ -49,7 +49,7 @@ pub(super) fn both(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let router = Router { side: Side::Both, ..Router::default() }.start(kind, &cable);
     let mut speaker = Speaker::start(&cable, mode(Mode::Both), set(&[OUR_ROUTE], &Route::default()));
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 /// The connections to or from port 179 that are up, as the kernel of the near end knows them.
@@ -87,7 +87,7 @@ pub(super) fn ipv6(kind: Kind) -> Result<(), String> {
     let mut config = peer();
     config.transport.remote = Remote::Address(THEIRS6.parse().expect("an address"));
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE6], &Route::default()));
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE6)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE6)
 }
 
 pub(super) fn ipv6_over_ipv4(kind: Kind) -> Result<(), String> {
@@ -97,7 +97,7 @@ pub(super) fn ipv6_over_ipv4(kind: Kind) -> Result<(), String> {
     speaker.up()?;
     eventually("the next hop is our IPv6 address", || router.route(OUR_ROUTE6).contains(OURS6))?;
     eventually("IPv4 is there, too", || !router.route(OUR_ROUTE).is_empty())?;
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE6)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE6)
 }
 
 pub(super) fn cannot_extended_next_hop(kind: Kind) -> Option<&'static str> {
@@ -117,7 +117,7 @@ pub(super) fn extended_next_hop(kind: Kind) -> Result<(), String> {
     speaker.up()?;
     speaker.wait("the route was sent", |peer| peer.routes.sent.ipv4 == 1)?;
     eventually("the next hop is our IPv6 address", || router.route(OUR_ROUTE).contains(OURS6))?;
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 pub(super) fn cannot_unnumbered(kind: Kind) -> Option<&'static str> {
@@ -141,7 +141,7 @@ pub(super) fn unnumbered(kind: Kind) -> Result<(), String> {
     });
     config.transport.remote = Remote::Interface("eth0".to_owned());
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)?;
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)?;
     // The interface vanishes and comes back.
     cable.a().ip("link set eth0 down");
     speaker.follow_interfaces(&cable, false)?;
@@ -149,7 +149,7 @@ pub(super) fn unnumbered(kind: Kind) -> Result<(), String> {
     cable.a().ip("link set eth0 up");
     speaker.follow_interfaces(&cable, true)?;
     speaker.announce(set(&[OUR_ROUTE], &Route::default()));
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 pub(super) fn four_octets(kind: Kind) -> Result<(), String> {
@@ -159,7 +159,7 @@ pub(super) fn four_octets(kind: Kind) -> Result<(), String> {
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
     eventually("the whole number is seen", || router.route(OUR_ROUTE).contains("4200000001"))?;
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }
 
 pub(super) fn cannot_two_octets(kind: Kind) -> Option<&'static str> {
@@ -171,8 +171,8 @@ pub(super) fn cannot_two_octets(kind: Kind) -> Option<&'static str> {
 
 pub(super) fn two_octets(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
-    // What the peer is configured with, and who we are. FRR and BIRD without the capability refuse a peer that has a number of four
-    // octets, since they read it in the capability of the peer all the same.
+    // The AS number that the router is configured with, and that of the speaker. FRR and BIRD without the capability refuse a peer that has
+    // a number of four octets, since they read it in the capability of the peer all the same.
     let (seen, own) = match kind {
         Kind::Frr | Kind::Bird => (65001, 65001),
         Kind::Exabgp => (23456, 4_200_000_001),
@@ -182,9 +182,10 @@ pub(super) fn two_octets(kind: Kind) -> Result<(), String> {
     let config = with(peer(), |session| session.asn = own);
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
-    let four = speaker.see(|peer| peer.session.session.as_ref().is_none_or(|session| session.parameters.four_octet_as));
+    let four = speaker
+        .peer_status(|peer| peer.session.session.as_ref().is_none_or(|session| session.parameters.four_octet_as));
     if four != Some(false) {
         return Err("four octets were agreed on".to_owned());
     }
-    comes_and_goes(&mut speaker, &router, OUR_ROUTE)
+    advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }

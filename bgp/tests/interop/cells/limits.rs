@@ -34,7 +34,7 @@ pub(super) fn refresh_asked(kind: Kind) -> Result<(), String> {
     let speaker = Speaker::start(&cable, peer(), set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;
-    let before = speaker.see(|peer| peer.routes.updates_sent).unwrap_or_default();
+    let before = speaker.peer_status(|peer| peer.routes.updates_sent).unwrap_or_default();
     router.ask(match kind {
         Kind::Frr => "clear bgp * soft in",
         Kind::Bird => "reload in p",
@@ -56,7 +56,8 @@ pub(super) fn refresh(kind: Kind) -> Result<(), String> {
     let speaker = Speaker::start(&cable, peer(), set(&[], &Route::default()));
     speaker.up()?;
     eventually("we have the route", || speaker.has(THEIR_ROUTE))?;
-    let updates = |speaker: &Speaker| speaker.see(|peer| peer.session.counters.updates_received).unwrap_or_default();
+    let updates =
+        |speaker: &Speaker| speaker.peer_status(|peer| peer.session.counters.updates_received).unwrap_or_default();
     let before = updates(&speaker);
     speaker.refresh(Family::Ipv4);
     speaker.wait("the route comes again", |peer| peer.session.counters.updates_received > before)?;
@@ -65,7 +66,7 @@ pub(super) fn refresh(kind: Kind) -> Result<(), String> {
 }
 
 /// Why OpenBGPD is left out: its log says that a family was not negotiated for which it has just sent a route.
-pub(crate) fn openbgpd_turns_down_what_was_negotiated() -> Result<(), String> {
+pub(crate) fn openbgpd_refuses_a_negotiated_refresh() -> Result<(), String> {
     let cable = Cable::new();
     let router = Router { announces: vec![THEIR_ROUTE], ipv6: true, ..Router::default() }.start(Kind::Openbgpd, &cable);
     let speaker = Speaker::start(&cable, peer(), set(&[], &Route::default()));
@@ -83,7 +84,7 @@ pub(super) fn max_prefix(kind: Kind) -> Result<(), String> {
     let router = Router { announces: three, ..Router::default() }.start(kind, &cable);
     let mut config = peer();
     config.policy.limits.ipv4 = Some(PrefixLimit { max: 2, warning: 50, close: true });
-    // Nothing of speaker, which FRR would send back.
+    // The speaker advertises nothing, since FRR would send it back.
     let mut speaker = Speaker::start(&cable, config.clone(), set(&[], &Route::default()));
     speaker.fails("the limit closes the session", |reason| matches!(reason, DownReason::PrefixLimit(Family::Ipv4)))?;
     eventually("the router ends the session", || router.is_down())?;
@@ -91,8 +92,9 @@ pub(super) fn max_prefix(kind: Kind) -> Result<(), String> {
     speaker.configure(config);
     speaker.reset();
     speaker.up()?;
-    eventually("all three are there", || speaker.received().len() == 3)
-        .map_err(|error| format!("{error}: {:?} {:?}", speaker.received(), speaker.see(|peer| peer.routes.clone())))
+    eventually("all three are there", || speaker.received().len() == 3).map_err(|error| {
+        format!("{error}: {:?} {:?}", speaker.received(), speaker.peer_status(|peer| peer.routes.clone()))
+    })
 }
 
 pub(super) fn cannot_answer(kind: Kind) -> Option<&'static str> {

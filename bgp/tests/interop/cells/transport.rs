@@ -1,4 +1,4 @@
-//! What protects the connection below BGP.
+//! Protection of the TCP connection: MD5 signatures and GTSM.
 
 use ferrolb_bgp::driver::{Password, PeerConfig, Ttl};
 use ferrolb_bgp::rib::Route;
@@ -88,7 +88,7 @@ pub(super) fn cannot_refuse(kind: Kind) -> Option<&'static str> {
     }
 }
 
-/// What is sent with TTL 1 does not get through to a router that wants 255.
+/// Packets with TTL 1 do not reach a router that requires 255.
 pub(super) fn gtsm_refused(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let router = Router { gtsm: true, ..Router::default() }.start(kind, &cable);

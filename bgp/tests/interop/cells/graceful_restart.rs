@@ -22,10 +22,10 @@ pub(super) fn restart(kind: Kind) -> Result<(), String> {
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;
     eventually("the router will help", || {
         speaker
-            .see(|peer| peer.session.session.as_ref().is_some_and(|session| session.peer_helps.ipv4))
+            .peer_status(|peer| peer.session.session.as_ref().is_some_and(|session| session.peer_helps.ipv4))
             .unwrap_or_default()
     })?;
-    // As `kill -9`: sockets are closed by the kernel, without a word.
+    // As `kill -9`: sockets are closed by the kernel, without a NOTIFICATION.
     let config = speaker.config.clone();
     drop(speaker);
     eventually("the router knows that we are gone", || router.is_down())?;

@@ -1,5 +1,5 @@
-//! Learned routes that are passed on: whatever peers advertise and withdraw, and whenever sessions end, each peer has in the end exactly the
-//! own routes and the best paths that it may have. The receivers check that nothing is withdrawn that they do not have.
+//! Re-advertisement of learned routes: whatever peers advertise and withdraw, and whenever sessions end, each peer has in the end exactly
+//! the local routes and the best paths that it may have. The receivers check that nothing is withdrawn that they do not have.
 
 use proptest::prelude::*;
 
@@ -17,7 +17,7 @@ enum Step {
         peer: usize,
         prefix: usize,
     },
-    /// Own routes for all peers, by prefix.
+    /// Local routes for all peers, by prefix.
     Own([bool; PREFIXES.len()]),
     Pull {
         peer: usize,
@@ -63,7 +63,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Three internal peers, and two of other ASes; refreshes have marks for every second.
+/// Three internal peers, and two of other ASes; every second peer has enhanced route refresh.
 fn session_of(number: usize) -> Session {
     let last = u8::try_from(number + 2).unwrap();
     let address = Ipv4Addr::new(10, 0, 0, last);
@@ -73,16 +73,16 @@ fn session_of(number: usize) -> Session {
     Session { peer_asn, peer_router_id: address, peer_address: address.into(), enhanced_refresh, ..base }
 }
 
-struct Lab {
+struct Harness {
     rib: Rib,
-    /// With whether learned routes are passed on.
+    /// The peers, each with whether learned routes are re-advertised to it.
     peers: Vec<(PeerId, Session, Option<Receiver>, bool)>,
     own: Arc<RouteSet>,
 }
 
-// === impl Lab ===
+// === impl Harness ===
 
-impl Lab {
+impl Harness {
     fn new() -> Self {
         let mut rib = Rib::new();
         let peers = (0..PEERS).map(|number| (rib.add(policy(number == 0)), session_of(number), None, true)).collect();
@@ -134,7 +134,7 @@ impl Lab {
             Step::Up { peer } => {
                 let (id, session, receiver, _) = &mut self.peers[peer];
                 if receiver.is_none() {
-                    // An own route may look like the learned one that it replaces.
+                    // A local route may look like the learned one that it replaces.
                     *receiver = Some(Receiver { repeats: true, ..Receiver::new(session) });
                     self.rib.established(start(), *id, session.clone());
                 }
@@ -153,7 +153,7 @@ impl Lab {
         more
     }
 
-    /// All have sent their tables, and read to the end.
+    /// Lets all peers send End-of-RIB and read all pending messages.
     fn settle(&mut self) {
         for peer in 0..PEERS {
             self.step(&Step::Up { peer });
@@ -224,22 +224,22 @@ proptest! {
     #![proptest_config(cases())]
 
     #[test]
-    fn peers_end_with_the_own_routes_and_the_best_paths_that_they_may_have(
+    fn peers_end_with_the_local_routes_and_the_best_paths_that_they_may_have(
         steps in proptest::collection::vec(step(), 1..80),
         rest in proptest::collection::vec(step(), 0..20),
     ) {
-        let mut lab = Lab::new();
+        let mut harness = Harness::new();
         for steps in [steps, rest] {
             for step in &steps {
-                lab.step(step);
+                harness.step(step);
             }
-            lab.settle();
+            harness.settle();
         }
     }
 }
 
 #[test]
-fn end_of_rib_follows_once_all_first_tables_are_complete_or_after_two_minutes() {
+fn end_of_rib_follows_once_all_initial_updates_are_complete_or_after_two_minutes() {
     let complete = |ends: &dyn Fn(&mut Rib, PeerId)| {
         let mut rib = Rib::new();
         let [source, other] = [0, 1].map(|number| (rib.add(policy(true)), session_of(number)));

@@ -1,7 +1,7 @@
 //! Settings of the C library's allocator that keep a long-running process small.
 
-/// Size in bytes from which free blocks are returned to the system at once (`M_MMAP_THRESHOLD`). It is the default of the C library,
-/// which otherwise raises it to the largest block that was ever freed.
+/// Size in bytes from which free blocks are returned to the system at once (`M_MMAP_THRESHOLD`). This is glibc's default; unless it is set,
+/// glibc raises it to the largest block that was ever freed.
 #[cfg(target_env = "gnu")]
 const MMAP_THRESHOLD: libc::c_int = 128 * 1024;
 

@@ -1,45 +1,45 @@
-//! Parser of the command line with the rules of Go's `flag` package: manifests for MetalLB's programs have `-port=7472`, and patches
-//! append flags to `args` that it has already.
+//! Parser of the command line with the rules of Go's `flag` package: manifests for MetalLB's programs have `-port=7472`, and patches append
+//! flags that `args` has already.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
 use clap::Parser;
 
-/// Parses the command line of the process. The last one of repeated flags counts, and one dash is equal to two (see [`long`]). Help,
-/// version and errors end the process.
+/// Parses the command line of the process. The last occurrence of a repeated flag wins, and one dash is equal to two (see
+/// [`normalize_dashes`]). Help, version and errors end the process.
 pub fn parse<P: Parser>() -> P {
     try_parse(std::env::args_os()).unwrap_or_else(|error| error.exit())
 }
 
-/// Parses `words`, the first of which is the name of the program.
+/// Parses `args`, the first of which is the name of the program.
 ///
 /// # Errors
-/// The words are invalid for `P`, or request help or the version.
-pub fn try_parse<P: Parser>(words: impl IntoIterator<Item = impl Into<OsString>>) -> Result<P, clap::Error> {
+/// The arguments are invalid for `P`, or request help or the version.
+pub fn try_parse<P: Parser>(args: impl IntoIterator<Item = impl Into<OsString>>) -> Result<P, clap::Error> {
     let mut command = P::command().args_override_self(true);
-    let matches = command.try_get_matches_from_mut(long(words.into_iter().map(Into::into)))?;
+    let matches = command.try_get_matches_from_mut(normalize_dashes(args.into_iter().map(Into::into)))?;
     P::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
-/// Adds a second dash to flags of more than one letter: `-lb-class` becomes `--lb-class`, `-port=7472` becomes `--port=7472`. Flags of
-/// one letter (`-h`), negative numbers and words after `--` stay as they are.
-pub fn long(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    let mut words = words.into_iter();
-    // The name of the program is no flag.
-    let mut all: Vec<OsString> = words.next().into_iter().collect();
+/// Adds a second dash to flags of more than one letter: `-lb-class` becomes `--lb-class`, `-port=7472` becomes `--port=7472`. Flags of one
+/// letter (`-h`), negative numbers and arguments after `--` stay as they are.
+pub fn normalize_dashes(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut args = args.into_iter();
+    // The name of the program is not a flag.
+    let mut all: Vec<OsString> = args.next().into_iter().collect();
     let mut flags = true;
-    for word in words {
-        flags = flags && word != "--";
-        let dash = OsStr::new(if flags && is_long(&word) { "-" } else { "" });
-        all.push([dash, &word].into_iter().collect());
+    for arg in args {
+        flags = flags && arg != "--";
+        let dash = OsStr::new(if flags && is_long(&arg) { "-" } else { "" });
+        all.push([dash, &arg].into_iter().collect());
     }
     all
 }
 
-/// Whether a word is one dash and a name of more than one letter.
-fn is_long(word: &OsStr) -> bool {
-    let Some(rest) = word.as_bytes().strip_prefix(b"-") else { return false };
+/// Whether an argument is one dash and a name of more than one letter.
+fn is_long(arg: &OsStr) -> bool {
+    let Some(rest) = arg.as_bytes().strip_prefix(b"-") else { return false };
     let name = rest.split(|byte| *byte == b'=').next().unwrap_or_default();
     name.len() > 1 && name.first().is_some_and(u8::is_ascii_alphabetic)
 }
@@ -61,25 +61,25 @@ mod tests {
         once: bool,
     }
 
-    fn cli(words: &[&str]) -> Cli {
-        try_parse(std::iter::once(&"test").chain(words)).unwrap()
+    fn cli(args: &[&str]) -> Cli {
+        try_parse(std::iter::once(&"test").chain(args)).unwrap()
     }
 
     #[test]
     fn one_dash_is_equal_to_two() {
-        for words in [
+        for args in [
             &["--port=7472", "--lb-class", "foo", "--rotate"][..],
             &["-port=7472", "-lb-class", "foo", "-rotate"],
             &["-port", "7472", "-lb-class=foo", "-rotate=true"],
             &["-port", "7472", "--lb-class=foo", "--rotate=true", "-once"],
         ] {
-            let cli = cli(words);
-            assert_eq!((cli.port, cli.lb_class.as_str(), cli.rotate), (7472, "foo", true), "{words:?}");
+            let cli = cli(args);
+            assert_eq!((cli.port, cli.lb_class.as_str(), cli.rotate), (7472, "foo", true), "{args:?}");
         }
     }
 
     #[test]
-    fn of_a_flag_that_is_repeated_the_last_counts() {
+    fn the_last_occurrence_of_a_flag_wins() {
         let cli = cli(&[
             "--port=1",
             "-lb-class=a",
@@ -95,15 +95,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_long_flag_stays_as_it_is() {
-        let words = ["-test", "-h", "-V", "-1", "-", "-=", "value", "--port=1", "-p=1", "--", "-port"];
-        assert_eq!(long(words.map(OsString::from)), words);
+    fn arguments_other_than_long_flags_are_unchanged() {
+        let args = ["-test", "-h", "-V", "-1", "-", "-=", "value", "--port=1", "-p=1", "--", "-port"];
+        assert_eq!(normalize_dashes(args.map(OsString::from)), args);
         let help = try_parse::<Cli>(["test", "-h"]).unwrap_err();
         assert_eq!(help.kind(), clap::error::ErrorKind::DisplayHelp);
     }
 
     #[test]
-    fn a_flag_that_is_not_known_is_named_as_a_whole() {
+    fn the_error_names_an_unknown_flag_in_full() {
         let error = try_parse::<Cli>(["test", "-prot=1"]).unwrap_err();
         assert_eq!(error.kind(), clap::error::ErrorKind::UnknownArgument);
         assert!(error.to_string().contains("'--prot'"), "{error}");

@@ -46,7 +46,7 @@ impl Readiness {
         Self { own: Arc::default(), parts: parts.into_iter().collect() }
     }
 
-    /// Sets the readiness of the process itself. That of `parts` does not change.
+    /// Sets the readiness of the process itself. The readiness of `parts` does not change.
     pub fn set(&self, ready: bool) {
         self.own.store(ready, Ordering::Relaxed);
     }
@@ -83,10 +83,10 @@ impl Probes {
 
 /// Error for an address on which the process cannot listen.
 #[derive(Debug, Error)]
-#[error("cannot listen on {address} for {what}; choose another with {flag}, or 0 to disable it")]
+#[error("cannot listen on {address} for {purpose}; choose another with {flag}, or 0 to disable it")]
 pub struct HttpError {
     address: SocketAddr,
-    what: &'static str,
+    purpose: &'static str,
     flag: &'static str,
     #[source]
     source: std::io::Error,
@@ -146,17 +146,22 @@ pub async fn serve_secure(
     Ok(addresses)
 }
 
-async fn listen(address: SocketAddr, what: &'static str, flag: &'static str) -> Result<TcpListener, HttpError> {
-    TcpListener::bind(address).await.map_err(|source| HttpError { address, what, flag, source })
+async fn listen(address: SocketAddr, purpose: &'static str, flag: &'static str) -> Result<TcpListener, HttpError> {
+    TcpListener::bind(address).await.map_err(|source| HttpError { address, purpose, flag, source })
 }
 
 /// Listens on `ip`. If `ip` is `[::]` and the kernel has no IPv6, listens on `0.0.0.0` instead.
-async fn listen_or_v4(ip: IpAddr, port: u16, what: &'static str, flag: &'static str) -> Result<TcpListener, HttpError> {
-    match listen(SocketAddr::from((ip, port)), what, flag).await {
+async fn listen_or_v4(
+    ip: IpAddr,
+    port: u16,
+    purpose: &'static str,
+    flag: &'static str,
+) -> Result<TcpListener, HttpError> {
+    match listen(SocketAddr::from((ip, port)), purpose, flag).await {
         Err(error) if ip == Ipv6Addr::UNSPECIFIED && error.source.kind() != std::io::ErrorKind::AddrInUse => {
-            listen(SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), what, flag).await
+            listen(SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), purpose, flag).await
         }
-        tried => tried,
+        result => result,
     }
 }
 
@@ -176,7 +181,7 @@ struct Endpoint {
 impl Handle for Probes {
     async fn handle(&self, request: Request<Bytes>) -> Response<Full<Bytes>> {
         self.answer(request.uri().path())
-            .unwrap_or_else(|| response(StatusCode::NOT_FOUND, "known here: /healthz /readyz\n"))
+            .unwrap_or_else(|| response(StatusCode::NOT_FOUND, "not found; available paths: /healthz /readyz\n"))
     }
 }
 
@@ -215,7 +220,7 @@ impl Endpoint {
     fn new(registry: Registry, probes: Probes, authorize: Option<Arc<dyn Authorize>>) -> Self {
         // Registration fails only if the registry has these metrics already.
         drop(registry.register(Box::new(ProcessCollector::for_self())));
-        let help = "Log lines that were lost because nobody read them in time";
+        let help = "Log lines that were lost because stderr was not read in time";
         drop(
             observable_counter("ferrolb_log_lines_lost_total", help, logging::lost).map(|lost| registry.register(lost)),
         );
@@ -234,10 +239,9 @@ impl Endpoint {
                     Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
                 }
             }
-            path => self
-                .probes
-                .answer(path)
-                .unwrap_or_else(|| response(StatusCode::NOT_FOUND, "known here: /metrics /healthz /readyz\n")),
+            path => self.probes.answer(path).unwrap_or_else(|| {
+                response(StatusCode::NOT_FOUND, "not found; available paths: /metrics /healthz /readyz\n")
+            }),
         }
     }
 }
@@ -248,8 +252,8 @@ mod tests {
 
     #[test]
     fn both_health_endpoints_name_an_event_loop_that_hangs() {
-        let (probes, turns) = (Probes::default(), Arc::default());
-        probes.watchdog.watch("main loop", Arc::downgrade(&turns), || {});
+        let (probes, iterations) = (Probes::default(), Arc::default());
+        probes.watchdog.watch("main loop", Arc::downgrade(&iterations), || {});
         probes.ready.set(true);
         let status = |path: &str| probes.answer(path).unwrap().status();
         for (checks, expected) in [(9, StatusCode::OK), (1, StatusCode::SERVICE_UNAVAILABLE)] {

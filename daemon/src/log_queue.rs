@@ -1,11 +1,11 @@
-//! Queue between the threads that log and stderr: a pipe that nobody reads blocks its writer for ever.
+//! Queue between the threads that log and stderr, since a write to a full pipe blocks until the pipe is read.
 
 use std::io::{self, Write};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Most bytes that wait for stderr: some 5,000 lines.
+/// Capacity of the queue in bytes: about 5,000 lines.
 const CAPACITY: usize = 1 << 20;
 
 /// Bounded queue of lines. Writing never waits: lines that do not fit are lost and counted.
@@ -22,7 +22,7 @@ struct Lines {
     /// Lines that were taken from `waiting` are not written yet.
     writing: bool,
     lost: u64,
-    /// Part of `lost` that was logged.
+    /// Number of lost lines that a warning has reported already.
     reported: u64,
 }
 
@@ -41,7 +41,7 @@ impl LogQueue {
     }
 
     /// Writes the next lines to `output` once there are some. Calls `report` with the number of lines that were lost since the last call;
-    /// what it logs follows the lines before the loss.
+    /// its log line comes after the lines that were queued before the loss.
     pub(crate) fn write_next(&self, mut output: impl Write, report: impl FnOnce(u64)) {
         let (waiting, lost) = {
             let mut lines = self.lines.lock();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_nobody_reads_are_lost_and_counted_and_the_log_says_so_once_it_is_read() {
+    fn overflowing_lines_are_dropped_counted_and_reported() {
         let (queue, read) = start();
         writeln!(&*queue, "first").unwrap();
         queue.flush(Duration::ZERO);
@@ -127,7 +127,7 @@ mod tests {
         }
         let lost = queue.lost();
         assert!(lost >= 1000, "{lost}");
-        // What is read is what was written, and the number of lines that are missing, in their place.
+        // The output has the lines that fitted, followed by the number of lost ones.
         let mut text = Vec::new();
         while !text.ends_with(b" lost\n") {
             text.extend(read.recv_timeout(LONG).unwrap());

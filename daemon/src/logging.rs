@@ -1,5 +1,5 @@
-//! Logs on stderr: one line per event, as text on a terminal, else as JSON. A thread writes them, so that a stderr that nobody reads
-//! delays nothing else.
+//! Logs on stderr: one line per event, as text on a terminal, else as JSON. A thread writes them, so that a blocked stderr delays nothing
+//! else.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{IsTerminal, Write, stderr};
@@ -14,7 +14,7 @@ use tracing_subscriber::filter::LevelFilter;
 use crate::log_queue::LogQueue;
 
 /// Longest time for which the end of the process waits for the last lines.
-const FLUSH_WITHIN: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Lines for stderr, once logging has started.
 static QUEUE: OnceLock<Arc<LogQueue>> = OnceLock::new();
@@ -65,7 +65,7 @@ pub fn init(level: LogLevel, name: &str, version: &str) {
     }
 }
 
-/// Starts the thread that writes to stderr. `None` if there is one already, or the system grants none.
+/// Starts the thread that writes to stderr. `None` if it runs already or cannot be created.
 fn start_writer() -> Option<Arc<LogQueue>> {
     if QUEUE.get().is_some() {
         return None;
@@ -74,7 +74,7 @@ fn start_writer() -> Option<Arc<LogQueue>> {
     let lines = Arc::clone(&queue);
     let write = move || {
         loop {
-            lines.write_next(stderr(), |lost| tracing::warn!(lost, "log lines were lost: nobody read them in time"));
+            lines.write_next(stderr(), |lost| tracing::warn!(lost, "log lines were lost: stderr was not read in time"));
         }
     };
     thread::Builder::new().name("log".to_owned()).spawn(write).ok()?;
@@ -90,7 +90,7 @@ fn start_writer() -> Option<Arc<LogQueue>> {
     Some(queue)
 }
 
-/// Writes whole lines to stderr, behind those of the log if there is one. Returns after 500 ms if nobody reads them.
+/// Writes whole lines to stderr, after any queued log lines. Returns after 500 ms if stderr is blocked.
 pub(crate) fn print(text: &str) {
     // If stderr is closed, the text is lost.
     drop(match QUEUE.get() {
@@ -100,14 +100,14 @@ pub(crate) fn print(text: &str) {
     flush();
 }
 
-/// Waits until all lines of the log are written, at most for 500 ms. To be called at the end of the process.
+/// Waits until all lines of the log are written, at most for 500 ms. Call it before the process exits.
 pub(crate) fn flush() {
     if let Some(queue) = QUEUE.get() {
-        queue.flush(FLUSH_WITHIN);
+        queue.flush(FLUSH_TIMEOUT);
     }
 }
 
-/// Number of log lines that were lost because nobody read them in time.
+/// Number of log lines that were lost because stderr was not read in time.
 pub(crate) fn lost() -> u64 {
     QUEUE.get().map_or(0, |queue| queue.lost())
 }

@@ -26,7 +26,7 @@ pub enum Threads {
     Three,
 }
 
-/// Runs `main` until it returns. SIGTERM and SIGINT cancel its token, with which the tasks of its tracker must end.
+/// Runs `main` until it returns. SIGTERM and SIGINT cancel the token, and the tasks of the tracker must then end.
 ///
 /// # Errors
 /// The error of `main`, or [`RuntimeError`].
@@ -55,7 +55,7 @@ where
         }
         result
     });
-    // A blocking write that hangs must not keep the process.
+    // A blocking write that hangs must not keep the process alive.
     runtime.shutdown_background();
     crate::logging::flush();
     result

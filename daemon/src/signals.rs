@@ -13,7 +13,7 @@ pub(crate) struct Signals {
 // === impl Signals ===
 
 impl Signals {
-    /// Installs the handlers; within a runtime.
+    /// Installs the handlers. Needs a running tokio runtime.
     pub(crate) fn install() -> std::io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }

@@ -98,7 +98,7 @@ async fn metrics_need_a_token_with_permission_and_health_needs_none() {
     let authorize = |token: String, path: String| async move {
         match (&*token, &*path) {
             ("monitoring", "/metrics") => Access::Granted,
-            ("stranger", _) => Access::Unauthenticated,
+            ("unknown", _) => Access::Unauthenticated,
             ("later", _) => Access::Unanswered,
             _ => Access::Forbidden,
         }
@@ -117,8 +117,8 @@ async fn metrics_need_a_token_with_permission_and_health_needs_none() {
         (None, StatusCode::UNAUTHORIZED),
         (Some("Basic bW9uaXRvcmluZw=="), StatusCode::UNAUTHORIZED),
         (Some("Bearer "), StatusCode::UNAUTHORIZED),
-        (Some("Bearer stranger"), StatusCode::UNAUTHORIZED),
-        (Some("Bearer nobody"), StatusCode::FORBIDDEN),
+        (Some("Bearer unknown"), StatusCode::UNAUTHORIZED),
+        (Some("Bearer unprivileged"), StatusCode::FORBIDDEN),
         (Some("Bearer later"), StatusCode::SERVICE_UNAVAILABLE),
         (Some("Bearer monitoring"), StatusCode::OK),
         (Some("bearer monitoring"), StatusCode::OK),

@@ -1,4 +1,4 @@
-//! The server over real sockets: TLS versions, a certificate exchanged while serving, limits, the end.
+//! The server over real sockets: TLS versions, certificate reload while serving, limits, shutdown.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests")]
 
 mod support;
@@ -14,7 +14,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{Request, Response, StatusCode};
 use rustls::version::{TLS12, TLS13};
-use support::{Authority, ask, connect, post, shown};
+use support::{Authority, ask, connect, peer_certificate, post};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 
 const LIMIT: u64 = 1024;
 
-/// Sends a body back; `/wait` is answered when it is allowed to be.
+/// Handler that echoes the body; it answers `/wait` only when the test releases it.
 #[derive(Default)]
 struct Echo {
     asked: Notify,
@@ -74,7 +74,7 @@ async fn start(tls: Option<(TlsArgs, watch::Receiver<Option<Identity>>)>, limits
 }
 
 #[tokio::test]
-async fn tls13_is_spoken_and_tls12_is_not() {
+async fn tls13_is_accepted_and_tls12_is_refused() {
     let authority = Authority::new();
     let (_identity, shows) = watch::channel(Some(authority.identity()));
     let server = start(Some((TlsArgs::default(), shows)), Limits::default()).await;
@@ -86,7 +86,7 @@ async fn tls13_is_spoken_and_tls12_is_not() {
 }
 
 #[tokio::test]
-async fn tls12_is_spoken_where_it_is_wanted_with_the_suites_that_are_named() {
+async fn tls12_is_accepted_if_enabled_with_the_configured_suites() {
     let authority = Authority::new();
     let (_identity, shows) = watch::channel(Some(authority.identity()));
     let suite = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
@@ -94,14 +94,14 @@ async fn tls12_is_spoken_where_it_is_wanted_with_the_suites_that_are_named() {
         TlsArgs { tls_min_version: TlsVersion::Tls12, tls_cipher_suites: vec![suite.to_owned()], ..TlsArgs::default() };
     let server = start(Some((args, shows)), Limits::default()).await;
     let stream = connect(&authority.client(&[&TLS12]), server.address).await.unwrap();
-    let spoken = stream.get_ref().1.negotiated_cipher_suite().unwrap();
-    assert_eq!(format!("{:?}", spoken.suite()), suite);
+    let negotiated = stream.get_ref().1.negotiated_cipher_suite().unwrap();
+    assert_eq!(format!("{:?}", negotiated.suite()), suite);
     assert_eq!(ask(stream, post("/", "")).await.0, StatusCode::OK);
     server.end().await;
 }
 
 #[tokio::test]
-async fn an_exchanged_certificate_is_shown_to_new_connections_and_old_ones_live_on() {
+async fn a_new_certificate_applies_to_new_connections_and_old_ones_stay_open() {
     let authority = Authority::new();
     let (identity, shows) = watch::channel(None);
     let server = start(Some((TlsArgs::default(), shows)), Limits::default()).await;
@@ -111,7 +111,7 @@ async fn an_exchanged_certificate_is_shown_to_new_connections_and_old_ones_live_
     let old = connect(&client, server.address).await.unwrap();
     identity.send_replace(Some(authority.identity()));
     let new = connect(&client, server.address).await.unwrap();
-    assert_ne!(shown(&old), shown(&new));
+    assert_ne!(peer_certificate(&old), peer_certificate(&new));
     assert_eq!(ask(old, post("/", "old")).await.1, "old");
     assert_eq!(ask(new, post("/", "new")).await.1, "new");
     server.end().await;
@@ -133,7 +133,7 @@ async fn a_body_within_the_limit_is_read_and_one_beyond_it_is_refused() {
 }
 
 #[tokio::test]
-async fn a_client_that_says_nothing_is_cut_off() {
+async fn a_client_without_a_request_is_disconnected() {
     let soon = Duration::from_millis(20);
     let authority = Authority::new();
     let (_identity, shows) = watch::channel(Some(authority.identity()));
@@ -149,7 +149,7 @@ async fn a_client_that_says_nothing_is_cut_off() {
 }
 
 #[tokio::test]
-async fn a_client_that_has_asked_once_may_be_silent_for_longer() {
+async fn the_idle_timeout_applies_after_the_first_request() {
     // Long enough for a busy machine to bring the first request in.
     let limits = Limits { first_request: Duration::from_secs(1), ..Limits::default() };
     let server = start(None, limits).await;
@@ -159,7 +159,7 @@ async fn a_client_that_has_asked_once_may_be_silent_for_longer() {
     let client = TaskTracker::new();
     client.spawn(connection);
     assert_eq!(sender.send_request(post("/", "")).await.unwrap().status(), StatusCode::OK);
-    // Another one that says nothing measures the time for us.
+    // A second client that sends nothing serves as the timer.
     let mut silent = TcpStream::connect(server.address).await.unwrap();
     assert_eq!(silent.read(&mut [0; 16]).await.unwrap(), 0);
     sender.ready().await.unwrap();
@@ -179,7 +179,7 @@ async fn connections_beyond_the_limit_wait_for_their_turn() {
     assert!(!two.is_finished());
     server.echo.allowed.notify_one();
     assert_eq!(one.await.unwrap().1, "first");
-    // The first client is gone, so the second is heard.
+    // The first client is gone, so the second is served.
     server.echo.asked.notified().await;
     server.echo.allowed.notify_one();
     assert_eq!(two.await.unwrap().1, "second");
@@ -187,7 +187,7 @@ async fn connections_beyond_the_limit_wait_for_their_turn() {
 }
 
 /// A connection that stays open between its requests.
-async fn keeping(address: SocketAddr) -> hyper::client::conn::http1::SendRequest<Full<Bytes>> {
+async fn keep_alive_client(address: SocketAddr) -> hyper::client::conn::http1::SendRequest<Full<Bytes>> {
     let stream = hyper_util::rt::TokioIo::new(TcpStream::connect(address).await.unwrap());
     let (sender, connection) = hyper::client::conn::http1::handshake(stream).await.unwrap();
     TaskTracker::new().spawn(connection);
@@ -201,7 +201,7 @@ async fn idle_connections_keep_no_new_client_out() {
     let limits = Limits { connections: 8, ..Limits::default() };
     let server = start(Some((TlsArgs::default(), shows)), limits).await;
     let client = authority.client(&[&TLS13]);
-    // Some say nothing at all, some stop after the handshake, some in the middle of a request.
+    // Some clients send nothing at all, some stop after the handshake, some in the middle of a request.
     let mut silent = Vec::new();
     let mut halted = Vec::new();
     for number in 0..24 {
@@ -217,7 +217,7 @@ async fn idle_connections_keep_no_new_client_out() {
         let stream = connect(&client, server.address).await.unwrap();
         assert_eq!(ask(stream, post("/", "hello")).await, (StatusCode::OK, Bytes::from("hello")));
     }
-    // The oldest had to go.
+    // The oldest connection was closed.
     assert_eq!(silent[0].read(&mut [0; 16]).await.unwrap_or(0), 0);
     server.end().await;
 }
@@ -225,16 +225,16 @@ async fn idle_connections_keep_no_new_client_out() {
 #[tokio::test]
 async fn connections_with_a_successful_response_outlast_those_without() {
     let server = start(None, Limits { connections: 4, ..Limits::default() }).await;
-    let mut monitoring = keeping(server.address).await;
+    let mut monitoring = keep_alive_client(server.address).await;
     assert_eq!(monitoring.send_request(post("/", "")).await.unwrap().status(), StatusCode::OK);
-    let mut refused = keeping(server.address).await;
+    let mut refused = keep_alive_client(server.address).await;
     let large = vec![b'x'; 2 * usize::try_from(LIMIT).unwrap()];
     assert_eq!(refused.send_request(post("/", large)).await.unwrap().status(), StatusCode::PAYLOAD_TOO_LARGE);
     let mut silent = Vec::new();
     for _ in 0..32 {
         silent.push(TcpStream::connect(server.address).await.unwrap());
     }
-    // The last one to be closed says that all have been let in that could be.
+    // Once the last of these is closed, the server has accepted all that it can.
     assert_eq!(silent[27].read(&mut [0; 16]).await.unwrap_or(0), 0);
     assert_eq!(monitoring.send_request(post("/", "")).await.unwrap().status(), StatusCode::OK);
     assert!(refused.send_request(post("/", "")).await.is_err(), "a connection without success is closed too");
@@ -283,7 +283,7 @@ fn identity((chain, key): &(String, String)) -> Identity {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_file_is_taken_over_and_a_broken_one_is_not() {
+async fn a_changed_certificate_is_reloaded_and_a_broken_one_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let authority = Authority::new();
     let (first, second) = (authority.pem(), authority.pem());

@@ -1,4 +1,4 @@
-//! Cache of access decisions, and the rate limit of new ones. The time is an argument.
+//! Cache of access decisions, and the rate limit of new ones. The caller passes the time in.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use tokio::time::Instant;
 use super::Access;
 
 /// Lifetime of a granted decision: monitoring sends requests every few seconds, to every node.
-const GRANTED: Duration = Duration::from_secs(60);
+const GRANTED_TTL: Duration = Duration::from_secs(60);
 /// Lifetime of a refused decision: short, so that a new permission has an effect soon.
-const REFUSED: Duration = Duration::from_secs(10);
+const REFUSED_TTL: Duration = Duration::from_secs(10);
 /// Time for which a token counts as known after a granted decision. Known tokens are exempt from the rate limit.
-const KNOWN: Duration = Duration::from_secs(3600);
+const KNOWN_TTL: Duration = Duration::from_secs(3600);
 /// Largest number of granted decisions. The oldest is dropped first.
 const MAX_GRANTED: usize = 32;
 /// Largest number of refused decisions, which never replace granted ones.
 const MAX_REFUSED: usize = 256;
-/// Decisions that may be requested at once after a pause.
+/// Burst size: number of decisions that may be requested at once.
 const BURST: u32 = 20;
 /// Time between two decisions after the burst.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -52,11 +52,11 @@ pub(super) struct AccessCache {
 impl AccessCache {
     /// The decision, if it is still valid.
     pub(super) fn get(&self, key: &Key, now: Instant) -> Option<Access> {
-        if self.granted.get(key).is_some_and(|since| now.duration_since(*since) < GRANTED) {
+        if self.granted.get(key).is_some_and(|since| now.duration_since(*since) < GRANTED_TTL) {
             return Some(Access::Granted);
         }
         let (since, access) = self.refused.get(key)?;
-        (now.duration_since(*since) < REFUSED).then_some(*access)
+        (now.duration_since(*since) < REFUSED_TTL).then_some(*access)
     }
 
     /// Whether access was granted within the last hour.
@@ -64,19 +64,19 @@ impl AccessCache {
         self.granted.contains_key(key)
     }
 
-    /// Adds a decision. [`Access::Unanswered`] is none.
+    /// Adds a decision. [`Access::Unanswered`] is not cached.
     pub(super) fn insert(&mut self, key: Key, access: Access, now: Instant) {
-        self.granted.retain(|_, since| now.duration_since(*since) < KNOWN);
-        self.refused.retain(|_, (since, _)| now.duration_since(*since) < REFUSED);
+        self.granted.retain(|_, since| now.duration_since(*since) < KNOWN_TTL);
+        self.refused.retain(|_, (since, _)| now.duration_since(*since) < REFUSED_TTL);
         match access {
             Access::Granted => {
                 self.refused.remove(&key);
-                make_room(&mut self.granted, MAX_GRANTED, |since| *since);
+                evict_oldest(&mut self.granted, MAX_GRANTED, |since| *since);
                 self.granted.insert(key, now);
             }
             Access::Unauthenticated | Access::Forbidden => {
                 self.granted.remove(&key);
-                make_room(&mut self.refused, MAX_REFUSED, |(since, _)| *since);
+                evict_oldest(&mut self.refused, MAX_REFUSED, |(since, _)| *since);
                 self.refused.insert(key, (now, access));
             }
             Access::Unanswered => {}
@@ -84,18 +84,18 @@ impl AccessCache {
     }
 }
 
-fn make_room<V>(map: &mut HashMap<Key, V>, kept: usize, since: impl Fn(&V) -> Instant) {
-    if map.len() >= kept {
+fn evict_oldest<V>(map: &mut HashMap<Key, V>, capacity: usize, since: impl Fn(&V) -> Instant) {
+    if map.len() >= capacity {
         let oldest = map.iter().min_by_key(|(_, value)| since(value)).map(|(key, _)| *key);
         oldest.and_then(|oldest| map.remove(&oldest));
     }
 }
 
-/// Rate limit with a burst.
+/// Rate limiter with a burst (generic cell rate algorithm).
 #[derive(Debug, Default)]
 pub(super) struct RateLimit {
-    /// Time of the last decision if all were evenly spaced.
-    even: Option<Instant>,
+    /// Theoretical arrival time: when the next decision is due if all are evenly spaced.
+    arrival: Option<Instant>,
 }
 
 // === impl RateLimit ===
@@ -103,10 +103,10 @@ pub(super) struct RateLimit {
 impl RateLimit {
     /// Reserves the next decision, and returns the time for it.
     pub(super) fn next(&mut self, now: Instant) -> Instant {
-        let even = self.even.map_or(now, |even| even.max(now));
-        self.even = Some(even + INTERVAL);
+        let arrival = self.arrival.map_or(now, |arrival| arrival.max(now));
+        self.arrival = Some(arrival + INTERVAL);
         // The burst may run ahead of the even spacing.
-        even.checked_sub(INTERVAL * (BURST - 1)).map_or(now, |time| time.max(now))
+        arrival.checked_sub(INTERVAL * (BURST - 1)).map_or(now, |time| time.max(now))
     }
 }
 
@@ -122,7 +122,7 @@ mod tests {
     fn a_decision_is_valid_for_its_lifetime() {
         let began = Instant::now();
         for (access, lifetime) in
-            [(Access::Granted, GRANTED), (Access::Unauthenticated, REFUSED), (Access::Forbidden, REFUSED)]
+            [(Access::Granted, GRANTED_TTL), (Access::Unauthenticated, REFUSED_TTL), (Access::Forbidden, REFUSED_TTL)]
         {
             let mut cache = AccessCache::default();
             cache.insert(key("a"), access, began);
@@ -146,8 +146,8 @@ mod tests {
         let began = Instant::now();
         let mut cache = AccessCache::default();
         cache.insert(key("a"), Access::Granted, began);
-        cache.insert(key("a"), Access::Unauthenticated, began + GRANTED);
-        assert_eq!(cache.get(&key("a"), began + GRANTED), Some(Access::Unauthenticated));
+        cache.insert(key("a"), Access::Unauthenticated, began + GRANTED_TTL);
+        assert_eq!(cache.get(&key("a"), began + GRANTED_TTL), Some(Access::Unauthenticated));
         assert!(!cache.is_known(&key("a")));
     }
 
@@ -163,7 +163,7 @@ mod tests {
                 began + Duration::from_micros(number.into()),
             );
         }
-        assert_eq!(cache.get(&key("granted"), began + REFUSED), Some(Access::Granted));
+        assert_eq!(cache.get(&key("granted"), began + REFUSED_TTL), Some(Access::Granted));
         assert_eq!(cache.refused.len(), MAX_REFUSED);
         assert_eq!(cache.get(&key("9999"), began), Some(Access::Unauthenticated), "the newest are kept");
         for number in 0..1000_u32 {

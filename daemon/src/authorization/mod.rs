@@ -1,4 +1,4 @@
-//! Metrics on the network: over TLS, and only for bearer tokens with permission. The API server decides. Its decisions are cached and
+//! Secure serving of metrics: over TLS, and only for bearer tokens with permission. The API server decides. Its decisions are cached and
 //! requests for new ones are limited, so that invalid tokens cause it next to no load.
 
 mod cache;
@@ -24,7 +24,7 @@ use crate::tls::{self, Identity, IdentityError, TlsArgs, TlsError};
 /// Flags for metrics on the network.
 #[derive(Debug, Clone, Default, Args)]
 pub struct SecureServingArgs {
-    /// Directory of tls.crt and tls.key (PEM) for metrics, followed as it changes [default: a self-signed certificate].
+    /// Directory of tls.crt and tls.key (PEM) for metrics, reloaded when they change [default: a self-signed certificate].
     #[arg(long, value_name = "DIR")]
     pub metrics_cert_dir: Option<PathBuf>,
 }
@@ -69,7 +69,7 @@ where
     }
 }
 
-/// TLS and access control of metrics on the network.
+/// TLS and access control of the metrics endpoint.
 #[derive(Clone)]
 pub struct SecureServing {
     /// Certificate, versions and cipher suites.

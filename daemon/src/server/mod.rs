@@ -25,7 +25,7 @@ use self::slots::{Slot, Slots};
 
 /// Multiple of its limit up to which a body that is too large is read and discarded. A client that is cut off while it writes does not
 /// read the response.
-const DISCARDED: u64 = 4;
+const DISCARD_FACTOR: u64 = 4;
 
 /// Handler of requests.
 pub trait Handle: Send + Sync + 'static {
@@ -38,10 +38,10 @@ pub trait Handle: Send + Sync + 'static {
     fn handle(&self, request: Request<Bytes>) -> impl Future<Output = Response<Full<Bytes>>> + Send;
 }
 
-/// Limits for a client and for all clients.
+/// Connection limit and timeouts of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Largest number of connections. For one more an idle one is closed; if all are busy, it waits. Default 256.
+    /// Largest number of connections. At the limit a new connection replaces an idle one, or waits if all are busy. Default 256.
     pub connections: usize,
     /// Time for the TLS handshake. Default 10 s.
     pub handshake: Duration,
@@ -162,7 +162,7 @@ impl<H: Handle> Server<H> {
                         0 => Ok(Bytes::new()),
                         limit => read_body(body, limit).await,
                     };
-                    // Not before: a client that sends slowly must not keep others out.
+                    // Only now is the connection busy: a client that sends slowly must not keep others out.
                     slot.request_received();
                     match body {
                         Ok(body) => handler.handle(Request::from_parts(head, body)).await,
@@ -219,13 +219,13 @@ impl<H: Handle> Server<H> {
     }
 }
 
-/// Body of a request that cannot be read.
+/// Reason why the body of a request cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 enum BodyError {
-    /// More than the limit, in bytes.
+    /// The body exceeds this limit in bytes.
     #[error("the body is larger than {0} bytes")]
     TooLarge(u64),
-    /// The connection broke off.
+    /// The connection failed before the end of the body.
     #[error("the body did not arrive")]
     Broken,
 }
@@ -244,17 +244,17 @@ impl BodyError {
 async fn read_body(mut body: Incoming, limit: u64) -> Result<Bytes, BodyError> {
     let mut size = 0_u64;
     let mut parts = Vec::new();
-    if body.size_hint().lower() > limit.saturating_mul(DISCARDED) {
+    if body.size_hint().lower() > limit.saturating_mul(DISCARD_FACTOR) {
         return Err(BodyError::TooLarge(limit));
     }
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
-            tracing::debug!(error = &error as &dyn std::error::Error, "body broke off");
+            tracing::debug!(error = &error as &dyn std::error::Error, "cannot read the body of a request");
             BodyError::Broken
         })?;
         let Ok(data) = frame.into_data() else { continue };
         size = size.saturating_add(u64::try_from(data.len()).unwrap_or(u64::MAX));
-        if size > limit.saturating_mul(DISCARDED) {
+        if size > limit.saturating_mul(DISCARD_FACTOR) {
             break;
         }
         if size > limit {

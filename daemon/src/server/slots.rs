@@ -14,25 +14,25 @@ use tokio_util::sync::CancellationToken;
 #[derive(Clone)]
 pub(super) struct Slots {
     limit: usize,
-    taken: Arc<Mutex<Taken>>,
+    occupancy: Arc<Mutex<Occupancy>>,
     /// A slot is free, or a connection has become idle. At most one task waits for it.
     changed: Arc<Notify>,
 }
 
 /// The slots that connections occupy.
 #[derive(Default)]
-struct Taken {
+struct Occupancy {
     slots: BTreeMap<u64, Connection>,
-    /// Number of the last event: slots and idle connections are ordered by it.
+    /// Logical clock, advanced by each event. It numbers the slots and orders idle connections.
     clock: u64,
 }
 
-/// A connection as far as its slot depends on it.
+/// The state that decides when a connection loses its slot.
 struct Connection {
     state: State,
     /// Whether a request had a successful response.
     succeeded: bool,
-    /// Event by which it became idle.
+    /// Value of the clock when the connection became idle.
     idle_since: u64,
     close: CancellationToken,
 }
@@ -58,7 +58,7 @@ pub(super) struct Slot {
 
 impl Slots {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit: limit.max(1), taken: Arc::default(), changed: Arc::default() }
+        Self { limit: limit.max(1), occupancy: Arc::default(), changed: Arc::default() }
     }
 
     /// Waits for a slot, and closes an idle connection for it if all are taken. Cancel-safe: a connection that was asked to close
@@ -73,18 +73,18 @@ impl Slots {
     }
 
     fn try_take(&self) -> Option<Slot> {
-        let mut taken = self.taken.lock();
-        if taken.slots.len() < self.limit {
-            taken.clock += 1;
-            let (number, close) = (taken.clock, CancellationToken::new());
+        let mut occupancy = self.occupancy.lock();
+        if occupancy.slots.len() < self.limit {
+            occupancy.clock += 1;
+            let (number, close) = (occupancy.clock, CancellationToken::new());
             let connection =
                 Connection { state: State::Idle, succeeded: false, idle_since: number, close: close.clone() };
-            taken.slots.insert(number, connection);
+            occupancy.slots.insert(number, connection);
             return Some(Slot { slots: self.clone(), number, close });
         }
         // One at a time: the slot of a closing connection is enough.
-        if taken.slots.values().all(|connection| connection.state != State::Closing) {
-            let idle = taken.slots.values_mut().filter(|connection| connection.state == State::Idle);
+        if occupancy.slots.values().all(|connection| connection.state != State::Closing) {
+            let idle = occupancy.slots.values_mut().filter(|connection| connection.state == State::Idle);
             if let Some(connection) = idle.min_by_key(|connection| (connection.succeeded, connection.idle_since)) {
                 connection.state = State::Closing;
                 connection.close.cancel();
@@ -94,10 +94,10 @@ impl Slots {
     }
 
     fn change(&self, number: u64, change: impl FnOnce(&mut Connection, u64)) {
-        let mut taken = self.taken.lock();
-        taken.clock += 1;
-        let now = taken.clock;
-        if let Some(connection) = taken.slots.get_mut(&number) {
+        let mut occupancy = self.occupancy.lock();
+        occupancy.clock += 1;
+        let now = occupancy.clock;
+        if let Some(connection) = occupancy.slots.get_mut(&number) {
             change(connection, now);
         }
     }
@@ -123,13 +123,13 @@ impl Slot {
 
     /// Whether a request is being handled.
     pub(super) fn is_busy(&self) -> bool {
-        self.slots.taken.lock().slots.get(&self.number).is_some_and(|connection| connection.state == State::Busy)
+        self.slots.occupancy.lock().slots.get(&self.number).is_some_and(|connection| connection.state == State::Busy)
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.slots.taken.lock().slots.remove(&self.number);
+        self.slots.occupancy.lock().slots.remove(&self.number);
         self.slots.changed.notify_one();
     }
 }
@@ -148,8 +148,8 @@ mod tests {
     fn closed(slots: &Slots, connections: &mut Vec<(&'static str, Slot)>) -> Vec<&'static str> {
         let mut closed = Vec::new();
         while slots.try_take().is_none() {
-            let Some(place) = connections.iter().position(|(_, slot)| slot.close.is_cancelled()) else { break };
-            closed.push(connections.remove(place).0);
+            let Some(index) = connections.iter().position(|(_, slot)| slot.close.is_cancelled()) else { break };
+            closed.push(connections.remove(index).0);
             // Keep the slot taken.
             connections.push(("new", take(slots)));
             connections.last().unwrap().1.request_received();
@@ -162,10 +162,10 @@ mod tests {
         let slots = Slots::new(5);
         let names = ["refused", "silent", "busy", "successful, idle for longer", "successful"];
         let mut connections: Vec<_> = names.map(|name| (name, take(&slots))).into();
-        for place in [3, 4, 0] {
-            let slot = &connections[place].1;
+        for index in [3, 4, 0] {
+            let slot = &connections[index].1;
             slot.request_received();
-            slot.response_sent(place > 0);
+            slot.response_sent(index > 0);
         }
         connections[2].1.request_received();
         let closed = closed(&slots, &mut connections);

@@ -10,7 +10,7 @@ use rustls::{ServerConfig, SupportedCipherSuite};
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::tls::identity::{Current, Identity};
+use crate::tls::identity::{CertResolver, Identity};
 
 static WARNED: Once = Once::new();
 
@@ -35,8 +35,8 @@ pub struct TlsArgs {
     /// Cipher suites of TLS 1.2, by Go's names, separated by commas [default: all that are available].
     #[arg(long, action = ArgAction::Set, value_delimiter = ',', value_name = "SUITES", default_value = "", hide_default_value = true)]
     pub tls_cipher_suites: Vec<String>,
-    /// Curves for the key exchange by number, the preferred first, separated by commas: 23 P-256, 24 P-384, 29 X25519;
-    /// others that Go has are left out [default: 29,23,24].
+    /// Curves for the key exchange by number, the preferred first, separated by commas: 23 P-256, 24 P-384, 29 X25519; other curves that Go
+    /// supports are ignored [default: 29,23,24].
     #[arg(long, action = ArgAction::Set, value_delimiter = ',', value_name = "CURVES", default_value = "", hide_default_value = true)]
     pub tls_curve_preferences: Vec<String>,
 }
@@ -51,21 +51,21 @@ pub enum TlsError {
     )]
     SuitesOfTls13,
     /// Unknown or unsafe cipher suite.
-    #[error("--tls-cipher-suites: {name:?} is not available; available are {}", available_suites())]
+    #[error("--tls-cipher-suites: {name:?} is not available; available cipher suites: {}", available_suites())]
     Suite {
-        /// As written.
+        /// The value as given in the flag.
         name: String,
     },
     /// Unknown number of a curve.
     #[error(
-        "--tls-curve-preferences: {name:?} is no known curve; available are 23 (P-256), 24 (P-384) and 29 (X25519)"
+        "--tls-curve-preferences: {name:?} is not a known curve; available curves: 23 (P-256), 24 (P-384) and 29 (X25519)"
     )]
     Curve {
-        /// As written.
+        /// The value as given in the flag.
         name: String,
     },
     /// Combination of flags that the TLS library refuses.
-    #[error("this combination of --tls-* flags cannot be served")]
+    #[error("this combination of --tls-* flags is not supported")]
     Config(#[source] rustls::Error),
 }
 
@@ -86,7 +86,7 @@ impl TlsArgs {
         self.choose_curves(&mut provider)?;
         let builder = ServerConfig::builder_with_provider(Arc::new(provider));
         let builder = builder.with_protocol_versions(versions).map_err(TlsError::Config)?;
-        let mut config = builder.with_no_client_auth().with_cert_resolver(Arc::new(Current(identity)));
+        let mut config = builder.with_no_client_auth().with_cert_resolver(Arc::new(CertResolver(identity)));
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         // A resumed session has no certificate, so the client would not see a new one.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -95,7 +95,7 @@ impl TlsArgs {
     }
 
     fn choose_suites(&self, provider: &mut CryptoProvider) -> Result<(), TlsError> {
-        let names: Vec<&str> = given(&self.tls_cipher_suites).collect();
+        let names: Vec<&str> = non_empty(&self.tls_cipher_suites).collect();
         if names.is_empty() {
             return Ok(());
         }
@@ -103,20 +103,20 @@ impl TlsArgs {
             return Err(TlsError::SuitesOfTls13);
         }
         for name in &names {
-            if !provider.cipher_suites.iter().any(|suite| is_named(*suite, name)) {
+            if !provider.cipher_suites.iter().any(|suite| has_go_name(*suite, name)) {
                 return Err(TlsError::Suite { name: (*name).to_owned() });
             }
         }
-        // As in Go, those of TLS 1.3 are always on.
+        // As in Go, the suites of TLS 1.3 are always enabled.
         provider
             .cipher_suites
-            .retain(|suite| suite.tls13().is_some() || names.iter().any(|name| is_named(*suite, name)));
+            .retain(|suite| suite.tls13().is_some() || names.iter().any(|name| has_go_name(*suite, name)));
         Ok(())
     }
 
     /// Sets the curves. Those that the TLS library lacks are left out; if it lacks all, the defaults stay.
     fn choose_curves(&self, provider: &mut CryptoProvider) -> Result<(), TlsError> {
-        let curves = given(&self.tls_curve_preferences).map(curve).collect::<Result<Vec<_>, _>>()?;
+        let curves = non_empty(&self.tls_curve_preferences).map(curve).collect::<Result<Vec<_>, _>>()?;
         let left_out: Vec<&str> = curves.iter().filter_map(|curve| curve.err()).collect();
         let groups: Vec<_> = curves.into_iter().filter_map(Result::ok).collect();
         if !groups.is_empty() {
@@ -126,18 +126,18 @@ impl TlsArgs {
             let used: Vec<_> = provider.kx_groups.iter().map(|group| format!("{:?}", group.name())).collect();
             let (left_out, used) = (left_out.join(", "), used.join(", "));
             // Webhooks and metrics have the same flags: one warning is enough.
-            WARNED.call_once(|| tracing::warn!(left_out, used, "--tls-curve-preferences: not all are available"));
+            WARNED.call_once(|| tracing::warn!(left_out, used, "--tls-curve-preferences: ignoring unsupported curves"));
         }
         Ok(())
     }
 }
 
-fn given(list: &[String]) -> impl Iterator<Item = &str> {
+fn non_empty(list: &[String]) -> impl Iterator<Item = &str> {
     list.iter().map(|text| text.trim()).filter(|text| !text.is_empty())
 }
 
-/// Whether Go calls the suite so. Go omits the hash from one name, and the version from those of TLS 1.3.
-fn is_named(suite: SupportedCipherSuite, name: &str) -> bool {
+/// Whether `name` is Go's name of the suite. Go omits the hash from one name, and the version from those of TLS 1.3.
+fn has_go_name(suite: SupportedCipherSuite, name: &str) -> bool {
     let known = go_name(suite);
     known == name || known.strip_suffix("_SHA256").is_some_and(|short| short.ends_with("POLY1305") && short == name)
 }
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_curve_is_refused() {
+    fn an_unknown_curve_is_refused() {
         for text in ["7", "X25519", "29,-1", "65536"] {
             let error = config(&["--tls-curve-preferences", text]).unwrap_err().to_string();
             assert!(error.contains(text.strip_prefix("29,").unwrap_or(text)), "{error}");
@@ -249,14 +249,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_flag_that_is_repeated_the_last_counts() {
+    fn the_last_occurrence_of_a_flag_wins() {
         let cli = Cli::command().args_override_self(true);
         let matches = cli.get_matches_from(["test", "--tls-curve-preferences=23", "--tls-curve-preferences=24,29"]);
         assert_eq!(Cli::from_arg_matches(&matches).unwrap().tls.tls_curve_preferences, ["24", "29"]);
     }
 
     #[test]
-    fn a_version_that_is_too_old_is_no_version() {
+    fn a_version_below_tls12_is_refused() {
         assert!(Cli::try_parse_from(["test", "--tls-min-version", "VersionTLS11"]).is_err());
     }
 }

@@ -12,7 +12,7 @@ use crate::tls::identity::{Identity, IdentityError};
 /// Time between two reads of the files. The kubelet takes up to a minute to update a mounted Secret.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Reason why there is no certificate with its key in the files.
+/// Reason why the certificate and its key cannot be loaded from the files.
 #[derive(Debug, Error)]
 enum FileError {
     #[error("cannot read {}", path.display())]
@@ -21,7 +21,7 @@ enum FileError {
         #[source]
         source: std::io::Error,
     },
-    #[error("{} and {} hold no certificate with its key", dir.join("tls.crt").display(), dir.join("tls.key").display())]
+    #[error("{} and {} are not a valid certificate and private key", dir.join("tls.crt").display(), dir.join("tls.key").display())]
     Identity {
         dir: PathBuf,
         #[source]
@@ -38,7 +38,7 @@ pub struct Reloader {
     logged: String,
 }
 
-/// A reloader of `tls.crt` and `tls.key` (PEM) in `dir`, and the channel with its newest certificate; `None` until there was one.
+/// A reloader of `tls.crt` and `tls.key` (PEM) in `dir`, and the channel with its newest certificate; `None` until the first one is loaded.
 pub fn follow(dir: &Path) -> (Reloader, watch::Receiver<Option<Identity>>) {
     let (identity, receiver) = watch::channel(None);
     (Reloader { dir: dir.to_owned(), identity, logged: String::new() }, receiver)

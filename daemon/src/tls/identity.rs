@@ -15,7 +15,7 @@ use tokio::sync::watch;
 #[derive(Clone)]
 pub struct Identity(Arc<CertifiedKey>);
 
-/// Reason why there is no certificate with its key.
+/// Reason why a certificate and its key cannot be loaded or created.
 #[derive(Debug, Error)]
 pub enum IdentityError {
     /// Not PEM.
@@ -58,13 +58,13 @@ impl Identity {
     /// # Errors
     /// The name is invalid in a certificate, or the system has no random numbers.
     pub fn self_signed(name: &str) -> Result<Self, IdentityError> {
-        let made = rcgen::generate_simple_self_signed(vec![name.to_owned()]).map_err(IdentityError::SelfSigned)?;
-        Self::from_pem(made.cert.pem().as_bytes(), made.signing_key.serialize_pem().as_bytes())
+        let generated = rcgen::generate_simple_self_signed(vec![name.to_owned()]).map_err(IdentityError::SelfSigned)?;
+        Self::from_pem(generated.cert.pem().as_bytes(), generated.signing_key.serialize_pem().as_bytes())
     }
 }
 
 impl PartialEq for Identity {
-    /// Two identities are the same when they show the same chain.
+    /// Two identities are equal if their certificate chains are.
     fn eq(&self, other: &Self) -> bool {
         self.0.cert == other.0.cert
     }
@@ -80,9 +80,9 @@ impl fmt::Debug for Identity {
 
 /// Resolver of the newest certificate at each handshake.
 #[derive(Debug)]
-pub(crate) struct Current(pub(crate) watch::Receiver<Option<Identity>>);
+pub(crate) struct CertResolver(pub(crate) watch::Receiver<Option<Identity>>);
 
-impl ResolvesServerCert for Current {
+impl ResolvesServerCert for CertResolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         self.0.borrow().as_ref().map(|identity| Arc::clone(&identity.0))
     }

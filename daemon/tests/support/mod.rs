@@ -45,7 +45,7 @@ impl Authority {
         Identity::from_pem(chain.as_bytes(), key.as_bytes()).unwrap()
     }
 
-    /// A client that trusts this authority and speaks these versions.
+    /// A client that trusts this authority and offers these TLS versions.
     pub(crate) fn client(&self, versions: &[&'static SupportedProtocolVersion]) -> TlsConnector {
         let mut roots = RootCertStore::empty();
         roots.add(self.certificate.clone()).unwrap();
@@ -60,8 +60,8 @@ pub(crate) async fn connect(client: &TlsConnector, server: SocketAddr) -> std::i
     client.connect(ServerName::try_from(NAME).unwrap(), stream).await
 }
 
-/// The certificate that the server showed.
-pub(crate) fn shown(stream: &TlsStream<TcpStream>) -> CertificateDer<'static> {
+/// The certificate that the server presented.
+pub(crate) fn peer_certificate(stream: &TlsStream<TcpStream>) -> CertificateDer<'static> {
     stream.get_ref().1.peer_certificates().unwrap()[0].clone().into_owned()
 }
 

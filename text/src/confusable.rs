@@ -4,9 +4,9 @@ use std::fmt;
 
 const HYPHEN: &str = "write a hyphen";
 const SPACE: &str = "write a space";
-const NOTHING: &str = "delete it";
+const DELETE: &str = "delete it";
 
-/// A character that is taken for another one, or not seen. It prints as its code point, its name and what to write instead.
+/// A character that looks like another one, or is invisible. It prints as its code point, its name and what to write instead.
 ///
 /// ```
 /// use ferrolb_text::Confusable;
@@ -24,7 +24,7 @@ pub struct Confusable {
 // === impl Confusable ===
 
 impl Confusable {
-    /// What is known of a character; `None`: it is ASCII text, or looks like nothing in ASCII.
+    /// Classifies a character; `None`: it is ASCII text, or resembles no ASCII character.
     pub fn of(character: char) -> Option<Self> {
         let (name, remedy) = match character {
             '\t' | '\n' | '\r' | ' '..='~' => return None,
@@ -33,11 +33,11 @@ impl Confusable {
             '\u{3000}' => ("ideographic space", SPACE),
             '\u{1680}' | '\u{2000}'..='\u{200a}' | '\u{205f}' => ("a space of another width", SPACE),
             '\u{2028}' | '\u{2029}' => ("line separator", "begin a new line"),
-            '\u{200b}' => ("zero width space", NOTHING),
-            '\u{feff}' => ("byte order mark", NOTHING),
-            '\u{ad}' => ("soft hyphen", NOTHING),
+            '\u{200b}' => ("zero width space", DELETE),
+            '\u{feff}' => ("byte order mark", DELETE),
+            '\u{ad}' => ("soft hyphen", DELETE),
             '\u{200c}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' => {
-                ("invisible formatting", NOTHING)
+                ("invisible formatting", DELETE)
             }
             '\u{2010}' | '\u{2011}' => ("typographic hyphen", HYPHEN),
             '\u{2012}' | '\u{2013}' => ("en dash", HYPHEN),
@@ -50,20 +50,20 @@ impl Confusable {
             '\u{ff01}'..='\u{ff5e}' => ("full-width character", "write it in ASCII"),
             '\u{370}'..='\u{3ff}' => ("Greek letter", "write a Latin one"),
             '\u{400}'..='\u{4ff}' => ("Cyrillic letter", "write a Latin one"),
-            control if control.is_control() => ("control character", NOTHING),
+            control if control.is_control() => ("control character", DELETE),
             _ => return None,
         };
         Some(Self { character, name, remedy })
     }
 
-    /// The first one in a text.
+    /// The first confusable character in a text.
     pub fn first_in(text: &str) -> Option<Self> {
         text.chars().find_map(Self::of)
     }
 
-    /// Whether it looks like what structures YAML at the beginning of a line: a space, a hyphen, or nothing.
+    /// Whether the character can pass for YAML indentation or a list marker: it looks like a space or a hyphen, or is invisible.
     pub(crate) fn is_structure(self) -> bool {
-        [SPACE, HYPHEN, NOTHING].contains(&self.remedy)
+        [SPACE, HYPHEN, DELETE].contains(&self.remedy)
     }
 }
 

@@ -1,38 +1,38 @@
-//! Encodings of Unicode, told apart by the first bytes.
+//! Decoding of UTF-8 and UTF-16, detected from the first bytes.
 
 use thiserror::Error;
 
 use crate::Confusable;
 
 /// The byte order mark.
-const MARK: char = '\u{feff}';
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Reason why bytes are no text.
+/// Reason why bytes are not text.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EncodingError {
-    /// A byte that UTF-8 does not have there.
+    /// A byte that is invalid in UTF-8 at its position.
     #[error("byte {byte:#04x} at line {line} is not UTF-8{}; save the file as UTF-8", in_windows_1252(*byte))]
     NotUtf8 {
-        /// The byte.
+        /// The invalid byte.
         byte: u8,
-        /// Its line, from 1.
+        /// Line number, starting at 1.
         line: usize,
     },
-    /// UTF-16 with half a character.
+    /// UTF-16 with an odd length or an unpaired surrogate.
     #[error("it is damaged UTF-16; save it as UTF-8")]
     Utf16,
-    /// A character that no text has.
-    #[error("it has a zero byte at line {0}: it is damaged, or no text; write it again, as UTF-8")]
+    /// A NUL character, at this line.
+    #[error("it has a zero byte at line {0}: it is damaged or not a text file; save it as UTF-8")]
     Zero(usize),
 }
 
-/// The text that the bytes encode: UTF-8 or UTF-16, with or without a byte order mark, with `\n` as line break. Marks at the
-/// beginning of a line, which come from joined files, are left out too.
+/// The text that the bytes encode: UTF-8 or UTF-16, with or without a byte order mark, with `\n` as line break. Byte order marks at the
+/// beginning of a line, which come from concatenated files, are removed too.
 ///
 /// # Errors
-/// The bytes are of another encoding, or no text.
+/// The bytes have another encoding, or are not text.
 pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
-    // The first character of YAML, JSON, PEM and base64 is ASCII, so a zero beside it says which half comes first.
+    // The first character of YAML, JSON, PEM and base64 is ASCII, so the position of its zero byte shows the byte order.
     let text = match *bytes {
         [0xff, 0xfe, ..] => utf16(&bytes, u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => utf16(&bytes, u16::from_be_bytes)?,
@@ -49,13 +49,13 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
     }
     let text = if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text };
     let mut text = if text.contains("\n\u{feff}") { text.replace("\n\u{feff}", "\n") } else { text };
-    if text.starts_with(MARK) {
+    if text.starts_with(BYTE_ORDER_MARK) {
         text.remove(0);
     }
     Ok(text)
 }
 
-/// The text of [`decode`] in UTF-8. Bytes that are no text stay as they are, for readers with an error of their own.
+/// The text of [`decode`] in UTF-8. Bytes that cannot be decoded are returned unchanged, for parsers that report their own error.
 pub fn to_utf8(bytes: Vec<u8>) -> Vec<u8> {
     decode(bytes.clone()).map_or(bytes, String::into_bytes)
 }
@@ -69,13 +69,13 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError
     characters.collect::<Result<_, _>>().map_err(|_half| EncodingError::Utf16)
 }
 
-/// The line that comes after these bytes, from 1.
+/// Number of the line at the end of these bytes, starting at 1.
 fn line_after(before: &[u8]) -> usize {
     before.split(|byte| *byte == b'\n').count()
 }
 
-/// What the byte means in the encoding that old editors of Windows save in. It has the characters of Latin-1, and others in the place
-/// of control characters.
+/// A hint at what the byte means in Windows-1252, the encoding of old Windows editors. That encoding has the characters of Latin-1, and
+/// others in the place of control characters.
 fn in_windows_1252(byte: u8) -> String {
     const OTHERS: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
     let other = byte.checked_sub(0x80).and_then(|index| OTHERS.chars().nth(index.into()));
@@ -93,11 +93,11 @@ mod tests {
 
     use super::*;
 
-    fn little(text: &str) -> Vec<u8> {
+    fn utf16_le(text: &str) -> Vec<u8> {
         text.encode_utf16().flat_map(u16::to_le_bytes).collect()
     }
 
-    fn big(text: &str) -> Vec<u8> {
+    fn utf16_be(text: &str) -> Vec<u8> {
         text.encode_utf16().flat_map(u16::to_be_bytes).collect()
     }
 
@@ -111,10 +111,10 @@ mod tests {
             marked.as_bytes().to_vec(),
             windows.as_bytes().to_vec(),
             text.replace('\n', "\r").into_bytes(),
-            little(text),
-            little(&windows),
-            big(text),
-            big(&windows),
+            utf16_le(text),
+            utf16_le(&windows),
+            utf16_be(text),
+            utf16_be(&windows),
         ] {
             assert_eq!(decode(bytes.clone()).as_deref(), Ok(text), "{bytes:?}");
         }
@@ -144,7 +144,7 @@ mod tests {
     proptest! {
         #[test]
         fn text_without_marks_comes_back_whole(text in "[a-z][^\0\r\u{feff}]{1,40}") {
-            for bytes in [text.clone().into_bytes(), little(&format!("\u{feff}{text}")), big(&format!("\u{feff}{text}"))] {
+            for bytes in [text.clone().into_bytes(), utf16_le(&format!("\u{feff}{text}")), utf16_be(&format!("\u{feff}{text}"))] {
                 prop_assert_eq!(decode(bytes).unwrap(), text.clone());
             }
         }

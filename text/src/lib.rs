@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | [`read`], [`decode`] | the text of a file in any encoding of Unicode, without byte order marks, with `\n` as line break | YAML 1.2.2, section 5.2 |
 //! | [`yaml::documents`] | values in YAML or JSON, or which line is wrong and why | YAML 1.2.2 |
-//! | [`Confusable`] | a character that is taken for another one, or not seen | Unicode Technical Standard 39 |
+//! | [`Confusable`] | a character that looks like another one, or is invisible | Unicode Technical Standard 39 |
 
 mod confusable;
 mod encoding;
@@ -17,13 +17,13 @@ use std::path::Path;
 pub use confusable::Confusable;
 pub use encoding::{EncodingError, decode, to_utf8};
 
-/// Largest file that is read, in bytes: `kubectl get -o yaml` of 10,000 Services has half of it.
+/// Largest file that is read, in bytes: `kubectl get -o yaml` of 10,000 Services is half as large.
 pub const MAX_SIZE: u64 = 32 << 20;
 
 /// Reads a text file.
 ///
 /// # Errors
-/// The file cannot be read, is larger than [`MAX_SIZE`], or is no text; the message says what to do.
+/// The file cannot be read, is larger than [`MAX_SIZE`], or is not text; the message says what to do.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     let file = File::open(path)?;
     if file.metadata()?.len() > MAX_SIZE {
@@ -35,7 +35,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 /// Reads a text to its end, as [`read`] does: from a pipe, for example.
 ///
 /// # Errors
-/// As of [`read`].
+/// The same as for [`read`].
 pub fn read_from(input: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     let size = input.take(MAX_SIZE + 1).read_to_end(&mut bytes)?;

@@ -1,6 +1,6 @@
 //! Documents of YAML and JSON, from files and from texts in objects.
 //!
-//! An error names the character at fault where people do not see it: a tab, a dash of a word processor, a fence of Markdown.
+//! An error names the character at fault where people do not see it: a tab, a typographic dash, a Markdown fence.
 
 use std::path::Path;
 
@@ -11,12 +11,12 @@ use thiserror::Error;
 
 use crate::Confusable;
 
-/// Most objects in one text or directory. In a text, documents and the entries of lists in them count.
+/// Maximum number of objects in one text or directory. In a text, documents and the entries of lists in them count.
 pub const MAX_OBJECTS: usize = 50_000;
-/// Most levels of lists and mappings in each other; `serde_yaml` has the same limit.
+/// Maximum nesting depth of lists and mappings; `serde_yaml` has the same limit.
 const MAX_DEPTH: usize = 128;
-/// Length in bytes up to which a text is within all limits, or refused as fast without a look at them.
-const SMALL: usize = 16 << 10;
+/// Length in bytes up to which the limits are not checked beforehand: such a text is within them, or the parser refuses it as fast.
+const UNCHECKED_SIZE: usize = 16 << 10;
 
 /// Extensions of the names of files with YAML or JSON.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
@@ -26,12 +26,12 @@ const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 #[error("{0}")]
 pub struct YamlError(String);
 
-/// The documents of a text, one after the other. An error is the last item that counts.
+/// The documents of a text, one after the other. The caller must stop at the first error.
 pub fn documents(text: &str) -> impl Iterator<Item = Result<Value, YamlError>> {
-    // A ConfigMap that was made from a file still has the mark.
+    // A ConfigMap that was made from a file still has the byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let beyond = if text.len() > SMALL { limit_exceeded(text) } else { None };
-    let documents = beyond.is_none().then(|| serde_yaml::Deserializer::from_str(text));
+    let limit_error = if text.len() > UNCHECKED_SIZE { limit_exceeded(text) } else { None };
+    let documents = limit_error.is_none().then(|| serde_yaml::Deserializer::from_str(text));
     let is_ascii = text.is_ascii();
     let read = move |document: serde_yaml::Deserializer<'_>| {
         // Through YAML's own value first: it refuses duplicate keys.
@@ -42,15 +42,15 @@ pub fn documents(text: &str) -> impl Iterator<Item = Result<Value, YamlError>> {
             None => Ok(value),
         }
     };
-    beyond.map(Err).into_iter().chain(documents.into_iter().flatten().map(read))
+    limit_error.map(Err).into_iter().chain(documents.into_iter().flatten().map(read))
 }
 
-/// Whether a file has a name for YAML or JSON, as `pool.yaml` or `POOL.YML`.
+/// Whether a file has a YAML or JSON extension, as in `pool.yaml` or `POOL.YML`.
 pub fn is_named(path: &Path) -> bool {
     path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known)))
 }
 
-/// Whether a file has nearly such a name, as `pool.yaml.txt`, which Windows shows as `pool.yaml`.
+/// Whether a file name has a YAML or JSON extension followed by other text, as in `pool.yaml.txt`, which Windows shows as `pool.yaml`.
 pub fn is_nearly_named(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let mut parts = name.split('.').skip(1).map(|part| part.trim_end_matches(|c: char| !c.is_ascii_alphabetic()));
@@ -71,7 +71,7 @@ pub fn document(text: &str) -> Result<Value, YamlError> {
     }
 }
 
-/// What is beyond a limit, found without building anything: `serde_yaml` takes a hundred times the memory of a text, and time that
+/// The error for an exceeded limit, found without building values: `serde_yaml` takes a hundred times the memory of a text, and time that
 /// grows with the square of the depth.
 fn limit_exceeded(text: &str) -> Option<YamlError> {
     let options = options! { flow_nesting_limit: MAX_DEPTH, block_nesting_limit: MAX_DEPTH, emit_comments: false };
@@ -95,7 +95,7 @@ fn limit_exceeded(text: &str) -> Option<YamlError> {
             Err(error) if *error.kind() == ErrorKind::RecursionLimitExceeded => {
                 return Some(too_deep(error.marker().line()));
             }
-            // It is reported with its cause by what reads the text.
+            // `serde_yaml` reports the syntax error with its cause later.
             Err(_) => return None,
         }
         if objects > MAX_OBJECTS {
@@ -106,7 +106,7 @@ fn limit_exceeded(text: &str) -> Option<YamlError> {
 }
 
 fn too_deep(line: usize) -> YamlError {
-    YamlError(format!("has more than {MAX_DEPTH} levels of lists and mappings in each other at line {line}"))
+    YamlError(format!("has more than {MAX_DEPTH} levels of nested lists and mappings at line {line}"))
 }
 
 /// The error of a key that begins with what looks like indentation.
@@ -123,25 +123,25 @@ fn syntax_error(text: &str, error: &serde_yaml::Error) -> YamlError {
         return too_deep(line);
     }
     if message.starts_with(r#"duplicate entry with key "apiVersion""#) {
-        return YamlError(format!("is no YAML: two objects need a line with --- between them ({message})"));
+        return YamlError(format!("is not valid YAML: two objects need a line with --- between them ({message})"));
     }
-    // The parser notices some characters lines later only.
+    // The parser notices some faulty characters only several lines later.
     let before: Vec<&str> = text.lines().take(line).collect();
     let mut document = before.iter().enumerate().rev().take_while(|(index, text)| index + 2 >= line || **text != "---");
-    let cause = document.find_map(|(index, text)| Some((index + 1, unseen(text)?)));
+    let cause = document.find_map(|(index, text)| Some((index + 1, hidden_fault(text)?)));
     YamlError(match cause {
         Some((line, cause)) => format!("is not valid YAML: line {line} has {cause} ({message})"),
         None => format!("is not valid YAML: {message}"),
     })
 }
 
-/// What people do not see in a line, or do not take for a fault, and what to do about it.
-fn unseen(line: &str) -> Option<String> {
+/// A fault in a line that people easily overlook, and its remedy.
+fn hidden_fault(line: &str) -> Option<String> {
     if line.trim_start().starts_with("```") {
-        return Some("a fence of Markdown (```): delete the line".to_owned());
+        return Some("a Markdown fence (```): delete the line".to_owned());
     }
     if line.trim_start().starts_with("//") {
-        return Some("a comment that YAML does not know (//): write #".to_owned());
+        return Some("a comment that YAML does not support (//): write #".to_owned());
     }
     if line.trim_end() == "EOF" || ["$ ", "cat ", "kubectl "].iter().any(|start| line.starts_with(start)) {
         return Some("a part of a shell command: delete the line".to_owned());
@@ -153,7 +153,7 @@ fn unseen(line: &str) -> Option<String> {
     Confusable::first_in(code).filter(|_| !code.starts_with('#')).map(|found| found.to_string())
 }
 
-/// A key that begins with a character which looks like indentation or the hyphen of a list, and is none to YAML.
+/// A key that begins with a character which looks like indentation or the hyphen of a list, but is plain text to YAML.
 fn invisible_key(value: &Value) -> Option<&str> {
     let is_invisible = |key: &&String| {
         let first = key.trim_start_matches(['-', ' ']).chars().next();
@@ -193,11 +193,11 @@ mod tests {
         for (text, line, cause) in [
             ("spec:\n  addresses:\n\t- 192.0.2.1/32\n", 3, "a tab"),
             ("spec:\n-\ta: 1\n  b: 1\n", 2, "a tab"),
-            ("```yaml\na: 1\n```\n", 1, "a fence of Markdown"),
+            ("```yaml\na: 1\n```\n", 1, "a Markdown fence"),
             ("cat <<EOF | kubectl apply -f -\na: 1\nEOF\n", 1, "a part of a shell command"),
             ("a: 1\nEOF\n", 2, "a part of a shell command"),
-            ("a: 1\n```\n", 2, "a fence of Markdown"),
-            ("{\n  // text\n  \"a\": 1}\n", 2, "a comment that YAML does not know"),
+            ("a: 1\n```\n", 2, "a Markdown fence"),
+            ("{\n  // text\n  \"a\": 1}\n", 2, "a comment that YAML does not support"),
             ("a: 1\nspec:\n\u{a0}\u{a0}type: LoadBalancer\n", 3, "U+00A0, no-break space"),
             ("metadata:\n  name:\u{a0}lan\n  namespace: lb\n", 2, "U+00A0, no-break space"),
             ("metadata：\n  name: lan\n", 1, "U+FF1A, full-width character"),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_beyond_a_limit_is_refused_before_it_is_read() {
+    fn a_text_beyond_a_limit_is_refused_before_it_is_parsed() {
         let objects = |count| "- {a: {b: 1}}\n".repeat(count);
         for (head, count) in [("", MAX_OBJECTS), ("items:\n", MAX_OBJECTS - 1)] {
             assert_eq!(limit_exceeded(&(head.to_owned() + &objects(count))), None);

@@ -1,4 +1,4 @@
-//! Files with anything in them: nothing panics, and what is JSON means the same as YAML.
+//! Mutated files: nothing panics, and valid JSON has the same value when it is parsed as YAML.
 //!
 //! `SEED` and `FUZZ_ITERATIONS` choose another run than the one of `cargo test`, `FUZZ_SECONDS=60` one for a time.
 
@@ -17,7 +17,7 @@ const CORPUS: [&str; 4] = [
     "\u{feff}# comment\r\n---\r\na: >-\r\n  b\r\n  c\r\n---\r\n",
     "a:\n\t- b\n\u{a0}c: “d”\n```\n",
 ];
-/// Parts that change what stands around them.
+/// Fragments that change the meaning of the text around them.
 const PARTS: [&str; 16] =
     ["\n", "\t", "  ", "- ", ": ", "[", "]", "{", "}", "&x ", "*x", "|\n", "---\n", "\u{a0}", "\u{feff}", "!!int "];
 
@@ -54,7 +54,7 @@ fn without_negative_zeros(value: Value) -> Value {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "how long to run")]
-fn whatever_a_file_holds_does_no_harm() {
+fn mutated_files_never_panic_and_json_parses_as_yaml() {
     let seed = number("SEED").unwrap_or(1);
     let until = number("FUZZ_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
     let iterations = if until.is_some() { u64::MAX } else { number("FUZZ_ITERATIONS").unwrap_or(20_000) };

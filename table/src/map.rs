@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-/// Entries of a full page. A change moves no more than these, however large the map is.
-const PAGE: usize = 256;
-/// Entries by which the memory of a page grows and shrinks.
-const STEP: usize = 16;
+/// Number of entries at which a page splits. A change moves at most this many, however large the map is.
+const PAGE_SIZE: usize = 256;
+/// Number of entries by which the capacity of a page grows and shrinks.
+const CAPACITY_STEP: usize = 16;
 
 /// The octets of a network address, and the prefix length.
 type Key<const N: usize> = ([u8; N], u8);
@@ -21,7 +21,7 @@ pub(crate) struct PrefixMap<V> {
     len: usize,
 }
 
-/// The entries of one address family: sorted arrays, each under the least key that belongs into it. None is empty.
+/// The entries of one address family: sorted arrays, each keyed by the lower bound of its range. No page is empty.
 #[derive(Debug, Default)]
 struct Pages<const N: usize, V>(BTreeMap<Key<N>, Vec<(Key<N>, V)>>);
 
@@ -40,21 +40,21 @@ impl<V: Copy> PrefixMap<V> {
     }
 
     pub(crate) fn insert(&mut self, prefix: IpNet, value: V) -> Option<V> {
-        let before = match prefix.network() {
+        let previous = match prefix.network() {
             IpAddr::V4(address) => self.ipv4.insert((address.octets(), prefix.prefix_len()), value),
             IpAddr::V6(address) => self.ipv6.insert((address.octets(), prefix.prefix_len()), value),
         };
-        self.len += usize::from(before.is_none());
-        before
+        self.len += usize::from(previous.is_none());
+        previous
     }
 
     pub(crate) fn remove(&mut self, prefix: &IpNet) -> Option<V> {
-        let before = match prefix.network() {
+        let previous = match prefix.network() {
             IpAddr::V4(address) => self.ipv4.remove((address.octets(), prefix.prefix_len())),
             IpAddr::V6(address) => self.ipv6.remove((address.octets(), prefix.prefix_len())),
         };
-        self.len -= usize::from(before.is_some());
-        before
+        self.len -= usize::from(previous.is_some());
+        previous
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (IpNet, V)> {
@@ -79,17 +79,17 @@ where
             return None;
         };
         let index = match Self::search(page, key) {
-            Ok(index) => return page.get_mut(index).map(|(_, before)| std::mem::replace(before, value)),
+            Ok(index) => return page.get_mut(index).map(|(_, previous)| std::mem::replace(previous, value)),
             Err(index) => index,
         };
         if page.len() == page.capacity() {
-            page.reserve_exact(STEP.min(page.len()));
+            page.reserve_exact(CAPACITY_STEP.min(page.len()));
         }
         page.insert(index, (key, value));
-        if page.len() == PAGE
-            && let Some(&(middle, _)) = page.get(PAGE / 2)
+        if page.len() == PAGE_SIZE
+            && let Some(&(middle, _)) = page.get(PAGE_SIZE / 2)
         {
-            let upper = page.split_off(PAGE / 2);
+            let upper = page.split_off(PAGE_SIZE / 2);
             page.shrink_to_fit();
             self.0.insert(middle, upper);
         }
@@ -97,11 +97,11 @@ where
     }
 
     fn remove(&mut self, key: Key<N>) -> Option<V> {
-        let (&least, page) = self.0.range_mut(..=key).next_back()?;
+        let (&lower_bound, page) = self.0.range_mut(..=key).next_back()?;
         let (_, value) = page.remove(Self::search(page, key).ok()?);
         if page.is_empty() {
-            self.0.remove(&least);
-        } else if page.capacity() - page.len() > STEP {
+            self.0.remove(&lower_bound);
+        } else if page.capacity() - page.len() > CAPACITY_STEP {
             page.shrink_to_fit();
         }
         Some(value)
@@ -156,17 +156,17 @@ mod tests {
             for (mut number, count, stride, value) in steps {
                 for _ in 0..count {
                     let prefix = host(number);
-                    let (before, expected) = match value {
+                    let (previous, expected) = match value {
                         Some(value) => (map.insert(prefix, value), model.insert(prefix, value)),
                         None => (map.remove(&prefix), model.remove(&prefix)),
                     };
-                    prop_assert_eq!(before, expected);
+                    prop_assert_eq!(previous, expected);
                     prop_assert_eq!(map.get(&prefix), value);
                     number = number.wrapping_add_signed(stride);
                 }
                 prop_assert_eq!(map.len(), model.len());
                 prop_assert!(map.iter().eq(model.clone()));
-                prop_assert!(map.ipv4.0.values().all(|page| (1..PAGE).contains(&page.len())));
+                prop_assert!(map.ipv4.0.values().all(|page| (1..PAGE_SIZE).contains(&page.len())));
             }
         }
     }

@@ -41,7 +41,7 @@ impl PrefixSet {
         self.0.remove(prefix).is_some()
     }
 
-    /// Removes and returns the first prefixes, `at_most` so many.
+    /// Removes and returns up to `at_most` prefixes, the lowest first.
     pub fn take(&mut self, at_most: usize) -> Vec<IpNet> {
         let first: Vec<IpNet> = self.iter().take(at_most).collect();
         if first.len() == self.len() {

@@ -61,23 +61,23 @@ impl<T: Eq + Hash> Table<T> {
         self.prefixes.iter().map(|(prefix, _)| prefix)
     }
 
-    /// Sets or removes the value of a prefix. Returns the value before.
+    /// Sets or removes the value of a prefix. Returns the previous value.
     pub fn set(&mut self, prefix: IpNet, value: Option<T>) -> Option<Arc<T>> {
-        let before = match value {
+        let previous = match value {
             Some(value) => {
                 let index = self.intern(value);
                 self.prefixes.insert(prefix, index)
             }
             None => self.prefixes.remove(&prefix),
         };
-        self.release(before?)
+        self.release(previous?)
     }
 
     fn value(&self, index: Index) -> Option<&T> {
         self.values.get(u32::from_ne_bytes(index) as usize).map(|(value, _)| &**value)
     }
 
-    /// Counts one more prefix with a value.
+    /// Stores a value once and increments its reference count. Returns its index.
     #[expect(clippy::cast_possible_truncation, reason = "2^32 different values take more than 200 GiB")]
     fn intern(&mut self, value: T) -> Index {
         let index = self.indices.get(&value).copied().unwrap_or_else(|| {
@@ -92,7 +92,7 @@ impl<T: Eq + Hash> Table<T> {
         (index as u32).to_ne_bytes()
     }
 
-    /// Counts one prefix less with a value.
+    /// Decrements the reference count of a value and removes it at zero. Returns the value.
     fn release(&mut self, index: Index) -> Option<Arc<T>> {
         let index = u32::from_ne_bytes(index) as usize;
         let (value, count) = self.values.get_mut(index)?;
@@ -135,8 +135,8 @@ mod tests {
         ) {
             let (mut table, mut queue, mut model) = (Table::default(), PrefixSet::default(), BTreeMap::new());
             for (prefix, value) in steps {
-                let before = model.insert(prefix.trunc(), value).flatten();
-                prop_assert_eq!(table.set(prefix, value), before.map(Arc::new));
+                let previous = model.insert(prefix.trunc(), value).flatten();
+                prop_assert_eq!(table.set(prefix, value), previous.map(Arc::new));
                 queue.insert(prefix);
                 let longest = table.iter().filter(|(other, _)| other.contains(&prefix)).max_by_key(|(other, _)| other.prefix_len());
                 prop_assert_eq!(table.longest_match(&prefix), longest);

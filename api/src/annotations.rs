@@ -1,28 +1,28 @@
-//! Annotations on Services that users set and that ferrolb sets, with their `metallb.universe.tf` forerunners.
+//! Annotations on Services that users set and that ferrolb sets, with their deprecated `metallb.universe.tf` names.
 
 use crate::SmallMap;
 
-/// Pool that the Service's addresses are to come from.
+/// Pool that the Service requests its addresses from.
 pub const ADDRESS_POOL: &str = "metallb.io/address-pool";
-/// Addresses that the Service wants: one, or two of different families, separated by a comma.
+/// Addresses that the Service requests: one, or two of different families, separated by a comma.
 pub const LOAD_BALANCER_IPS: &str = "metallb.io/loadBalancerIPs";
 /// Sharing key: Services with the same one may share an address.
 pub const ALLOW_SHARED_IP: &str = "metallb.io/allow-shared-ip";
 /// Written by the controller: the pool that the addresses came from.
 pub const ALLOCATED_FROM_POOL: &str = "metallb.io/ip-allocated-from-pool";
 
-/// Prefix of the annotations of old; they still count where the new one is absent.
+/// Prefix of the deprecated annotations, which still apply where the new one is absent.
 pub const LEGACY_PREFIX: &str = "metallb.universe.tf/";
 
 const PREFIX: &str = "metallb.io/";
 
-/// Names of load balancers that read these annotations, as people write them.
+/// Names of load balancers that read these annotations, including common misspellings.
 const PRODUCTS: [&str; 4] = ["metallb", "metalb", "metal-lb", "ferrolb"];
 
 /// All annotations that exist. The last one is the controller's.
 const ALL: [&str; 4] = [ADDRESS_POOL, LOAD_BALANCER_IPS, ALLOW_SHARED_IP, ALLOCATED_FROM_POOL];
 
-/// Whether an annotation is for a load balancer such as ferrolb or MetalLB, by its prefix. It need not exist.
+/// Whether an annotation has the prefix of a load balancer such as ferrolb or MetalLB. The annotation itself may be unknown.
 pub fn is_for_load_balancer(key: &str) -> bool {
     let prefix = key.split_once('/').map_or(key, |(prefix, _)| prefix);
     let is_name = |label: &str| PRODUCTS.iter().any(|name| label.eq_ignore_ascii_case(name));
@@ -47,7 +47,7 @@ pub fn deprecated(annotations: &SmallMap) -> impl Iterator<Item = &str> {
     annotations.keys().filter(|key| renamed(key).is_some())
 }
 
-/// The annotations for load balancers that do not exist, in order of name.
+/// The unknown annotations with a load balancer's prefix, in order of name.
 pub fn unknown(annotations: &SmallMap) -> impl Iterator<Item = &str> {
     let exists = |key: &str| ALL.contains(&key) || renamed(key).is_some();
     annotations.keys().filter(move |key| is_for_load_balancer(key) && !exists(key))
@@ -58,7 +58,7 @@ pub fn among_labels(labels: &SmallMap) -> impl Iterator<Item = &str> {
     labels.keys().filter(|key| ALL.contains(key) || renamed(key).is_some())
 }
 
-/// The annotations that a user may have meant by one that does not exist: the one that it resembles, else all.
+/// Suggestions for an unknown annotation: the one that it resembles, else all that users can set.
 pub fn meant(key: &str) -> &'static [&'static str] {
     let name = key.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
     let ends = |words: &[&str]| words.iter().any(|word| name.ends_with(word));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn an_annotation_that_does_not_exist_is_told_from_those_that_do_and_from_those_of_others() {
+    fn unknown_annotations_are_distinguished_from_known_and_foreign_ones() {
         for (key, right) in [
             ("metallb.io/pool-name", ADDRESS_POOL),
             ("metallb.io/Address-Pool", ADDRESS_POOL),

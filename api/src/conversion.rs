@@ -21,8 +21,7 @@ use crate::v1beta2;
 /// Annotation of `v1beta1` objects with the fields that only `v1beta2` has, as JSON. No object of `v1beta2` has it.
 pub const KEPT_FIELDS: &str = "ferrolb.io/v1beta2-fields";
 
-/// Fields that `v1beta2` added, with the value that means the same as their absence, and the field of `v1beta1` that
-/// excludes them.
+/// Fields that `v1beta2` added, each with the value that is equivalent to its absence, and the field of `v1beta1` that excludes it.
 const ADDED: [AddedField; 9] = [
     AddedField { name: "connectTime", default: Value::Null, instead: None },
     AddedField { name: "disableMP", default: Value::Bool(false), instead: None },
@@ -55,13 +54,13 @@ pub enum ConversionError {
     /// The object is of another kind.
     #[error("cannot convert a {0:?}: only BGPPeer has more than one version")]
     Kind(String),
-    /// The object is of, or is wanted in, a version that does not exist.
+    /// The version of the object, or the desired version, does not exist.
     #[error("BGPPeer has no version {0:?}: it has metallb.io/v1beta1 and metallb.io/v1beta2")]
     Version(String),
-    /// A value that has to be a JSON object is another one.
+    /// A value that has to be a JSON object has another type.
     #[error("{0} is not an object")]
     NotAnObject(&'static str),
-    /// The fields that were kept for `v1beta2` have been changed into something else.
+    /// The annotation [`KEPT_FIELDS`] is corrupted.
     #[error("annotation {KEPT_FIELDS} does not hold fields of a v1beta2 BGPPeer")]
     KeptFields(#[source] serde_json::Error),
 }
@@ -70,7 +69,7 @@ pub enum ConversionError {
 /// [`KEPT_FIELDS`] is touched.
 ///
 /// # Errors
-/// Where `peer` is no `BGPPeer`, where either version is unknown, and where the annotation was tampered with.
+/// `peer` is not a `BGPPeer`, either version is unknown, or the annotation is corrupted.
 pub fn convert_bgp_peer(mut peer: Value, desired: &str) -> Result<Value, ConversionError> {
     let object = peer.as_object_mut().ok_or(ConversionError::NotAnObject("the BGPPeer"))?;
     let kind = text(object, "kind");
@@ -78,8 +77,8 @@ pub fn convert_bgp_peer(mut peer: Value, desired: &str) -> Result<Value, Convers
         return Err(ConversionError::Kind(kind.to_owned()));
     }
     match (version(text(object, "apiVersion"))?, version(desired)?) {
-        (Version::V1Beta1, Version::V1Beta2) => raise(object)?,
-        (Version::V1Beta2, Version::V1Beta1) => lower(object)?,
+        (Version::V1Beta1, Version::V1Beta2) => to_v1beta2(object)?,
+        (Version::V1Beta2, Version::V1Beta1) => to_v1beta1(object)?,
         (Version::V1Beta1, Version::V1Beta1) | (Version::V1Beta2, Version::V1Beta2) => {}
     }
     object.insert("apiVersion".to_owned(), json!(desired));
@@ -98,7 +97,7 @@ fn text<'a>(object: &'a Map<String, Value>, field: &str) -> &'a str {
     object.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn raise(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
+fn to_v1beta2(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
     let kept = match take_annotation(object)? {
         Some(kept) => read_kept(&kept).map_err(ConversionError::KeptFields)?,
         None => Map::new(),
@@ -118,7 +117,7 @@ fn raise(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
     Ok(())
 }
 
-fn lower(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
+fn to_v1beta1(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
     take_annotation(object)?;
     let Some(spec) = member(object, "spec", "spec")? else { return Ok(()) };
     let mut kept = Map::new();
@@ -132,8 +131,8 @@ fn lower(object: &mut Map<String, Value>) -> Result<(), ConversionError> {
     if kept.is_empty() { Ok(()) } else { put_annotation(object, &Value::Object(kept)) }
 }
 
-/// The fields in the annotation, all of the type that they have to be: what is written as `v1beta1` is never checked
-/// against the schema of `v1beta2`, and must not make the stored object unreadable.
+/// Parses the annotation and checks the types of its fields: an object written as `v1beta1` is never validated against the schema
+/// of `v1beta2`, and must not make the stored object unreadable.
 fn read_kept(annotation: &str) -> Result<Map<String, Value>, serde_json::Error> {
     let kept: Map<String, Value> = serde_json::from_str(annotation)?;
     let mut spec = kept.clone();
@@ -157,7 +156,7 @@ fn member<'a>(
     }
 }
 
-/// Takes the annotation out, and an `annotations` that nothing is left in.
+/// Removes and returns the annotation. Removes `annotations` too if that leaves it empty.
 fn take_annotation(object: &mut Map<String, Value>) -> Result<Option<String>, ConversionError> {
     let Some(metadata) = member(object, "metadata", "metadata")? else { return Ok(None) };
     let Some(annotations) = member(metadata, "annotations", "metadata.annotations")? else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! The CRDs, generated from the Rust types and tidied into the form that the API server and `kubectl explain` like.
+//! The CRDs, generated from the Rust types and normalised for the API server and `kubectl explain`.
 
 use k8s_openapi::ByteString;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -20,8 +20,8 @@ use crate::{v1beta1, v1beta2};
 /// Path under which the webhook converts objects.
 pub const CONVERSION_PATH: &str = "/convert";
 
-/// Versions of `ConversionReview` that the webhook is asked with; the API server takes the first that it knows. Both
-/// have the same form, and an answer bears the version of its question.
+/// Versions of `ConversionReview` that the webhook accepts; the API server uses the first that it knows. Both have the same
+/// fields, and a response has the version of its request.
 pub const CONVERSION_REVIEW_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
 
 /// Every CRD of this crate, in order of name. That of `BGPPeer`, which has two versions, has no conversion webhook without
@@ -55,9 +55,9 @@ pub fn name(crd: &CustomResourceDefinition) -> String {
     format!("{}.{}", crd.spec.names.plural, crd.spec.group)
 }
 
-/// Has the API server call the webhook of Service `service` in `namespace`, path [`CONVERSION_PATH`], for objects of
-/// `crd` that are wanted in another version. `ca_bundle`: PEM certificates that the webhook's own is checked against;
-/// `None`: the owner of the certificates, such as the controller, adds them later.
+/// Configures the conversion webhook of `crd`: Service `service` in `namespace`, path [`CONVERSION_PATH`]. `ca_bundle`: PEM
+/// certificates that the webhook's certificate is verified against; `None`: their owner, such as the controller, injects them
+/// later.
 #[must_use]
 pub fn with_conversion(
     mut crd: CustomResourceDefinition,
@@ -108,7 +108,7 @@ fn tidied(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd
 }
 
-/// The API server checks `metadata` itself; saying that it is an object is what `kubectl explain` expects.
+/// Declares `apiVersion`, `kind` and `metadata`. The API server validates them itself, but `kubectl explain` expects their types.
 fn declare_metadata(root: &mut JSONSchemaProps) {
     let typed = |name: &str| JSONSchemaProps { type_: Some(name.to_owned()), ..Default::default() };
     let properties = root.properties.get_or_insert_default();
@@ -117,16 +117,16 @@ fn declare_metadata(root: &mut JSONSchemaProps) {
     }
 }
 
-/// The derive requires `spec` of every kind; of the published schemas that of pools alone does so, and people rely on it: an
-/// `L2Advertisement` that is only a name announces all pools. Options without a `spec` would apply to no object.
+/// Makes `spec` optional, which the derive requires of every kind. Of MetalLB's schemas only that of pools requires it, and users
+/// rely on that: an `L2Advertisement` with only a name announces all pools. Options without a `spec` would apply to no object.
 fn require_spec_where_needed(root: &mut JSONSchemaProps, kind: &str) {
     if !["IPAddressPool", "BGPAdvertisementOptions", "BGPPeerOptions"].contains(&kind) {
         root.required = None;
     }
 }
 
-/// Takes out what the derive adds and an API server complains of or shows badly: `nullable` on every optional field,
-/// formats that it does not know, titles; marks label selectors as the API itself does.
+/// Removes what the derive adds and an API server rejects or displays badly: `nullable` on every optional field, unknown formats,
+/// titles. Marks label selectors as Kubernetes' own API does.
 fn tidy(schema: &mut JSONSchemaProps) {
     schema.nullable = None;
     schema.title = None;

@@ -10,8 +10,8 @@ pub const SERVICE_NAMESPACE: &str = "metallb.io/service-namespace";
 /// On `IPAddressPool`, set by users: `available` or `quorum`, for this pool instead of `--partition-policy`.
 pub const PARTITION_POLICY: &str = "ferrolb.io/partition-policy";
 
-/// On Nodes, while a cluster leaves Calico's BIRD node by node: who speaks BGP there by Calico's resources, [`DAEMON_FERROLB`] or
-/// [`DAEMON_NONE`]; without it BIRD does.
+/// On Nodes, during a node-by-node migration from Calico's BIRD: the daemon that runs the sessions of Calico's resources,
+/// [`DAEMON_FERROLB`] or [`DAEMON_NONE`]; absent: BIRD.
 pub const BGP_DAEMON: &str = "ferrolb.io/bgp-daemon";
 /// Value of [`BGP_DAEMON`]: the speaker of ferrolb.
 pub const DAEMON_FERROLB: &str = "ferrolb";
@@ -23,7 +23,7 @@ pub const SESSION_NODE: &str = "ferrolb.io/node";
 /// On `BGPSessionStatus`: name of the `BGPPeer`.
 pub const SESSION_PEER: &str = "ferrolb.io/peer";
 
-/// On `ConfigurationState`: the component that it speaks of, [`COMPONENT_CONTROLLER`] or [`COMPONENT_SPEAKER`].
+/// On `ConfigurationState`: the component that it describes, [`COMPONENT_CONTROLLER`] or [`COMPONENT_SPEAKER`].
 pub const COMPONENT_TYPE: &str = "metallb.io/component-type";
 /// On `ConfigurationState` of a speaker: its node.
 pub const NODE_NAME: &str = "metallb.io/node-name";

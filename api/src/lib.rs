@@ -30,5 +30,5 @@ pub const GROUP: &str = "metallb.io";
 /// Default namespace of ferrolb and its configuration.
 pub const DEFAULT_NAMESPACE: &str = "ferrolb-system";
 
-/// Nodes carrying this label announce nothing (`--ignore-exclude-lb` lifts it).
+/// Label of nodes that announce nothing, unless `--ignore-exclude-lb` is set.
 pub const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";

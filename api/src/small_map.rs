@@ -26,13 +26,13 @@ impl SmallMap {
 
     /// The value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let place = self.place(key).ok()?;
-        self.0.get(place).map(|(_, value)| &**value)
+        let index = self.search(key).ok()?;
+        self.0.get(index).map(|(_, value)| &**value)
     }
 
     /// Whether there is an entry of this key.
     pub fn contains_key(&self, key: &str) -> bool {
-        self.place(key).is_ok()
+        self.search(key).is_ok()
     }
 
     /// Keys and values in order of key.
@@ -48,20 +48,20 @@ impl SmallMap {
     /// Sets the value of a key.
     pub fn insert(&mut self, key: impl Into<Box<str>>, value: impl Into<Box<str>>) {
         let (key, value) = (key.into(), value.into());
-        match self.place(&key) {
-            Ok(place) => {
-                if let Some(entry) = self.0.get_mut(place) {
+        match self.search(&key) {
+            Ok(index) => {
+                if let Some(entry) = self.0.get_mut(index) {
                     entry.1 = value;
                 }
             }
-            Err(place) => self.change(|entries| entries.insert(place, (key, value))),
+            Err(index) => self.change(|entries| entries.insert(index, (key, value))),
         }
     }
 
-    /// Takes the entry of a key out.
+    /// Removes the entry of a key.
     pub fn remove(&mut self, key: &str) {
-        if let Ok(place) = self.place(key) {
-            self.change(|entries| drop(entries.remove(place)));
+        if let Ok(index) = self.search(key) {
+            self.change(|entries| drop(entries.remove(index)));
         }
     }
 
@@ -71,7 +71,7 @@ impl SmallMap {
         self.0 = entries.into_boxed_slice();
     }
 
-    fn place(&self, key: &str) -> Result<usize, usize> {
+    fn search(&self, key: &str) -> Result<usize, usize> {
         self.0.binary_search_by(|(other, _)| (**other).cmp(key))
     }
 }

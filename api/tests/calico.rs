@@ -89,7 +89,7 @@ fn what_is_required_is_enough() {
 }
 
 #[test]
-fn fields_and_operations_of_a_newer_calico_are_passed_over() {
+fn unknown_fields_and_operations_of_a_newer_calico_are_ignored() {
     let filter = json!({
         "metadata": { "name": "a" },
         "spec": { "exportV4": [{ "action": "Accept", "operations": [{ "setMed": { "value": 1 } }], "hue": "red" }] },

@@ -1,4 +1,4 @@
-//! The CRDs that are installed are those that the types give.
+//! The committed CRD files equal those generated from the types.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,25 +12,25 @@ mod render;
 #[test]
 fn the_files_in_charts_crds_are_up_to_date() {
     let folder = render::committed();
-    let there: BTreeMap<String, String> = fs::read_dir(&folder)
+    let committed: BTreeMap<String, String> = fs::read_dir(&folder)
         .into_iter()
         .flatten()
         .map(|entry| entry.unwrap())
         .map(|entry| (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap()))
         .collect();
-    let wanted = render::files().unwrap();
+    let generated = render::files().unwrap();
     let changed: Vec<_> =
-        wanted.keys().chain(there.keys()).filter(|name| wanted.get(*name) != there.get(*name)).collect();
+        generated.keys().chain(committed.keys()).filter(|name| generated.get(*name) != committed.get(*name)).collect();
     assert!(
         changed.is_empty(),
         "{changed:?} in {} differ from what the types give: run `cargo run -p ferrolb-api --example crds`, and remove \
-         what is of no kind any more",
+         the files of deleted kinds",
         folder.display(),
     );
 }
 
 #[test]
-fn what_is_written_is_what_the_types_give() {
+fn rendered_files_parse_back_to_the_generated_crds() {
     let files = render::files().unwrap();
     for crd in crds::all() {
         let read: Value = serde_yaml::from_str(&files[&format!("{}.yaml", crds::name(&crd))]).unwrap();

@@ -1,4 +1,4 @@
-//! `BGPPeer` goes from one version to the other and back without losing anything that is said in it.
+//! `BGPPeer` converts from one version to the other and back without loss.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -78,7 +78,7 @@ fn absent_timers_stay_absent() {
 }
 
 #[test]
-fn any_set_of_new_fields_survives_a_visit_to_v1beta1() {
+fn any_set_of_new_fields_survives_a_round_trip_through_v1beta1() {
     let fields = added();
     for set in 0..1_u32 << fields.len() {
         let mut spec = json!({ "myASN": 64512 });
@@ -119,7 +119,7 @@ fn new_fields_at_their_defaults_need_no_annotation() {
 }
 
 #[test]
-fn what_is_written_as_v1beta1_overrules_what_was_kept() {
+fn v1beta1_fields_override_the_kept_fields() {
     let mut new = peer(NEW, &Value::Object(added()));
     new["spec"]["myASN"] = json!(64512);
     let mut old = convert_bgp_peer(new, OLD).unwrap();
@@ -198,7 +198,7 @@ fn the_version_an_object_has_already_changes_nothing() {
 }
 
 #[test]
-fn what_cannot_be_converted_is_named() {
+fn conversion_errors_name_their_cause() {
     let convert = |peer: Value, desired: &str| convert_bgp_peer(peer, desired).unwrap_err();
     assert!(matches!(convert(json!([]), NEW), ConversionError::NotAnObject("the BGPPeer")));
     assert!(matches!(convert(json!({ "kind": "Community" }), NEW), ConversionError::Kind(kind) if kind == "Community"));

@@ -1,16 +1,16 @@
-//! `BGPAdvertisementOptions`: what routes can carry that `BGPAdvertisement` has no field for.
+//! `BGPAdvertisementOptions`: route attributes that `BGPAdvertisement` has no field for.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the routes of some `BGPAdvertisement`s carry beyond the fields of a `BGPAdvertisement`.
+/// Additional route attributes for the named `BGPAdvertisement`s.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "ferrolb.io",
     version = "v1alpha1",
     kind = "BGPAdvertisementOptions",
-    doc = "What the routes of some `BGPAdvertisement`s carry beyond the fields of a `BGPAdvertisement`.",
+    doc = "Additional route attributes for the named `BGPAdvertisement`s.",
     plural = "bgpadvertisementoptions",
     singular = "bgpadvertisementoptions",
     namespaced,
@@ -21,11 +21,11 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BGPAdvertisementOptionsSpec {
-    /// `BGPAdvertisement`s that this is for, by name. A `BGPAdvertisement` has the options of one object.
+    /// Names of the `BGPAdvertisement`s that these options apply to. At most one options object may name each.
     #[schemars(length(min = 1))]
     pub advertisements: Vec<String>,
-    /// MULTI_EXIT_DISC: of routes of one AS that are equal otherwise, routers prefer the lowest. Absent: none is sent, which
-    /// most routers take for 0.
+    /// MULTI_EXIT_DISC: among otherwise equal routes from one AS, routers prefer the lowest. Absent: none is sent, which most
+    /// routers treat as 0.
     #[schemars(with = "Option<i64>", range(min = 0, max = 4_294_967_295_u32))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub med: Option<u32>,
@@ -33,22 +33,21 @@ pub struct BGPAdvertisementOptionsSpec {
     /// its eight octets (`0x0002fc0000000064`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extended_communities: Option<Vec<String>>,
-    /// Whether routes carry the number of endpoints of the node; absent: they do not.
+    /// Link bandwidth community that carries the number of the node's endpoints; absent: none is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link_bandwidth: Option<LinkBandwidth>,
-    /// Has the other nodes announce a Service with `externalTrafficPolicy: Local` while no node with an endpoint has a session
-    /// with a router. Only for clusters whose nodes forward such traffic all the same: kube-proxy drops it.
+    /// Whether the other nodes advertise a Service with `externalTrafficPolicy: Local` while no node with an endpoint has a
+    /// session with a router. Only for clusters whose nodes forward such traffic anyway: kube-proxy drops it.
     #[serde(default)]
     pub fallback_to_all_nodes: bool,
 }
 
-/// Tells routers how many endpoints of a Service with `externalTrafficPolicy: Local` a node has, so that each node gets its
-/// share of the connections (link bandwidth, RFC 10005). `Transitive` is understood by FRR and Junos, `NonTransitive` by
-/// Cisco's routers.
+/// Link bandwidth community (RFC 10005) that carries the number of a node's endpoints of a Service with `externalTrafficPolicy:
+/// Local`, so that routers weight ECMP by it. FRR and Junos understand `Transitive`, Cisco's routers `NonTransitive`.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LinkBandwidth {
-    /// Stays in the AS.
+    /// Not propagated beyond the AS.
     NonTransitive,
-    /// Goes from AS to AS.
+    /// Propagated to other autonomous systems.
     Transitive,
 }

@@ -1,16 +1,16 @@
-//! `BGPPeerOptions`: what a session with a router can do that `BGPPeer` has no field for.
+//! `BGPPeerOptions`: session settings that `BGPPeer` has no field for.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the sessions of some `BGPPeer`s do beyond the fields of a `BGPPeer`.
+/// Additional session settings for the named `BGPPeer`s.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "ferrolb.io",
     version = "v1alpha1",
     kind = "BGPPeerOptions",
-    doc = "What the sessions of some `BGPPeer`s do beyond the fields of a `BGPPeer`.",
+    doc = "Additional session settings for the named `BGPPeer`s.",
     plural = "bgppeeroptions",
     singular = "bgppeeroptions",
     namespaced,
@@ -21,21 +21,21 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BGPPeerOptionsSpec {
-    /// `BGPPeer`s that this is for, by name. A `BGPPeer` has the options of one object.
+    /// Names of the `BGPPeer`s that these options apply to. At most one options object may name each.
     #[schemars(length(min = 1))]
     pub peers: Vec<String>,
-    /// Who opens the connection; absent: the speaker.
+    /// The side that opens the TCP connection; absent: the speaker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_mode: Option<ConnectionMode>,
-    /// GTSM (RFC 5082): takes packets of the router only if they came over at most so many hops, 1 to 254; 1 is a router on
-    /// the link. The router has to send with TTL 255 (most say `ttl-security`). In place of `ebgpMultiHop`.
+    /// GTSM (RFC 5082): maximum number of hops that the router's packets may have travelled, 1 to 254; 1 is a directly connected
+    /// router. The router has to send with TTL 255 (`ttl-security` on most routers). Replaces `ebgpMultiHop`.
     #[schemars(range(min = 1, max = 254))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_security_hops: Option<u8>,
-    /// What the nodes are to the router; absent: nothing is said.
+    /// BGP role of the nodes towards the router (RFC 9234); absent: no role is advertised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<BGPRole>,
-    /// Refuses a router that has no role.
+    /// Whether to refuse a router that advertises no role (strict mode).
     #[serde(default)]
     pub strict_role: bool,
     /// Maximum number of prefixes of an address family that the router may advertise. Above it the session ends (Cease, subcode
@@ -43,52 +43,51 @@ pub struct BGPPeerOptionsSpec {
     #[schemars(range(min = 1))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum_prefixes: Option<u32>,
-    /// Networks to which the nodes install the router's routes, in whole or in part, such as `10.0.0.0/8`; `0.0.0.0/0` and `::/0` are all.
-    /// Absent: none. For `routeDistribution`.
+    /// Networks within which the nodes install routes received from the router, such as `10.0.0.0/8`; `0.0.0.0/0` and `::/0`
+    /// allow all. Absent: none are installed. For `routeDistribution`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed_prefixes: Vec<String>,
-    /// How often the nodes' own AS number may be in the AS path of a route that is installed, as racks that share one need it (`allowas-in`
-    /// of other routers). For `allowedPrefixes`.
+    /// Number of times that the nodes' own AS number may occur in the AS path of an installed route (`allowas-in` on other
+    /// routers), for racks that share an AS number. For `allowedPrefixes`.
     #[serde(default, rename = "allowedLocalASNumbers", skip_serializing_if = "is_zero")]
     pub allowed_local_as_numbers: u8,
-    /// How long the router keeps the routes while a speaker restarts, `1s` to `4095s` (RFC 4724), in place of 120 s. For
-    /// peers with `enableGracefulRestart`.
+    /// Restart time (RFC 4724): how long the router keeps the routes while a speaker restarts, `1s` to `4095s`; absent: `120s`.
+    /// For peers with `enableGracefulRestart`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graceful_restart_time: Option<String>,
-    /// How long after that the router still uses them where it has no others, `1s` to `16777215s` (RFC 9494). For peers with
-    /// `enableGracefulRestart`.
+    /// Long-lived stale time (RFC 9494): how long after the restart time the router keeps the routes as a last resort, `1s` to
+    /// `16777215s`. For peers with `enableGracefulRestart`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub long_lived_stale_time: Option<String>,
-    /// Gives each route a path identifier (RFC 7911), for route reflectors that ask for it.
+    /// Whether to send a path identifier with each route (ADD-PATH, RFC 7911), for route reflectors that ask for it.
     #[serde(default)]
     pub add_path: bool,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde wants it so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(number: &u8) -> bool {
     *number == 0
 }
 
-/// Who opens the connection: `Active` (the speaker, as without this field), `Passive` (the router) or `Both`. For the last two
-/// speakers listen on port 179, which needs `speaker.bgp.listen` of the chart.
+/// The side that opens the TCP connection: `Active` (the speaker, the default), `Passive` (the router) or `Both`. For the last
+/// two speakers listen on port 179, which needs `speaker.bgp.listen` of the chart.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConnectionMode {
-    /// The speaker.
+    /// The speaker connects.
     #[default]
     Active,
-    /// The router.
+    /// The router connects.
     Passive,
-    /// Either.
+    /// Either side connects.
     Both,
 }
 
-/// What the nodes are to a router of another AS (RFC 9234), as a rule its `Customer`. The router has to have the counterpart, or
-/// none.
+/// BGP role of the nodes towards an eBGP peer (RFC 9234), usually `Customer`. The router has to have the matching role, or none.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BGPRole {
-    /// It gets transit.
+    /// The nodes receive transit from the router.
     Customer,
-    /// It gives transit.
+    /// The nodes provide transit to the router.
     Provider,
     /// Lateral peer: both advertise their own routes and those of their customers.
     Peer,

@@ -5,7 +5,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Nothing is configured here.
+/// Empty: this kind has only a status.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "ferrolb.io",
@@ -31,7 +31,7 @@ pub struct BGPSessionStatusSpec {}
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct BGPSessionStatusStatus {
-    /// The node.
+    /// Name of the node.
     pub node: String,
     /// Name of the `BGPPeer`.
     pub peer: String,
@@ -60,6 +60,6 @@ pub struct BGPSessionFamily {
     pub family: String,
     /// Number of prefixes advertised to the peer.
     pub sent: i64,
-    /// Number of prefixes received from the peer; none is installed.
+    /// Number of prefixes received from the peer.
     pub received: i64,
 }

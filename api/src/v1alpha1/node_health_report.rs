@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 pub struct NodeHealthReportSpec {
-    /// Nodes that are gone from gossip and whose address does not answer; each for at most a minute, for by then
-    /// Kubernetes knows by itself.
+    /// Nodes that gossip considers down and whose address does not answer. Each is listed for at most a minute, by which time
+    /// Kubernetes has detected the failure itself.
     #[serde(default)]
     pub unreachable: Vec<UnreachableNode>,
 }
@@ -31,8 +31,8 @@ pub struct NodeHealthReportSpec {
 pub struct UnreachableNode {
     /// Name of the node.
     pub node: String,
-    /// Since when, by the clock of the one who reports.
+    /// Time since which the node is unreachable, by the reporting speaker's clock.
     pub since: MicroTime,
-    /// When its address was last tried, by the same clock. It is tried every 5 s, so a report that nobody renews is old.
+    /// Time of the last probe of the node's address, by the same clock. Probes run every 5 s, so an older time marks a stale report.
     pub checked: MicroTime,
 }

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What `IPAddressPool` and the advertisements of it say today. `v1alpha1` lacks `avoidBuggyIPs`.
+/// A pool with its advertisements, the predecessor of `IPAddressPool`. `v1alpha1` lacks `avoidBuggyIPs`.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AddressPoolSpec {
@@ -11,7 +11,7 @@ pub struct AddressPoolSpec {
     pub protocol: String,
     /// CIDR prefixes or ranges.
     pub addresses: Vec<String>,
-    /// Whether Services that ask for nothing in particular may be served from this pool; absent: yes.
+    /// Whether the pool is used for Services that request neither a pool nor an address; absent: yes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_assign: Option<bool>,
     /// Leave out IPv4 addresses that end in .0 or .255.

@@ -1,4 +1,4 @@
-//! `BFDProfile`: how BFD (RFC 5880) watches over BGP sessions.
+//! `BFDProfile`: parameters of BFD (RFC 5880) for BGP sessions.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -23,34 +23,34 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BFDProfileSpec {
-    /// Shortest interval at which we can receive control packets, in milliseconds, 10 to 60000; absent: 300.
+    /// Required minimum receive interval of control packets, in milliseconds, 10 to 60000; absent: 300.
     #[schemars(with = "Option<i32>", range(min = 10, max = 60000))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receive_interval: Option<u32>,
-    /// Shortest interval at which we want to send control packets, in milliseconds, 10 to 60000; absent: 300.
+    /// Desired minimum transmit interval of control packets, in milliseconds, 10 to 60000; absent: 300.
     #[schemars(with = "Option<i32>", range(min = 10, max = 60000))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transmit_interval: Option<u32>,
-    /// After how many intervals without a packet the router takes this node for dead, 2 to 255; absent: 3.
+    /// Detection multiplier: number of missed packets after which the router declares the session down, 2 to 255; absent: 3.
     #[schemars(with = "Option<i32>", range(min = 2, max = 255))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detect_multiplier: Option<u32>,
-    /// Interval of echo packets, in milliseconds, 10 to 60000. Without effect: there are none.
+    /// Interval of echo packets, in milliseconds, 10 to 60000. No effect: ferrolb sends none.
     #[schemars(with = "Option<i32>", range(min = 10, max = 60000))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo_interval: Option<u32>,
-    /// Whether to use the echo function (RFC 5880 section 6.4). Without effect: it is not used.
+    /// Whether to use the echo function (RFC 5880 section 6.4). No effect: ferrolb does not implement it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo_mode: Option<bool>,
     /// Whether to wait for the peer's first control packet before sending any; absent: no.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passive_mode: Option<bool>,
-    /// Lowest TTL accepted in control packets over several hops (RFC 5883), 1 to 254; absent: 254.
+    /// Lowest TTL accepted in multihop control packets (RFC 5883), 1 to 254; absent: 254.
     #[schemars(with = "Option<i32>", range(min = 1, max = 254))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum_ttl: Option<u32>,
 }
 
-/// Nothing is reported here.
+/// Empty: this kind reports no status.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BFDProfileStatus {}

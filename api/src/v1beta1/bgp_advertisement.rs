@@ -5,13 +5,13 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Announces the addresses of some pools by BGP from every node that may.
+/// Advertises the addresses of the selected pools over BGP from every eligible node.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "metallb.io",
     version = "v1beta1",
     kind = "BGPAdvertisement",
-    doc = "Announces the addresses of some pools by BGP from every node that may.",
+    doc = "Advertises the addresses of the selected pools over BGP from every eligible node.",
     plural = "bgpadvertisements",
     singular = "bgpadvertisement",
     namespaced,
@@ -35,15 +35,14 @@ use serde::{Deserialize, Serialize};
 }]))]
 #[serde(rename_all = "camelCase")]
 pub struct BGPAdvertisementSpec {
-    /// Length of the IPv4 prefixes that are announced, 1 to 32; 32 announces each address on its own.
+    /// Length of the advertised IPv4 prefixes, 1 to 32; 32 advertises a host route for each address.
     #[schemars(range(min = 1))]
     #[serde(default = "host_v4")]
     pub aggregation_length: i32,
-    /// Length of the IPv6 prefixes that are announced, 1 to 128; 128 announces each address on its own.
+    /// Length of the advertised IPv6 prefixes, 1 to 128; 128 advertises a host route for each address.
     #[serde(default = "host_v6", rename = "aggregationLengthV6")]
     pub aggregation_length_v6: i32,
-    /// How often the local AS number is put in front of the AS_PATH towards the peer, 1 to 10; absent: not at all
-    /// beyond what eBGP itself does.
+    /// Number of times that the local AS number is prepended to the AS_PATH, in addition to what eBGP adds, 1 to 10; absent: none.
     #[schemars(range(min = 1, max = 10))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_path_prepend: Option<u32>,
@@ -54,31 +53,31 @@ pub struct BGPAdvertisementSpec {
     /// Communities of the routes: `64512:100`, `large:64512:1:2`, or the name that a `Community` gives one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub communities: Option<Vec<String>>,
-    /// Pools by name; with `ipAddressPoolSelectors` the union. Neither: all pools.
+    /// Names of the pools to advertise, in addition to those of `ipAddressPoolSelectors`. If both are empty: all pools.
     #[serde(default, rename = "ipAddressPools", skip_serializing_if = "Option::is_none")]
     pub ip_address_pools: Option<Vec<String>>,
-    /// Pools by label; any selector will do.
+    /// Label selectors of the pools to advertise; any one has to match.
     #[serde(default, rename = "ipAddressPoolSelectors", skip_serializing_if = "Option::is_none")]
     pub ip_address_pool_selectors: Option<Vec<LabelSelector>>,
-    /// Nodes that announce; any selector will do, none: all nodes.
+    /// Label selectors of the nodes that advertise; any one has to match. Empty: all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_selectors: Option<Vec<LabelSelector>>,
-    /// `BGPPeer`s to announce to, by name; none: all of them.
+    /// Names of the `BGPPeer`s to advertise to. Empty: all peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<Vec<String>>,
-    /// Services by label; any selector will do, none: all Services. Only where each address is announced on its own.
+    /// Label selectors of the Services to advertise; any one has to match. Empty: all Services. Requires the default aggregation lengths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_selectors: Option<Vec<LabelSelector>>,
 }
 
-/// Nothing is reported here.
+/// Empty: this kind reports no status.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BGPAdvertisementStatus {}
 
 // === impl BGPAdvertisementSpec ===
 
 impl Default for BGPAdvertisementSpec {
-    /// What an empty `spec` means: everything, to everyone, each address on its own.
+    /// The meaning of an empty `spec`: host routes of all pools to all peers.
     fn default() -> Self {
         Self {
             aggregation_length: host_v4(),

@@ -4,13 +4,13 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Gives names to BGP communities. All objects of this kind share one space of names.
+/// Names for BGP communities. A name has to be unique across all objects of this kind.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "metallb.io",
     version = "v1beta1",
     kind = "Community",
-    doc = "Gives names to BGP communities. All objects of this kind share one space of names.",
+    doc = "Names for BGP communities. A name has to be unique across all objects of this kind.",
     plural = "communities",
     singular = "community",
     namespaced,
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CommunitySpec {
-    /// The names and what they stand for.
+    /// The names and their community values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub communities: Option<Vec<CommunityAlias>>,
 }
@@ -35,6 +35,6 @@ pub struct CommunityAlias {
     pub value: Option<String>,
 }
 
-/// Nothing is reported here.
+/// Empty: this kind reports no status.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CommunityStatus {}

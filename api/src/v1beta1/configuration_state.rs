@@ -1,4 +1,4 @@
-//! `ConfigurationState`: whether a component could take over the configuration as it stands.
+//! `ConfigurationState`: whether a component has accepted the current configuration.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
     group = "metallb.io",
     version = "v1beta1",
     kind = "ConfigurationState",
-    doc = "Whether a component could take over the configuration as it stands.",
+    doc = "Whether a component has accepted the current configuration.",
     plural = "configurationstates",
     singular = "configurationstate",
     namespaced,
@@ -24,14 +24,14 @@ use serde::{Deserialize, Serialize};
 )]
 pub struct ConfigurationStateSpec {}
 
-/// What became of the configuration in one component.
+/// Result of validating the configuration in one component.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigurationStateStatus {
-    /// The verdict over all conditions.
+    /// Overall result of the validation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<ConfigurationResult>,
-    /// The messages of all conditions that hold an error, one a line.
+    /// The messages of all conditions that hold an error, one per line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_summary: Option<String>,
     /// One condition for each part of the component that reads configuration.
@@ -43,11 +43,11 @@ pub struct ConfigurationStateStatus {
 /// Whether a configuration is in force.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfigurationResult {
-    /// It is in force.
+    /// The configuration is in force.
     Valid,
-    /// It was refused; the one before stays in force.
+    /// The configuration was refused; the previous one stays in force.
     Invalid,
-    /// Nobody has looked at it yet.
+    /// The configuration has not been validated yet.
     #[default]
     Unknown,
 }

@@ -1,17 +1,17 @@
-//! `IPAddressPool`: addresses that the controller may give to Services.
+//! `IPAddressPool`: addresses that the controller may assign to Services.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Addresses that may be given to Services of type `LoadBalancer`.
+/// Addresses that may be assigned to Services of type `LoadBalancer`.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "metallb.io",
     version = "v1beta1",
     kind = "IPAddressPool",
-    doc = "Addresses that may be given to Services of type `LoadBalancer`.",
+    doc = "Addresses that may be assigned to Services of type `LoadBalancer`.",
     plural = "ipaddresspools",
     singular = "ipaddresspool",
     namespaced,
@@ -26,37 +26,37 @@ pub struct IPAddressPoolSpec {
     /// CIDR prefixes (`192.0.2.0/24`, `2001:db8::/120`) or ranges (`192.0.2.10-192.0.2.20`) of one family each;
     /// they are used in this order, each from its lowest address upwards.
     pub addresses: Vec<String>,
-    /// Whether Services that ask for nothing in particular may be served from this pool.
+    /// Whether the pool is used for Services that request neither a pool nor an address.
     #[serde(default = "yes")]
     pub auto_assign: bool,
-    /// Leave out IPv4 addresses that end in .0 or .255.
+    /// Whether to skip IPv4 addresses that end in .0 or .255.
     #[serde(default, rename = "avoidBuggyIPs")]
     pub avoid_buggy_ips: bool,
-    /// Which Services may use the pool, and how much it is preferred; absent: all of them.
+    /// The Services that may use the pool, and its priority; absent: all Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_allocation: Option<ServiceAllocation>,
 }
 
-/// Restricts a pool to some Services and ranks it among the pools that would do.
+/// Restricts a pool to some Services, and ranks it among the pools that match a Service.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceAllocation {
-    /// Smaller numbers first; 0 or absent: last.
+    /// Priority of the pool: smaller numbers first; 0 or absent: last.
     #[schemars(schema_with = "integer")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i64>,
-    /// Namespaces by name.
+    /// Names of the namespaces whose Services may use the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<Vec<String>>,
-    /// Namespaces by label; any selector will do, and so will `namespaces`.
+    /// Label selectors of further such namespaces; any one has to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_selectors: Option<Vec<LabelSelector>>,
-    /// Services by label; any selector will do.
+    /// Label selectors of the Services that may use the pool; any one has to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_selectors: Option<Vec<LabelSelector>>,
 }
 
-/// How much of a pool is in use. An address shared by several Services counts once.
+/// Usage of the pool. An address shared by several Services counts once.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct IPAddressPoolStatus {

@@ -5,13 +5,13 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Announces the addresses of some pools by ARP and NDP from one node at a time.
+/// Announces the addresses of the selected pools by ARP and NDP from one node at a time.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "metallb.io",
     version = "v1beta1",
     kind = "L2Advertisement",
-    doc = "Announces the addresses of some pools by ARP and NDP from one node at a time.",
+    doc = "Announces the addresses of the selected pools by ARP and NDP from one node at a time.",
     plural = "l2advertisements",
     singular = "l2advertisement",
     namespaced,
@@ -24,19 +24,19 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct L2AdvertisementSpec {
-    /// Pools by name; with `ipAddressPoolSelectors` the union. Neither: all pools.
+    /// Names of the pools to announce, in addition to those of `ipAddressPoolSelectors`. If both are empty: all pools.
     #[serde(default, rename = "ipAddressPools", skip_serializing_if = "Option::is_none")]
     pub ip_address_pools: Option<Vec<String>>,
-    /// Pools by label; any selector will do.
+    /// Label selectors of the pools to announce; any one has to match.
     #[serde(default, rename = "ipAddressPoolSelectors", skip_serializing_if = "Option::is_none")]
     pub ip_address_pool_selectors: Option<Vec<LabelSelector>>,
-    /// Nodes that may announce; any selector will do, none: all nodes.
+    /// Label selectors of the nodes that may announce; any one has to match. Empty: all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_selectors: Option<Vec<LabelSelector>>,
-    /// Interfaces to announce on, by exact name; none: all of them.
+    /// Exact names of the interfaces to announce on. Empty: all interfaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interfaces: Option<Vec<String>>,
-    /// Services by label; any selector will do, none: all Services.
+    /// Label selectors of the Services to announce; any one has to match. Empty: all Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_selectors: Option<Vec<LabelSelector>>,
     /// Nodes that are preferred among those that may announce.
@@ -48,13 +48,13 @@ pub struct L2AdvertisementSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodePreference {
-    /// Added up over all matching preferences; the node with the highest sum announces.
+    /// Weight of the preference, 1 to 100. The node with the highest sum of matching weights announces.
     #[schemars(range(min = 1, max = 100))]
     pub weight: i32,
     /// The nodes that are preferred; an empty selector matches every node.
     pub preference: LabelSelector,
 }
 
-/// Nothing is reported here.
+/// Empty: this kind reports no status.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct L2AdvertisementStatus {}

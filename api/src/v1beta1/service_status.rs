@@ -4,7 +4,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Nothing is configured here.
+/// Empty: this kind has only a status.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "metallb.io",
@@ -38,7 +38,7 @@ pub struct ServiceL2StatusStatus {
     #[schemars(extend("x-kubernetes-validations" = [{ "rule": "self == oldSelf", "message": "Value is immutable" }]))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_namespace: Option<String>,
-    /// Interfaces that are announced on; absent: all of them.
+    /// Interfaces that the Service is announced on; absent: all interfaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interfaces: Option<Vec<InterfaceInfo>>,
 }
@@ -51,13 +51,13 @@ pub struct InterfaceInfo {
     pub name: Option<String>,
 }
 
-/// Nothing is configured here.
+/// Empty: this kind has only a status.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "metallb.io",
     version = "v1beta1",
     kind = "ServiceBGPStatus",
-    doc = "The peers that a node announces a Service's addresses to.",
+    doc = "The peers that a node advertises a Service's addresses to.",
     plural = "servicebgpstatuses",
     singular = "servicebgpstatus",
     namespaced,
@@ -69,7 +69,7 @@ pub struct InterfaceInfo {
 )]
 pub struct ServiceBGPStatusSpec {}
 
-/// The peers that a node announces a Service's addresses to.
+/// The peers that a node advertises a Service's addresses to.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceBGPStatusStatus {

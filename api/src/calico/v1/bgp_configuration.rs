@@ -60,7 +60,7 @@ pub struct BGPConfigurationSpec {
     /// Communities of the routes within some prefixes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix_advertisements: Option<Vec<PrefixAdvertisement>>,
-    /// Who programs routes between nodes: `Enabled`, `Disabled`, `EnabledIPIPOnly`, `EnabledNoEncapOnly`.
+    /// The pools for which the BGP daemon installs routes between nodes: `Enabled`, `Disabled`, `EnabledIPIPOnly`, `EnabledNoEncapOnly`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program_cluster_routes: Option<String>,
     /// Prefixes of cluster IPs to announce.

@@ -1,31 +1,31 @@
-//! `BGPFilter`: which routes are taken from and given to the peers that name it.
+//! `BGPFilter`: import and export rules for the peers that name the filter.
 
 use kube::CustomResource;
 use serde::{Deserialize, Serialize};
 
-/// Rules by direction and family. The first rule that matches decides; where none does, the next filter is asked.
+/// Rules by direction and family. The first rule that matches decides; if none does, the next filter applies.
 #[derive(CustomResource, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[kube(
     group = "crd.projectcalico.org",
     version = "v1",
     kind = "BGPFilter",
-    doc = "Which routes are taken from and given to the peers that name it.",
+    doc = "Import and export rules for the peers that name the filter.",
     plural = "bgpfilters",
     schema = "disabled",
     derive = "PartialEq"
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BGPFilterSpec {
-    /// For IPv4 routes to the peer.
+    /// Rules for IPv4 routes to the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export_v4: Option<Vec<BGPFilterRule>>,
-    /// For IPv6 routes to the peer.
+    /// Rules for IPv6 routes to the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export_v6: Option<Vec<BGPFilterRule>>,
-    /// For IPv4 routes from the peer.
+    /// Rules for IPv4 routes from the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_v4: Option<Vec<BGPFilterRule>>,
-    /// For IPv6 routes from the peer.
+    /// Rules for IPv6 routes from the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_v6: Option<Vec<BGPFilterRule>>,
 }
@@ -42,7 +42,7 @@ pub struct BGPFilterRule {
     /// Condition: the route's prefix matches this one, by `matchOperator`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cidr: Option<String>,
-    /// Condition: the route bears these communities.
+    /// Condition: the route carries these communities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub communities: Option<BGPFilterCommunities>,
     /// Condition: the route leads through this interface, a shell pattern.
@@ -51,7 +51,7 @@ pub struct BGPFilterRule {
     /// Comparison of the route's prefix with `cidr`: `Equal`, `NotEqual`, `In` or `NotIn`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub match_operator: Option<String>,
-    /// What to do to a route that is accepted, in this order.
+    /// Changes to an accepted route, applied in this order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations: Option<Vec<BGPFilterOperation>>,
     /// Condition: the session is `eBGP` or `iBGP`.
@@ -86,7 +86,7 @@ pub struct BGPFilterPrefixLength {
     pub min: Option<i32>,
 }
 
-/// A change to a route. One of the members is there; none of them: an operation of a newer Calico.
+/// A change to a route. Exactly one field is set; none: an operation of a newer Calico.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct BGPFilterOperation {

@@ -21,7 +21,7 @@ pub struct BGPPeerSpec {
     /// AS number of the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_number: Option<u32>,
-    /// `BGPFilter`s by name, asked in this order.
+    /// `BGPFilter`s by name, applied in this order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filters: Option<Vec<String>>,
     /// Deprecated for `nextHopMode`: whether to pass routes on with the next hop that they came with.
@@ -30,7 +30,7 @@ pub struct BGPPeerSpec {
     /// Interval of KEEPALIVE messages, in Go's notation of durations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keepalive_time: Option<String>,
-    /// AS number to show to this peer in place of the node's.
+    /// AS number to present to this peer instead of the node's.
     #[serde(default, rename = "localASNumber", skip_serializing_if = "Option::is_none")]
     pub local_as_number: Option<u32>,
     /// Workloads on the node to peer with, a selector in Calico's language.
@@ -66,7 +66,7 @@ pub struct BGPPeerSpec {
     /// Whether nodes that `peerSelector` selects peer back by themselves: `Auto` or `Manual`; absent: `Auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reverse_peering: Option<String>,
-    /// Address to connect from: `UseNodeIP` or `None` (what the routing table says); absent: `UseNodeIP`.
+    /// Source address of the session: `UseNodeIP` or `None` (chosen by the kernel); absent: `UseNodeIP`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_address: Option<String>,
     /// Hops that the peer may be away under TTL security (RFC 5082); absent: no TTL security.

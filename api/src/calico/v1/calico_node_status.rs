@@ -16,13 +16,13 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CalicoNodeStatusSpec {
-    /// The parts to answer: `Agent`, `BGP`, `Routes`.
+    /// The requested parts of the status: `Agent`, `BGP`, `Routes`.
     #[serde(default)]
     pub classes: Vec<String>,
     /// Name of the node.
     #[serde(default)]
     pub node: String,
-    /// Interval of the answers in seconds; 0: none; absent: 10.
+    /// Interval of status updates in seconds; 0: none; absent: 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_period_seconds: Option<u32>,
 }

@@ -21,7 +21,7 @@ pub struct IPPoolSpec {
     /// What the addresses are for: `Workload`, `Tunnel`, `LoadBalancer`; absent: workloads and tunnels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_uses: Option<Vec<String>>,
-    /// `Automatic`, or `Manual`: only for those who ask for the pool; absent: `Automatic`.
+    /// `Automatic`, or `Manual`: the pool is used only on request; absent: `Automatic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment_mode: Option<String>,
     /// Length of the prefixes that nodes are given; absent: 26 or 122, by family.
@@ -32,7 +32,7 @@ pub struct IPPoolSpec {
     /// Whether routes within the prefix are kept from all BGP peers; absent: no.
     #[serde(default, rename = "disableBGPExport", skip_serializing_if = "Option::is_none")]
     pub disable_bgp_export: Option<bool>,
-    /// Whether no new addresses are given; absent: no.
+    /// Whether the allocation of new addresses is disabled; absent: no.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// When traffic goes through IP-in-IP: `Never`, `Always` or `CrossSubnet`; absent: never.

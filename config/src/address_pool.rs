@@ -1,4 +1,4 @@
-//! Pools of MetalLB before `IPAddressPool`, which say themselves how they are announced: objects of kind `AddressPool`, and
+//! MetalLB's pools from before `IPAddressPool`, which include their own advertisements: objects of kind `AddressPool`, and
 //! `address-pools` of the legacy configuration.
 
 use std::collections::BTreeSet;
@@ -13,15 +13,14 @@ use crate::resources::{Resources, generated_name};
 use crate::selection::selects;
 use crate::selectors::Labels;
 
-/// Whether an object is of a form that MetalLB had before `IPAddressPool` and does not read any more. The ConfigMap of the
-/// chart is none.
+/// Whether an object has a form that MetalLB used before `IPAddressPool` and no longer reads. The chart's ConfigMap does not count as one.
 pub fn is_older_form(object: &ObjectRef) -> bool {
     let kind = object.known_kind();
     kind == Some(Kind::AddressPool) || (kind == Some(Kind::ConfigMap) && &*object.name != CONFIG_MAP)
 }
 
-/// Objects of older forms that newer resources have replaced: these say everything that the object says. An object that was left
-/// behind must not contradict what took its place, and one that is replaced in part must lose nothing.
+/// Objects of older forms that newer resources have replaced completely. A leftover object must not conflict with its
+/// replacement, and a partly replaced object must stay in force.
 pub(crate) fn replaced(resources: &Resources) -> Vec<ObjectRef> {
     let objects = resources.pools.iter().map(|pool| &pool.origin.object);
     let older: BTreeSet<&ObjectRef> = objects.filter(|object| is_older_form(object)).collect();
@@ -31,7 +30,7 @@ pub(crate) fn replaced(resources: &Resources) -> Vec<ObjectRef> {
 fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
     let mut replacing = BTreeSet::new();
     let mut is_covered = |text: &String| {
-        // What cannot be read is refused, and not taken for replaced.
+        // An invalid range is refused later, and does not count as replaced.
         let Ok(range) = AddressRange::parse(text) else { return false };
         let mut common: u128 = 0;
         for pool in newer(&resources.pools) {
@@ -108,12 +107,12 @@ pub(crate) fn add(pool: Resource<AddressPoolSpec>, resources: &mut Resources, pr
             if bgp_advertisements.is_empty() {
                 add("", every.clone());
             }
-            for (index, said) in bgp_advertisements.into_iter().enumerate() {
+            for (index, legacy) in bgp_advertisements.into_iter().enumerate() {
                 let spec = BGPAdvertisementSpec {
-                    aggregation_length: said.aggregation_length.unwrap_or(every.aggregation_length),
-                    aggregation_length_v6: said.aggregation_length_v6.unwrap_or(every.aggregation_length_v6),
-                    local_pref: said.local_pref,
-                    communities: Some(said.communities).filter(|communities| !communities.is_empty()),
+                    aggregation_length: legacy.aggregation_length.unwrap_or(every.aggregation_length),
+                    aggregation_length_v6: legacy.aggregation_length_v6.unwrap_or(every.aggregation_length_v6),
+                    local_pref: legacy.local_pref,
+                    communities: Some(legacy.communities).filter(|communities| !communities.is_empty()),
                     ..every.clone()
                 };
                 add(&format!("bgpAdvertisements[{index}]"), spec);

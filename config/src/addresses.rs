@@ -19,24 +19,24 @@ pub enum AddressError {
     /// Neither `first-last` nor a prefix.
     #[error("invalid CIDR {0:?}: write a prefix such as 192.0.2.0/24, 2001:db8::/120, or {1}")]
     Cidr(String, String),
-    /// `first` or `last` is no address.
+    /// `first` or `last` is not an address.
     #[error("invalid IP range {0:?}: write it as first-last, for example 192.0.2.10-192.0.2.20")]
     Range(String),
     /// `first` is IPv4 and `last` IPv6, or the other way round.
     #[error("invalid IP range {0:?}: both ends must be of the same family")]
     MixedFamilies(String),
-    /// The last comes before the first.
+    /// `last` is lower than `first`.
     #[error("invalid IP range {0:?}: the first address must not be above the last")]
     Reversed(String),
 }
 
-/// Reads an address. An IPv4-mapped one (RFC 4291 section 2.5.5.2) is the IPv4 address that it holds, as it is for
-/// everything in Kubernetes; `None`: it is none.
+/// Parses an address; `None`: the text is invalid. An IPv4-mapped address (RFC 4291 section 2.5.5.2) becomes IPv4, as everywhere
+/// in Kubernetes.
 pub fn parse_ip(text: &str) -> Option<IpAddr> {
     text.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
-/// Reads a prefix; `None`: it is none, or has a number that some programs read as octal.
+/// Parses a prefix; `None`: the text is invalid, or has a number that some programs read as octal.
 pub fn parse_net(text: &str) -> Option<IpNet> {
     text.parse().ok().filter(|_| octal(text).is_none())
 }
@@ -47,7 +47,7 @@ pub(crate) fn octal(text: &str) -> Option<&str> {
     addresses.flat_map(|address| address.split('.')).find(|number| number.len() > 1 && number.starts_with('0'))
 }
 
-/// A prefix of IPv4-mapped addresses is the prefix of the IPv4 addresses that they hold.
+/// Converts a prefix of IPv4-mapped addresses to an IPv4 prefix.
 fn canonical(net: IpNet) -> IpNet {
     const MAPPED: u8 = 96; // ::ffff:0:0/96
     let mapped = |net: Ipv6Net| {
@@ -61,7 +61,7 @@ fn canonical(net: IpNet) -> IpNet {
 }
 
 impl AddressRange {
-    /// Reads a CIDR (bits behind the prefix are masked off) or `first-last`; IPv4-mapped addresses count as IPv4.
+    /// Parses a CIDR (host bits are masked off) or `first-last`; IPv4-mapped addresses count as IPv4.
     ///
     /// # Errors
     /// The text is neither a prefix nor a range of one family.
@@ -101,7 +101,7 @@ impl AddressRange {
         self.last
     }
 
-    /// Number of addresses; a whole IPv6 address space counts one less.
+    /// Number of addresses, saturating at `u128::MAX`.
     pub fn size(&self) -> u128 {
         match (self.first, self.last) {
             (IpAddr::V4(first), IpAddr::V4(last)) => u128::from(u32::from(last)) - u128::from(u32::from(first)) + 1,
@@ -115,7 +115,7 @@ impl AddressRange {
         self.first <= ip && ip <= self.last && ip.is_ipv4() == self.first.is_ipv4()
     }
 
-    /// Whether the two have an address in common.
+    /// Whether the two ranges have an address in common.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.first.is_ipv4() == other.first.is_ipv4() && self.first <= other.last && other.first <= self.last
     }
@@ -154,12 +154,12 @@ impl fmt::Display for AddressRange {
     }
 }
 
-/// Whether `text` is a prefix with bits behind its length, such as 192.0.2.9/24, which are masked off.
+/// Whether `text` is a prefix with host bits set, such as 192.0.2.9/24.
 pub fn has_host_bits(text: &str) -> bool {
     text.parse().is_ok_and(|net: IpNet| net.addr() != net.network())
 }
 
-/// Whether `ip` is an IPv4 address that ends in .0 or .255, which some old clients take for a broadcast address.
+/// Whether `ip` is an IPv4 address that ends in .0 or .255, which some old clients mistake for a broadcast address.
 pub fn is_buggy(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => matches!(ip.octets(), [_, _, _, 0 | 255]),

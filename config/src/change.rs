@@ -5,9 +5,9 @@ use crate::parse;
 use crate::problem::{Class, ObjectRef, Problem};
 use crate::resources::Resources;
 
-/// The problems that `after` has and `before` has not, in whichever object they are. A webhook refuses a change with a new
-/// problem of [`Class::Invalid`] and warns of the others. Old problems hinder no change, so that an invalid configuration can
-/// be repaired step by step.
+/// The problems that `after` has and `before` has not, in any object. A webhook refuses a change with a new problem of
+/// [`Class::Invalid`] and warns of the others. Existing problems block no change, so that an invalid configuration can be fixed
+/// step by step.
 pub fn new_problems(before: &Resources, after: &Resources) -> Vec<Problem> {
     let mut known = parse(before).problems;
     let mut new = parse(after).problems;
@@ -21,7 +21,7 @@ pub fn new_problems(before: &Resources, after: &Resources) -> Vec<Problem> {
     new
 }
 
-/// Whether two problems are the same. The message of a missing reference lists what exists, which does not count.
+/// Whether two problems are the same. The message of a missing reference is ignored: it lists the existing objects.
 fn is_same(known: &Problem, problem: &Problem) -> bool {
     let missing = known.class == Class::MissingReference && problem.class == Class::MissingReference;
     let place = |problem: &Problem| (problem.object.clone(), problem.field.clone(), problem.value.clone());
@@ -36,7 +36,7 @@ pub fn check_deletion(resources: &Resources, object: &ObjectRef) -> Result<(), B
     if object.known_kind() != Some(Kind::BfdProfile) {
         return Ok(());
     }
-    // Of two places that define it one may go.
+    // A profile that another object also defines may be deleted.
     let mut places = resources.bfd_profiles.iter().filter(|profile| *profile.name == *object.name);
     if places.any(|profile| profile.origin.object != *object) {
         return Ok(());

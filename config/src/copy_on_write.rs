@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// A value whose copies are one in memory until one of them is changed. Copies that are one are equal without a look at
-/// the value.
+/// A value whose copies share memory until one of them is changed. Copies that share memory compare equal by pointer.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct CopyOnWrite<T>(Arc<T>);

@@ -19,7 +19,7 @@ pub(crate) enum DurationError {
     Overflow,
 }
 
-/// The longest that 63 bits of nanoseconds hold, which is what the API takes.
+/// The longest duration that the API accepts: 63 bits of nanoseconds.
 const LONGEST: u128 = i64::MAX.unsigned_abs() as u128;
 
 /// Reads a duration of zero or more.

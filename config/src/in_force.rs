@@ -1,4 +1,4 @@
-//! Which configuration a component works by: one answer for controller and speaker.
+//! The configuration in force, determined in the same way for controller and speaker.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use crate::problem::Problem;
 use crate::resources::Resources;
 use crate::{Config, ParseResult, parse};
 
-/// Configuration in force of one component, and the newest one where it is refused or waits.
+/// The configuration in force of one component, and the newest configuration if that is refused or not yet committed.
 ///
 /// As in NETCONF (RFC 6241 section 8.3), a new configuration is a candidate until it is committed: [`offer`](Self::offer)
 /// checks resources, [`candidate`](Self::candidate) is what may replace the configuration in force, and
 /// [`commit`](Self::commit) puts it into force. A refused configuration changes nothing: the last good one stays. A
-/// component that must not lose what it announces leaves a candidate waiting and looks at it again with the next state.
+/// component that must not lose what it announces leaves a candidate waiting and checks it again with the next state.
 ///
 /// ```
 /// use ferrolb_config::{InForce, Problem};
@@ -43,8 +43,8 @@ struct Newest {
 // === impl InForce ===
 
 impl InForce {
-    /// Checks `resources` of a source that could not read everything, for which `unread` are the reasons. Equal resources
-    /// are parsed once. `forbids` returns whether a problem prevents this component from using the configuration:
+    /// Checks `resources`; `unread` are the problems of objects that the source could not read. Equal resources are parsed only
+    /// once. `forbids` returns whether a problem prevents this component from using the configuration:
     /// [`Problem::forbids_allocation`] or [`Problem::forbids_announcement`].
     ///
     /// Returns whether the resources or their problems differ from those offered before.
@@ -69,7 +69,7 @@ impl InForce {
         changed
     }
 
-    /// An equal configuration is the one in force: those who share it see no change.
+    /// Parses `resources`. A result that equals the configuration in force shares its `Arc`, so that users see no change.
     fn parse(&self, resources: &Resources) -> (Arc<Config>, Vec<Problem>) {
         let ParseResult { mut config, problems } = parse(resources);
         if let Some(in_force) = &self.config {
@@ -81,7 +81,7 @@ impl InForce {
         (Arc::new(config), problems)
     }
 
-    /// The newest configuration, if it is right and not in force.
+    /// The newest configuration, if it is valid and not yet in force.
     pub fn candidate(&self) -> Option<&Arc<Config>> {
         let newest = self.newest.as_ref().filter(|newest| newest.refused.is_empty())?;
         let is_in_force = self.config.as_ref().is_some_and(|in_force| Arc::ptr_eq(in_force, &newest.config));
@@ -126,8 +126,8 @@ impl InForce {
 
 impl Config {
     /// Keeps peers and BGP advertisements that refer to missing objects as they are in `before`, the configuration in force, if
-    /// they were complete there: a Secret that is deleted and created anew ends no session, and no route loses a community,
-    /// which may be what keeps routers from passing it on.
+    /// they were complete there. So recreating a Secret ends no session, and no route loses a community that may limit its
+    /// propagation.
     pub fn keep_complete(&mut self, before: &Self) {
         for (name, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.is_complete()) {
             if let Some(complete) = before.peers.get(name).filter(|peer| peer.is_complete()) {

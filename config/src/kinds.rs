@@ -1,5 +1,5 @@
-//! Table of the kinds of objects that ferrolb reads and writes. Whatever lists kinds derives from it: watches, readers of
-//! manifests, lists of Helm values, texts that name an object.
+//! Table of the kinds of objects that ferrolb reads and writes. All lists of kinds derive from it: watches, readers of manifests,
+//! lists of Helm values, messages that name an object.
 
 use std::borrow::Cow;
 
@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 /// Name of the ConfigMap that the chart writes. MetalLB before 0.13 read the same one, unless `--config` gave another name.
 pub const CONFIG_MAP: &str = "config";
 
-/// Components that use a kind, or that a problem hinders.
+/// Components that use a kind, or that a problem affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Scope {
     /// Controller and speakers.
     Allocation,
-    /// Speakers alone: addresses can be assigned all the same.
+    /// Speakers only: addresses can still be assigned.
     Announcement,
 }
 
-/// A row of the table: what the API calls a kind, and who uses it.
+/// A row of the table: the API names of a kind, and the components that use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KindInfo {
     /// API group; empty: the core group.
@@ -34,10 +34,10 @@ pub struct KindInfo {
     pub namespaced: bool,
     /// Provider of the kind.
     pub origin: KindOrigin,
-    /// Components that need it; `None`: ferrolb writes it.
+    /// Components that read the kind; `None`: ferrolb writes it.
     pub read_for: Option<Scope>,
-    /// Whether its readers wait for the first list of it. What is not awaited is used when it comes: a kind that cannot be
-    /// read, such as one whose conversion webhook is this very process, must not keep everything else waiting.
+    /// Whether readers wait for the first list of the kind. Other kinds are used once they arrive: a kind that cannot be read,
+    /// such as one whose conversion webhook is this very process, must not block everything else.
     pub awaited: bool,
     /// The list of Helm values whose entries are objects of this kind.
     pub values_list: Option<&'static str>,
@@ -48,7 +48,7 @@ pub struct KindInfo {
 pub enum KindOrigin {
     /// Kubernetes itself.
     Kubernetes,
-    /// A CRD of ferrolb: without it something is wrong.
+    /// A CRD of ferrolb, which has to be installed.
     Ferrolb,
     /// A CRD that need not be installed, such as one of another product.
     Foreign,
@@ -83,12 +83,12 @@ impl KindInfo {
         Self { namespaced: false, ..self }
     }
 
-    /// Speakers alone need it.
+    /// Marks a kind that only speakers read.
     const fn for_speakers(self) -> Self {
         Self { read_for: Some(Scope::Announcement), ..self }
     }
 
-    /// Speakers alone need it, and do not wait for it.
+    /// Marks a kind that only speakers read, without waiting for its first list.
     const fn for_bgp(self) -> Self {
         Self { awaited: false, ..self.for_speakers() }
     }
@@ -129,7 +129,7 @@ kinds! {
     EndpointSlice: KindInfo { group: "discovery.k8s.io", ..CORE }.named("EndpointSlice", "endpointslices").for_speakers(),
     /// Nodes that speakers run on.
     Node: CORE.named("Node", "nodes").cluster_scoped().for_speakers(),
-    /// Their labels decide which pools may be used.
+    /// Namespaces, whose labels decide which pools a Service may use.
     Namespace: CORE.named("Namespace", "namespaces").cluster_scoped(),
     /// Configuration of the chart, and of MetalLB before 0.13.
     ConfigMap: CORE.named("ConfigMap", "configmaps"),
@@ -137,7 +137,7 @@ kinds! {
     Secret: CORE.named("Secret", "secrets").for_bgp(),
     /// Addresses for Services.
     IpAddressPool: METALLB.named("IPAddressPool", "ipaddresspools").in_values("ipAddressPools"),
-    /// Pools of MetalLB 0.12 and 0.13, which say themselves how they are announced.
+    /// Pools of MetalLB 0.12 and 0.13, which include their own advertisements.
     AddressPool: KindInfo { versions: &["v1beta1", "v1alpha1"], origin: KindOrigin::Foreign, ..METALLB }
         .named("AddressPool", "addresspools"),
     /// Announces pools by ARP and NDP.
@@ -147,7 +147,7 @@ kinds! {
     /// Options of ferrolb for a `BGPAdvertisement`.
     BgpAdvertisementOptions: FERROLB.named("BGPAdvertisementOptions", "bgpadvertisementoptions").for_bgp()
         .in_values("bgpAdvertisementOptions"),
-    /// A router.
+    /// A BGP peer.
     BgpPeer: KindInfo { versions: &["v1beta2", "v1beta1"], ..METALLB }.named("BGPPeer", "bgppeers").for_bgp()
         .in_values("bgpPeers"),
     /// Options of ferrolb for a `BGPPeer`.
@@ -156,15 +156,15 @@ kinds! {
     Community: METALLB.named("Community", "communities").for_bgp().in_values("communities"),
     /// Timers of BFD sessions.
     BfdProfile: METALLB.named("BFDProfile", "bfdprofiles").for_bgp().in_values("bfdProfiles"),
-    /// BGP of Calico for all nodes, or for one.
+    /// Calico's BGP configuration for all nodes, or for one.
     CalicoBgpConfiguration: CALICO.named("BGPConfiguration", "bgpconfigurations"),
     /// Sessions of Calico with routers, or among nodes.
     CalicoBgpPeer: CALICO.named("BGPPeer", "bgppeers"),
     /// Import and export filters of Calico.
     CalicoBgpFilter: CALICO.named("BGPFilter", "bgpfilters"),
-    /// Pods' networks of Calico.
+    /// Calico's pools of Pod addresses.
     CalicoIpPool: CALICO.named("IPPool", "ippools"),
-    /// Blocks of Pod addresses that nodes have.
+    /// Blocks of Pod addresses that Calico has assigned to nodes.
     CalicoBlockAffinity: CALICO.named("BlockAffinity", "blockaffinities"),
     /// Requests for the status of a node.
     CalicoNodeStatus: CALICO.named("CalicoNodeStatus", "caliconodestatuses"),
@@ -183,7 +183,7 @@ kinds! {
     /// Networks that a node is in. The controller reads what the speakers write.
     NodeNetwork: KindInfo { origin: KindOrigin::Foreign, awaited: true, ..FERROLB.status() }
         .named("NodeNetwork", "nodenetworks"),
-    /// The part of a Node that speakers use. They read what the controller writes.
+    /// The part of a Node that speakers use, written by the controller.
     NodeSummary: KindInfo { origin: KindOrigin::Foreign, ..FERROLB.status() }.named("NodeSummary", "nodesummaries"),
 }
 
@@ -199,8 +199,8 @@ fn letters(kind: &str) -> String {
 // === impl Kind ===
 
 impl Kind {
-    /// The kind of an object by its `apiVersion` and `kind`, if that version is understood. Without an `apiVersion` it is
-    /// the kind that [`Kind::reference`] calls so.
+    /// The kind of an object by its `apiVersion` and `kind`, if that version is supported. Without an `apiVersion`, `kind` is
+    /// read as a [`Kind::reference`].
     pub fn of(api_version: &str, kind: &str) -> Option<Self> {
         // Calico's API server has the same objects in a group of its own.
         let api_version = if api_version == calico::API_SERVER_VERSION { calico::VERSION } else { api_version };
@@ -215,12 +215,12 @@ impl Kind {
         Self::find(|info| info.kind == kind && (group.is_empty() || info.group == group))
     }
 
-    fn find(wanted: impl Fn(&KindInfo) -> bool) -> Option<Self> {
-        Self::ALL.iter().copied().find(|kind| wanted(kind.info()))
+    fn find(predicate: impl Fn(&KindInfo) -> bool) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| predicate(kind.info()))
     }
 
-    /// The kind that an object was meant to be which is none of the table: its `kind` is one in other letters, or its
-    /// version is not known, or its group is missing or misspelt. An object of another product is meant to be what it is.
+    /// The kind that an unknown object was probably meant to be: its `kind` differs in case or punctuation, its version is
+    /// unknown, or its group is missing or misspelt. `None` for objects of other products.
     pub fn meant(api_version: &str, kind: &str) -> Option<Self> {
         let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
         let is_of = |products: &[&str]| products.iter().any(|product| group.contains(product));
@@ -235,8 +235,8 @@ impl Kind {
         Self::find(near)
     }
 
-    /// Name of the kind of an object in texts: its `kind`, with the group behind a dot, as `kubectl get` takes it, where the
-    /// `kind` alone would mean another of the table: `Service`, but `Service.serving.knative.dev`.
+    /// Name of an object's kind in messages: its `kind`, qualified with the group as for `kubectl get` if the `kind` alone would
+    /// mean another kind of the table: `Service`, but `Service.serving.knative.dev`.
     pub fn reference<'a>(api_version: &str, kind: &'a str) -> Cow<'a, str> {
         let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
         match Self::referred(kind) {
@@ -264,7 +264,7 @@ impl Kind {
         self.info().group == calico::GROUP
     }
 
-    /// Whether it is configuration for BGP alone.
+    /// Whether the kind is configuration that only BGP uses.
     pub fn is_bgp(self) -> bool {
         self.is_configuration() && self != Self::Secret && !self.info().awaited
     }

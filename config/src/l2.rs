@@ -16,22 +16,22 @@ use crate::selectors::{Labels, Selector, any_or_none};
 /// A checked `L2Advertisement`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct L2Advertisement {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
-    /// Names of the pools it announces; all of them exist.
+    /// Names of the announced pools; all of them exist.
     pub pools: BTreeSet<String>,
-    /// Nodes that may announce, any selector will do; none: all.
+    /// Selectors of the nodes that may announce, of which any has to match; empty: all nodes.
     pub node_selectors: Vec<Selector>,
     /// Interfaces to announce on.
     pub interfaces: Interfaces,
-    /// Services it is for, any selector will do; none: all.
+    /// Selectors of the announced Services, of which any has to match; empty: all Services.
     pub service_selectors: Vec<Selector>,
     /// Nodes that are preferred.
     pub preferences: Vec<Preference>,
 }
 
 impl L2Advertisement {
-    /// Whether a Service with these labels is announced by it.
+    /// Whether the advertisement is for a Service with these labels.
     pub fn matches_service(&self, labels: &Labels) -> bool {
         any_or_none(&self.service_selectors, labels)
     }
@@ -60,9 +60,9 @@ pub enum Interfaces {
 /// A preference for some nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preference {
-    /// 1 to 100.
+    /// Weight, 1 to 100.
     pub weight: i32,
-    /// The nodes.
+    /// Selector of the preferred nodes.
     pub selector: Selector,
 }
 

@@ -1,6 +1,6 @@
 //! The configuration: read from custom resources, Helm values and legacy forms, checked, and put into force.
 //!
-//! Parsing happens once, here: behind this crate no string is parsed and no reference is looked up again.
+//! All parsing happens here: other crates parse no configuration strings and resolve no references.
 //!
 //! | Noun | What it is | From |
 //! | --- | --- | --- |
@@ -92,11 +92,11 @@ pub struct Config {
     pub bgp_advertisements: Vec<BgpAdvertisement>,
     /// BGP peers by name. Plans share them.
     pub peers: BTreeMap<String, Arc<Peer>>,
-    /// BFD profiles by name; peers hold theirs.
+    /// BFD profiles by name; each peer has a copy of its profile.
     pub bfd_profiles: BTreeMap<String, BfdProfile>,
-    /// BGP communities by the names that `Community` objects give them; advertisements hold theirs.
+    /// BGP communities by the names that `Community` objects give them; advertisements have them resolved.
     pub communities: BTreeMap<String, Community>,
-    /// Routes between pods; `None`: another program makes them.
+    /// Distribution of pod routes; `None`: another program installs them.
     pub route_distribution: Option<RouteDistribution>,
     /// Calico's resources, where they are in force.
     pub calico: Option<Arc<Calico>>,
@@ -150,7 +150,7 @@ pub fn parse(resources: &Resources) -> ParseResult {
     let resources = &*resources.numbered();
     problems.extend_from_slice(&resources.problems);
     let pools = pools::parse(&resources.pools, &mut problems);
-    // Everything else is the speakers' matter: addresses can be assigned all the same.
+    // All further problems affect only speakers: addresses can still be assigned.
     let mut found = Vec::new();
     let l2_advertisements = l2::parse(&resources.l2_advertisements, &pools, &resources.pools, &mut found);
     let bfd_profiles = bgp::parse_bfd_profiles(&resources.bfd_profiles, &mut found);

@@ -1,8 +1,8 @@
 //! Partition policy: which part of a partitioned cluster announces addresses.
 //!
-//! The other nodes may be dead, or alive and cut off: a part cannot know. With `available` every part announces: an address is
-//! always reachable, on both sides of a split switch too. Where both sides still reach the same clients, both announce the
-//! same address. `quorum` excludes that: of any two parts at most one announces.
+//! A part cannot know whether the other nodes are dead, or alive and cut off. With `available` every part announces: an address
+//! is always reachable, on both sides of a split switch too. Where both sides still reach the same clients, both announce the
+//! same address. `quorum` prevents that: of any two parts at most one announces.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,7 +18,7 @@ use crate::resource::Resource;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PartitionPolicy {
-    /// Every part announces: an address is always reachable, and doubled where clients reach both parts.
+    /// Every part announces: an address is always reachable, and duplicated where clients reach both parts.
     #[default]
     Available,
     /// Only a part with more than half of the nodes announces.
@@ -52,7 +52,7 @@ pub(crate) fn of_pool(resource: &Resource<IPAddressPoolSpec>, problems: &mut Vec
     match text.parse() {
         Ok(policy) => Some(policy),
         Err(message) => {
-            // Addresses can be assigned all the same.
+            // Addresses can still be assigned.
             problems.push(resource.origin.label_problem(labels::PARTITION_POLICY, text, message).announcement());
             None
         }

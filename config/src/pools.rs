@@ -1,4 +1,4 @@
-//! Pools: which addresses, for whom.
+//! Address pools, and the Services that may use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,24 +15,24 @@ use crate::selectors::{Labels, Selector, any_matches, any_or_none};
 /// A checked `IPAddressPool`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pool {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
-    /// Its labels, for advertisements that select pools.
+    /// `metadata.labels`, for advertisements that select pools.
     pub labels: Labels,
-    /// Its addresses in the order in which they are handed out; no two ranges of any pool overlap.
+    /// Address ranges in order of allocation; no two ranges of any pools overlap.
     pub ranges: Vec<AddressRange>,
-    /// Whether Services that ask for nothing in particular are served from it.
+    /// Whether the pool is used for Services that request neither a pool nor an address.
     pub auto_assign: bool,
     /// Whether IPv4 addresses ending in .0 and .255 are left out.
     pub avoid_buggy_ips: bool,
     /// Services that may use the pool; `None`: all.
     pub allocation: Option<ServiceAllocation>,
-    /// Partition policy of its addresses; `None`: that of the speakers (`--partition-policy`).
+    /// Partition policy of the pool's addresses; `None`: the speakers' `--partition-policy`.
     pub partition_policy: Option<PartitionPolicy>,
 }
 
 impl Pool {
-    /// Whether `ip` may be given out by this pool.
+    /// Whether `ip` can be allocated from this pool.
     pub fn contains(&self, ip: IpAddr) -> bool {
         self.ranges.iter().any(|range| range.contains(ip)) && !(self.avoid_buggy_ips && is_buggy(ip))
     }
@@ -54,13 +54,13 @@ impl Pool {
 /// Services that may use a pool, and its priority among pools.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ServiceAllocation {
-    /// Positive numbers, the smallest first; 0 and below last.
+    /// Priority: the smallest positive number first; 0 and below last.
     pub priority: i64,
     /// Namespaces by name.
     pub namespaces: BTreeSet<String>,
-    /// Namespaces by label; together with `namespaces` a union.
+    /// Selectors of further namespaces, in addition to `namespaces`.
     pub namespace_selectors: Vec<Selector>,
-    /// Services by label, any will do; none: all Services.
+    /// Selectors of Services, of which any has to match; empty: all Services.
     pub service_selectors: Vec<Selector>,
 }
 
@@ -75,12 +75,12 @@ impl ServiceAllocation {
 }
 
 /// Ranges that do not overlap, by their first address, each with the pool that has it.
-type Taken<'a> = BTreeMap<IpAddr, (AddressRange, &'a str)>;
+type RangeIndex<'a> = BTreeMap<IpAddr, (AddressRange, &'a str)>;
 
 /// Checks every pool, and all of them against each other.
 pub(crate) fn parse(resources: &[Resource<IPAddressPoolSpec>], problems: &mut Vec<Problem>) -> BTreeMap<String, Pool> {
     let mut pools = BTreeMap::new();
-    let mut taken = Taken::new();
+    let mut taken = RangeIndex::new();
     for resource in unique(resources, problems) {
         let ranges = parse_ranges(resource, &mut taken, problems);
         let allocation = resource.spec.service_allocation.as_ref();
@@ -100,7 +100,7 @@ pub(crate) fn parse(resources: &[Resource<IPAddressPoolSpec>], problems: &mut Ve
 
 fn parse_ranges<'a>(
     resource: &'a Resource<IPAddressPoolSpec>,
-    taken: &mut Taken<'a>,
+    taken: &mut RangeIndex<'a>,
     problems: &mut Vec<Problem>,
 ) -> Vec<AddressRange> {
     let origin = &resource.origin;
@@ -132,7 +132,7 @@ fn parse_ranges<'a>(
                 "no client can connect to multicast or loopback addresses; write unicast ones of your network";
             problems.push(origin.problem(&field, text, message).without_effect());
         }
-        // None of them overlaps another: of those that begin before this one ends, only the last can reach into it.
+        // The known ranges are disjoint, so only the last one that begins before this range ends can overlap with it.
         let nearest = taken.range(..=range.last()).next_back().map(|(_, nearest)| nearest);
         if let Some((other, owner)) = nearest.filter(|(other, _)| other.overlaps(&range)) {
             problems.push(origin.problem(&field, text, overlap(&range, other, &resource.name, owner)));
@@ -144,7 +144,7 @@ fn parse_ranges<'a>(
     ranges
 }
 
-/// The sentence that names the first prefixes of both that collide.
+/// The message for overlapping ranges, which names the first pair of overlapping prefixes.
 fn overlap(range: &AddressRange, other: &AddressRange, pool: &str, owner: &str) -> String {
     let others = other.cidrs();
     let pair = range.cidrs().into_iter().find_map(|cidr| {

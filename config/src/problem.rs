@@ -10,7 +10,7 @@ use crate::addresses::octal;
 use crate::kinds::{Kind, Scope};
 use crate::selectors::{Labels, Selector, any_or_none};
 
-/// An object as its owner knows it: kind, namespace (empty where there is none), name. Copies share the text.
+/// Reference to an object: kind, namespace (empty where there is none), name. Copies share the text.
 ///
 /// ```
 /// use ferrolb_config::{Kind, ObjectRef};
@@ -20,12 +20,12 @@ use crate::selectors::{Labels, Selector, any_or_none};
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ObjectRef {
-    /// Kind, for example `IPAddressPool`, with the API group behind a dot where the kind alone would mean one of another group; see
-    /// [`Kind::reference`]. `Values` for Helm values, `File` for a file that is no object yet.
+    /// Kind, for example `IPAddressPool`, qualified with the API group if it would be ambiguous; see [`Kind::reference`].
+    /// `Values` for Helm values, `File` for a file that could not be read as an object.
     pub kind: Arc<str>,
     /// Empty for cluster-scoped objects and where none is given.
     pub namespace: Arc<str>,
-    /// Name; of a file its path below the directory.
+    /// Name; for a file, its path relative to the directory.
     pub name: Arc<str>,
 }
 
@@ -54,14 +54,14 @@ impl fmt::Display for ObjectRef {
 pub enum Class {
     /// The configuration is refused, and the last good one stays in force.
     Invalid,
-    /// The object names one that does not exist. As objects may come in any order, this is reported, the rest is in force, and
-    /// the missing object is used when it comes.
+    /// The object refers to one that does not exist. Objects may arrive in any order, so this is only reported: the rest is in
+    /// force, and the missing object is used once it exists.
     MissingReference,
     /// The object asks for something that ferrolb does not do. The rest of it is in force; admitted with a warning.
     WithoutEffect,
 }
 
-/// What is easily overlooked in a text that is refused, in brackets, to be added to a message; empty where there is nothing.
+/// A hint in parentheses at a mistake in `text` that is easy to overlook, to append to a message; empty if there is none.
 ///
 /// ```
 /// use ferrolb_config::overlooked;
@@ -95,20 +95,20 @@ pub struct Problem {
     /// Severity.
     #[serde(skip)]
     pub class: Class,
-    /// Components that it hinders.
+    /// Components that the problem affects.
     #[serde(skip)]
     pub scope: Scope,
-    /// With [`Scope::Announcement`]: nodes whose speakers it hinders, any selector will do; empty: all nodes.
+    /// With [`Scope::Announcement`]: selectors of the nodes whose speakers are affected, of which any has to match; empty: all nodes.
     #[serde(skip)]
     pub nodes: Vec<Selector>,
-    /// Text of MetalLB for it in `errorSummary` of a ConfigurationState; `None`: the configuration is valid all the same, or
-    /// refused for what `message` says.
+    /// MetalLB's text for the `errorSummary` of a ConfigurationState; `None`: the configuration is still valid, or `message` is
+    /// the reason for its refusal.
     #[serde(skip)]
     pub error_summary: Option<String>,
 }
 
 impl Problem {
-    /// A problem that hinders controller and speakers. Its message also says what is easily [overlooked] in field and value.
+    /// A problem that affects controller and speakers. The message gets a hint at what is easily [overlooked] in field and value.
     pub fn new(
         object: ObjectRef,
         field: impl Into<String>,
@@ -129,32 +129,32 @@ impl Problem {
         }
     }
 
-    /// Whether the controller must not use a configuration with this problem. Advertisements are the speakers' matter, and
-    /// what a reference names may still come.
+    /// Whether the controller must not use a configuration with this problem. Advertisements affect only speakers, and a missing
+    /// object may still be created.
     pub fn forbids_allocation(&self) -> bool {
         self.class == Class::Invalid && self.scope == Scope::Allocation
     }
 
-    /// Whether the speaker on a node with these labels must not use a configuration with this problem. Peers and BGP
-    /// advertisements that are for other nodes only are left out where they are wrong; L2 advertisements count on every
-    /// node, as all have to conclude the same.
+    /// Whether the speaker on a node with these labels must not use a configuration with this problem. Invalid peers and BGP
+    /// advertisements that select only other nodes are ignored. L2 advertisements count on every node, because all nodes have to
+    /// elect the same owner.
     pub fn forbids_announcement(&self, node: &Labels) -> bool {
         self.class == Class::Invalid && any_or_none(&self.nodes, node)
     }
 
-    /// The same problem, hindering speakers alone.
+    /// The same problem, affecting only speakers.
     #[must_use]
     pub fn announcement(self) -> Self {
         Self { scope: Scope::Announcement, ..self }
     }
 
-    /// The same problem, hindering speakers on some nodes alone.
+    /// The same problem, affecting only speakers on the selected nodes.
     #[must_use]
     pub(crate) fn on_nodes(self, nodes: Vec<Selector>) -> Self {
         Self { nodes, ..self }
     }
 
-    /// The same problem, as a reference to an object that may still come.
+    /// The same problem, as a reference to an object that may still be created.
     #[must_use]
     pub fn missing_reference(self) -> Self {
         Self { class: Class::MissingReference, ..self }

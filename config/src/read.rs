@@ -1,7 +1,7 @@
 //! Reader of configuration objects, from a directory of manifests, an API server or a webhook.
 //!
-//! What the schema of a kind refuses is refused here or by [`parse`](crate::parse), so that a check without an API server has
-//! the same result.
+//! Whatever the schema of a kind refuses is refused here or by [`parse`](crate::parse), so that validation without an API server
+//! has the same result.
 
 use std::collections::BTreeMap;
 
@@ -34,26 +34,26 @@ pub fn is_configuration(api_version: &str, kind: &str) -> bool {
     !api_version.is_empty() && Kind::of(api_version, kind).is_some_and(Kind::is_configuration)
 }
 
-/// Reads an object of this kind as a part of the configuration. Its version is the one it names, else the newest; its
-/// name and namespace are taken as they are. Of a Secret nothing is kept but its type, whether a
-/// password is there, and the password of one that is there for it.
+/// Reads an object of this kind as a part of the configuration. Without an `apiVersion` the newest version is assumed; name and
+/// namespace are not validated. Of a Secret only the type and the presence of a password are kept, and the password itself if the
+/// type is [`SecretInfo::BASIC_AUTH`].
 ///
 /// # Errors
 /// Every field that is unknown, missing, of a wrong type or beyond its bounds.
 pub fn read(kind: &str, document: &Value, unknown: UnknownFields) -> Result<Resources, Vec<Problem>> {
     let text = |pointer: &str| document.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let object = ObjectRef::new(kind, text("/metadata/namespace"), text("/metadata/name"));
-    let hinders_speakers = object.known_kind().is_some_and(|kind| kind.info().read_for == Some(Scope::Announcement));
+    let only_for_speakers = object.known_kind().is_some_and(|kind| kind.info().read_for == Some(Scope::Announcement));
     let mut reader = Reader { document, object, unknown, problems: Vec::new() };
     let resources = reader.resources(kind, text("/apiVersion"));
     let problems = reader.problems;
     if problems.is_empty() {
         return Ok(resources);
     }
-    Err(problems.into_iter().map(|problem| if hinders_speakers { problem.announcement() } else { problem }).collect())
+    Err(problems.into_iter().map(|problem| if only_for_speakers { problem.announcement() } else { problem }).collect())
 }
 
-/// The texts of a Secret, by key. One that is no text is left out.
+/// The values of a Secret, by key. Values that are not text are skipped.
 pub fn secret_texts(document: &Value) -> BTreeMap<String, SecretString> {
     let part = |name: &str| document.get(name).and_then(Value::as_object).into_iter().flatten();
     let encoded = part("data").filter_map(|(key, value)| Some((key, decoded(value.as_str()?).ok()?)));
@@ -61,7 +61,7 @@ pub fn secret_texts(document: &Value) -> BTreeMap<String, SecretString> {
     encoded.chain(plain).map(|(key, text)| (key.clone(), text.into())).collect()
 }
 
-/// The problem of an object that looks like configuration and is none that ferrolb knows: what to write instead.
+/// The problem of an object that looks like configuration but has an unknown kind or version, with a suggested correction.
 pub fn not_understood(object: &ObjectRef, api_version: &str, kind: &str) -> Problem {
     let Some(meant) = Kind::meant(api_version, kind) else {
         let known = Kind::ALL.iter().filter(|kind| kind.is_configuration() && **kind != Kind::Secret);
@@ -87,7 +87,7 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: impl Into<String>, value: impl Into<String>, message: impl Into<String>) {
+    fn invalid(&mut self, field: impl Into<String>, value: impl Into<String>, message: impl Into<String>) {
         self.problems.push(Problem::new(self.object.clone(), field, value, message));
     }
 
@@ -107,7 +107,7 @@ impl Reader<'_> {
         let Some(pool) = self.read() else { return };
         let mut problems = Vec::new();
         address_pool::add(pool, resources, &mut problems);
-        // What hinders speakers only is carried along: addresses can be assigned all the same.
+        // Problems that affect only speakers travel with the resources: addresses can still be assigned.
         for problem in problems {
             let list = if problem.scope == Scope::Announcement { &mut resources.problems } else { &mut self.problems };
             list.push(problem);
@@ -126,7 +126,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A peer of the version before the newest: judged by the bounds of its own version, then converted.
+    /// Reads a `v1beta1` peer: validated against the bounds of that version, then converted to `v1beta2`.
     fn old_peer(&mut self) -> Option<Resource<v1beta2::BGPPeerSpec>> {
         let old = self.read::<v1beta1::BGPPeerSpec>()?;
         for (index, selector) in old.spec.node_selectors.iter().flatten().enumerate() {
@@ -135,14 +135,14 @@ impl Reader<'_> {
                     let field = format!("spec.nodeSelectors[{index}].matchExpressions[{place}].values");
                     let message = "must have at least one value in metallb.io/v1beta1; use metallb.io/v1beta2 for \
                                    operators without values";
-                    self.wrong(field, "", message);
+                    self.invalid(field, "", message);
                 }
             }
         }
         let converted = match convert_bgp_peer(self.document.clone(), "metallb.io/v1beta2") {
             Ok(converted) => converted,
             Err(error) => {
-                self.wrong("spec", "", error.to_string());
+                self.invalid("spec", "", error.to_string());
                 return None;
             }
         };
@@ -171,31 +171,31 @@ impl Reader<'_> {
         let text = |part: &str| self.document.get(part)?.get("password")?.as_str();
         let (plain, encoded) = (text("stringData"), text("data"));
         let secret_type = self.document.get("type").and_then(Value::as_str).unwrap_or("Opaque").to_owned();
-        let is_for_it = secret_type == SecretInfo::BASIC_AUTH;
+        let is_basic_auth = secret_type == SecretInfo::BASIC_AUTH;
         let password = match (plain, encoded) {
-            (Some(plain), _) if is_for_it => Ok(plain.to_owned()),
-            (None, Some(encoded)) if is_for_it => decoded(encoded),
+            (Some(plain), _) if is_basic_auth => Ok(plain.to_owned()),
+            (None, Some(encoded)) if is_basic_auth => decoded(encoded),
             _ => Ok(String::new()),
         };
-        let facts = SecretInfo {
+        let info = SecretInfo {
             has_password: plain.or(encoded).is_some(),
             password: password.as_ref().cloned().unwrap_or_default().into(),
             secret_type,
         };
         if let Err(message) = password {
-            self.wrong("data.password", "", message);
+            self.invalid("data.password", "", message);
         }
         for part in ["data", "stringData"] {
             let Some(value) = self.document.get(part).filter(|value| !value.is_null()) else { continue };
             let Value::Object(map) = value else {
-                self.wrong(part, "", "must be a mapping of keys to texts");
+                self.invalid(part, "", "must be a mapping of keys to texts");
                 continue;
             };
             if map.values().any(|value| !value.is_string()) {
-                self.wrong(part, "", "every value must be a text; write numbers in quotes");
+                self.invalid(part, "", "every value must be a text; write numbers in quotes");
             }
         }
-        facts
+        info
     }
 }
 
@@ -207,7 +207,7 @@ impl ReadResource for Reader<'_> {
             let keys = self.document.as_object().into_iter().flat_map(Map::keys);
             for key in keys.filter(|key| !known.contains(&key.as_str())) {
                 let message = format!("unknown field; an object has {}", known.join(", "));
-                self.wrong(key, "", message);
+                self.invalid(key, "", message);
             }
         }
         let labels = self.labels();
@@ -221,7 +221,7 @@ impl ReadResource for Reader<'_> {
                 if self.unknown == UnknownFields::Refuse {
                     for field in unknown {
                         let message = "unknown field; see the resource's documentation for the fields it has";
-                        self.wrong(field, "", message);
+                        self.invalid(field, "", message);
                     }
                 }
                 spec
@@ -236,7 +236,7 @@ impl ReadResource for Reader<'_> {
     }
 }
 
-/// An API server takes a field that is null for one that is absent.
+/// Removes null fields, which an API server treats as absent.
 fn without_nulls(value: &mut Value) {
     match value {
         Value::Object(map) => {
@@ -284,13 +284,13 @@ pub fn from_value<T: DeserializeOwned>(
         if path == "password" {
             return Box::new(Problem::new(object.clone(), place(&path), "", "must be a text; write it in quotes"));
         }
-        let there = at(value, &path).filter(|there| !there.is_object() && !there.is_array());
-        let there = there.map(|there| there.as_str().map_or_else(|| there.to_string(), str::to_owned));
-        Box::new(Problem::new(object.clone(), place(&path), there.unwrap_or_default(), plain(&message)))
+        let found = at(value, &path).filter(|found| !found.is_object() && !found.is_array());
+        let found = found.map(|found| found.as_str().map_or_else(|| found.to_string(), str::to_owned));
+        Box::new(Problem::new(object.clone(), place(&path), found.unwrap_or_default(), plain(&message)))
     })
 }
 
-/// The message of a type error in words of manifests instead of Rust.
+/// Rewrites a serde type error in terms of manifests instead of Rust types.
 fn plain(message: &str) -> String {
     let Some((found, expected)) = message.rsplit_once(", expected ") else { return message.to_owned() };
     let expected = match expected {
@@ -307,7 +307,7 @@ fn plain(message: &str) -> String {
     format!("{found}, expected {expected}")
 }
 
-/// A path as problems write it: places in lists in brackets, and nothing for what may be absent.
+/// Formats a path for a problem: list indexes in brackets, no segment for an `Option`.
 fn readable(path: &serde_ignored::Path<'_>) -> String {
     use serde_ignored::Path;
     match path {

@@ -1,4 +1,4 @@
-//! Form of resources and problems in records of decisions: complete, but for passwords.
+//! Serialised form of resources and problems in records: complete, except for passwords.
 
 use ferrolb_api::v1beta2::BGPPeerSpec;
 use serde::{Deserialize, Serialize, Serializer};
@@ -8,20 +8,20 @@ use crate::problem::{Class, ObjectRef, Problem};
 use crate::resource::Resource;
 use crate::selectors::Selector;
 
-/// Replaces a password: that there is one decides whether a peer is complete, not which.
-const KEPT_BACK: &str = "(kept back)";
+/// Placeholder for a password. Whether a peer is complete depends only on the presence of a password, not on its value.
+const REDACTED: &str = "(kept back)";
 
 pub(crate) fn peers<S: Serializer>(peers: &[Resource<BGPPeerSpec>], serializer: S) -> Result<S::Ok, S::Error> {
-    let kept_back = |password: String| if password.is_empty() { password } else { KEPT_BACK.to_owned() };
+    let redact = |password: String| if password.is_empty() { password } else { REDACTED.to_owned() };
     let without = |peer: &Resource<BGPPeerSpec>| {
         let mut peer = peer.clone();
-        peer.spec.password = peer.spec.password.map(kept_back);
+        peer.spec.password = peer.spec.password.map(redact);
         peer
     };
     serializer.collect_seq(peers.iter().map(without))
 }
 
-/// All fields of a problem; [`Problem`] itself serialises those that users see.
+/// All fields of a problem; [`Problem`] itself serialises only those that users see.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Problem")]
 struct Whole {
@@ -47,10 +47,10 @@ pub mod problems {
     use super::Entry;
     use crate::problem::Problem;
 
-    /// Writes them with all that is known of them.
+    /// Serialises problems with all their fields.
     ///
     /// # Errors
-    /// Those of the serializer.
+    /// The serializer failed.
     pub fn serialize<S: Serializer>(problems: &[Problem], serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(problems.iter().cloned().map(Entry))
     }
@@ -58,7 +58,7 @@ pub mod problems {
     /// Reads what [`serialize`] wrote.
     ///
     /// # Errors
-    /// Those of the deserializer.
+    /// The deserializer failed.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Problem>, D::Error> {
         Ok(Vec::<Entry>::deserialize(deserializer)?.into_iter().map(|Entry(problem)| problem).collect())
     }

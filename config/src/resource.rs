@@ -1,4 +1,4 @@
-//! Resources as they come in, each with where it came from, so that a problem can name the very line a user wrote.
+//! Unchecked resources, each with its origin, so that a problem can name the very line that a user wrote.
 
 use std::fmt;
 
@@ -35,7 +35,7 @@ enum Form {
 enum Naming {
     /// The name in the legacy configuration.
     Written(String),
-    /// Generated, as the legacy configuration has none. It gives way to all written names.
+    /// A generated name, as the legacy configuration has none. Written names take precedence.
     Generated,
 }
 
@@ -67,7 +67,7 @@ impl Origin {
         matches!(self.form, Form::Implied { .. } | Form::Legacy { naming: Naming::Generated, .. })
     }
 
-    /// A resource without a name that `field` of this one (empty: the whole) implies.
+    /// The origin of an unnamed resource that is implied by `field` of this resource (empty: by the whole).
     pub(crate) fn implied(&self, field: &str) -> Self {
         let below =
             |path: &str, field: &str| if field.is_empty() { path.to_owned() } else { format!("{path}.{field}") };
@@ -156,7 +156,7 @@ fn kebab(path: &str) -> String {
 /// A configuration resource and its origin.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Resource<S> {
-    /// Place that problems name.
+    /// The origin, which problems refer to.
     pub origin: Origin,
     /// `metadata.name`.
     pub name: String,
@@ -167,7 +167,7 @@ pub struct Resource<S> {
 }
 
 impl<S> fmt::Debug for Resource<S> {
-    /// Without the specification, which may hold a password.
+    /// Omits `spec`, which may hold a password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { origin, name, labels, .. } = self;
         let mut debug = f.debug_struct("Resource");

@@ -47,8 +47,7 @@ impl CalicoSecrets {
     /// The namespaces that Calico's agent is installed in, in the order in which they are searched.
     pub const NAMESPACES: [&str; 2] = ["kube-system", "calico-system"];
 
-    /// The Secret of this name: in one of these namespaces, or else in that of ferrolb's configuration, where a copy needs no further
-    /// rights.
+    /// The Secret of this name: in one of Calico's namespaces, or else in ferrolb's, where a copy needs no extra RBAC rules.
     pub(crate) fn find(&self, name: &str) -> Option<&BTreeMap<String, SecretString>> {
         let of_calico = |namespace: &&str| self.0.get(&((*namespace).to_owned(), name.to_owned()));
         let copy = || self.0.iter().find(|((_, known), _)| known == name).map(|(_, texts)| texts);
@@ -76,7 +75,7 @@ macro_rules! resources {
             pub route_distribution: Vec<Resource<RouteDistributionSpec>>,
             /// The Secrets in the namespace of the configuration, by name.
             pub secrets: BTreeMap<String, SecretInfo>,
-            /// Whether Calico's resources are in force: without any there is still its mesh.
+            /// Whether Calico's resources are in force. Its default mesh applies even if none exist.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub calico: bool,
             /// The Secrets that Calico's resources may refer to.
@@ -178,7 +177,7 @@ resources! {
     communities: Community as CommunitySpec,
     /// Every `BFDProfile`.
     bfd_profiles: BfdProfile as BFDProfileSpec,
-    /// Every `BGPConfiguration` of Calico. It and the others of Calico are read only where they are in force.
+    /// Every `BGPConfiguration` of Calico. Calico's kinds are read only where they are in force.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     calico_configurations: CalicoBgpConfiguration as BGPConfigurationSpec,
     /// Every `BGPPeer` of Calico.

@@ -10,7 +10,7 @@ use crate::resource::unique;
 use crate::resources::Resources;
 use crate::route_distribution_spec::{DEFAULT_PORT, RouteDistributionSpec, RouteMode};
 
-/// Prefixes of a family that a node may advertise to another.
+/// Maximum number of prefixes of an address family that a node may advertise to another.
 const MAX_PREFIXES: u32 = 10_000;
 
 /// The checked `routeDistribution`.
@@ -26,8 +26,8 @@ pub struct RouteDistribution {
 // === impl RouteDistribution ===
 
 impl RouteDistribution {
-    /// The BGP peer that another node is, at this address, for this node at `source`; `dual_stack`: both have addresses of both families. It is
-    /// named by its address, as `calicoctl node status` names it.
+    /// The BGP peer for the node at `address`, as seen from this node at `source`; `dual_stack`: both nodes have addresses of
+    /// both families. The peer is named by its address, as in `calicoctl node status`.
     pub fn peer(&self, address: IpAddr, source: IpAddr, dual_stack: bool) -> Peer {
         let name = match (self.port, address) {
             (DEFAULT_PORT, _) => address.to_string(),
@@ -41,7 +41,7 @@ impl RouteDistribution {
             local_asn: None,
             endpoint: PeerEndpoint::Address(address),
             port: self.port,
-            // The other node knows this one by it.
+            // The other node identifies this one by its source address.
             source_address: Some(source),
             timers: Timers::default(),
             connect_retry: None,
@@ -63,12 +63,12 @@ impl RouteDistribution {
         }
     }
 
-    /// TCP port on which the nodes take each other's sessions.
+    /// TCP port on which the nodes accept each other's sessions.
     pub const fn port(&self) -> u16 {
         self.port
     }
 
-    /// Whether the nodes have BGP sessions with each other, and all that these need is there.
+    /// Whether the nodes form a BGP mesh: the mode is `mesh`, and a configured password is available.
     pub fn has_mesh(&self) -> bool {
         self.mode == RouteMode::Mesh && !matches!(self.password, Password::Missing(_))
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Key of the Helm values, and of the data of the chart's ConfigMap.
 pub(crate) const KEY: &str = "routeDistribution";
 
-/// AS number of the nodes unless the values have another: the one that Calico begins with, of the private range (RFC 6996).
+/// Default AS number of the nodes: the same as Calico's, from the private range (RFC 6996).
 pub(crate) const DEFAULT_ASN: u32 = 64_512;
 pub(crate) const DEFAULT_PORT: u16 = 179;
 

@@ -14,7 +14,7 @@ impl SecretString {
 }
 
 impl From<String> for SecretString {
-    /// A line break at the end does not belong to the password: `echo` and editors add it, and no router takes one.
+    /// Strips trailing line breaks: `echo` and editors add them, and no router accepts one in a password.
     fn from(mut text: String) -> Self {
         text.truncate(text.trim_end_matches(['\r', '\n']).len());
         Self(text)

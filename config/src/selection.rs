@@ -11,8 +11,8 @@ use crate::resource::{Origin, Resource};
 use crate::selector_parser;
 use crate::selectors::{Labels, any_matches};
 
-/// The pools that `ipAddressPools` and `ipAddressPoolSelectors` select; all pools where neither is given. `known` are the valid
-/// pools, and all that are written.
+/// The pools that `ipAddressPools` and `ipAddressPoolSelectors` select; all pools if neither is given. `known` is the pair of the
+/// valid pools and all pools.
 pub(crate) fn select_pools(
     origin: &Origin,
     names: Option<&[String]>,
@@ -52,7 +52,7 @@ pub(crate) fn selects(
     (pool, labels): (&str, &Labels),
 ) -> bool {
     let names = names.unwrap_or_default();
-    // Their problems are those of the advertisement, which is parsed on its own.
+    // Problems of the selectors are reported when the advertisement itself is parsed.
     let parsed = selector_parser::parse_list(origin, "ipAddressPoolSelectors", selectors, &mut Vec::new());
     let all = names.is_empty() && selectors.is_none_or(Vec::is_empty);
     all || names.iter().any(|name| name == pool) || any_matches(&parsed, labels)

@@ -16,10 +16,10 @@ fn advertisement(name: &str, fields: &str) -> String {
     object("BGPAdvertisement", name, &format!("{{{fields}}}"))
 }
 
-const SOUND: &str = "myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1";
+const VALID: &str = "myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1";
 
 #[test]
-fn communities_are_judged_together() {
+fn communities_are_validated_together() {
     let community = |name: &str, list: &str| object("Community", name, &format!("{{communities: [{list}]}}"));
     for (yaml, verdict) in [
         (community("c", "{name: a, value: '65535:65281'}, {name: b, value: 'large:1:2:3'}"), Accepted),
@@ -52,9 +52,9 @@ fn communities_are_judged_together() {
 }
 
 #[test]
-fn advertisements_are_judged_field_by_field() {
+fn advertisements_are_validated_field_by_field() {
     let around = pool("a", "10.0.0.0/24, 10.1.0.1-10.1.0.6, fd00::/120")
-        + &peer("p", SOUND)
+        + &peer("p", VALID)
         + &object("Community", "c", "{communities: [{name: backup, value: '64512:7'}, {name: 'a:b', value: '1:1'}]}");
     for (fields, verdict) in [
         ("", Accepted),
@@ -169,9 +169,9 @@ fn advertisements_of_one_pool_do_not_contradict_each_other() {
             Accepted,
         ),
         ("10.0.0.0/24", "localPref: 100, nodeSelectors: [{matchLabels: {rack: a}}]", "localPref: 200", conflict),
-        // Some Services only: decided when they meet.
+        // With Service selectors, speakers check for conflicts.
         ("10.0.0.0/24", "localPref: 100", "localPref: 200, serviceSelectors: [{matchLabels: {a: b}}]", Accepted),
-        // The AS path is judged like the preference.
+        // AS path prepending is checked like the local preference.
         ("10.0.0.0/24", "asPathPrepend: 3", "asPathPrepend: 3", Accepted),
         (
             "10.0.0.0/24",
@@ -184,8 +184,8 @@ fn advertisements_of_one_pool_do_not_contradict_each_other() {
         ("10.0.0.0/24", "asPathPrepend: 3", "aggregationLength: 24", Accepted),
     ] {
         let around = pool("pool", addresses)
-            + &peer("p", SOUND)
-            + &peer("q", &format!("{SOUND}, peerPort: 1179"))
+            + &peer("p", VALID)
+            + &peer("q", &format!("{VALID}, peerPort: 1179"))
             + &node("n1", "rack: a")
             + &node("n2", "rack: b");
         check(&(around + &advertisement("a", first) + &advertisement("b", second)), verdict);
@@ -207,8 +207,8 @@ fn echo_packets_and_addresses_of_ipv6_do_not_go_together() {
     let with = |addresses: &str, echo: &str, fields: &str| {
         pool("a", addresses)
             + &object("BFDProfile", "fast", &format!("{{echoMode: {echo}}}"))
-            + &peer("p", &format!("{SOUND}, bfdProfile: fast"))
-            + &peer("q", &format!("{SOUND}, peerPort: 1179"))
+            + &peer("p", &format!("{VALID}, bfdProfile: fast"))
+            + &peer("q", &format!("{VALID}, peerPort: 1179"))
             + &advertisement("adv", fields)
     };
     let refused = Invalid("spec.bfdProfile", "echo enabled, which is not possible");
@@ -224,7 +224,7 @@ fn echo_packets_and_addresses_of_ipv6_do_not_go_together() {
 fn an_advertisement_is_parsed_once_and_for_all() {
     let around = pool("a", "10.0.0.0/24")
         + &pool("b", "fd00::/64")
-        + &peer("p", SOUND)
+        + &peer("p", VALID)
         + &object("Community", "c", "{communities: [{name: backup, value: '64512:7'}]}");
     let fields = "aggregationLength: 24, aggregationLengthV6: 64, localPref: 5, asPathPrepend: 2, peers: [p, later], \
                   communities: [backup, 'large:1:2:3', '64512:7']";
@@ -244,10 +244,10 @@ fn an_advertisement_is_parsed_once_and_for_all() {
 }
 
 #[test]
-fn what_is_wrong_elsewhere_does_not_hinder_a_node() {
+fn a_problem_on_other_nodes_does_not_affect_a_node() {
     let elsewhere = "nodeSelectors: [{matchLabels: {rack: b}}]";
     let yaml = pool("a", "10.0.0.0/28")
-        + &peer("good", SOUND)
+        + &peer("good", VALID)
         + &peer("bad", &format!("myASN: 0, peerASN: 1, peerAddress: x, {elsewhere}"))
         + &advertisement("good", "")
         + &advertisement("bad", &format!("aggregationLength: 8, {elsewhere}"));

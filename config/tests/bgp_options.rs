@@ -26,7 +26,7 @@ fn of_advertisements(name: &str, fields: &str) -> String {
 }
 
 #[test]
-fn options_of_peers_are_judged_field_by_field() {
+fn options_of_peers_are_validated_field_by_field() {
     let around = peer("p", EXTERNAL)
         + &peer("inside", "myASN: 64512, peerASN: 64512, peerAddress: 192.0.2.2")
         + &peer("looks-inside", "myASN: 64512, peerASN: 64513, localASN: 64513, peerAddress: 192.0.2.3");
@@ -42,8 +42,8 @@ fn options_of_peers_are_judged_field_by_field() {
         ("peers: [p], ttlSecurityHops: 0", Invalid("spec.ttlSecurityHops", "between 1")),
         ("peers: [p], ttlSecurityHops: 255", Invalid("spec.ttlSecurityHops", "and 254")),
         ("peers: [p], role: Customer, strictRole: true", Accepted),
-        ("peers: [p], strictRole: true", Invalid("spec.strictRole", "say what the nodes are to it")),
-        ("peers: [inside], role: Customer", Invalid("spec.role", "BGPPeer \"inside\" is of the nodes' own AS")),
+        ("peers: [p], strictRole: true", Invalid("spec.strictRole", "set the nodes' role")),
+        ("peers: [inside], role: Customer", Invalid("spec.role", "BGPPeer \"inside\" is an iBGP peer")),
         ("peers: [looks-inside], role: Customer", Invalid("spec.role", "BGPPeer \"looks-inside\"")),
         ("peers: [p], maximumPrefixes: 1", Accepted),
         ("peers: [p], maximumPrefixes: 0", Invalid("spec.maximumPrefixes", "at least 1")),
@@ -63,7 +63,7 @@ fn options_of_peers_are_judged_field_by_field() {
 }
 
 #[test]
-fn options_of_advertisements_are_judged_field_by_field() {
+fn options_of_advertisements_are_validated_field_by_field() {
     let around = pool("a", "10.0.0.0/24") + &object("BGPAdvertisement", "ad", "{}");
     for (fields, verdict) in [
         ("advertisements: [ad], med: 0", Accepted),
@@ -111,7 +111,7 @@ fn peers_have_the_options_of_the_object_that_names_them() {
         + &peer("b", &EXTERNAL.replace("192.0.2.1", "192.0.2.2"))
         + &options("o", "peers: [a], connectionMode: Passive, role: Customer, gracefulRestartTime: 1m, addPath: true");
     let config = parsed(&yaml).config;
-    let said = PeerOptions {
+    let expected = PeerOptions {
         connection_mode: ConnectionMode::Passive,
         role: Some(BGPRole::Customer),
         graceful_restart_time: Some(Duration::from_secs(60)),
@@ -119,11 +119,11 @@ fn peers_have_the_options_of_the_object_that_names_them() {
         ..PeerOptions::default()
     };
     let options = |peer: &str| config.peers[peer].options.clone();
-    assert_eq!((options("a"), options("b")), (said, PeerOptions::default()));
+    assert_eq!((options("a"), options("b")), (expected, PeerOptions::default()));
 }
 
 #[test]
-fn what_is_wrong_with_options_hinders_the_nodes_of_their_peers_only() {
+fn invalid_options_affect_only_the_nodes_of_their_peers() {
     let racked = format!("{EXTERNAL}, nodeSelectors: [{{matchLabels: {{rack: a}}}}]");
     let wrong = parsed(&(peer("p", &racked) + &options("o", "peers: [p], maximumPrefixes: 0")));
     let labels = |rack: &str| -> Labels { [("rack".to_owned(), rack.to_owned())].into() };

@@ -1,4 +1,4 @@
-//! What a change brings about, and what must not be deleted.
+//! The problems that a change introduces, and objects that must not be deleted.
 
 #![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -9,8 +9,8 @@ use support::{object, pool, resources, sentences};
 
 const PEER: &str = "{myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1, bfdProfile: fast}";
 
-/// What is said when the objects of `candidate` are put in place of those of the same name.
-fn said(before: &str, candidate: &str) -> Vec<(Class, String)> {
+/// The new problems after the objects of `candidate` have replaced those of the same name.
+fn introduced(before: &str, candidate: &str) -> Vec<(Class, String)> {
     let (before, candidate) = (resources(before), resources(candidate));
     let mut after = before.clone();
     for origin in
@@ -23,35 +23,35 @@ fn said(before: &str, candidate: &str) -> Vec<(Class, String)> {
 }
 
 #[test]
-fn what_was_wrong_before_hinders_no_change() {
+fn existing_problems_block_no_change() {
     let wrong = pool("wrong", "10.0.0.0/33") + &pool("good", "10.1.0.0/24");
-    assert_eq!(said(&wrong, &pool("good", "10.2.0.0/24")), []);
-    assert_eq!(said(&wrong, &pool("wrong", "10.0.0.0/24")), [], "it may be mended");
+    assert_eq!(introduced(&wrong, &pool("good", "10.2.0.0/24")), []);
+    assert_eq!(introduced(&wrong, &pool("wrong", "10.0.0.0/24")), [], "it may be fixed");
 }
 
 #[test]
-fn what_a_change_breaks_elsewhere_is_its_fault() {
+fn a_problem_that_a_change_causes_in_another_object_is_new() {
     let before = pool("b", "10.0.0.0/24");
-    let found = said(&before, &pool("a", "10.0.0.128/25"));
+    let found = introduced(&before, &pool("a", "10.0.0.128/25"));
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].0, Class::Invalid);
     assert!(found[0].1.contains("overlaps with already defined CIDR"), "{found:?}");
     let advertised = pool("a", "10.0.0.0/24") + &object("BGPAdvertisement", "adv", "{aggregationLength: 24}");
-    let found = said(&advertised, &pool("a", "10.0.0.0/28"));
+    let found = introduced(&advertised, &pool("a", "10.0.0.0/28"));
     assert!(found[0].1.starts_with("BGPAdvertisement lb/adv: spec.aggregationLength = 24"), "{found:?}");
 }
 
 #[test]
-fn references_to_what_may_still_come_are_told_apart() {
-    let found = said("", &object("BGPPeer", "p", PEER));
+fn missing_references_have_a_class_of_their_own() {
+    let found = introduced("", &object("BGPPeer", "p", PEER));
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].0, Class::MissingReference);
 }
 
 #[test]
-fn what_was_missing_before_is_not_told_again_whatever_else_comes() {
+fn an_existing_missing_reference_is_not_reported_again() {
     let before = pool("a", "10.0.0.0/24") + &object("L2Advertisement", "l", "{ipAddressPools: [a, later]}");
-    assert_eq!(said(&before, &pool("b", "10.1.0.0/24")), []);
+    assert_eq!(introduced(&before, &pool("b", "10.1.0.0/24")), []);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn of_two_definitions_of_a_profile_one_may_go() {
 }
 
 #[test]
-fn what_is_removed_takes_its_problems_along() {
+fn removing_an_object_removes_its_problems() {
     let mut all = support::try_resources(&(pool("a", "10.0.0.0/24") + &object("IPAddressPool", "b", "{adresses: []}")));
     assert!(!all.problems.is_empty(), "{:?}", sentences(&all.problems));
     all.remove(&ObjectRef::new("IPAddressPool", "lb", "b"));

@@ -63,7 +63,7 @@ fn a_candidate_waits_until_it_is_committed_or_replaced() {
 }
 
 #[test]
-fn the_same_configuration_from_other_resources_is_no_change_for_those_who_share_it() {
+fn an_equal_configuration_from_other_resources_is_no_change() {
     let mut in_force = InForce::default();
     in_force.offer(&offered(&pool("a", GOOD)), &[], Problem::forbids_allocation);
     in_force.commit();
@@ -75,7 +75,7 @@ fn the_same_configuration_from_other_resources_is_no_change_for_those_who_share_
 }
 
 #[test]
-fn what_could_not_be_read_forbids_where_it_matters() {
+fn an_unreadable_object_blocks_only_the_components_that_use_it() {
     let resources = offered(&pool("a", GOOD));
     let speakers = unreadable("BGPPeer").announcement();
     let mut controller = InForce::default();

@@ -1,4 +1,4 @@
-//! A configuration that lost something it refers to.
+//! Configurations in which a referenced object is deleted.
 
 #![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -8,7 +8,7 @@ use ferrolb_config::{Class, Config};
 use support::{object, parsed, pool, secret};
 
 #[test]
-fn what_lost_a_reference_stays_and_what_never_had_it_waits() {
+fn an_object_that_lost_a_reference_stays_and_one_that_never_had_it_waits() {
     let rest = pool("a", "192.0.2.0/24")
         + &object("BGPAdvertisement", "a", "{ipAddressPools: [a], communities: [stay]}")
         + &object("BGPPeer", "tor", "{myASN: 64512, peerASN: 64601, peerAddress: 198.51.100.1, bfdProfile: fast}");

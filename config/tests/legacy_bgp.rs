@@ -47,7 +47,7 @@ fn config(yaml: &str) -> Result<Resources, Vec<Problem>> {
     ConfigMapData { config: Some(yaml), ..ConfigMapData::default() }.read(&ObjectRef::new("ConfigMap", "lb", "config"))
 }
 
-/// Legacy input as its converted objects say it.
+/// The resources that result from converting legacy input to objects.
 fn converted(resources: &Resources) -> Resources {
     let mut all = Resources::default();
     for object in resources.to_objects("lb").unwrap() {
@@ -217,7 +217,7 @@ fn what_is_wrong_with_communities_and_profiles_is_named_by_the_line_that_the_use
 }
 
 #[test]
-fn advertisements_of_pools_are_judged_where_they_stand() {
+fn problems_of_pool_advertisements_name_their_legacy_path() {
     for (entry, key, text) in [
         ("{aggregation-length: 20}", "aggregation-length", "more specific"),
         ("{aggregation-length: 33}", "aggregation-length", "between 0 and 32"),
@@ -245,7 +245,7 @@ fn advertisements_of_pools_are_judged_where_they_stand() {
 }
 
 #[test]
-fn names_that_nobody_wrote_count_on_over_all_files() {
+fn generated_names_are_numbered_across_all_files() {
     let peers = |address: &str| {
         format!(
             "{{peers: [{{my-asn: 1, peer-asn: 2, peer-address: {address}}}], bgp-communities: {{a{}: '1:1'}}}}",
@@ -271,7 +271,7 @@ fn names_that_nobody_wrote_count_on_over_all_files() {
     assert_eq!(communities, ["communities", "communities2"]);
 }
 
-/// Legacy input that is right often enough.
+/// Generates legacy input that is often valid.
 fn legacy_input() -> impl Strategy<Value = Value> {
     let maybe = |value: BoxedStrategy<Value>| prop_oneof![3 => Just(Value::Null), 1 => value].boxed();
     let text = |pattern: &'static str| pattern.prop_map(Value::from).boxed();

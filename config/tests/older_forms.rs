@@ -81,7 +81,7 @@ fn what_is_wrong_with_an_address_pool_is_named_by_its_own_fields() {
 }
 
 #[test]
-fn an_address_pool_counts_until_newer_resources_say_all_that_it_says() {
+fn an_address_pool_applies_until_newer_resources_replace_it_completely() {
     let older = address_pool("v1beta1", "old", "{protocol: layer2, addresses: [10.0.0.0/24]}");
     let advertised = object("L2Advertisement", "lan", "{}");
     let halves = pool("a", "10.0.0.0/25") + &pool("b", "10.0.0.128-10.0.0.255");
@@ -100,7 +100,7 @@ fn an_address_pool_counts_until_newer_resources_say_all_that_it_says() {
     assert_eq!(replaced.problems[0].class, Class::WithoutEffect);
 
     let half = both(&older, &(pool("a", "10.0.0.0/25") + &advertised));
-    assert!(half.unless(Problem::forbids_allocation).is_err(), "nobody knows who is to have the other half");
+    assert!(half.unless(Problem::forbids_allocation).is_err(), "the pool of the other half is ambiguous");
     // An edit that makes the older pool invalid is refused, and does not take its addresses away.
     for addresses in ["[10.0.0.0/33]", "[]"] {
         let wrong = address_pool("v1beta1", "old", &format!("{{protocol: layer2, addresses: {addresses}}}"));
@@ -111,11 +111,15 @@ fn an_address_pool_counts_until_newer_resources_say_all_that_it_says() {
     let half_announced = both(&older, &(halves.clone() + &elsewhere));
     assert!(half_announced.unless(Problem::forbids_allocation).is_err(), "nothing announces the pool b");
     let moving = both(&older, &pool("old", "10.0.0.0/24"));
-    assert_eq!(moving.config.l2_advertisements.len(), 1, "it is announced as it was until somebody says how");
+    assert_eq!(
+        moving.config.l2_advertisements.len(),
+        1,
+        "it is announced as before until a newer advertisement selects it"
+    );
 }
 
 #[test]
-fn a_config_map_of_any_name_is_legacy_configuration_where_pools_stand_in_it() {
+fn a_config_map_of_any_name_is_legacy_configuration_if_it_has_pools() {
     let pools = "address-pools: [{name: a, protocol: layer2, addresses: [10.0.0.0/24]}]";
     let text = |name: &str, config: &'static str| ConfigMapData::of(name, |key| (key == "config").then_some(config));
     assert!(!text("config", "log: debug").is_empty() && text("other", "log: debug").is_empty());
@@ -125,7 +129,7 @@ fn a_config_map_of_any_name_is_legacy_configuration_where_pools_stand_in_it() {
     assert_eq!(parse(&all).config.pools.len(), 1);
     all.extend(resources(&(pool("a", "10.0.0.0/16") + &object("L2Advertisement", "lan", "{}"))));
     let parsed = parse(&all);
-    assert!(parsed.strict().is_ok(), "somebody has moved on and left it behind: {:?}", sentences(&parsed.problems));
+    assert!(parsed.strict().is_ok(), "a leftover of a migration: {:?}", sentences(&parsed.problems));
     assert_eq!(parsed.config.pools["a"].size(true), 1 << 16);
 }
 

@@ -14,10 +14,10 @@ fn peer(name: &str, fields: &str) -> String {
     object("BGPPeer", name, &format!("{{{fields}}}"))
 }
 
-const SOUND: &str = "myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1";
+const VALID: &str = "myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1";
 
 #[test]
-fn peers_are_judged_field_by_field() {
+fn peers_are_validated_field_by_field() {
     for (fields, verdict) in [
         ("myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1", Accepted),
         ("myASN: 4294967295, peerASN: 4200000000, peerAddress: '2001:db8::1'", Accepted),
@@ -61,7 +61,7 @@ fn peers_are_judged_field_by_field() {
 }
 
 #[test]
-fn options_of_peers_are_judged_field_by_field() {
+fn options_of_peers_are_validated_field_by_field() {
     for (fields, verdict) in [
         ("ebgpMultiHop: true", Accepted),
         ("localASN: 1", Accepted),
@@ -116,7 +116,7 @@ fn options_of_peers_are_judged_field_by_field() {
             + &secret("opaque", "Opaque", "password: aHVudGVyMg==")
             + &secret("keyless", "kubernetes.io/basic-auth", "username: eA==")
             + &object("BFDProfile", "fast", "{}");
-        check(&(around + &peer("p", &format!("{SOUND}, {fields}"))), verdict);
+        check(&(around + &peer("p", &format!("{VALID}, {fields}"))), verdict);
     }
     let internal = "myASN: 64512, peerASN: 64512, peerAddress: 192.0.2.1";
     check(&peer("p", internal), Accepted);
@@ -127,17 +127,17 @@ fn options_of_peers_are_judged_field_by_field() {
 #[test]
 fn a_node_has_one_peer_for_one_address_port_and_vrf() {
     let twin = "BGPPeers \"a\" and \"b\" are both the router at 192.0.2.1 port 179";
-    let on = |rack: &str| format!("{SOUND}, nodeSelectors: [{{matchLabels: {{rack: '{rack}'}}}}]");
+    let on = |rack: &str| format!("{VALID}, nodeSelectors: [{{matchLabels: {{rack: '{rack}'}}}}]");
     let nodes = node("n1", "rack: '1'") + &node("n2", "rack: '2'");
     for (first, second, verdict) in [
-        (SOUND.to_owned(), SOUND.to_owned(), Invalid("spec.peerAddress", twin)),
-        (SOUND.to_owned(), SOUND.replace("64512", "64515"), Invalid("spec.peerAddress", "peer b already exists")),
-        (SOUND.to_owned(), format!("{SOUND}, peerPort: 1179"), Accepted),
-        (SOUND.to_owned(), format!("{SOUND}, vrf: red"), Accepted),
-        (format!("{SOUND}, vrf: red"), format!("{SOUND}, vrf: red"), Invalid("spec.peerAddress", "in VRF \"red\"")),
+        (VALID.to_owned(), VALID.to_owned(), Invalid("spec.peerAddress", twin)),
+        (VALID.to_owned(), VALID.replace("64512", "64515"), Invalid("spec.peerAddress", "peer b already exists")),
+        (VALID.to_owned(), format!("{VALID}, peerPort: 1179"), Accepted),
+        (VALID.to_owned(), format!("{VALID}, vrf: red"), Accepted),
+        (format!("{VALID}, vrf: red"), format!("{VALID}, vrf: red"), Invalid("spec.peerAddress", "in VRF \"red\"")),
         (on("1"), on("2"), Invalid("spec.peerAddress", twin)),
         (on("1") + "#", on("2"), Accepted),
-        (on("1") + "#", SOUND.to_owned(), Invalid("spec.peerAddress", twin)),
+        (on("1") + "#", VALID.to_owned(), Invalid("spec.peerAddress", twin)),
         (
             "myASN: 1, peerASN: 2, interface: eth0".to_owned(),
             "myASN: 1, dynamicASN: external, interface: eth0".to_owned(),
@@ -148,28 +148,28 @@ fn a_node_has_one_peer_for_one_address_port_and_vrf() {
         let known = if first.ends_with('#') { nodes.as_str() } else { "" };
         check(&(peer("a", first.trim_end_matches('#')) + &peer("b", &second) + known), verdict);
     }
-    check(&(peer("a", SOUND) + &peer("a", SOUND)), Invalid("metadata.name", "given twice"));
+    check(&(peer("a", VALID) + &peer("a", VALID)), Invalid("metadata.name", "given twice"));
 }
 
 #[test]
 fn the_version_before_the_newest_is_read_with_its_own_bounds() {
     let old = |fields: &str| peer("p", fields).replace("v1beta2", "v1beta1");
     for (fields, verdict) in [
-        (SOUND.to_owned(), Accepted),
-        (format!("{SOUND}, peerPort: 0"), Accepted),
-        (format!("{SOUND}, holdTime: 30s, nodeSelectors: [{{matchLabels: {{a: b}}}}]"), Accepted),
-        (format!("{SOUND}, peerPort: 16385"), Invalid("spec.peerPort", "between 1 and 16384")),
-        (format!("{SOUND}, connectTime: 10s"), Invalid("spec.connectTime", "unknown field")),
+        (VALID.to_owned(), Accepted),
+        (format!("{VALID}, peerPort: 0"), Accepted),
+        (format!("{VALID}, holdTime: 30s, nodeSelectors: [{{matchLabels: {{a: b}}}}]"), Accepted),
+        (format!("{VALID}, peerPort: 16385"), Invalid("spec.peerPort", "between 1 and 16384")),
+        (format!("{VALID}, connectTime: 10s"), Invalid("spec.connectTime", "unknown field")),
         ("myASN: 64512, peerASN: 1".to_owned(), Invalid("spec.peerAddress", "missing field `peerAddress`")),
         (
-            format!("{SOUND}, nodeSelectors: [{{matchExpressions: [{{key: a, operator: Exists}}]}}]"),
+            format!("{VALID}, nodeSelectors: [{{matchExpressions: [{{key: a, operator: Exists}}]}}]"),
             Invalid("spec.nodeSelectors[0].matchExpressions[0].values", "at least one value"),
         ),
         ("myASN: 1, peerASN: 0, peerAddress: 192.0.2.1".to_owned(), Invalid("spec.peerASN", "missing peer ASN")),
     ] {
         check(&old(&fields), verdict);
     }
-    let peer = &parsed(&old(SOUND)).config.peers["p"];
+    let peer = &parsed(&old(VALID)).config.peers["p"];
     assert_eq!((peer.port, peer.timers.hold), (179, Duration::from_secs(90)), "an absent hold time is the default one");
 }
 
@@ -205,7 +205,7 @@ fn a_peer_is_parsed_once_and_for_all() {
 #[test]
 fn a_peer_that_waits_for_something_is_there_but_not_complete() {
     let config = parsed(
-        &(peer("a", &format!("{SOUND}, bfdProfile: x")) + &peer("b", &format!("{SOUND}, passwordSecret: {{name: y}}"))),
+        &(peer("a", &format!("{VALID}, bfdProfile: x")) + &peer("b", &format!("{VALID}, passwordSecret: {{name: y}}"))),
     )
     .config;
     assert_eq!(config.peers["a"].bfd, Bfd::Missing("x".into()));
@@ -214,7 +214,7 @@ fn a_peer_that_waits_for_something_is_there_but_not_complete() {
 }
 
 #[test]
-fn bfd_profiles_are_judged_field_by_field() {
+fn bfd_profiles_are_validated_field_by_field() {
     for (fields, verdict) in [
         ("", Accepted),
         (
@@ -243,12 +243,12 @@ fn bfd_profiles_are_judged_field_by_field() {
 
 #[test]
 fn passwords_never_show() {
-    let yaml = peer("p", &format!("{SOUND}, password: hunter2"))
+    let yaml = peer("p", &format!("{VALID}, password: hunter2"))
         + &secret("s", "kubernetes.io/basic-auth", "password: aHVudGVyMg==");
     let resources = resources(&yaml);
     let parsed = ferrolb_config::parse(&resources);
     assert_eq!(parsed.config.peers["p"].password, Password::Inline("hunter2".into()));
-    let wrong = support::parsed(&peer("p", &format!("{SOUND}, password: 5553")));
+    let wrong = support::parsed(&peer("p", &format!("{VALID}, password: 5553")));
     assert_eq!((wrong.problems[0].class, wrong.problems[0].field.as_str()), (Class::Invalid, "spec.password"));
     let shown = format!("{resources:?} {parsed:?} {wrong:?} {}", wrong.problems[0]);
     for secret in ["hunter2", "aHVudGVyMg", "5553"] {

@@ -1,4 +1,4 @@
-//! Objects become resources, whoever hands them over.
+//! Objects are read as resources, from manifests, an API server or a webhook.
 
 #![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -33,7 +33,7 @@ fn fields_that_no_schema_has_are_refused_in_manifests_and_ignored_from_an_api_se
 }
 
 #[test]
-fn what_is_null_is_absent() {
+fn a_null_field_is_absent() {
     let document = json!({"metadata": {"name": "p", "labels": null}, "spec": {"addresses": ["10.0.0.0/24"],
         "autoAssign": null, "serviceAllocation": {"namespaces": null}}});
     let pool = &read("IPAddressPool", &document, UnknownFields::Refuse).unwrap().pools[0];
@@ -43,7 +43,7 @@ fn what_is_null_is_absent() {
 }
 
 #[test]
-fn what_is_wrong_names_field_and_value_and_whom_it_hinders() {
+fn a_problem_names_field_value_and_scope() {
     for (kind, spec, expected, scope) in [
         ("IPAddressPool", json!({}), "spec.addresses: missing field `addresses`", Scope::Allocation),
         (

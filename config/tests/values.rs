@@ -30,7 +30,7 @@ bfdProfiles:
 - {name: fast, receiveInterval: 150}
 "#;
 
-/// The same as objects.
+/// The resources of `ALL` as objects.
 const OBJECTS: [(&str, &str, &str); 8] = [
     ("IPAddressPool", "default", r#"{addresses: [192.0.2.0/24, "2001:db8::/120"], avoidBuggyIPs: true}"#),
     ("L2Advertisement", "lan", "{ipAddressPoolSelectors: [{matchLabels: {tier: a}}], interfaces: [eth0]}"),
@@ -55,16 +55,16 @@ fn map(config: Option<&str>, values: Option<&str>) -> Result<Resources, Vec<Prob
 }
 
 #[test]
-fn lists_of_values_say_the_same_as_objects_of_the_api() {
+fn lists_of_values_are_equivalent_to_objects_of_the_api() {
     let manifests = OBJECTS.map(|(kind, name, spec)| support::object(kind, name, spec)).concat();
     let manifests = manifests.replace("{name: default}", "{name: default, labels: {tier: a}}");
-    let wanted = parse(&support::resources(&manifests));
-    assert_eq!(wanted.problems, []);
+    let expected = parse(&support::resources(&manifests));
+    assert_eq!(expected.problems, []);
     let in_file = legacy::from_values(&values(ALL), "values.yaml").unwrap();
     let in_map = map(None, Some(ALL)).unwrap();
     for found in [&in_file, &in_map].map(parse) {
         assert_eq!(found.problems, []);
-        assert_eq!(found.config, wanted.config);
+        assert_eq!(found.config, expected.config);
     }
     let objects = in_map.to_objects("lb").unwrap();
     assert_eq!(objects[0]["metadata"], json!({"name": "default", "namespace": "lb", "labels": {"tier": "a"}}));
@@ -133,14 +133,14 @@ fn what_only_speakers_use_does_not_stop_allocation() {
     assert!(parsed.unless(Problem::forbids_allocation).is_ok());
     let problems = parsed.unless(|problem| problem.class == Class::Invalid).unwrap_err();
     assert_eq!(problems[0].field, "data.values.bgpPeers[0].myASN");
-    // Beside something that does stop it, both are told.
+    // Together with a problem that does stop allocation, both are reported.
     let problems = map(Some("address-pools: 5"), Some(text)).unwrap_err();
     let fields: Vec<&str> = problems.iter().map(|problem| problem.field.as_str()).collect();
     assert_eq!(fields, ["data.config.address-pools", "data.values.bgpPeers[0].myASN"]);
 }
 
 #[test]
-fn a_map_of_somebody_else_can_be_told() {
+fn a_config_map_of_another_product_is_recognized() {
     let text = |config, values| ConfigMapData { config, values, ..ConfigMapData::default() };
     assert!(text(None, None).is_empty());
     for (config, values, certain) in [
@@ -166,7 +166,7 @@ fn the_password_of_a_peer_is_in_no_message() {
 
 /// First the objects that `ferrolb convert` makes are applied beside the text, then the text goes: nothing changes on the way.
 #[test]
-fn what_stands_in_the_map_can_become_objects_one_by_one() {
+fn entries_of_the_config_map_can_become_objects_one_by_one() {
     const INLINE: &str = "
 peers: [{my-asn: 64512, peer-asn: 64513, peer-address: 192.0.2.1}, {my-asn: 64512, peer-asn: 64513, peer-address: 192.0.2.2}]
 bgp-communities: {backup: '64512:100'}

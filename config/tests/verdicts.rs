@@ -67,7 +67,7 @@ fn wrong_pools_are_refused() {
 }
 
 #[test]
-fn the_label_of_a_pool_says_what_a_part_of_the_cluster_does() {
+fn the_label_of_a_pool_sets_its_partition_policy() {
     let with = |label: &str| {
         let mut pool = pool("a", "addresses: [10.0.0.0/24]");
         pool.labels.insert("ferrolb.io/partition-policy", label);
@@ -141,7 +141,7 @@ fn values_of(names: &[&str]) -> Value {
 }
 
 #[test]
-fn names_that_nobody_wrote_never_collide() {
+fn generated_names_never_collide() {
     let mut resources = Resources::default();
     resources.extend(legacy::from_values(&values_of(&["a", "b"]), "values.yaml").unwrap());
     let object = ObjectRef::new("ConfigMap", "lb", "config");
@@ -313,7 +313,7 @@ proptest! {
         }
         let converted = parse(&converted);
         prop_assert_eq!(direct.config, converted.config);
-        // The same pool twice is refused in both forms, only told in as many sentences as there are places.
+        // A duplicate pool is refused in both forms, but with one message for each place.
         prop_assert_eq!(direct.problems.is_empty(), converted.problems.is_empty());
     }
 }

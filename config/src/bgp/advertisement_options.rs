@@ -18,7 +18,7 @@ pub struct AdvertisementOptions {
     pub extended_communities: BTreeSet<ExtendedCommunity>,
     /// Form of the link bandwidth community that carries the number of a node's endpoints; `None`: there is none.
     pub link_bandwidth: Option<LinkBandwidth>,
-    /// Whether nodes without endpoints announce while no node with endpoints has a session with a router.
+    /// Whether nodes without endpoints advertise the routes while no node with endpoints has a session with a router.
     pub fallback_to_all_nodes: bool,
 }
 

@@ -7,7 +7,7 @@ use ferrolb_api::v1beta1::{BGPAdvertisementSpec, IPAddressPoolSpec};
 use ipnet::IpNet;
 
 use super::advertisement_options::AdvertisementOptions;
-use super::communities::{Aliases, Community, Meaning};
+use super::communities::{Aliases, Community, Resolution};
 use crate::pools::Pool;
 use crate::problem::{Class, Problem};
 use crate::resource::{Resource, unique};
@@ -18,17 +18,17 @@ use crate::selectors::{Labels, Selector, any_or_none};
 /// A checked `BGPAdvertisement`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BgpAdvertisement {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
-    /// Names of the pools it announces; all of them exist.
+    /// Names of the advertised pools; all of them exist.
     pub pools: BTreeSet<String>,
     /// Prefix length of IPv4 routes: 1 to 32, default 32.
     pub aggregation_length: u8,
     /// Prefix length of IPv6 routes: 0 to 128, default 128.
     pub aggregation_length_v6: u8,
-    /// LOCAL_PREF (RFC 4271 section 5.1.5) for peers in our own AS; none: what is usual.
+    /// LOCAL_PREF (RFC 4271 section 5.1.5) for iBGP peers; `None`: the default.
     pub local_pref: Option<u32>,
-    /// How often the local AS number is prepended to AS_PATH in addition: 1 to 10; `None`: not at all.
+    /// Number of extra copies of the local AS number in AS_PATH: 1 to 10; `None`: no prepending.
     pub as_path_prepend: Option<u8>,
     /// Communities of the routes.
     pub communities: BTreeSet<Community>,
@@ -36,9 +36,9 @@ pub struct BgpAdvertisement {
     pub undefined: BTreeSet<String>,
     /// Peers that the routes are advertised to.
     pub peers: PeerSet,
-    /// Nodes that announce, any selector will do; none: all.
+    /// Selectors of the advertising nodes, of which any has to match; empty: all nodes.
     pub node_selectors: Vec<Selector>,
-    /// Services it is for, any selector will do; none: all.
+    /// Selectors of the advertised Services, of which any has to match; empty: all Services.
     pub service_selectors: Vec<Selector>,
     /// Attributes from `BGPAdvertisementOptions`.
     pub options: AdvertisementOptions,
@@ -54,7 +54,7 @@ pub enum PeerSet {
 }
 
 impl PeerSet {
-    /// Whether the peer of this name is among them.
+    /// Whether the set contains the peer of this name.
     pub fn contains(&self, name: &str) -> bool {
         match self {
             Self::All => true,
@@ -62,7 +62,7 @@ impl PeerSet {
         }
     }
 
-    /// Whether the two have a peer in common.
+    /// Whether the two sets have a peer in common.
     pub fn overlaps(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::All, _) | (_, Self::All) => true,
@@ -82,7 +82,7 @@ pub enum Conflict {
     Med,
 }
 
-/// The field's name.
+/// The name of the field in the custom resource.
 impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -96,8 +96,8 @@ impl fmt::Display for Conflict {
 // === impl BgpAdvertisement ===
 
 impl BgpAdvertisement {
-    /// Whether all communities are known. Until then nothing should be announced by it: what is missing may be what keeps routes
-    /// from going further, or what routers let them in by.
+    /// Whether all communities are defined. Until then the routes should not be advertised: a missing community may be the one
+    /// that limits their propagation, or that routers require to accept them.
     pub fn is_complete(&self) -> bool {
         self.undefined.is_empty()
     }
@@ -107,20 +107,20 @@ impl BgpAdvertisement {
         any_or_none(&self.service_selectors, labels)
     }
 
-    /// Whether a node with these labels announces.
+    /// Whether a node with these labels advertises the routes.
     pub fn covers_node(&self, labels: &Labels) -> bool {
         any_or_none(&self.node_selectors, labels)
     }
 
-    /// The route to an address of its pools.
+    /// The prefix that is advertised for an address, by the aggregation length.
     pub fn route(&self, address: std::net::IpAddr) -> IpNet {
         let length = if address.is_ipv4() { self.aggregation_length } else { self.aggregation_length_v6 };
         // Lengths are in range since they were checked.
         IpNet::new(address, length).map_or_else(|_| IpNet::from(address), |net| net.trunc())
     }
 
-    /// Value of the attribute that a conflict is about. Missing fields of the advertisement are 0, as in MetalLB. A missing MED
-    /// conflicts with none, as its options may be applied before or after those of other advertisements.
+    /// Value of the attribute that a conflict is about. Unset fields count as 0, as in MetalLB. An unset MED conflicts with
+    /// nothing, because options may be applied before or after those of other advertisements.
     pub fn value(&self, conflict: Conflict) -> Option<u32> {
         match conflict {
             Conflict::LocalPref => Some(self.local_pref.unwrap_or(0)),
@@ -129,9 +129,8 @@ impl BgpAdvertisement {
         }
     }
 
-    /// Whether the two, applied to the same addresses of `pool` on one node, contradict each other: they announce the
-    /// same routes to a common peer with different attributes. It is for the caller to know that they meet on a node
-    /// and in a Service.
+    /// The attribute in which the two advertisements conflict: they advertise the same routes of `pool` to a common peer with
+    /// different values. The caller checks that they apply to a common node and Service.
     pub fn conflict(&self, other: &Self, pool: &Pool) -> Option<Conflict> {
         let v4 = pool.ranges.iter().any(|range| range.first().is_ipv4());
         let v6 = pool.ranges.iter().any(|range| range.first().is_ipv6());
@@ -150,7 +149,7 @@ impl BgpAdvertisement {
 /// Objects that advertisements refer to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Context<'a> {
-    /// The pools that are right.
+    /// The valid pools.
     pub(crate) pools: &'a BTreeMap<String, Pool>,
     /// All pools, invalid ones included.
     pub(crate) all_pools: &'a [Resource<IPAddressPoolSpec>],
@@ -159,7 +158,7 @@ pub(crate) struct Context<'a> {
     pub(crate) aliases: &'a Aliases,
 }
 
-/// Checks every advertisement; those that are wrong are left out.
+/// Checks every advertisement, and returns the valid ones.
 pub(crate) fn parse(
     resources: &[Resource<BGPAdvertisementSpec>],
     context: Context<'_>,
@@ -192,7 +191,7 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: impl Into<String>, message: impl Into<String>) {
+    fn invalid(&mut self, field: &str, value: impl Into<String>, message: impl Into<String>) {
         self.problems.push(self.resource.origin.problem(field, value, message));
     }
 
@@ -231,7 +230,7 @@ impl Reader<'_> {
         let valid = u8::try_from(length).ok().filter(|length| (lowest..=longest).contains(length));
         if valid.is_none() {
             let message = format!("invalid aggregation length {length}: must be between {lowest} and {longest}");
-            self.wrong(field, length.to_string(), message);
+            self.invalid(field, length.to_string(), message);
         }
         valid.unwrap_or(longest)
     }
@@ -241,7 +240,7 @@ impl Reader<'_> {
         let valid = u8::try_from(times).ok().filter(|times| (1..=10).contains(times));
         if valid.is_none() {
             let message = format!("invalid asPathPrepend {times}: the own AS may be prepended 1 to 10 times");
-            self.wrong("asPathPrepend", times.to_string(), message);
+            self.invalid("asPathPrepend", times.to_string(), message);
         }
         valid
     }
@@ -253,11 +252,11 @@ impl Reader<'_> {
         for (index, text) in without_duplicates(&self.resource.origin, "communities", listed, self.problems) {
             let field = format!("communities[{index}]");
             match self.context.aliases.resolve(text) {
-                Meaning::Community(community) => {
+                Resolution::Community(community) => {
                     communities.insert(community);
                 }
-                Meaning::Broken => {}
-                Meaning::Unknown => {
+                Resolution::Broken => {}
+                Resolution::Unknown => {
                     let known = self.context.aliases.known();
                     let message = format!(
                         "invalid format of community {text:?} and no Community object defines that name ({known}); \
@@ -269,7 +268,7 @@ impl Reader<'_> {
                         .push(self.resource.origin.problem(&field, text, message).missing_requirement(summary));
                     undefined.insert(text.to_owned());
                 }
-                Meaning::Invalid(error) => self.wrong(&field, text, error.to_string()),
+                Resolution::Invalid(error) => self.invalid(&field, text, error.to_string()),
             }
         }
         (communities, undefined)
@@ -291,14 +290,14 @@ impl Reader<'_> {
         PeerSet::Named(names)
     }
 
-    /// Whether addresses can be announced with these lengths.
+    /// Checks the aggregation lengths against the Service selectors and the ranges of the pools.
     fn check_lengths(&mut self, advertisement: &BgpAdvertisement) {
         let (v4, v6) = (advertisement.aggregation_length, advertisement.aggregation_length_v6);
         if !advertisement.service_selectors.is_empty() && (v4, v6) != (32, 128) {
             let (field, value) = if v4 == 32 { ("aggregationLengthV6", v6) } else { ("aggregationLength", v4) };
             let message = "serviceSelectors and aggregationLength are mutually exclusive, can only be used together \
                            with default aggregationLength (32) and aggregationLengthV6 (128)";
-            self.wrong(field, value.to_string(), message);
+            self.invalid(field, value.to_string(), message);
         }
         let pools = self.context.pools;
         for pool in advertisement.pools.iter().filter_map(|name| pools.get(name)) {
@@ -312,7 +311,7 @@ impl Reader<'_> {
                          aggregation length for addresses {range} of pool {:?}; use {shortest} or more",
                         pool.name
                     );
-                    self.wrong(field, length.to_string(), message);
+                    self.invalid(field, length.to_string(), message);
                 }
             }
         }

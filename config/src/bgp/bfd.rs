@@ -1,4 +1,4 @@
-//! BFD profiles: how quickly a session's failure is noticed (RFC 5880).
+//! BFD profiles: the timers of failure detection (RFC 5880).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::resource::{Resource, unique};
 /// A checked `BFDProfile`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BfdProfile {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
     /// Required minimum receive interval of control packets: 10 ms to 60 s, default 300 ms.
     pub receive_interval: Duration,
@@ -21,7 +21,8 @@ pub struct BfdProfile {
     pub detect_multiplier: u8,
     /// Required minimum receive interval of echo packets: 10 ms to 60 s, default 50 ms.
     pub echo_interval: Duration,
-    /// Whether the profile asks for echo packets (RFC 5880 section 6.4). None are sent, which is a problem without effect.
+    /// Whether the profile enables the echo function (RFC 5880 section 6.4). ferrolb does not implement it, and warns that it has
+    /// no effect.
     pub echo_mode: bool,
     /// Whether the session is passive and waits for the peer's first packet (RFC 5880 section 6.1).
     pub passive_mode: bool,
@@ -29,7 +30,7 @@ pub struct BfdProfile {
     pub minimum_ttl: u8,
 }
 
-/// Checks every profile; those that are wrong are left out.
+/// Checks every profile, and returns the valid ones.
 pub(crate) fn parse(
     resources: &[Resource<BFDProfileSpec>],
     problems: &mut Vec<Problem>,
@@ -79,7 +80,7 @@ fn profile(resource: &Resource<BFDProfileSpec>, problems: &mut Vec<Problem>) -> 
     let valid = problems.len() == before;
     if profile.echo_mode {
         let message = "has no effect: echo packets (RFC 5880 section 6.4) are neither sent nor looped back; failures are noticed by \
-                       control packets, so set receiveInterval, transmitInterval and detectMultiplier to what is wanted";
+                       control packets, so tune receiveInterval, transmitInterval and detectMultiplier instead";
         problems.push(resource.origin.problem("echoMode", "true", message).without_effect());
     }
     valid.then_some(profile)

@@ -25,13 +25,13 @@ pub enum Community {
 /// Reason why a text is not a community.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CommunityError {
-    /// The form is right, a number is out of range.
+    /// The format is valid, but a number is out of range.
     #[error(
         "invalid community value {0:?}: write N:N with numbers from 0 to 65535, or large:N:N:N with numbers from 0 \
          to 4294967295"
     )]
     Value(String),
-    /// Another form; where names are allowed the text may be one.
+    /// The format is invalid. Where names are allowed, the text may be a name.
     #[error(
         "invalid format of community {0:?}: write N:N (for example 64512:100) or large:N:N:N (for example \
          large:64512:1:100)"
@@ -58,7 +58,7 @@ impl Community {
     }
 }
 
-/// A number of digits only: Rust also reads a sign.
+/// Parses a number of digits only; `str::parse` would also accept a sign.
 pub(super) fn number<T: FromStr>(text: &str) -> Option<T> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
@@ -101,37 +101,37 @@ pub(crate) struct Aliases {
     broken: Vec<String>,
 }
 
-/// Meaning of an entry in the `communities` of an advertisement.
-pub(super) enum Meaning {
+/// Result of resolving an entry in the `communities` of an advertisement.
+pub(super) enum Resolution {
     /// A community, written out or by name.
     Community(Community),
     /// A name whose value is invalid.
     Broken,
     /// A name that no `Community` object defines (yet).
     Unknown,
-    /// Neither a community nor what may be a name.
+    /// Neither a valid community nor a possible name.
     Invalid(CommunityError),
 }
 
 // === impl Aliases ===
 
 impl Aliases {
-    /// The meaning of `text`. Names come first, as any text may be one.
-    pub(super) fn resolve(&self, text: &str) -> Meaning {
+    /// Resolves `text` to a community. Names take precedence, as any text may be a name.
+    pub(super) fn resolve(&self, text: &str) -> Resolution {
         if let Some(community) = self.by_name.get(text) {
-            return Meaning::Community(*community);
+            return Resolution::Community(*community);
         }
         if self.broken.iter().any(|name| name == text) {
-            return Meaning::Broken;
+            return Resolution::Broken;
         }
         match Community::parse(text) {
-            Ok(community) => Meaning::Community(community),
-            Err(error @ CommunityError::Value(_)) => Meaning::Invalid(error),
-            Err(CommunityError::Format(_)) => Meaning::Unknown,
+            Ok(community) => Resolution::Community(community),
+            Err(error @ CommunityError::Value(_)) => Resolution::Invalid(error),
+            Err(CommunityError::Format(_)) => Resolution::Unknown,
         }
     }
 
-    /// The names there are, for a message.
+    /// Lists the defined names for a message.
     pub(super) fn known(&self) -> String {
         if self.by_name.is_empty() {
             "no names are defined".to_owned()
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_numbers_are_told_from_other_forms() {
+    fn invalid_numbers_and_invalid_formats_are_different_errors() {
         for text in
             ["65536:1", "1:65536", "a:1", "1:", ":", "+1:1", "1: 1", "big:1:2:3", "large:1:2:4294967296", "::1:"]
         {

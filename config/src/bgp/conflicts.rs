@@ -11,8 +11,8 @@ use crate::problem::Problem;
 use crate::resource::Resource;
 use crate::selectors::{Labels, Selector, any_or_none};
 
-/// Compares all advertisements of each pool. Those with serviceSelectors are left out: whether they are for a common Service
-/// depends on the Services there are, so speakers check that.
+/// Compares all advertisements of each pool, except those with serviceSelectors: whether these select a common Service depends on
+/// the existing Services, so speakers check that.
 pub(crate) fn check(
     advertisements: &[BgpAdvertisement],
     resources: &[Resource<BGPAdvertisementSpec>],
@@ -69,7 +69,7 @@ pub(super) fn selected_nodes<'a>(
     (!nodes.is_empty()).then(|| selected.collect())
 }
 
-/// Whether two sets of nodes may have one in common: unknown sets may.
+/// Whether two sets of nodes may overlap. An unknown set may overlap with any other.
 pub(super) fn overlap(first: Option<&BTreeSet<&str>>, second: Option<&BTreeSet<&str>>) -> bool {
     match (first, second) {
         (Some(first), Some(second)) => !first.is_disjoint(second),

@@ -11,8 +11,8 @@ use crate::problem::Problem;
 use crate::resource::Resource;
 use crate::selectors::Labels;
 
-/// Refuses peers of the same address (or interface), port and VRF that share a node; those of different nodes are what
-/// nodes with different parameters need.
+/// Refuses peers with the same address (or interface), port and VRF that select a common node. Such peers on disjoint nodes are
+/// valid: they give these nodes different parameters.
 pub(crate) fn check(
     peers: &BTreeMap<String, Arc<Peer>>,
     resources: &[Resource<BGPPeerSpec>],

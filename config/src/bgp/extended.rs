@@ -27,11 +27,11 @@ pub enum ExtendedCommunity {
 /// section 3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Administrator {
-    /// AS number of two octets, number of four.
+    /// Two-octet AS number and four-octet value.
     As(u16, u32),
-    /// AS number of four octets, number of two (RFC 5668).
+    /// Four-octet AS number and two-octet value (RFC 5668).
     As4(u32, u16),
-    /// IPv4 address, number of two octets.
+    /// IPv4 address and two-octet value.
     Address(Ipv4Addr, u16),
 }
 

@@ -1,4 +1,4 @@
-//! BGP as speakers are configured with it: peers, advertisements, BFD profiles, communities.
+//! BGP configuration of the speakers: peers, advertisements, BFD profiles, communities.
 
 mod advertisement_options;
 mod advertisements;

@@ -1,5 +1,4 @@
-//! `BGPPeerOptions` and `BGPAdvertisementOptions` reach the objects that they name. Each of those has the options of one
-//! object at most.
+//! Applies `BGPPeerOptions` and `BGPAdvertisementOptions` to the objects that they name. At most one options object applies to each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use crate::resource::{Origin, Resource, unique};
 use crate::selection::{not_found, without_duplicates};
 use crate::selectors::Selector;
 
-/// Gives peers the options that are for them. `known` are the names of all peers, wrong ones included.
+/// Applies options to the peers that they name. `known` are the names of all peers, invalid ones included.
 pub(crate) fn apply_to_peers(
     resources: &[Resource<BGPPeerOptionsSpec>],
     known: &BTreeSet<&str>,
@@ -26,7 +25,7 @@ pub(crate) fn apply_to_peers(
         let mut found = Vec::new();
         let options = peer_options::parse(resource, &mut found);
         for name in targets.claim(resource, &resource.spec.peers, &mut found) {
-            // A peer that is wrong itself is left out.
+            // An invalid peer is not in the map.
             if let Some(peer) = peers.get_mut(name) {
                 check_fit(resource, peer, &mut found);
                 Arc::make_mut(peer).options = options.clone();
@@ -38,7 +37,7 @@ pub(crate) fn apply_to_peers(
     }
 }
 
-/// Gives advertisements the options that are for them. `known` are the names of all advertisements, wrong ones included.
+/// Applies options to the advertisements that they name. `known` are the names of all advertisements, invalid ones included.
 pub(crate) fn apply_to_advertisements(
     resources: &[Resource<BGPAdvertisementOptionsSpec>],
     known: &BTreeSet<&str>,
@@ -60,14 +59,14 @@ pub(crate) fn apply_to_advertisements(
     }
 }
 
-/// Checks options against a peer that they are for.
+/// Checks that options are compatible with a peer that they name.
 fn check_fit(resource: &Resource<BGPPeerOptionsSpec>, peer: &Peer, problems: &mut Vec<Problem>) {
     let (origin, spec, name) = (&resource.origin, &resource.spec, &peer.name);
     if let Some(role) = spec.role
         && peer.is_internal()
     {
         let message = format!(
-            "BGPPeer {name:?} is of the nodes' own AS, and roles are for routers of another one (RFC 9234); leave it out, \
+            "BGPPeer {name:?} is an iBGP peer, and roles apply to eBGP only (RFC 9234); remove the role, \
              or the peer"
         );
         problems.push(origin.problem("role", format!("{role:?}"), message));
@@ -83,10 +82,10 @@ fn check_fit(resource: &Resource<BGPPeerOptionsSpec>, peer: &Peer, problems: &mu
     }
 }
 
-/// The objects that options can be for, and the options that each has.
+/// The objects that options can name, and the options object that has claimed each.
 struct Targets<'a> {
     kind: &'static str,
-    /// The field of the options that names them; also what they are called in sentences.
+    /// The field of the options that lists the targets; also their plural in messages.
     field: &'static str,
     known: &'a BTreeSet<&'a str>,
     claimed: BTreeMap<&'a str, &'a Origin>,
@@ -99,7 +98,7 @@ impl<'a> Targets<'a> {
         Self { kind, field, known, claimed: BTreeMap::new() }
     }
 
-    /// The names of existing objects without options, which these options are for.
+    /// Claims the named objects for `resource`. Returns the names of those that exist and had no options yet.
     fn claim<S>(
         &mut self,
         resource: &'a Resource<S>,

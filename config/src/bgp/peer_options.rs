@@ -22,11 +22,11 @@ pub struct PeerOptions {
     pub role: Option<BGPRole>,
     /// Whether a peer without a role is refused; only with `role`.
     pub strict_role: bool,
-    /// Highest number of received prefixes of a family, at least 1.
+    /// Maximum number of received prefixes of an address family, at least 1.
     pub maximum_prefixes: Option<u32>,
-    /// Networks to which the peer's routes are installed, in whole or in part.
+    /// Networks within which routes received from the peer are installed.
     pub allowed_prefixes: Arc<[IpNet]>,
-    /// How often the nodes' AS number may be in the AS_PATH of such a route.
+    /// Number of times that the nodes' AS number may occur in the AS_PATH of an installed route (`allowas-in`).
     pub allowed_local_asns: u8,
     /// Restart time of graceful restart (RFC 4724): 1 to 4,095 s.
     pub graceful_restart_time: Option<Duration>,
@@ -57,23 +57,23 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: &impl ToString, message: impl Into<String>) {
+    fn invalid(&mut self, field: &str, value: &impl ToString, message: impl Into<String>) {
         self.problems.push(self.resource.origin.problem(field, value.to_string(), message));
     }
 
     fn options(&mut self) -> PeerOptions {
         let spec = &self.resource.spec;
         if let Some(hops @ (0 | u8::MAX)) = spec.ttl_security_hops {
-            self.wrong("ttlSecurityHops", &hops, "must be between 1 (a router on the link) and 254");
+            self.invalid("ttlSecurityHops", &hops, "must be between 1 (a router on the link) and 254");
         }
         if spec.strict_role && spec.role.is_none() {
-            let message = "a router cannot be held to its role while role is not set; say what the nodes are to it, such \
+            let message = "has no meaning while role is not set; set the nodes' role towards the router, such \
                            as role: Customer";
-            self.wrong("strictRole", &true, message);
+            self.invalid("strictRole", &true, message);
         }
         if spec.maximum_prefixes == Some(0) {
-            let message = "must be at least 1; configure the router to tell nothing if it shall tell nothing";
-            self.wrong("maximumPrefixes", &0, message);
+            let message = "must be at least 1; to receive no routes, configure the router to advertise none";
+            self.invalid("maximumPrefixes", &0, message);
         }
         PeerOptions {
             connection_mode: spec.connection_mode.unwrap_or_default(),
@@ -104,21 +104,21 @@ impl Reader<'_> {
             match parse_net(text.trim()) {
                 Some(prefix) => prefixes.push(prefix.trunc()),
                 None => {
-                    self.wrong("allowedPrefixes", text, "must be a prefix such as 10.0.0.0/8, or 0.0.0.0/0 for all");
+                    self.invalid("allowedPrefixes", text, "must be a prefix such as 10.0.0.0/8, or 0.0.0.0/0 for all");
                 }
             }
         }
         prefixes.into()
     }
 
-    fn seconds(&mut self, field: &str, text: Option<&str>, most: u64) -> Option<Duration> {
+    fn seconds(&mut self, field: &str, text: Option<&str>, max: u64) -> Option<Duration> {
         let text = text?;
-        let wrong = match duration::parse(text) {
-            Ok(time) if time.subsec_nanos() == 0 && (1..=most).contains(&time.as_secs()) => return Some(time),
-            Ok(_) => format!("must be a number of whole seconds from 1s to {most}s"),
+        let message = match duration::parse(text) {
+            Ok(time) if time.subsec_nanos() == 0 && (1..=max).contains(&time.as_secs()) => return Some(time),
+            Ok(_) => format!("must be a number of whole seconds from 1s to {max}s"),
             Err(error) => error.to_string(),
         };
-        self.wrong(field, &text, wrong);
+        self.invalid(field, &text, message);
         None
     }
 }

@@ -24,7 +24,7 @@ use crate::selectors::{Labels, Selector, any_or_none};
 /// A checked `BGPPeer`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
     /// AS number of the nodes; never 0.
     pub my_asn: u32,
@@ -44,11 +44,11 @@ pub struct Peer {
     pub connect_retry: Option<Duration>,
     /// BGP identifier of the nodes; `None`: speakers choose.
     pub router_id: Option<Ipv4Addr>,
-    /// Nodes that hold the session, any selector will do; none: all.
+    /// Selectors of the nodes that have the session, of which any has to match; empty: all nodes.
     pub node_selectors: Vec<Selector>,
     /// Password of TCP MD5 signatures (RFC 2385).
     pub password: Password,
-    /// BFD session beside the hold time.
+    /// BFD session that detects failures in addition to the hold timer.
     pub bfd: Bfd,
     /// Whether the router keeps our routes while the speaker restarts (RFC 4724).
     pub graceful_restart: bool,
@@ -63,12 +63,12 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Whether a node with these labels holds a session with it.
+    /// Whether a node with these labels has a session with this peer.
     pub fn covers_node(&self, labels: &Labels) -> bool {
         any_or_none(&self.node_selectors, labels)
     }
 
-    /// Whether the router is of the AS that it sees us in.
+    /// Whether the session is iBGP: the router is in the AS that the nodes present to it.
     pub fn is_internal(&self) -> bool {
         match self.remote_asn {
             RemoteAsn::Internal => true,
@@ -77,18 +77,18 @@ impl Peer {
         }
     }
 
-    /// Whether the session carries IPv4 routes: one over IPv4 does, and one that is unnumbered or asked to carry both.
+    /// Whether the session carries IPv4 routes: it runs over IPv4, is unnumbered, or is dual-stack.
     pub fn carries_ipv4(&self) -> bool {
         self.dual_stack || !matches!(self.endpoint, PeerEndpoint::Address(IpAddr::V6(_)))
     }
 
-    /// Whether the session carries IPv6 routes: one over IPv6 does, and one that is unnumbered or asked to carry both.
+    /// Whether the session carries IPv6 routes: it runs over IPv6, is unnumbered, or is dual-stack.
     pub fn carries_ipv6(&self) -> bool {
         self.dual_stack || !matches!(self.endpoint, PeerEndpoint::Address(IpAddr::V4(_)))
     }
 
-    /// Whether everything that it refers to is there. Until then there should be no session: one without its password
-    /// or its failure detection is not what was asked for.
+    /// Whether the peer's Secret and BFD profile exist. Until then there should be no session: it would lack the configured
+    /// password or failure detection.
     pub fn is_complete(&self) -> bool {
         !matches!(self.bfd, Bfd::Missing(_)) && !matches!(self.password, Password::Missing(_))
     }
@@ -97,18 +97,18 @@ impl Peer {
 /// The AS of a router.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemoteAsn {
-    /// This one; never 0.
+    /// Exactly this AS number; never 0.
     Fixed(u32),
-    /// Any that is the same as that of the nodes: iBGP.
+    /// The same AS as the nodes: iBGP.
     Internal,
-    /// Any other than that of the nodes: eBGP.
+    /// Any AS other than that of the nodes: eBGP.
     External,
 }
 
 /// Address or interface of a router.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerEndpoint {
-    /// At an address.
+    /// The router at this address.
     Address(IpAddr),
     /// The router at the other end of this interface, by IPv6 link-local addresses (BGP unnumbered).
     Interface(String),
@@ -128,7 +128,7 @@ impl fmt::Display for PeerEndpoint {
 pub enum Password {
     /// No signatures.
     None,
-    /// This text, which no log shows.
+    /// A password from the `BGPPeer` itself; never logged.
     Inline(String),
     /// A key of a Secret.
     Secret {
@@ -139,7 +139,7 @@ pub enum Password {
         /// The password.
         text: SecretString,
     },
-    /// The Secret of this name, which is not there or of no use (yet).
+    /// The name of a Secret that is missing or unusable.
     Missing(String),
 }
 
@@ -157,7 +157,7 @@ impl fmt::Debug for Password {
 /// BFD session of a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Bfd {
-    /// None.
+    /// No BFD.
     Off,
     /// A session with this profile.
     On(BfdProfile),
@@ -168,9 +168,9 @@ pub enum Bfd {
 /// Objects that peers refer to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct References<'a> {
-    /// The profiles that are right.
+    /// The valid profiles.
     pub(crate) bfd_profiles: &'a BTreeMap<String, BfdProfile>,
-    /// The names of all profiles, wrong ones included.
+    /// The names of all profiles, invalid ones included.
     pub(crate) bfd_names: &'a BTreeSet<&'a str>,
     pub(crate) secrets: &'a BTreeMap<String, SecretInfo>,
 }
@@ -231,7 +231,7 @@ pub(crate) fn secret_password(name: &str, secrets: &BTreeMap<String, SecretInfo>
     }
 }
 
-/// Checks every peer; those that are wrong are left out.
+/// Checks every peer, and returns the valid ones.
 pub(crate) fn parse(
     resources: &[Resource<BGPPeerSpec>],
     references: References<'_>,
@@ -241,8 +241,8 @@ pub(crate) fn parse(
     for resource in unique(resources, problems) {
         let mut reader = Reader { resource, problems: Vec::new() };
         let peer = reader.peer(references);
-        let invalid = reader.problems.iter().any(|problem| problem.class == Class::Invalid);
-        if let Some(peer) = peer.filter(|_| !invalid) {
+        let is_invalid = reader.problems.iter().any(|problem| problem.class == Class::Invalid);
+        if let Some(peer) = peer.filter(|_| !is_invalid) {
             peers.insert(peer.name.clone(), Arc::new(peer));
         }
         problems.extend(reader.finish());
@@ -257,18 +257,18 @@ struct Reader<'a> {
 }
 
 /// The text, unless it is empty, which is the same as absent.
-fn said(text: Option<&String>) -> Option<&str> {
+fn non_empty(text: Option<&String>) -> Option<&str> {
     text.map(String::as_str).filter(|text| !text.is_empty())
 }
 
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: &str, message: impl Into<String>) {
+    fn invalid(&mut self, field: &str, value: &str, message: impl Into<String>) {
         self.problems.push(self.resource.origin.problem(field, value, message));
     }
 
-    /// The problems, which are those of the nodes that would hold the session.
+    /// The problems, scoped to the nodes that would have the session.
     fn finish(self) -> impl Iterator<Item = Problem> {
         let Self { resource, problems } = self;
         let mut ignored = Vec::new();
@@ -290,7 +290,7 @@ impl Reader<'_> {
         let peer = Peer {
             name: self.resource.name.clone(),
             my_asn: my_asn.unwrap_or_default(),
-            // A peer without these is left out below.
+            // Placeholders: a peer that lacks these fields is discarded.
             remote_asn: remote_asn.unwrap_or(RemoteAsn::External),
             local_asn: self.local_asn(),
             endpoint: endpoint.unwrap_or(PeerEndpoint::Interface(String::new())),
@@ -304,7 +304,7 @@ impl Reader<'_> {
             bfd: self.bfd(references),
             graceful_restart: spec.enable_graceful_restart.unwrap_or(false),
             ebgp_multi_hop: spec.ebgp_multi_hop.unwrap_or(false),
-            vrf: said(spec.vrf.as_ref()).map(str::to_owned),
+            vrf: non_empty(spec.vrf.as_ref()).map(str::to_owned),
             dual_stack: spec.dual_stack_address_family,
             options: PeerOptions::default(),
         };
@@ -314,7 +314,7 @@ impl Reader<'_> {
     fn my_asn(&mut self) -> Option<u32> {
         let asn = self.resource.spec.my_asn;
         if asn == 0 {
-            self.wrong("myASN", "0", "missing local ASN; give the number of the AS that the nodes are in");
+            self.invalid("myASN", "0", "missing local ASN; give the number of the AS that the nodes are in");
         }
         (asn != 0).then_some(asn)
     }
@@ -322,7 +322,7 @@ impl Reader<'_> {
     fn local_asn(&mut self) -> Option<u32> {
         let asn = self.resource.spec.local_asn?;
         if asn == 0 {
-            self.wrong("localASN", "0", "invalid localASN: an AS number here is between 1 and 4294967295");
+            self.invalid("localASN", "0", "invalid localASN: an AS number here is between 1 and 4294967295");
         }
         Some(asn)
     }
@@ -332,7 +332,7 @@ impl Reader<'_> {
         match (spec.peer_asn.filter(|asn| *asn != 0), spec.dynamic_asn) {
             (None, None) => {
                 let message = "missing peer ASN and dynamicASN; give one of the two, for example peerASN: 64512";
-                self.wrong("peerASN", "", message);
+                self.invalid("peerASN", "", message);
                 None
             }
             (Some(_), Some(dynamic)) => {
@@ -341,7 +341,7 @@ impl Reader<'_> {
                     DynamicASN::External => "external",
                 };
                 let message = "both peer ASN and dynamicASN specified; leave one of the two out";
-                self.wrong("dynamicASN", dynamic, message);
+                self.invalid("dynamicASN", dynamic, message);
                 None
             }
             (None, Some(DynamicASN::Internal)) => Some(RemoteAsn::Internal),
@@ -355,22 +355,22 @@ impl Reader<'_> {
         if spec.ebgp_multi_hop == Some(true) && spec.peer_asn == Some(spec.my_asn) && spec.my_asn != 0 {
             let message = "invalid ebgp-multihop parameter set for an ibgp peer; leave it out, sessions within an AS \
                            may cross routers anyway";
-            self.wrong("ebgpMultiHop", "true", message);
+            self.invalid("ebgpMultiHop", "true", message);
         }
     }
 
     fn endpoint(&mut self) -> Option<PeerEndpoint> {
         let spec = &self.resource.spec;
-        match (said(spec.peer_address.as_ref()), said(spec.interface.as_ref())) {
+        match (non_empty(spec.peer_address.as_ref()), non_empty(spec.interface.as_ref())) {
             (None, None) => {
                 let message = "peer has no Address or Interface specified; give one of the two, for example \
                                peerAddress: 192.0.2.1";
-                self.wrong("peerAddress", "", message);
+                self.invalid("peerAddress", "", message);
                 None
             }
             (Some(_), Some(interface)) => {
                 let message = "peer has both Address and Interface specified; leave one of the two out";
-                self.wrong("interface", interface, message);
+                self.invalid("interface", interface, message);
                 None
             }
             (Some(text), None) => {
@@ -380,7 +380,7 @@ impl Reader<'_> {
                         "invalid BGPPeer address {text:?}: write an address such as 192.0.2.1 or 2001:db8::1, without \
                          port and prefix length"
                     );
-                    self.wrong("peerAddress", text, message);
+                    self.invalid("peerAddress", text, message);
                 }
                 address
             }
@@ -391,28 +391,28 @@ impl Reader<'_> {
     fn port(&mut self) -> u16 {
         let port = self.resource.spec.peer_port;
         if !(1..=16_384).contains(&port) {
-            self.wrong("peerPort", &port.to_string(), "invalid peerPort: must be between 1 and 16384");
+            self.invalid("peerPort", &port.to_string(), "invalid peerPort: must be between 1 and 16384");
         }
         port
     }
 
     fn source_address(&mut self) -> Option<IpAddr> {
-        let text = said(self.resource.spec.source_address.as_ref())?;
+        let text = non_empty(self.resource.spec.source_address.as_ref())?;
         let address = parse_ip(text);
         if address.is_none() {
             let message = format!("invalid source IP {text:?}: write an address of the node, such as 192.0.2.10");
-            self.wrong("sourceAddress", text, message);
+            self.invalid("sourceAddress", text, message);
         }
         address
     }
 
-    /// RFC 6286 section 2.1: any identifier of four octets but zero.
+    /// Parses `routerID`: any four octets except zero (RFC 6286 section 2.1).
     fn router_id(&mut self) -> Option<Ipv4Addr> {
-        let text = said(self.resource.spec.router_id.as_ref())?;
+        let text = non_empty(self.resource.spec.router_id.as_ref())?;
         let id = text.parse().ok().filter(|id: &Ipv4Addr| !id.is_unspecified());
         if id.is_none() {
             let message = format!("invalid router ID {text:?}: write it like an IPv4 address, such as 192.0.2.10");
-            self.wrong("routerID", text, message);
+            self.invalid("routerID", text, message);
         }
         id
     }
@@ -424,7 +424,7 @@ impl Reader<'_> {
             Ok(timers) => timers,
             Err(problem) => {
                 let text = if problem.field == "holdTime" { hold } else { keepalive };
-                self.wrong(problem.field, text.unwrap_or_default(), problem.message);
+                self.invalid(problem.field, text.unwrap_or_default(), problem.message);
                 Timers::default()
             }
         }
@@ -435,7 +435,7 @@ impl Reader<'_> {
         match timers::connect_retry(text) {
             Ok(retry) => Some(retry),
             Err(message) => {
-                self.wrong("connectTime", text, message);
+                self.invalid("connectTime", text, message);
                 None
             }
         }
@@ -443,19 +443,19 @@ impl Reader<'_> {
 
     fn password(&mut self, secrets: &BTreeMap<String, SecretInfo>) -> Password {
         let spec = &self.resource.spec;
-        let inline = said(spec.password.as_ref());
-        let secret = spec.password_secret.as_ref().and_then(|reference| said(reference.name.as_ref()));
+        let inline = non_empty(spec.password.as_ref());
+        let secret = spec.password_secret.as_ref().and_then(|reference| non_empty(reference.name.as_ref()));
         let name = match (inline, secret) {
             (None, None) => return Password::None,
             (Some(text), None) => {
                 if let Some(message) = too_long(text) {
-                    self.wrong("password", "", message);
+                    self.invalid("password", "", message);
                 }
                 return Password::Inline(text.to_owned());
             }
             (Some(_), Some(name)) => {
                 let message = "both password and passwordSecret are set; leave one of the two out";
-                self.wrong("passwordSecret.name", name, message);
+                self.invalid("passwordSecret.name", name, message);
                 return Password::None;
             }
             (None, Some(name)) => name,
@@ -469,7 +469,7 @@ impl Reader<'_> {
     }
 
     fn bfd(&mut self, references: References<'_>) -> Bfd {
-        let Some(name) = said(self.resource.spec.bfd_profile.as_ref()) else { return Bfd::Off };
+        let Some(name) = non_empty(self.resource.spec.bfd_profile.as_ref()) else { return Bfd::Off };
         if let Some(profile) = references.bfd_profiles.get(name) {
             return Bfd::On(profile.clone());
         }

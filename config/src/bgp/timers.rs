@@ -30,7 +30,7 @@ pub(super) struct TimerProblem {
 }
 
 impl Timers {
-    /// Reads `holdTime` and `keepaliveTime`. A missing one follows from the other.
+    /// Parses `holdTime` and `keepaliveTime`. If one is missing, it is derived from the other.
     pub(super) fn parse(hold: Option<&str>, keepalive: Option<&str>) -> Result<Self, TimerProblem> {
         let hold_error = |text: &str, why: &str| TimerProblem {
             field: "holdTime",
@@ -42,7 +42,7 @@ impl Timers {
         };
         let read_hold = |text| duration::parse(text).map_err(|error| hold_error(text, &error.to_string()));
         let read_keepalive = |text| duration::parse(text).map_err(|error| keepalive_error(text, &error.to_string()));
-        let (wanted_hold, wanted_keepalive) = match (hold, keepalive) {
+        let (configured_hold, configured_keepalive) = match (hold, keepalive) {
             (None, None) => return Ok(Self::default()),
             (Some(hold), None) => {
                 let hold = read_hold(hold)?;
@@ -59,7 +59,7 @@ impl Timers {
             (Some(hold), Some(keepalive)) => (read_hold(hold)?, read_keepalive(keepalive)?),
         };
         let seconds = |duration: Duration| Duration::from_secs(duration.as_secs());
-        let hold_time = seconds(wanted_hold);
+        let hold_time = seconds(configured_hold);
         if !hold_time.is_zero() && hold_time < Duration::from_secs(3) {
             return Err(match (hold, keepalive) {
                 (None, Some(text)) => {
@@ -71,7 +71,7 @@ impl Timers {
         if hold_time > LONGEST_HOLD {
             return Err(hold_error(hold.unwrap_or_default(), "must be at most 65535s"));
         }
-        if wanted_keepalive > wanted_hold {
+        if configured_keepalive > configured_hold {
             let why = format!("must be lower than holdTime {:?}", hold.unwrap_or_default());
             return Err(keepalive_error(keepalive.unwrap_or_default(), &why));
         }
@@ -79,7 +79,7 @@ impl Timers {
             return Ok(Self { hold: hold_time, keepalive: Duration::ZERO });
         }
         // With a hold time there have to be keepalives, and RFC 4271 section 4.4 allows one a second at most.
-        let keepalive = match seconds(wanted_keepalive) {
+        let keepalive = match seconds(configured_keepalive) {
             Duration::ZERO => seconds(hold_time / 3),
             keepalive => keepalive,
         };
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_timer_that_is_not_said_follows_from_the_other() {
+    fn a_missing_timer_is_derived_from_the_other() {
         for (hold, keepalive, expected) in [
             (None, None, (90, 30)),
             (Some("90s"), None, (90, 30)),

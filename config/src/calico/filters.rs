@@ -14,7 +14,7 @@ use crate::bgp;
 use crate::problem::Problem;
 use crate::resource::Resource;
 
-/// A checked `BGPFilter`. Routes that no rule decides go on to the next one.
+/// A checked `BGPFilter`. Routes that match no rule go on to the next filter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CalicoFilter {
     /// Rules for routes from the peer.
@@ -63,7 +63,7 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: &str, message: &str) {
+    fn invalid(&mut self, field: &str, value: &str, message: &str) {
         let problem = self.resource.origin.problem(&format!("{}.{field}", self.field), value, message);
         self.problems.push(problem);
     }
@@ -73,13 +73,13 @@ impl Reader<'_> {
         match rule.source.as_deref().unwrap_or_default() {
             "" => {}
             "RemotePeers" => conditions.push(Condition::Learned),
-            other => self.wrong("source", other, "must be RemotePeers"),
+            other => self.invalid("source", other, "must be RemotePeers"),
         }
         match rule.peer_type.as_deref().unwrap_or_default() {
             "" => {}
             "eBGP" => conditions.push(Condition::External(true)),
             "iBGP" => conditions.push(Condition::External(false)),
-            other => self.wrong("peerType", other, "must be eBGP or iBGP"),
+            other => self.invalid("peerType", other, "must be eBGP or iBGP"),
         }
         if let Some(interface) = rule.interface.as_deref().filter(|interface| !interface.is_empty()) {
             conditions.push(Condition::Interface(InterfacePattern(interface.into())));
@@ -87,8 +87,8 @@ impl Reader<'_> {
         if let Some(communities) = &rule.communities {
             let all = communities.values.iter().filter_map(|text| self.community("communities.values", text));
             conditions.extend(all.map(|community| match community {
-                Either::Standard(community) => Condition::Community(community),
-                Either::Large(community) => Condition::LargeCommunity(community),
+                WireCommunity::Standard(community) => Condition::Community(community),
+                WireCommunity::Large(community) => Condition::LargeCommunity(community),
             }));
         }
         if let Some(asns) = &rule.as_path_prefix {
@@ -102,14 +102,14 @@ impl Reader<'_> {
             "Accept" => Action::Accept,
             "Reject" => Action::Reject,
             other => {
-                self.wrong("action", other, "must be Accept or Reject");
+                self.invalid("action", other, "must be Accept or Reject");
                 Action::Reject
             }
         };
         let operations: Vec<Operation> =
             rule.operations.iter().flatten().filter_map(|operation| self.operation(operation)).collect();
         if action == Action::Reject && !operations.is_empty() {
-            self.wrong("operations", "", "has no meaning with action Reject; leave it out");
+            self.invalid("operations", "", "has no meaning with action Reject; leave it out");
         }
         let reason = || format!("{} of BGPFilter {:?} rejects it", self.field, self.resource.name).into();
         Rule { conditions, operations, action, reason: (action == Action::Reject).then(reason) }
@@ -120,14 +120,14 @@ impl Reader<'_> {
         let operator = rule.match_operator.as_deref().filter(|operator| !operator.is_empty());
         let Some(cidr) = rule.cidr.as_deref().filter(|cidr| !cidr.is_empty()) else {
             if operator.is_some() || rule.prefix_length.is_some() {
-                self.wrong("cidr", "", "is missing; matchOperator and prefixLength refer to it");
+                self.invalid("cidr", "", "is missing; matchOperator and prefixLength refer to it");
             }
             return None;
         };
         let network = parse_net(cidr).filter(|network| Family::of(network) == self.family);
         let Some(network) = network.map(|network| network.trunc()) else {
             let example = if self.family == Family::Ipv4 { "10.0.0.0/8" } else { "fd00::/8" };
-            self.wrong("cidr", cidr, &format!("must be a prefix of this family, such as {example}"));
+            self.invalid("cidr", cidr, &format!("must be a prefix of this family, such as {example}"));
             return None;
         };
         let lengths = self.lengths(rule, &network);
@@ -146,7 +146,7 @@ impl Reader<'_> {
                 (range, operator == "Equal")
             }
             other => {
-                self.wrong("matchOperator", other.unwrap_or_default(), "must be Equal, NotEqual, In or NotIn");
+                self.invalid("matchOperator", other.unwrap_or_default(), "must be Equal, NotEqual, In or NotIn");
                 return None;
             }
         };
@@ -161,7 +161,7 @@ impl Reader<'_> {
             Some(Ok(length)) if length <= longest => Some(length),
             Some(_) => {
                 let message = format!("must be between 0 and {longest}");
-                self.wrong(&format!("prefixLength.{field}"), &value.unwrap_or_default().to_string(), &message);
+                self.invalid(&format!("prefixLength.{field}"), &value.unwrap_or_default().to_string(), &message);
                 None
             }
         };
@@ -171,16 +171,16 @@ impl Reader<'_> {
 
     fn preference(&mut self, field: &str, priority: i64) -> u32 {
         local_pref(valid_priority(priority).unwrap_or_else(|message| {
-            self.wrong(field, &priority.to_string(), &message);
+            self.invalid(field, &priority.to_string(), &message);
             DEFAULT_PRIORITY
         }))
     }
 
-    fn community(&mut self, field: &str, text: &str) -> Option<Either> {
+    fn community(&mut self, field: &str, text: &str) -> Option<WireCommunity> {
         match community(text) {
             Ok(community) => Some(community.into()),
             Err(message) => {
-                self.wrong(field, text, &message);
+                self.invalid(field, text, &message);
                 None
             }
         }
@@ -190,8 +190,8 @@ impl Reader<'_> {
         match operation {
             BGPFilterOperation { add_community: Some(add), prepend_as_path: None, set_priority: None } => {
                 Some(match self.community("operations.addCommunity.value", &add.value)? {
-                    Either::Standard(community) => Operation::AddCommunity(community),
-                    Either::Large(community) => Operation::AddLargeCommunity(community),
+                    WireCommunity::Standard(community) => Operation::AddCommunity(community),
+                    WireCommunity::Large(community) => Operation::AddLargeCommunity(community),
                 })
             }
             BGPFilterOperation { add_community: None, prepend_as_path: Some(prepend), set_priority: None } => {
@@ -201,20 +201,20 @@ impl Reader<'_> {
                 Some(Operation::SetLocalPref(self.preference("operations.setPriority.value", set.value)))
             }
             BGPFilterOperation { .. } => {
-                self.wrong("operations", "", "each must be one of addCommunity, prependASPath and setPriority");
+                self.invalid("operations", "", "each must be one of addCommunity, prependASPath and setPriority");
                 None
             }
         }
     }
 }
 
-/// A community as UPDATE messages have it.
-enum Either {
+/// A standard or large community in its wire format.
+enum WireCommunity {
     Standard(Community),
     Large(LargeCommunity),
 }
 
-impl From<bgp::Community> for Either {
+impl From<bgp::Community> for WireCommunity {
     fn from(community: bgp::Community) -> Self {
         match community {
             bgp::Community::Standard(high, low) => Self::Standard(Community::new(high, low)),
@@ -226,7 +226,7 @@ impl From<bgp::Community> for Either {
 /// The operation that adds a community.
 pub(super) fn add(community: bgp::Community) -> Operation {
     match community.into() {
-        Either::Standard(community) => Operation::AddCommunity(community),
-        Either::Large(community) => Operation::AddLargeCommunity(community),
+        WireCommunity::Standard(community) => Operation::AddCommunity(community),
+        WireCommunity::Large(community) => Operation::AddLargeCommunity(community),
     }
 }

@@ -1,6 +1,6 @@
-//! Calico's resources for BGP, checked: who peers with whom, what is advertised to whom, and which pools there are.
+//! Calico's BGP resources, checked: peerings, filters, advertised networks, and pools.
 //!
-//! They are in force only where `--compat calico` asks for them.
+//! These resources are in force only with `--compat calico`.
 
 mod filters;
 mod peers;
@@ -34,7 +34,7 @@ const DEFAULT_PRIORITY: u32 = 1024;
 /// Sum of a route's priority, which is its metric in the kernel, and its LOCAL_PREF.
 const HIGHEST_PRIORITY: u32 = 2_147_483_647;
 
-/// LOCAL_PREF of a route with this priority, and the priority of a route with this LOCAL_PREF: each is what the other leaves of 2147483647.
+/// Converts a route's priority to its LOCAL_PREF, and back: the two add up to 2147483647.
 pub const fn local_pref(priority: u32) -> u32 {
     HIGHEST_PRIORITY.saturating_sub(priority)
 }
@@ -68,8 +68,8 @@ pub struct Calico {
     pub ignored_interfaces: Vec<InterfacePattern>,
     /// The pools whose routes ferrolb installs.
     pub installs: InstalledPools,
-    /// What single nodes have of their own, by name.
-    nodes: BTreeMap<String, OwnConfiguration>,
+    /// Per-node overrides, by node name.
+    nodes: BTreeMap<String, NodeConfiguration>,
     /// Peers in order of name.
     pub peers: Vec<CalicoPeer>,
     /// Names of the peers that refer to a missing filter or Secret, and whether each asks for a password.
@@ -81,30 +81,30 @@ pub struct Calico {
 /// Networks of Service addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceNetworks {
-    /// Of cluster IPs.
+    /// Networks of cluster IPs.
     pub cluster: Vec<IpNet>,
-    /// Of external IPs.
+    /// Networks of external IPs.
     pub external: Vec<IpNet>,
-    /// Of load balancer addresses.
+    /// Networks of load balancer addresses.
     pub load_balancer: Vec<IpNet>,
     /// Whether networks of load balancer addresses are advertised as a whole, or each address on its own.
     pub aggregated: bool,
 }
 
-/// The pools whose routes ferrolb installs, and not Calico's agent: `programClusterRoutes`.
+/// The pools whose routes ferrolb installs instead of Calico's agent: `programClusterRoutes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstalledPools {
-    /// Those with IP-in-IP.
+    /// Pools with IP-in-IP.
     pub ipip: bool,
-    /// Those without encapsulation.
+    /// Pools without encapsulation.
     pub unencapsulated: bool,
 }
 
 /// The `BGPConfiguration` of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct OwnConfiguration {
+struct NodeConfiguration {
     port: Option<u16>,
-    /// Rules in place of those for all nodes.
+    /// Rules that replace the cluster-wide ones.
     communities: Option<Vec<Rule>>,
 }
 
@@ -113,23 +113,23 @@ struct OwnConfiguration {
 pub struct CalicoPool {
     /// The network.
     pub network: IpNet,
-    /// How packets to its Pods travel.
+    /// Encapsulation of packets to the pool's Pods.
     pub encapsulation: Encapsulation,
-    /// Whether its routes are advertised.
+    /// Whether the pool's routes are advertised.
     pub exported: bool,
 }
 
 /// The encapsulation of packets between nodes, for the Pods of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encapsulation {
-    /// As they are.
+    /// No encapsulation.
     None,
-    /// In IP-in-IP.
+    /// IP-in-IP.
     Ipip {
         /// Only between nodes on different subnets.
         cross_subnet: bool,
     },
-    /// In VXLAN, whose routes are always Calico's own.
+    /// VXLAN. Calico always installs these routes itself.
     Vxlan,
 }
 
@@ -167,7 +167,7 @@ impl Calico {
     }
 }
 
-/// Checks Calico's resources, beside the peers of MetalLB's; `None`: they are not in force.
+/// Checks Calico's resources, also against the MetalLB peers in `metallb`; `None`: they are not in force.
 pub(crate) fn parse(
     resources: &Resources,
     metallb: &BTreeMap<String, Arc<Peer>>,
@@ -223,7 +223,7 @@ pub(crate) fn parse(
         let Some(node) = resource.name.strip_prefix("node.") else { continue };
         let mut reader = Reader { problems, resource: Some(*resource) };
         let communities = resource.spec.prefix_advertisements.is_some();
-        let own = OwnConfiguration {
+        let own = NodeConfiguration {
             port: resource.spec.listen_port,
             communities: communities.then(|| reader.communities(&resource.spec, spec)),
         };
@@ -263,7 +263,7 @@ fn pools(resources: &[Resource<IPPoolSpec>], problems: &mut Vec<Problem>) -> Vec
             (Some(cross_subnet), None) => Encapsulation::Ipip { cross_subnet },
             (None, Some(_)) => Encapsulation::Vxlan,
             (Some(_), Some(_)) => {
-                problems.push(origin.problem("vxlanMode", "", "stands beside ipipMode; one of the two must be Never"));
+                problems.push(origin.problem("vxlanMode", "", "conflicts with ipipMode; one of the two must be Never"));
                 continue;
             }
         };
@@ -274,24 +274,24 @@ fn pools(resources: &[Resource<IPPoolSpec>], problems: &mut Vec<Problem>) -> Vec
 }
 
 /// The text, unless it is empty, which is the same as absent.
-fn said(text: Option<&String>) -> Option<&str> {
+fn non_empty(text: Option<&String>) -> Option<&str> {
     text.map(String::as_str).filter(|text| !text.is_empty())
 }
 
-/// The value that a text stands for; the default where there is none, and where it is `wrong`.
+/// Maps a text to one of the listed values. Returns the default if the text is absent, or unknown; `invalid` is called for an unknown one.
 fn choice<T: Copy>(
     text: Option<&String>,
     default: (&str, T),
     others: &[(&str, T)],
-    wrong: impl FnOnce(&str, String),
+    invalid: impl FnOnce(&str, String),
 ) -> T {
-    let Some(text) = said(text) else { return default.1 };
+    let Some(text) = non_empty(text) else { return default.1 };
     let all = || iter::once(&default).chain(others);
     if let Some((_, value)) = all().find(|(name, _)| *name == text) {
         return *value;
     }
     let names: Vec<&str> = all().map(|(name, _)| *name).collect();
-    wrong(text, format!("must be {}", names.join(" or ")));
+    invalid(text, format!("must be {}", names.join(" or ")));
     default.1
 }
 
@@ -304,13 +304,13 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: &(impl ToString + ?Sized), message: impl Into<String>) {
+    fn invalid(&mut self, field: &str, value: &(impl ToString + ?Sized), message: impl Into<String>) {
         let problem = self.resource.map(|resource| resource.origin.problem(field, value.to_string(), message));
         self.problems.extend(problem);
     }
 
     fn choice<T: Copy>(&mut self, field: &str, text: Option<&String>, default: (&str, T), others: &[(&str, T)]) -> T {
-        choice(text, default, others, |text, message| self.wrong(field, text, message))
+        choice(text, default, others, |text, message| self.invalid(field, text, message))
     }
 
     fn mesh(&mut self, spec: &BGPConfigurationSpec, resources: &Resources) -> SessionOptions {
@@ -333,7 +333,7 @@ impl Reader<'_> {
     fn priority(&mut self, field: &str, priority: Option<i64>) -> u32 {
         let Some(priority) = priority else { return DEFAULT_PRIORITY };
         valid_priority(priority).unwrap_or_else(|message| {
-            self.wrong(field, &priority, message);
+            self.invalid(field, &priority, message);
             DEFAULT_PRIORITY
         })
     }
@@ -341,12 +341,12 @@ impl Reader<'_> {
     fn network(&mut self, field: &str, text: &str) -> Option<IpNet> {
         let network = parse_net(text);
         if network.is_none() {
-            self.wrong(field, text, "must be a prefix such as 10.244.0.0/16");
+            self.invalid(field, text, "must be a prefix such as 10.244.0.0/16");
         }
         network.map(|network| network.trunc())
     }
 
-    /// Networks of Service addresses. Empty entries count for nothing.
+    /// Parses networks of Service addresses. Empty entries are ignored.
     fn networks(&mut self, field: &str, blocks: Option<&Vec<ServiceBlock>>) -> Vec<IpNet> {
         let texts = blocks.into_iter().flatten().filter_map(|block| block.cidr.as_deref());
         texts.filter(|text| !text.is_empty()).filter_map(|text| self.network(field, text)).collect()
@@ -379,7 +379,7 @@ impl Reader<'_> {
         match filters::community(value) {
             Ok(community) => Some(community),
             Err(error) => {
-                self.wrong(&format!("{field}.communities"), text, format!("{error}, or a name in communities"));
+                self.invalid(&format!("{field}.communities"), text, format!("{error}, or a name in communities"));
                 None
             }
         }

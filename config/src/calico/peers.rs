@@ -10,7 +10,7 @@ use ferrolb_bgp::rib::NextHopMode;
 
 use super::filters::CalicoFilter;
 use super::selector::CalicoSelector;
-use super::{choice, said};
+use super::{choice, non_empty};
 use crate::bgp::Password;
 use crate::duration;
 use crate::problem::Problem;
@@ -21,15 +21,15 @@ use crate::selectors::Labels;
 /// A checked `BGPPeer` of Calico.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CalicoPeer {
-    /// Its name.
+    /// `metadata.name`.
     pub name: String,
     /// The nodes that have the sessions.
     pub nodes: Nodes,
-    /// The other side.
+    /// The remote end of the sessions.
     pub remote: Remote,
     /// Whether nodes on the other side have the sessions without a `BGPPeer` of their own.
     pub reverse: bool,
-    /// Filters, asked in this order.
+    /// Filters, applied in this order.
     pub filters: Vec<Arc<CalicoFilter>>,
     /// Options of the sessions.
     pub options: SessionOptions,
@@ -40,7 +40,7 @@ pub struct CalicoPeer {
 pub struct SessionOptions {
     /// AS number of the node in the session; `None`: its own.
     pub local_asn: Option<u32>,
-    /// Whether the node connects from its BGP address, or as the routing table says.
+    /// Whether the node connects from its BGP address, instead of the source address that the kernel chooses.
     pub from_node_address: bool,
     /// Password of the session.
     pub password: Password,
@@ -63,15 +63,15 @@ pub struct SessionOptions {
 /// The nodes that have the sessions of a `BGPPeer`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Nodes {
-    /// All of them.
+    /// All nodes.
     All,
     /// The node of this name.
     Named(String),
-    /// Those with matching labels.
+    /// The nodes with matching labels.
     Selected(CalicoSelector),
 }
 
-/// The other side of a `BGPPeer`.
+/// The remote end of a `BGPPeer`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Remote {
     /// One address.
@@ -126,7 +126,7 @@ pub(super) struct References<'a> {
     pub(super) secrets: &'a CalicoSecrets,
 }
 
-/// Checks a `BGPPeer`; `None`: it is invalid, incomplete or of no use here.
+/// Checks a `BGPPeer`; `None`: it is invalid, incomplete or not supported.
 pub(super) fn parse(
     resource: &Resource<BGPPeerSpec>,
     references: References<'_>,
@@ -174,15 +174,15 @@ pub(super) fn seconds(
     origin: &Origin,
     field: &str,
     text: Option<&str>,
-    most: u64,
+    max: u64,
     problems: &mut Vec<Problem>,
 ) -> Option<Duration> {
     let text = text?;
-    // As Calico does, half a second and more count as one.
+    // Rounded to the nearest second, as in Calico.
     let rounded = |time: Duration| time.as_secs() + u64::from(time.subsec_millis() >= 500);
     let message = match duration::parse(text).map(rounded) {
-        Ok(seconds) if (1..=most).contains(&seconds) => return Some(Duration::from_secs(seconds)),
-        Ok(_) => format!("must be between 1s and {most}s"),
+        Ok(seconds) if (1..=max).contains(&seconds) => return Some(Duration::from_secs(seconds)),
+        Ok(_) => format!("must be between 1s and {max}s"),
         Err(error) => error.to_string(),
     };
     problems.push(origin.problem(field, text, message));
@@ -199,24 +199,24 @@ struct Reader<'a> {
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn wrong(&mut self, field: &str, value: &(impl ToString + ?Sized), message: impl Into<String>) {
+    fn invalid(&mut self, field: &str, value: &(impl ToString + ?Sized), message: impl Into<String>) {
         self.problems.push(self.resource.origin.problem(field, value.to_string(), message));
     }
 
     fn peer(mut self) -> Option<CalicoPeer> {
         let spec = &self.resource.spec;
-        if let Some(selector) = said(spec.local_workload_selector.as_ref()) {
+        if let Some(selector) = non_empty(spec.local_workload_selector.as_ref()) {
             let message = "ferrolb has no sessions with workloads; this object is passed over";
             let problem = self.resource.origin.problem("localWorkloadSelector", selector, message);
             self.problems.push(problem.without_effect());
             return None;
         }
-        let nodes = match (said(spec.node.as_ref()), said(spec.node_selector.as_ref())) {
+        let nodes = match (non_empty(spec.node.as_ref()), non_empty(spec.node_selector.as_ref())) {
             (None, None) => Nodes::All,
             (Some(node), None) => Nodes::Named(node.to_owned()),
             (None, Some(selector)) => Nodes::Selected(self.selector("nodeSelector", selector)?),
             (Some(node), Some(_)) => {
-                self.wrong("node", node, "stands beside nodeSelector; leave one of the two out");
+                self.invalid("node", node, "conflicts with nodeSelector; leave one of the two out");
                 return None;
             }
         };
@@ -232,35 +232,35 @@ impl Reader<'_> {
     }
 
     fn selector(&mut self, field: &str, text: &str) -> Option<CalicoSelector> {
-        CalicoSelector::parse(text).map_err(|error| self.wrong(field, text, error)).ok()
+        CalicoSelector::parse(text).map_err(|error| self.invalid(field, text, error)).ok()
     }
 
     fn choice<T: Copy>(&mut self, field: &str, text: Option<&String>, default: (&str, T), others: &[(&str, T)]) -> T {
-        choice(text, default, others, |text, message| self.wrong(field, text, message))
+        choice(text, default, others, |text, message| self.invalid(field, text, message))
     }
 
     fn remote(&mut self) -> Option<Remote> {
         let spec = &self.resource.spec;
-        // Calico's API takes 0 for an absent number.
+        // In Calico's API, 0 means absent.
         let asn = spec.as_number.filter(|asn| *asn != 0);
-        match (said(spec.peer_ip.as_ref()), said(spec.peer_selector.as_ref())) {
+        match (non_empty(spec.peer_ip.as_ref()), non_empty(spec.peer_selector.as_ref())) {
             (Some(text), None) => {
                 let whole = text.parse::<IpAddr>().map(|address| (address, None));
                 let parsed = whole.or_else(|_| text.parse::<SocketAddr>().map(|both| (both.ip(), Some(both.port()))));
                 let Ok((address, port)) = parsed else {
-                    self.wrong("peerIP", text, "must be an address, with a port if it is not 179: 192.0.2.1:1179");
+                    self.invalid("peerIP", text, "must be an address, with a port if it is not 179: 192.0.2.1:1179");
                     return None;
                 };
                 Some(Remote::Address { address, port, asn })
             }
             (None, Some(selector)) => {
                 if let Some(asn) = asn {
-                    self.wrong("asNumber", &asn, "stands beside peerSelector; nodes have their own AS numbers");
+                    self.invalid("asNumber", &asn, "conflicts with peerSelector; nodes have their own AS numbers");
                 }
                 Some(Remote::Selected(self.selector("peerSelector", selector)?))
             }
             (peer_ip, _) => {
-                self.wrong("peerIP", peer_ip.unwrap_or_default(), "either this or peerSelector is needed");
+                self.invalid("peerIP", peer_ip.unwrap_or_default(), "either this or peerSelector is needed");
                 None
             }
         }
@@ -286,28 +286,28 @@ impl Reader<'_> {
         let next_hop = self.choice("nextHopMode", spec.next_hop_mode.as_ref(), ("Auto", NextHopMode::Auto), &others);
         let keeps_external_next_hop = spec.keep_original_next_hop.unwrap_or_default();
         if keeps_external_next_hop && spec.next_hop_mode.is_some() {
-            self.wrong("keepOriginalNextHop", &true, "stands beside nextHopMode; leave it out");
+            self.invalid("keepOriginalNextHop", &true, "conflicts with nextHopMode; leave it out");
         }
         let ttl_security = spec.ttl_security.filter(|hops| *hops != 0).and_then(|hops| {
             let valid = u8::try_from(hops).ok();
             if valid.is_none() {
-                self.wrong("ttlSecurity", &hops, "must be between 0 and 255");
+                self.invalid("ttlSecurity", &hops, "must be between 0 and 255");
             }
             valid
         });
         let allowed = spec.num_allowed_local_as_numbers.unwrap_or_default();
         let allowed_local_asns = u8::try_from(allowed).unwrap_or_else(|_| {
-            self.wrong("numAllowedLocalASNumbers", &allowed, "must be between 0 and 255");
+            self.invalid("numAllowedLocalASNumbers", &allowed, "must be between 0 and 255");
             0
         });
-        let gateway = said(spec.reachable_by.as_ref()).and_then(|text| {
+        let gateway = non_empty(spec.reachable_by.as_ref()).and_then(|text| {
             let gateway = text.parse::<IpAddr>().ok();
             let fits = |gateway: &IpAddr| {
                 matches!(remote, Remote::Address { address, .. } if address.is_ipv4() == gateway.is_ipv4())
             };
             let gateway = gateway.filter(fits);
             if gateway.is_none() {
-                self.wrong("reachableBy", text, "must be an address of the family of peerIP");
+                self.invalid("reachableBy", text, "must be an address of the family of peerIP");
             }
             gateway
         });

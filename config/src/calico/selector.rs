@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::selectors::Labels;
 
-/// Length up to which a selector is read, as in Calico's schema.
-const LONGEST: usize = 1024;
-/// Parentheses and negations in each other.
-const DEEPEST: usize = 32;
+/// Maximum length of a selector, as in Calico's schema.
+const MAX_LENGTH: usize = 1024;
+/// Maximum nesting of parentheses and negations.
+const MAX_DEPTH: usize = 32;
 
 /// A checked selector.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub enum CalicoSelector {
     All,
     /// `has(KEY)`.
     Has(String),
-    /// A comparison of the value of a label. One that is missing has none of the values.
+    /// A comparison of the value of a label. A missing label does not match.
     Value(String, Test),
     /// `!`, `!=` and `not in`.
     Not(Box<Self>),
@@ -45,10 +45,10 @@ impl CalicoSelector {
     /// Reads a selector.
     ///
     /// # Errors
-    /// What is expected where the text cannot be understood.
+    /// A syntax error, as a message that names what was expected.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if text.len() > LONGEST {
-            return Err(format!("is longer than {LONGEST} octets"));
+        if text.len() > MAX_LENGTH {
+            return Err(format!("is longer than {MAX_LENGTH} octets"));
         }
         let mut parser = Parser { rest: text.trim_start(), depth: 0 };
         let selector = parser.any()?;
@@ -107,7 +107,7 @@ impl<'a> Parser<'a> {
         found
     }
 
-    fn need(&mut self, token: &str) -> Result<(), String> {
+    fn require(&mut self, token: &str) -> Result<(), String> {
         if self.take(token) { Ok(()) } else { Err(self.expected(token)) }
     }
 
@@ -131,14 +131,14 @@ impl<'a> Parser<'a> {
 
     fn term(&mut self) -> Result<CalicoSelector, String> {
         self.depth += 1;
-        if self.depth > DEEPEST {
-            return Err(format!("has more than {DEEPEST} parentheses and negations in each other"));
+        if self.depth > MAX_DEPTH {
+            return Err(format!("has more than {MAX_DEPTH} nested parentheses and negations"));
         }
         let term = if self.take("!") {
             CalicoSelector::Not(Box::new(self.term()?))
         } else if self.take("(") {
             let inner = self.any()?;
-            self.need(")")?;
+            self.require(")")?;
             inner
         } else {
             self.comparison()?
@@ -158,7 +158,7 @@ impl<'a> Parser<'a> {
                 "has" => CalicoSelector::Has(self.word().to_owned()),
                 other => return Err(format!("has no function {other:?}; there are has(LABEL), all() and global()")),
             };
-            self.need(")")?;
+            self.require(")")?;
             return Ok(selector);
         }
         let not = |selector| CalicoSelector::Not(Box::new(selector));
@@ -202,11 +202,11 @@ impl<'a> Parser<'a> {
     }
 
     fn set(&mut self) -> Result<BTreeSet<String>, String> {
-        self.need("{")?;
+        self.require("{")?;
         let mut values = BTreeSet::new();
         while !self.take("}") {
             if !values.is_empty() {
-                self.need(",")?;
+                self.require(",")?;
             }
             values.insert(self.text()?);
         }
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_selector_says_what_is_missing() {
+    fn a_syntax_error_names_what_is_expected() {
         for (selector, expected) in [
             ("", "a label"),
             ("rack", "expected =="),
@@ -305,7 +305,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_harms(text in "[a()!&|='{}, \u{e4}-]{0,40}") {
+        fn arbitrary_text_never_panics(text in "[a()!&|='{}, \u{e4}-]{0,40}") {
             drop(CalicoSelector::parse(&text));
         }
     }

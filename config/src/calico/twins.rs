@@ -1,5 +1,5 @@
-//! A router that both a `BGPPeer` of MetalLB and one of Calico name. It has one session, which carries the routes of both, so that what they say
-//! about it has to agree.
+//! Routers that both a MetalLB `BGPPeer` and a Calico `BGPPeer` name. Such a router has one session for the routes of both, so
+//! the two objects have to agree.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn is_same(peer: &Peer, remote: &Remote) -> bool {
     peer.endpoint == PeerEndpoint::Address(*address) && peer.port == port.unwrap_or(DEFAULT_PORT) && peer.vrf.is_none()
 }
 
-/// Finds contradictions about a router on a node that has the session by both.
+/// Reports conflicting settings of a router that a node peers with through both objects.
 pub(super) fn check(
     calico: &Calico,
     peers: &BTreeMap<String, Arc<Peer>>,

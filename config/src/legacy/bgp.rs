@@ -37,7 +37,7 @@ const BFD_KEYS: [&str; 8] = [
     "passive-mode",
     "minimum-ttl",
 ];
-/// Default of legacy configuration. That of resources may change, this one must not.
+/// Default hold time of legacy configuration. The default of custom resources may change; this one must not.
 const HOLD_TIME: &str = "90s";
 
 impl Reader {

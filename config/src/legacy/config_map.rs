@@ -1,4 +1,4 @@
-//! Configuration in a ConfigMap: that of the chart, and that of MetalLB before 0.13.
+//! Configuration in a ConfigMap: the chart's, or that of MetalLB before 0.13.
 
 use ferrolb_text::yaml;
 use serde_json::Value;
@@ -10,22 +10,22 @@ use crate::problem::{ObjectRef, Problem};
 use crate::resources::Resources;
 use crate::route_distribution_spec::KEY;
 
-/// The `data` of a ConfigMap, as far as it is configuration.
+/// The keys of a ConfigMap's `data` that hold configuration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ConfigMapData<'t> {
     /// Key `config`: legacy configuration, as YAML.
     pub config: Option<&'t str>,
     /// Key `values`: lists of resources as in Helm values, as YAML.
     pub values: Option<&'t str>,
-    /// Key `routeDistribution`: that of the Helm values, as YAML.
+    /// Key `routeDistribution`: the Helm value of the same name, as YAML.
     pub route_distribution: Option<&'t str>,
 }
 
 // === impl ConfigMapData ===
 
 impl<'t> ConfigMapData<'t> {
-    /// The configuration in the ConfigMap `name`; `data` returns the text under a key. A ConfigMap of another name than
-    /// [`CONFIG_MAP`] counts where MetalLB's `address-pools` are in it.
+    /// The configuration in the ConfigMap `name`; `data` returns the text under a key. A ConfigMap with another name than
+    /// [`CONFIG_MAP`] is read only if it contains MetalLB's `address-pools`.
     pub fn of(name: &str, data: impl Fn(&str) -> Option<&'t str>) -> Self {
         let config = data("config").filter(|text| name == CONFIG_MAP || begins_a_line(text, "address-pools"));
         let own = |key| data(key).filter(|_| name == CONFIG_MAP);
@@ -37,7 +37,8 @@ impl<'t> ConfigMapData<'t> {
         self.config.is_none() && self.values.is_none() && self.route_distribution.is_none()
     }
 
-    /// Whether a line begins with a key that only configuration has. Other products have a ConfigMap `config` too.
+    /// Whether the data is certainly ferrolb's: a line begins with a key that only its configuration has. Other products have a
+    /// ConfigMap `config` too.
     pub fn is_certain(&self) -> bool {
         self.config.is_some_and(|text| CONFIG_KEYS.iter().any(|key| begins_a_line(text, key)))
             || self.values.is_some_and(|text| Kind::in_values().any(|(key, _)| begins_a_line(text, key)))
@@ -47,7 +48,7 @@ impl<'t> ConfigMapData<'t> {
     /// The resources of all keys; `object` is the ConfigMap, for problems.
     ///
     /// # Errors
-    /// Texts that are no YAML, unknown keys and values of a wrong type.
+    /// Invalid YAML, unknown keys and values of a wrong type.
     pub fn read(&self, object: &ObjectRef) -> Result<Resources, Vec<Problem>> {
         let mut reader = Reader::new(object.clone());
         let texts = [

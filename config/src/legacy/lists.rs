@@ -1,6 +1,6 @@
 //! Lists of Helm values whose entries are resources: `ipAddressPools`, `bgpPeers`, ...
 //!
-//! An entry has a name, labels where wanted, and beside them the fields of the resource's `spec`.
+//! An entry has a name, optional labels, and the fields of the resource's `spec`.
 
 use serde_json::{Value, json};
 

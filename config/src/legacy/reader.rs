@@ -45,7 +45,7 @@ impl Reader {
 
     pub(crate) fn finish(self) -> Result<Resources, Vec<Problem>> {
         let Self { problems, mut resources, .. } = self;
-        // What hinders speakers only is carried along: addresses can be assigned all the same.
+        // Problems that affect only speakers travel with the resources: addresses can still be assigned.
         let (announcement, forbidding): (Vec<_>, Vec<_>) =
             problems.into_iter().partition(|problem| problem.scope == Scope::Announcement);
         if forbidding.is_empty() {
@@ -66,7 +66,7 @@ impl Reader {
         self.problems.push(problem);
     }
 
-    /// The mapping at `path`, its unknown keys reported.
+    /// The mapping at `path`. Reports its unknown keys.
     pub(crate) fn part<'v>(&mut self, path: &'v str, value: &'v Value, known: &[&str]) -> Option<Part<'v>> {
         let Value::Object(map) = value else {
             self.refuse(path, value, format!("must be a mapping with the keys: {}", known.join(", ")));
@@ -79,7 +79,7 @@ impl Reader {
         Some(Part { path, map })
     }
 
-    /// The list under a key with the path of each entry; `example` is what would be right.
+    /// The list under a key with the path of each entry; `example` is a valid value, for messages.
     pub(crate) fn list<'v>(&mut self, part: Part<'v>, key: &str, example: &str) -> Vec<(String, &'v Value)> {
         let field = part.field(key);
         match part.get(key) {
@@ -128,7 +128,7 @@ impl Reader {
         flag
     }
 
-    /// The whole number under a key, as far as `T` holds it.
+    /// The integer under a key, from 0 to `highest`.
     pub(crate) fn number<T: TryFrom<i64>>(&mut self, part: Part<'_>, key: &str, highest: i64) -> Option<T> {
         let value = part.get(key)?;
         let number = value.as_i64().filter(|number| (0..=highest).contains(number));
@@ -149,7 +149,7 @@ impl Reader {
         Resource { origin, name, labels: Labels::new(), spec }
     }
 
-    /// A resource made of a part that has none.
+    /// A resource made of a part without a name. The name is generated.
     pub(crate) fn generated<S>(&self, path: &str, kind: Kind, spec: S) -> Resource<S> {
         let origin = Origin::generated(self.object.clone(), path);
         Resource { origin, name: generated_name(kind, 1), labels: Labels::new(), spec }
@@ -165,7 +165,7 @@ impl Reader {
         }
     }
 
-    /// The name of a part as written and as a resource has it.
+    /// The name of a part, as written and as a valid resource name.
     pub(crate) fn name<'v>(&mut self, part: Part<'v>, what: &str) -> Option<(&'v str, String)> {
         let legacy = part.map.get("name").unwrap_or(&Value::Null);
         let named = legacy.as_str().map(|written| (written, super::resource_name(written)));

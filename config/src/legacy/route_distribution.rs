@@ -45,12 +45,12 @@ impl Reader {
             port: port.unwrap_or(DEFAULT_PORT),
             password_secret,
         };
-        // By another product's resources, its own say the rest; the speaker has a flag for that.
+        // With `compat`, the other product's resources hold the remaining settings; a flag of the speaker enables them.
         let compat = self.text(part, "compat", "calico").unwrap_or_default();
         if !["", "calico"].contains(&&*compat) {
             self.refuse(&part.field("compat"), &Value::from(&*compat), "must be calico, or empty");
         }
-        // For the speaker's flags, and for the chart.
+        // Only validated here: the chart uses these keys, for the speaker's flags and for itself.
         self.flag(part, "labelledNodesOnly");
         self.flag(part, "removeOnUninstall");
         if enabled && compat.is_empty() {

@@ -12,7 +12,7 @@ pub(crate) fn documents(yaml: &str) -> Vec<Value> {
     documents.filter(|document| !document.is_null()).collect()
 }
 
-/// Every object read, and what is wrong with those that cannot be; a Node gives its labels.
+/// The resources of all objects, with the problems of unreadable ones; a Node contributes its labels.
 pub(crate) fn try_resources(yaml: &str) -> Resources {
     let mut all = Resources::default();
     for mut document in documents(yaml) {
@@ -33,7 +33,7 @@ pub(crate) fn try_resources(yaml: &str) -> Resources {
     all
 }
 
-/// The same where everything can be read.
+/// The resources of objects that are all readable.
 pub(crate) fn resources(yaml: &str) -> Resources {
     let all = try_resources(yaml);
     assert_eq!(all.problems, [], "{yaml}");
@@ -71,20 +71,20 @@ pub(crate) fn sentences(problems: &[Problem]) -> Vec<String> {
     problems.iter().map(ToString::to_string).collect()
 }
 
-/// What a case expects.
+/// The expected result of a case.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Verdict {
-    /// Nothing is to be said.
+    /// Accepted without any problem.
     Accepted,
     /// Refused with a problem in this field whose message has this text in it.
     Invalid(&'static str, &'static str),
-    /// The same, but as a reference to what may still come.
+    /// A missing reference in this field, whose message contains this text.
     Missing(&'static str, &'static str),
     /// In force, with the remark that this field does nothing.
     Idle(&'static str, &'static str),
 }
 
-/// Checks one case; everything in it is the speakers' matter.
+/// Checks one case, whose problems must affect only speakers.
 pub(crate) fn check(yaml: &str, verdict: Verdict) {
     let parsed = parsed(yaml);
     let all = sentences(&parsed.problems);

@@ -18,7 +18,7 @@ pub struct CalicoNode {
     pub ipv4: Option<IpNet>,
     /// IPv6 address with the length of its subnet.
     pub ipv6: Option<IpNet>,
-    /// AS number; `None`: that of all nodes.
+    /// AS number; `None`: the cluster-wide default.
     pub asn: Option<u32>,
     /// Cluster ID (RFC 4456), which makes the node a route reflector.
     pub cluster_id: Option<Ipv4Addr>,
@@ -33,9 +33,9 @@ pub struct StatusRequest {
     pub name: String,
     /// The node.
     pub node: String,
-    /// The parts to answer: `Agent`, `BGP`, `Routes`.
+    /// The requested parts of the status: `Agent`, `BGP`, `Routes`.
     pub classes: Vec<String>,
-    /// Interval of the answers; `None`: there are none.
+    /// Interval of status updates; `None`: no updates.
     pub period: Option<Duration>,
 }
 
@@ -54,23 +54,23 @@ pub struct Block {
     pub node: String,
     /// The block.
     pub network: IpNet,
-    /// Whether the node keeps it: it is not about to be given back.
+    /// Whether the affinity is confirmed, as opposed to pending deletion.
     pub kept: bool,
 }
 
 impl Block {
-    /// The block of a `BlockAffinity`; `None`: no node has it yet, or any more.
+    /// The block of a `BlockAffinity`; `None`: the block is not assigned to a node.
     pub(crate) fn of(affinity: &BlockAffinitySpec) -> Option<Self> {
         let is_of_a_node = affinity.type_.as_deref().is_none_or(|of| of.is_empty() || of == "host");
-        let is_given = is_of_a_node && affinity.state != "pending" && !affinity.deleted;
-        let network = affinity.cidr.parse::<IpNet>().ok().filter(|_| is_given)?.trunc();
+        let is_assigned = is_of_a_node && affinity.state != "pending" && !affinity.deleted;
+        let network = affinity.cidr.parse::<IpNet>().ok().filter(|_| is_assigned)?.trunc();
         let kept = ["", "confirmed"].contains(&&*affinity.state);
         Some(Self { node: affinity.node.clone(), network, kept })
     }
 }
 
 impl CalicoNode {
-    /// The properties in a node's annotations; `None`: there are none. One that is malformed counts as absent, as for Calico.
+    /// The properties in a node's annotations; `None`: there are none. A malformed annotation counts as absent, as in Calico.
     pub(crate) fn of(node: &core::Node) -> Option<Box<Self>> {
         let annotations = node.metadata.annotations.as_ref()?;
         let text = |name: &str| annotations.get(&format!("projectcalico.org/{name}")).map(String::as_str);

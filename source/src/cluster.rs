@@ -18,7 +18,7 @@ pub type ByKey<T> = CopyOnWrite<BTreeMap<ObjectKey, Arc<T>>>;
 /// Services, endpoints, nodes and configuration at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cluster {
-    /// Whether nothing has been read yet, so that nothing here counts.
+    /// Whether the first read is still in progress; the other fields are meaningless until it ends.
     pub reading: bool,
     /// Services of every type, with the fields that the component uses.
     pub services: ByKey<Service>,
@@ -34,7 +34,7 @@ pub struct Cluster {
     pub blocks: Vec<Block>,
     /// Requests for the status of nodes, in order; read only where Calico's resources are in force.
     pub status_requests: Vec<StatusRequest>,
-    /// Counters of pools as they are written.
+    /// Counters of pools, from their statuses.
     pub pool_statuses: BTreeMap<ObjectKey, IPAddressPoolStatus>,
     /// Namespace of the configuration.
     pub namespace: String,
@@ -45,19 +45,19 @@ pub struct Cluster {
     pub problems: Vec<Problem>,
     /// Objects that ferrolb does not use.
     pub skipped: Vec<SkippedObject>,
-    /// Whether configuration for BGP was not read yet, which is left out until then.
+    /// Whether BGP configuration is missing from this state because it has not been read completely yet.
     pub awaits_bgp: bool,
     /// UIDs of the configuration objects; empty without an API server.
     pub uids: BTreeMap<ObjectRef, String>,
-    /// Whether a Service that is missing here is deleted for certain, whatever else could not be read.
+    /// Whether a Service that is missing here is certainly deleted, even if other objects could not be read.
     pub authoritative: bool,
     /// Number of the last [refresh](crate::Refresh::request) that this state is at least as recent as.
     pub refreshed: u64,
 }
 
 impl Cluster {
-    /// Whether all objects could be read that the controller uses. If not, the configuration in force stays and nothing is
-    /// cleaned up, for the unreadable object may be what an address depends on.
+    /// Whether all objects that the controller uses could be read. If not, the configuration in force stays and nothing is
+    /// cleaned up, because an address may depend on the unreadable object.
     pub fn is_complete_for_allocation(&self) -> bool {
         !self.reading && self.problems.iter().all(|problem| problem.scope == Scope::Announcement)
     }

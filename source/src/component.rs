@@ -12,7 +12,7 @@ pub enum Component {
     Controller,
     /// Announces addresses: reads Services, EndpointSlices, Nodes and the configuration.
     Speaker,
-    /// Distributes the routes of Calico's resources as well: reads these, too.
+    /// A speaker that also distributes pod routes, and so reads Calico's resources too.
     CalicoSpeaker,
     /// Shows pools: reads Services and pools.
     Cli,
@@ -32,7 +32,7 @@ impl Component {
         Kind::ALL.iter().copied().filter(is_used).collect()
     }
 
-    /// Whether the component reads objects of the kind where it finds them. Calico's are another product's business, unless it is told.
+    /// Whether the component reads objects of the kind. Only [`CalicoSpeaker`](Self::CalicoSpeaker) reads Calico's kinds.
     pub(crate) fn understands(self, kind: Kind) -> bool {
         self == Self::CalicoSpeaker || !kind.is_calico()
     }
@@ -43,7 +43,7 @@ impl Component {
         *awaited && (*read_for != Some(Scope::Announcement) || self.runs_on_every_node())
     }
 
-    /// Whether there are as many of the component as nodes, so that their requests have to be cheap.
+    /// Whether the component runs on every node, so that its requests have to be cheap.
     pub(crate) fn runs_on_every_node(self) -> bool {
         matches!(self, Self::Speaker | Self::CalicoSpeaker)
     }
@@ -53,7 +53,7 @@ impl Component {
         !self.runs_on_every_node()
     }
 
-    /// The Service without the fields that the component does not use: a change of them is none for it.
+    /// Strips the fields that the component does not use from a Service, so that changes of them cause no update.
     pub(crate) fn uses(self, service: Service) -> Service {
         if self != Self::Speaker {
             return service;

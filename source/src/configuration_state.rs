@@ -18,15 +18,16 @@ const LONGEST_MESSAGE: usize = 32_768;
 pub struct ConfigurationState {
     /// Node of the speaker; `None`: the controller.
     pub node: Option<String>,
-    /// Problems that make it invalid: it is refused, or in force without what an object is missing for. Empty: it is valid.
+    /// Problems that make the configuration invalid: it is refused, or in force without the parts that refer to missing objects.
+    /// Empty: it is valid.
     pub errors: Vec<Problem>,
     /// Other problems.
     pub remarks: Vec<Problem>,
-    /// Kernel settings of the node that should be different, in order; `None`: they are not checked.
+    /// Misconfigured kernel settings of the node, sorted; `None`: they are not checked.
     pub kernel: Option<Vec<KernelSetting>>,
 }
 
-/// A setting of a node's kernel that should be different. It hinders some clients, not the configuration.
+/// A misconfigured kernel setting of a node. It affects some clients, and does not invalidate the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KernelSetting {
     /// Interface.
@@ -71,7 +72,7 @@ impl ConfigurationState {
         }
     }
 
-    /// The status. Conditions that are as in `before` keep their time of transition.
+    /// The status. Conditions that are unchanged from `before` keep their `lastTransitionTime`.
     pub(crate) fn status(&self, condition: &str, before: &Value, now: Timestamp) -> Value {
         let (status, reason, message) = if self.errors.is_empty() {
             ("True", "Reconciled", lines("", &self.remarks))
@@ -101,8 +102,8 @@ impl ConfigurationState {
         state
     }
 
-    /// MetalLB's text where nothing is refused and objects are missing. As there, it is about the first of them, peers before
-    /// advertisements; the condition names all.
+    /// MetalLB's `errorSummary` for a configuration whose only errors are missing objects. As in MetalLB, it names the first one,
+    /// peers before advertisements; the condition names all.
     fn error_summary(&self) -> Option<String> {
         if self.errors.iter().any(|problem| problem.class == Class::Invalid) {
             return None;
@@ -113,8 +114,8 @@ impl ConfigurationState {
     }
 }
 
-/// The condition of kernel settings. Its reason names them; it is never `ConfigurationError`, by which readers of MetalLB's
-/// states know that a configuration is not in force.
+/// The condition for kernel settings. Its reason lists their kinds, and is never `ConfigurationError`, which readers of MetalLB's
+/// states take to mean that a configuration is not in force.
 fn kernel(settings: &[KernelSetting]) -> (&'static str, &'static str, String, String) {
     if settings.is_empty() {
         return (labels::CONDITION_KERNEL, "True", "AsNeeded".to_owned(), String::new());
@@ -123,7 +124,7 @@ fn kernel(settings: &[KernelSetting]) -> (&'static str, &'static str, String, St
     (labels::CONDITION_KERNEL, "False", kinds.into_iter().collect::<Vec<_>>().join(","), lines("", settings))
 }
 
-/// A message with a line for each item; the last line counts those that find no room.
+/// A message with a line for each item; the last line counts the items that do not fit.
 fn lines(beginning: &str, items: &[impl fmt::Display]) -> String {
     let rest = |count: usize| format!("\nand {count} more");
     let room = LONGEST_MESSAGE - rest(usize::MAX).len();
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_looks_there_is_no_condition_and_a_message_fits_the_schema() {
+    fn unchecked_kernel_settings_have_no_condition_and_a_message_fits_the_schema() {
         let status = state(None).status(labels::CONDITION_POOLS, &Value::Null, Timestamp::UNIX_EPOCH);
         assert_eq!(status["conditions"].as_array().unwrap().len(), 1);
         let many = (0..2000).map(|number| setting(&format!("eth{number}"), "ProxyArp")).collect();

@@ -1,4 +1,4 @@
-//! Events and errors of writing.
+//! Kubernetes events, and errors of writing statuses and events.
 
 use std::time::Duration;
 
@@ -34,17 +34,17 @@ pub enum EventType {
 /// Class of a [`WriteError`]: whether to try again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteErrorClass {
-    /// The object has changed. Its new version is on its way, and decides anew.
+    /// The object has changed. It is reconciled again when its new version arrives.
     Conflict,
     /// The object is deleted.
     Gone,
-    /// The API server has a reason to refuse it. Trying again helps when something else has changed.
+    /// The API server refused the write. A retry helps only after something else has changed.
     Refused,
-    /// Any other failure, to be tried again.
+    /// Any other failure; worth a retry.
     Failed,
 }
 
-/// A status or event that could not be written. The one before is unchanged.
+/// Error of writing a status or an event. The previous status is unchanged.
 #[derive(Debug, Error)]
 #[error("cannot write {what}")]
 pub struct WriteError {

@@ -1,4 +1,4 @@
-//! IP families, and those that a Service wants.
+//! IP families, and the list of families of a Service.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -8,7 +8,7 @@ use crate::object::Endpoint;
 /// Number of interned strings below which unused ones are not removed.
 const MIN_SWEEP: usize = 1000;
 
-/// Set of shared strings. Those that no object uses any more are removed whenever the set has doubled.
+/// Set of shared strings. Unused strings are removed whenever the set has doubled.
 #[derive(Debug, Default)]
 pub(crate) struct Interner {
     strings: HashSet<Arc<str>>,

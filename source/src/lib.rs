@@ -10,10 +10,10 @@
 //! | [`Cluster`] | Services, endpoints, nodes and configuration at one moment | |
 //! | [`Service`], [`Endpoint`], [`Node`] | the parts of these objects that ferrolb uses | `v1`, `discovery.k8s.io/v1` |
 //! | [`NodeNetwork`] | the networks that a node is in, which speakers report to the controller | |
-//! | [`Component`] | controller, speaker or command line: who reads, and which part | |
+//! | [`Component`] | controller, speaker or command line: the reader, and the kinds that it reads | |
 //! | [`Writer`], [`Event`], [`ConfigurationState`] | status of Services and pools, events, whether a configuration is in force | Kubernetes, MetalLB |
-//! | reflector, transform, store, publisher | the way of an object from a watch to a state (`kubernetes`) | client-go |
-//! | manifest, files | the same from a directory (`directory`) | |
+//! | reflector, transform, store, publisher | the path of an object from a watch to a state (`kubernetes`) | client-go |
+//! | manifest, files | the path of an object from a file to a state (`directory`) | |
 
 mod calico;
 mod cluster;

@@ -16,7 +16,7 @@ pub struct NodeNetwork {
 }
 
 impl From<&NodeNetworkSpec> for NodeNetwork {
-    /// What is no address is left out.
+    /// Skips entries that are not valid addresses.
     fn from(spec: &NodeNetworkSpec) -> Self {
         Self {
             addresses: spec.addresses.iter().filter_map(|text| text.parse().ok()).collect(),

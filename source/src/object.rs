@@ -22,7 +22,7 @@ use crate::calico::CalicoNode;
 use crate::families::{Families, Family, FamilyPolicy};
 use crate::hash::fnv1a;
 
-/// Addresses of a Service, as a rule one.
+/// Addresses of a Service, usually one.
 pub type Addresses = SmallVec<[IpAddr; 1]>;
 
 /// Namespace and name of a namespaced object; prints as `namespace/name`. Copies share the text.
@@ -40,8 +40,8 @@ impl ObjectKey {
         Self { namespace: namespace.into(), name: name.into() }
     }
 
-    /// The same key, which shares the text of the namespace with `other` if it is the same.
-    pub(crate) fn beside(mut self, other: Option<&Self>) -> Self {
+    /// Returns the key with its namespace string shared with `other`, if the two namespaces are equal.
+    pub(crate) fn sharing_namespace(mut self, other: Option<&Self>) -> Self {
         if let Some(other) = other.filter(|other| other.namespace == self.namespace) {
             self.namespace = Arc::clone(&other.namespace);
         }
@@ -167,7 +167,7 @@ pub struct Version {
 pub struct Service {
     /// UID and version.
     pub version: Version,
-    /// Age: the older Service has the better right to an address.
+    /// Age: the older Service wins a conflict over an address.
     pub age: Age,
     /// `metadata.labels`.
     pub labels: Labels,
@@ -291,7 +291,7 @@ pub fn ingress(status: &core::ServiceStatus) -> Addresses {
     entries(status).iter().filter_map(|ingress| parse_ip(ingress.ip.as_ref()?)).collect()
 }
 
-/// Whether an entry is no plain address. The API server itself adds the mode `VIP` to every address.
+/// Whether any ingress entry is more than a plain address. The API server itself adds the mode `VIP` to every address.
 fn has_more(status: &core::ServiceStatus) -> bool {
     entries(status).iter().any(|entry| {
         entry.ip.as_deref().and_then(parse_ip).is_none()
@@ -334,7 +334,7 @@ pub struct Endpoint {
     pub terminating: bool,
     /// Family of the addresses; `None`: they are names.
     pub family: Option<Family>,
-    /// Hash of the first address, by which an endpoint in several slices is recognised; 0: it is in one.
+    /// Hash of the first address, which identifies an endpoint across slices; 0: the endpoint is never deduplicated.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub hash: u64,
 }
@@ -344,9 +344,9 @@ fn is_zero(hash: &u64) -> bool {
     *hash == 0
 }
 
-/// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an endpoint
-/// stands in several; it counts once, and as ready if it is ready in one.
-pub(crate) fn unite(endpoints: &mut Vec<Endpoint>, more: &[Endpoint]) {
+/// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an
+/// endpoint appears in several; it counts once, and as ready if it is ready in any.
+pub(crate) fn merge_endpoints(endpoints: &mut Vec<Endpoint>, more: &[Endpoint]) {
     endpoints.extend_from_slice(more);
     endpoints.sort_by_key(|endpoint| (endpoint.hash, !endpoint.usable, endpoint.terminating));
     endpoints.dedup_by(|next, first| next.hash == first.hash && first.hash != 0);
@@ -371,7 +371,7 @@ pub fn project_endpoints(slice: &EndpointSlice) -> Option<(ObjectKey, Vec<Endpoi
     Some((ObjectKey::new(namespace, service.as_str()), endpoints.collect()))
 }
 
-/// Keys and effects of the taints of a node that goes or has gone. Others say which pods may run there, for as long as the node lives.
+/// Keys and effects of the taints that mark a departing or departed node. Other taints only control which pods may run there.
 const DRAIN_TAINTS: [(&str, &str); 4] = [
     ("node.kubernetes.io/not-ready", "NoExecute"),
     ("node.kubernetes.io/unreachable", "NoExecute"),
@@ -388,16 +388,16 @@ pub struct Node {
     pub labels: Labels,
     /// `status.addresses` of type `InternalIP`, in order.
     pub internal_ips: Vec<IpAddr>,
-    /// `status.addresses` of other types, such as `ExternalIP`, in order. A host name is none.
+    /// `status.addresses` of other types, such as `ExternalIP`, in order. Host names are skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_ips: Vec<IpAddr>,
     /// `spec.podCIDRs`, or `spec.podCIDR` where there is only that.
     pub pod_cidrs: Vec<IpNet>,
     /// Whether the condition `NetworkUnavailable` is true.
     pub network_unavailable: bool,
-    /// Whether the node is draining: cordoned (`spec.unschedulable`), or with a taint of a node that goes.
+    /// Whether the node is draining: cordoned (`spec.unschedulable`), or tainted as a departing node.
     pub drained: bool,
-    /// What Calico says about the node's BGP.
+    /// The node's BGP properties from Calico's annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calico: Option<Box<CalicoNode>>,
 }
@@ -484,7 +484,7 @@ mod tests {
             project_endpoints(&serde_yaml::from_str(&text).unwrap()).unwrap().1
         };
         let mut all = read("{addresses: [10.0.0.1], conditions: {ready: false}}, {addresses: [10.0.0.2]}");
-        unite(&mut all, &read("{addresses: [10.0.0.1]}, {addresses: [10.0.0.3]}"));
+        merge_endpoints(&mut all, &read("{addresses: [10.0.0.1]}, {addresses: [10.0.0.3]}"));
         assert_eq!(all.iter().map(|endpoint| endpoint.usable).collect::<Vec<_>>(), [true; 3]);
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Handle that has a source list all objects anew, for callers that need a state which is not old.
+/// Handle that makes a source list all objects again, for callers that need an up-to-date state.
 #[derive(Debug, Clone, Default)]
 pub struct Refresh(Option<Arc<watch::Sender<u64>>>);
 
@@ -13,9 +13,10 @@ impl Refresh {
         Self(Some(Arc::new(sender)))
     }
 
-    /// Requests it. States read after this call have at least the returned number as [`Cluster::refreshed`](crate::Cluster::refreshed).
+    /// Requests a new list. States read after this call have at least the returned number as
+    /// [`Cluster::refreshed`](crate::Cluster::refreshed).
     pub fn request(&self) -> u64 {
-        // A directory is always read as it is.
+        // The state of a directory is always current.
         let Some(sender) = &self.0 else { return 0 };
         let mut number = 0;
         sender.send_modify(|current| {

@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::refresh::Refresh;
 use crate::writer::Writer;
 
-/// An open source.
+/// An open API server or directory: its states, and its writer.
 #[derive(Debug, Clone)]
 pub struct Source {
     /// The latest state.
@@ -19,7 +19,7 @@ pub struct Source {
     /// Requests for a new list of all objects.
     pub refresh: Refresh,
     pub(crate) failures: Arc<AtomicU64>,
-    /// `None`: of a directory, or of a component that does not need it.
+    /// The cluster's identity; `None`: the source is a directory, or the component does not need it.
     pub(crate) cluster_id: Option<watch::Receiver<Option<String>>>,
 }
 

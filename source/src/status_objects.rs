@@ -19,7 +19,7 @@ pub(crate) const LONGEST_LABEL: usize = 63;
 pub enum Protocol {
     /// ARP and NDP: one node announces a Service.
     Layer2,
-    /// BGP: several nodes may.
+    /// BGP: several nodes may announce a Service.
     Bgp,
 }
 

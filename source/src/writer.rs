@@ -47,7 +47,7 @@ impl Writer {
         Self(Backend::Kubernetes(writer, events))
     }
 
-    /// Number of writes that may be under way at a time: 1 for a directory, 16 for an API server.
+    /// Number of writes that may be in flight at a time: 1 for a directory, 16 for an API server.
     pub fn concurrency(&self) -> usize {
         match self.0 {
             Backend::Directory(_) => 1,
@@ -70,7 +70,7 @@ impl Writer {
     /// Writes a Service's addresses (none: they are removed) and their pool, if the Service is still at `version`.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn service_status(
         &self,
         key: &ObjectKey,
@@ -87,7 +87,7 @@ impl Writer {
     /// Writes the counters of a pool.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn pool_status(&self, key: &ObjectKey, status: IPAddressPoolStatus) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(directory) => directory.write_pool(key, status),
@@ -98,7 +98,7 @@ impl Writer {
     /// Writes whether the configuration is in force. With a directory only the log shows that.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn configuration_state(&self, state: &ConfigurationState) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(_) => Ok(()),
@@ -110,7 +110,7 @@ impl Writer {
     /// replaces the status of another node; over BGP each node has its own.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn announcement(
         &self,
         protocol: Protocol,
@@ -129,7 +129,7 @@ impl Writer {
     /// Removes the status of [`Writer::announcement`], if it still names `node`.
     ///
     /// # Errors
-    /// It could not be removed.
+    /// The status could not be removed.
     pub async fn remove_announcement(
         &self,
         protocol: Protocol,
@@ -147,7 +147,7 @@ impl Writer {
     /// Writes the state of a BGP session, into an object in `namespace`.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn bgp_session(&self, namespace: &str, session: &BGPSessionStatusStatus) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(directory) => directory.write_bgp_session(namespace, session),
@@ -158,7 +158,7 @@ impl Writer {
     /// Writes the status of a `CalicoNodeStatus`. In a directory there are none.
     ///
     /// # Errors
-    /// The status before is unchanged.
+    /// The write failed; the previous status is unchanged.
     pub async fn calico_node_status(&self, name: &str, status: &Value) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(_) => Ok(()),
@@ -169,7 +169,7 @@ impl Writer {
     /// Removes the state of a BGP session.
     ///
     /// # Errors
-    /// It could not be removed.
+    /// The status could not be removed.
     pub async fn remove_bgp_session(&self, namespace: &str, node: &str, peer: &str) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(directory) => directory.remove_bgp_session(namespace, node, peer),
@@ -181,7 +181,7 @@ impl Writer {
     /// on.
     ///
     /// # Errors
-    /// The report before is unchanged.
+    /// The write failed; the previous report is unchanged.
     pub async fn node_health(&self, node: &str, unreachable: &[UnreachableNode]) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Directory(_) => Ok(()),
@@ -192,7 +192,7 @@ impl Writer {
     /// Writes the networks that `node` is in, into an object in `namespace`.
     ///
     /// # Errors
-    /// What was written before is unchanged.
+    /// The write failed; the previous object is unchanged.
     pub async fn node_network(&self, namespace: &str, node: &str, network: &NodeNetwork) -> Result<(), WriteError> {
         let spec = NodeNetworkSpec::from(network);
         match &self.0 {

@@ -1,8 +1,8 @@
 //! The files below a directory and their manifests, read again only when a file has changed.
 //!
-//! A file that is being written has no meaning until its writer has closed it, and a file that vanishes may be replaced in a
-//! moment. So a change counts after a close or a rename, or when the file has been unchanged for [`QUIET`]; a deleted file
-//! counts for another [`GRACE`].
+//! A file that is being written is incomplete until its writer has closed it, and a deleted file may be replaced in a moment. So
+//! a change takes effect after a close or a rename, or when the file has been unchanged for [`DEBOUNCE`]; a deleted file stays in
+//! effect for another [`DELETION_GRACE`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ffi::OsStr;
@@ -21,13 +21,13 @@ use super::status::STATUS;
 use crate::cluster::SkippedObject;
 use crate::component::Component;
 
-/// Time without another change after which a changed file counts, if no open writer is known.
-pub(super) const QUIET: Duration = Duration::from_millis(200);
-/// Time that a deleted file still counts: programs that save by removing and creating take less.
-pub(super) const GRACE: Duration = Duration::from_secs(1);
-/// Interval of scans where links lead out of the directory: there are no events of their targets.
+/// Time for which a changed file has to stay unchanged before it is read, if no open writer is known.
+pub(super) const DEBOUNCE: Duration = Duration::from_millis(200);
+/// Time for which a deleted file stays in effect: programs that save by removing and creating take less.
+pub(super) const DELETION_GRACE: Duration = Duration::from_secs(1);
+/// Interval of full scans while symbolic links point out of the directory: their targets cause no events.
 pub(super) const SCAN_OUTSIDE: Duration = Duration::from_secs(2);
-/// Time from a look at single files, or from the first look into a folder, to a scan of all: not everything has events.
+/// Delay of a full scan after a partial refresh, or after a new folder was found: not every change causes an event.
 const SCAN_AFTER: Duration = Duration::from_secs(1);
 /// Deepest level of folders that is read.
 const MAX_DEPTH: usize = 16;
@@ -35,15 +35,15 @@ const MAX_DEPTH: usize = 16;
 /// Events of files since the last refresh.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FileEvents {
-    /// Files that were closed or renamed into place: their content counts.
+    /// Files that were closed or renamed into place, so that their content is complete.
     pub(super) settled: HashSet<PathBuf>,
-    /// Files that are open for writing: their content does not count.
+    /// Files that are open for writing, so that their content is incomplete.
     pub(super) open: HashSet<PathBuf>,
     /// Files with any event; the others are unchanged.
     pub(super) touched: HashSet<PathBuf>,
-    /// Whether any file may have changed, so that all are looked at.
+    /// Whether any file may have changed, so that a full scan is needed.
     pub(super) scan: bool,
-    /// Whether all files count as they are: at the start, and when a mounted ConfigMap was switched as a whole.
+    /// Whether all files are read without delay: at the start, and when a mounted ConfigMap was swapped as a whole.
     pub(super) all: bool,
 }
 
@@ -76,21 +76,21 @@ struct File {
     version: Option<FileVersion>,
     /// A newer version and the time of its last change. Boxed, as it is rare and files are many.
     candidate: Option<Box<(FileVersion, Instant)>>,
-    /// Time since which the file is deleted.
+    /// Time at which the file was found to be deleted.
     gone: Option<Instant>,
     manifests: Box<[Manifest]>,
     problem: Option<Box<Problem>>,
 }
 
 /// Versions of files by name; `None`: the file does not exist.
-type Found = BTreeMap<String, Option<FileVersion>>;
+type FileVersions = BTreeMap<String, Option<FileVersion>>;
 
 /// All files below a directory.
 #[derive(Debug)]
 pub(super) struct Files {
     root: PathBuf,
     reader: Reader,
-    /// Manifests share the names.
+    /// Files by name. Their manifests share the names.
     by_name: BTreeMap<Arc<str>, File>,
     /// Names of files that are changing or deleted. All others cost nothing.
     waiting: BTreeSet<String>,
@@ -99,7 +99,7 @@ pub(super) struct Files {
     /// Time of the next scan without an event.
     scan_at: Option<Instant>,
     unreadable: Vec<Problem>,
-    /// Files that are not read for their names.
+    /// Files that are not read because their names lack a manifest's extension.
     misnamed: Vec<String>,
     /// Earliest next refresh after the directory could not be read.
     not_before: Option<Instant>,
@@ -127,7 +127,7 @@ impl Files {
         }
     }
 
-    /// Reads new and changed files that count by now, and drops those that were deleted long enough ago.
+    /// Reads new and changed files that are complete, and drops deleted files whose grace period has expired.
     pub(super) fn refresh(&mut self, now: Instant, events: &FileEvents) -> io::Result<()> {
         let found = if let Some(found) = self.changed(now, events) {
             let scan_at = now + SCAN_AFTER;
@@ -135,14 +135,14 @@ impl Files {
             found
         } else {
             let found = self.scan(now);
-            self.not_before = found.is_err().then(|| now + GRACE);
+            self.not_before = found.is_err().then(|| now + DELETION_GRACE);
             found?
         };
         let Self { root, reader, by_name, waiting, .. } = self;
         if by_name.is_empty() {
             // Built at once: a B-tree that grows in order is half empty.
-            let there = found.iter().filter(|(_, version)| version.is_some());
-            *by_name = there.map(|(name, _)| (Arc::from(name.as_str()), File::default())).collect();
+            let existing = found.iter().filter(|(_, version)| version.is_some());
+            *by_name = existing.map(|(name, _)| (Arc::from(name.as_str()), File::default())).collect();
         }
         for (name, version) in &found {
             if let (None, Some(file)) = (version, by_name.get_mut(name.as_str())) {
@@ -151,8 +151,9 @@ impl Files {
             }
         }
         waiting.retain(|name| {
-            let dropped =
-                by_name.get(name.as_str()).is_none_or(|file| file.gone.is_some_and(|since| now >= since + GRACE));
+            let dropped = by_name
+                .get(name.as_str())
+                .is_none_or(|file| file.gone.is_some_and(|since| now >= since + DELETION_GRACE));
             if dropped {
                 by_name.remove(name.as_str());
             }
@@ -201,7 +202,7 @@ impl Files {
     }
 
     /// Present versions of the files with events and of those that are changing; `None`: a scan of all is needed.
-    fn changed(&self, now: Instant, events: &FileEvents) -> Option<Found> {
+    fn changed(&self, now: Instant, events: &FileEvents) -> Option<FileVersions> {
         if events.all || events.scan || self.scan_at.is_some_and(|at| at <= now) {
             return None;
         }
@@ -216,17 +217,17 @@ impl Files {
             }
             changed.insert(name.to_owned(), path.clone());
         }
-        let look = |(name, path): (String, PathBuf)| match fs::metadata(path) {
+        let stat = |(name, path): (String, PathBuf)| match fs::metadata(path) {
             Ok(metadata) if metadata.is_file() => Some((name, Some(FileVersion::from(&metadata)))),
             Ok(_) => None,
             // An inaccessible file counts as deleted.
             Err(_) => Some((name, None)),
         };
-        changed.into_iter().map(look).collect()
+        changed.into_iter().map(stat).collect()
     }
 
     /// Present versions of all files, deleted ones included.
-    fn scan(&mut self, now: Instant) -> io::Result<Found> {
+    fn scan(&mut self, now: Instant) -> io::Result<FileVersions> {
         let mut scan = Scan::new(&self.root, self.reader.component.uses_pool_counters());
         scan.folder(&self.root, "", 0)?;
         let outside = scan.leads_outside.then(|| now + SCAN_OUTSIDE);
@@ -250,8 +251,8 @@ impl Files {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let waiting = self.waiting.iter().filter_map(|name| self.by_name.get(name.as_str()));
         let deadlines = waiting.flat_map(|file| {
-            let rest = file.candidate.as_ref().map(|candidate| candidate.1 + QUIET);
-            [rest, file.gone.map(|since| since + GRACE)]
+            let rest = file.candidate.as_ref().map(|candidate| candidate.1 + DEBOUNCE);
+            [rest, file.gone.map(|since| since + DELETION_GRACE)]
         });
         let first = deadlines.flatten().chain(self.scan_at).min()?;
         Some(self.not_before.map_or(first, |earliest| first.max(earliest)))
@@ -260,9 +261,9 @@ impl Files {
     /// Manifests in order of file name and document; those of just deleted files come last.
     pub(super) fn manifests(&self) -> impl Iterator<Item = (&Manifest, Presence)> {
         let of = |presence: Presence| {
-            let wanted = presence == Presence::Gone;
+            let is_deleted = presence == Presence::Gone;
             let files =
-                self.by_name.iter().filter(move |(name, file)| !is_status(name) && file.gone.is_some() == wanted);
+                self.by_name.iter().filter(move |(name, file)| !is_status(name) && file.gone.is_some() == is_deleted);
             files.flat_map(|(_, file)| file.manifests.iter()).map(move |manifest| (manifest, presence))
         };
         of(Presence::Present).chain(of(Presence::Gone))
@@ -294,7 +295,7 @@ impl Files {
 pub(super) enum Presence {
     /// The file exists.
     Present,
-    /// The file was just deleted. An object in it counts only if no other file has the object.
+    /// The file was just deleted. An object in it is used only if no other file has the object.
     Gone,
 }
 
@@ -322,14 +323,14 @@ impl File {
         };
         self.candidate = Some(Box::new((version, since)));
         if events.open.contains(path) && !events.all {
-            // Its close will be an event.
+            // Closing the file will cause another event.
             self.candidate = None;
             return;
         }
-        let rested = now >= since + QUIET;
+        let is_stable = now >= since + DEBOUNCE;
         // A file is empty between the opening and the first write of a program that replaces its content.
         let emptied = version.size == 0 && !self.manifests.is_empty();
-        if events.all || rested || (settled && !emptied) {
+        if events.all || is_stable || (settled && !emptied) {
             self.read(path, name, version, reader);
         }
     }
@@ -347,7 +348,7 @@ impl File {
                 self.manifests = manifests;
                 self.problem = None;
             }
-            // A status that another program damaged is written anew.
+            // A status file that another program corrupted is rewritten.
             Err(_) if is_status(name) && before.is_some() => {
                 self.manifests = Box::default();
                 self.problem = None;
@@ -358,7 +359,9 @@ impl File {
 }
 
 fn too_many_objects() -> io::Error {
-    io::Error::other(format!("it has more than {MAX_OBJECTS} objects; ferrolb takes that many from an API server only"))
+    io::Error::other(format!(
+        "it has more than {MAX_OBJECTS} objects; ferrolb supports that many only with an API server"
+    ))
 }
 
 fn is_status(name: &str) -> bool {
@@ -370,11 +373,11 @@ fn is_status(name: &str) -> bool {
 struct Scan<'a> {
     root: &'a Path,
     counters: bool,
-    found: Found,
+    found: FileVersions,
     visited: BTreeSet<(u64, u64)>,
     folders: BTreeSet<String>,
     unreadable: Vec<Problem>,
-    /// Files that are not read for their names, though these resemble those of manifests.
+    /// Files whose names resemble those of manifests, but which are not read.
     misnamed: Vec<String>,
     /// Whether a link leads out of the directory, or to a missing target.
     leads_outside: bool,
@@ -384,7 +387,7 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn new(root: &'a Path, counters: bool) -> Self {
-        let (found, visited, folders) = (Found::new(), BTreeSet::new(), BTreeSet::new());
+        let (found, visited, folders) = (FileVersions::new(), BTreeSet::new(), BTreeSet::new());
         let (unreadable, misnamed) = (Vec::new(), Vec::new());
         Self { root, counters, found, visited, folders, unreadable, misnamed, leads_outside: false }
     }
@@ -429,8 +432,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Whether a file or folder of this name is read: below `status/` that of Services, which other programs may change, and with
-/// `counters` those of pools and of the nodes' networks.
+/// Whether a file or folder of this name is read. Below `status/` that applies only to the statuses of Services, which other
+/// programs may change, and with `counters` to those of pools and node networks.
 pub(super) fn is_read(name: &Path, counters: bool) -> bool {
     let mut parts = name.iter();
     let status = parts.next().is_some_and(|first| first == STATUS);
@@ -442,14 +445,14 @@ pub(super) fn is_read(name: &Path, counters: bool) -> bool {
 
 /// Error that prevents reading a file.
 #[derive(Debug)]
-enum Unreadable {
+enum ReadError {
     Io(io::Error),
     Syntax(YamlError),
 }
 
-impl Unreadable {
+impl ReadError {
     fn problem(&self, name: &str) -> Problem {
-        let remedy = if is_status(name) { "; repair or delete it: its addresses are then assigned anew" } else { "" };
+        let remedy = if is_status(name) { "; repair or delete it: its addresses are then assigned again" } else { "" };
         let message = match self {
             Self::Io(error) => format!("cannot be read: {error}{remedy}"),
             Self::Syntax(error) => format!("{error}{remedy}"),
@@ -458,13 +461,13 @@ impl Unreadable {
     }
 }
 
-fn read(path: &Path, name: &Arc<str>, before: &[Manifest], reader: &mut Reader) -> Result<Box<[Manifest]>, Unreadable> {
-    let text = ferrolb_text::read(path).map_err(Unreadable::Io)?;
+fn read(path: &Path, name: &Arc<str>, before: &[Manifest], reader: &mut Reader) -> Result<Box<[Manifest]>, ReadError> {
+    let text = ferrolb_text::read(path).map_err(ReadError::Io)?;
     let mut all = Vec::new();
     for (number, document) in yaml::documents(&text).enumerate() {
-        all.extend(reader.manifests(&document.map_err(Unreadable::Syntax)?, name, number));
+        all.extend(reader.manifests(&document.map_err(ReadError::Syntax)?, name, number));
     }
-    // Of the last valid versions, that of the same object counts before that in the same place.
+    // Fall back to the last valid version of the same object, else to the last valid manifest at the same position.
     let objects: HashMap<_, _> = before.iter().map(|known| (&known.object, known)).collect();
     let positions: HashMap<_, _> = before.iter().map(|known| (&known.position, known)).collect();
     for manifest in &mut all {

@@ -1,4 +1,4 @@
-//! Files of a directory become one [`Cluster`].
+//! Combines the files of a directory into one [`Cluster`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::manifest::{Content, Manifest};
 use crate::cluster::{Cluster, SkippedObject};
 use crate::component::Component;
 use crate::location::SourceError;
-use crate::object::{Endpoint, ObjectKey, Position, Service, unite};
+use crate::object::{Endpoint, ObjectKey, Position, Service, merge_endpoints};
 
 /// Usual namespace of MetalLB.
 const METALLB_NAMESPACE: &str = "metallb-system";
@@ -83,7 +83,7 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
         match &manifest.content {
             Content::Service(service, _) => services.push((manifest.key(), Arc::clone(service))),
             Content::Endpoints(service, more) => match endpoints.get_mut(service) {
-                Some(known) => unite(Arc::make_mut(known), more),
+                Some(known) => merge_endpoints(Arc::make_mut(known), more),
                 None => drop(endpoints.insert(service.clone(), Arc::clone(more))),
             },
             Content::Node(node) => {
@@ -107,7 +107,7 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
     cluster
 }
 
-/// Adds the configuration of the namespace that counts.
+/// Determines the namespace of the configuration, and adds the configuration objects in it.
 fn configure(cluster: &mut Cluster, configuration: &[&Manifest], namespace: Option<&str>) {
     cluster.resources.nodes = cluster.nodes.iter().map(|(name, node)| (name.clone(), node.labels.clone())).collect();
     let named = |older: bool| -> BTreeSet<&str> {
@@ -115,7 +115,7 @@ fn configure(cluster: &mut Cluster, configuration: &[&Manifest], namespace: Opti
         let certain = certain.filter(|manifest| is_older_form(&manifest.object) == older);
         certain.map(|manifest| &*manifest.object.namespace).filter(|name| !name.is_empty()).collect()
     };
-    // Objects that MetalLB left behind name the namespace only where no newer ones do.
+    // Leftover objects of older MetalLB versions determine the namespace only if no newer objects do.
     let named = Some(named(false)).filter(|newer| !newer.is_empty()).unwrap_or_else(|| named(true));
     cluster.namespace = match namespace {
         Some(namespace) => namespace.to_owned(),
@@ -126,8 +126,7 @@ fn configure(cluster: &mut Cluster, configuration: &[&Manifest], namespace: Opti
             configuration.iter().filter(|manifest| named.iter().skip(1).any(|n| *n == &*manifest.object.namespace))
         {
             let all = named.iter().copied().collect::<Vec<_>>().join(", ");
-            let message =
-                format!("configuration objects name several namespaces ({all}); say with --namespace which one counts");
+            let message = format!("configuration objects name several namespaces ({all}); choose one with --namespace");
             let problem =
                 Problem::new(manifest.object.clone(), "metadata.namespace", &*manifest.object.namespace, message);
             cluster.problems.push(problem);

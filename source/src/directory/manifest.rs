@@ -23,7 +23,7 @@ use crate::interner::Interner;
 use crate::node_network::NodeNetwork;
 use crate::object::{Addresses, Age, ClusterIps, Endpoint, Node, ObjectKey, Position, Service, project_endpoints};
 
-/// Kinds of MetalLB's group without configuration: that of its operator's installation.
+/// Kinds of MetalLB's API group that hold no configuration: the resource of MetalLB's operator.
 const WITHOUT_CONFIGURATION: [&str; 1] = ["MetalLB"];
 
 /// An object in a file.
@@ -37,8 +37,7 @@ pub(super) struct Manifest {
     pub(super) problem: Option<Box<Problem>>,
 }
 
-/// The part of an object that ferrolb uses. Large ones are behind pointers: there may be thousands, and most are Services and
-/// endpoints.
+/// The part of an object that ferrolb uses. Large variants are boxed: there may be thousands of objects, mostly Services and endpoints.
 #[derive(Debug, Clone)]
 pub(super) enum Content {
     /// A Service with its present status, and the status in its manifest, which is rare.
@@ -53,13 +52,13 @@ pub(super) enum Content {
     Namespace(Labels),
     /// Resources of the configuration.
     Config(Box<Resources>),
-    /// A Secret, which the configuration may refer to. Its namespace is not evidence for that of the configuration.
+    /// A Secret, which the configuration may refer to. Its namespace does not determine the namespace of the configuration.
     Secret(Box<Resources>),
     /// A block of Calico.
     Block(Box<Block>),
     /// An object that ferrolb does not use.
     Skipped(Box<SkippedObject>),
-    /// A ConfigMap that is invalid configuration, or of another product: its namespace decides.
+    /// A ConfigMap that is either invalid configuration or belongs to another product, depending on its namespace.
     Suspect(Box<Problem>),
     /// Counters of a pool, from a file below `status/`.
     PoolStatus(IPAddressPoolStatus),
@@ -80,13 +79,13 @@ pub(super) struct ServiceStatus {
 // === impl Manifest ===
 
 impl Manifest {
-    /// Takes the content of the last valid version, where this one cannot be read.
+    /// Takes the content of the last valid version, if this version cannot be read.
     pub(super) fn fall_back_to(&mut self, valid: &Self) {
         let was_config = matches!(valid.content, Content::Config(_));
         if !was_config && valid.object != self.object {
             return;
         }
-        // Configuration that no longer looks like it is damaged, not withdrawn.
+        // An object that was configuration and is no longer recognized counts as corrupted, not as deleted.
         if self.problem.is_none()
             && was_config
             && let Content::Skipped(skipped) = &self.content
@@ -103,19 +102,19 @@ impl Manifest {
         }
     }
 
-    /// Key and counters of a pool, if this is a file of them.
+    /// Key and counters of a pool, if this manifest is a pool's status.
     pub(super) fn pool_status(&self) -> Option<(ObjectKey, IPAddressPoolStatus)> {
         let Content::PoolStatus(status) = self.content else { return None };
         Some((self.key(), status))
     }
 
-    /// Name and networks of a node, if this is a file of them.
+    /// Name and networks of a node, if this manifest is a `NodeNetwork`.
     pub(super) fn node_network(&self) -> Option<(String, Arc<NodeNetwork>)> {
         let Content::Network(network) = &self.content else { return None };
         Some((self.object.name.to_string(), Arc::clone(network)))
     }
 
-    /// Key and status of a Service, if this is a file of one.
+    /// Key and status of a Service, if this manifest is a Service's status.
     pub(super) fn service_status(&self) -> Option<(ObjectKey, &ServiceStatus)> {
         let Content::ServiceStatus(status) = &self.content else { return None };
         Some((self.key(), status))
@@ -164,7 +163,7 @@ impl ServiceStatus {
     }
 }
 
-/// Reader of documents, one after the other.
+/// Converts YAML documents to manifests, one document at a time.
 #[derive(Debug)]
 pub(super) struct Reader {
     /// The component that the manifests are for.
@@ -210,7 +209,7 @@ impl Reader {
         Manifest { problem: Some(Box::new(problem.clone())), ..self.manifest(problem.object, Content::Nothing) }
     }
 
-    /// The first problem is that of the manifest; the others go with its resources.
+    /// A manifest of invalid configuration. The first problem becomes the manifest's; the others are stored in its resources.
     fn invalid_config(&self, problems: Vec<Problem>) -> Manifest {
         let mut problems = problems.into_iter();
         let Some(first) = problems.next() else { return self.manifest(self.file(), Content::Nothing) };
@@ -305,7 +304,7 @@ impl Reader {
                 self.manifest(object, network.unwrap_or(Content::Nothing))
             }
             status if status.info().read_for.is_none() => self.manifest(object, Content::Nothing),
-            // Answers need an API server.
+            // The status of a `CalicoNodeStatus` can be written to an API server only.
             Kind::CalicoNodeStatus => self.manifest(object, Content::Nothing),
             Kind::CalicoBlockAffinity => self.parse::<BlockAffinity>(object, document, |affinity| {
                 Block::of(&affinity.spec).map_or(Content::Nothing, |block| Content::Block(block.into()))
@@ -325,13 +324,13 @@ impl Reader {
         }
     }
 
-    /// An object of another product, or one that was meant to be configuration: counted as none, it would take Services
-    /// their addresses.
+    /// The manifest of an unknown kind: skipped if it belongs to another product, invalid if it was meant to be configuration.
+    /// Ignoring the latter would take their addresses from Services.
     fn unknown(&self, object: ObjectRef, api_version: &str, kind: &str) -> Manifest {
         let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
         let is_ours = [ferrolb_api::GROUP, ferrolb_api::v1alpha1::GROUP].contains(&group);
         match Kind::meant(api_version, kind).filter(|meant| self.component.understands(*meant)) {
-            // By its right name the last valid version is found.
+            // Use the correct kind, so that the last valid version is found.
             Some(meant) => {
                 let object = ObjectRef { kind: meant.info().kind.into(), ..object };
                 self.invalid(not_understood(&object, api_version, kind))
@@ -357,7 +356,7 @@ impl Reader {
                 None => format!("is missing (in {}); it {must}", self.position),
                 Some(_) => format!("{must} (in {})", self.position),
             };
-            // Without a blank behind `name:` the metadata is one text.
+            // Without a space after `name:`, YAML parses the metadata as one string.
             let value = value.or_else(|| document.get("metadata").filter(|metadata| metadata.is_string()));
             let value = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
             return Some(Problem::new(object.clone(), format!("metadata.{field}"), value.unwrap_or_default(), message));
@@ -438,7 +437,7 @@ fn is_dns_name(text: &str, longest: usize) -> bool {
     text.len() <= longest && text.chars().all(allowed) && edge(first) && edge(last)
 }
 
-/// The key of a document that is nearly `configInline`.
+/// The key of a document that is a misspelling of `configInline`.
 fn misspelt_config_inline(document: &Value) -> Option<&str> {
     let plain = |key: &str| key.to_lowercase().replace(['-', '_'], "");
     document.as_object()?.keys().map(String::as_str).find(|key| plain(key) == "configinline")

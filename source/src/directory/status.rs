@@ -28,7 +28,7 @@ const EVENTS_LIMIT: u64 = 1 << 20;
 
 /// Suffix of temporary files, which are renamed when they are complete.
 const TEMPORARY: &str = ".tmp";
-/// Age from which a temporary file is taken for the rest of a killed process, and removed.
+/// Age at which a temporary file is considered a leftover of a killed process, and removed.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
 /// Writes status files and events into a directory.

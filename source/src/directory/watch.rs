@@ -1,4 +1,4 @@
-//! Watch of a directory: a change is read at once, and further ones that come meanwhile are read together.
+//! Watch of a directory. A change is read at once; changes that arrive meanwhile are batched.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -21,10 +21,10 @@ use crate::location::SourceError;
 
 /// Capacity of the queue of events. When it is full all files are scanned, so no change is lost.
 const PENDING_EVENTS: usize = 4096;
-/// Link by which a mounted ConfigMap or Secret is switched as a whole.
-const MOUNTED: &str = "..data";
+/// Symbolic link that the kubelet swaps to update a mounted ConfigMap or Secret atomically.
+const DATA_LINK: &str = "..data";
 
-/// States of the directory until `shutdown`. The first one is read before the return.
+/// Publishes the states of the directory until `shutdown`. The first state is read before this function returns.
 ///
 /// # Errors
 /// The directory cannot be read or watched.
@@ -42,7 +42,7 @@ pub(super) fn watch(
         watcher(&root, counters, events, Arc::clone(&overflow)).map_err(|e| SourceError::Watch(path.to_owned(), e))?;
     let mut files = files(path, component)?;
     let mut seen = FileEvents { all: true, ..FileEvents::default() };
-    // The watcher is older than the first read, so no change falls between the two.
+    // The watcher starts before the first read, so no change is missed.
     files.refresh(now(), &seen).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
     seen.all = false;
     let (sender, receiver) = watch::channel(Arc::new(combine(&files, namespace.as_deref())));
@@ -61,10 +61,10 @@ pub(super) fn watch(
             };
             let mut relevant = first.is_none();
             for event in first.into_iter().chain(std::iter::from_fn(|| pending.try_recv().ok())) {
-                relevant |= note(&mut seen, &event, &root, counters);
+                relevant |= record_event(&mut seen, &event, &root, counters);
             }
             if overflow.swap(false, Ordering::SeqCst) {
-                // Close events may be lost too: open files count when they are unchanged for a while.
+                // Close events may be lost too, so open files are read once they have been unchanged for a while.
                 seen.open.clear();
                 (relevant, seen.scan) = (true, true);
             }
@@ -90,7 +90,7 @@ fn refresh(
     }
     let mut cluster = combine(files, namespace);
     sender.send_if_modified(|current| {
-        // An unchanged configuration is the same in memory, so it is not parsed again.
+        // Share an unchanged configuration with the previous state, so that it is not parsed again.
         if cluster.resources == current.resources {
             cluster.resources = current.resources.clone();
         }
@@ -114,7 +114,7 @@ fn watcher(
         let event = event.unwrap_or_else(|_lost| notify::Event::new(EventKind::Other));
         // Events of files that ferrolb only writes are dropped here.
         let general = event.paths.is_empty() || event.need_rescan();
-        let relevant = (general || event.paths.iter().any(|path| matters(path, &below, counters)))
+        let relevant = (general || event.paths.iter().any(|path| is_relevant(path, &below, counters)))
             && match event.kind {
                 EventKind::Access(kind) => kind == AccessKind::Close(AccessMode::Write),
                 // Both names had events of their own before.
@@ -134,23 +134,23 @@ fn watcher(
 }
 
 /// Whether a change at `path` can be relevant.
-fn matters(path: &Path, root: &Path, counters: bool) -> bool {
-    is_mounted(path) || is_seen(path, root, counters)
+fn is_relevant(path: &Path, root: &Path, counters: bool) -> bool {
+    is_data_link(path) || is_watched(path, root, counters)
 }
 
-fn is_mounted(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name == MOUNTED)
+fn is_data_link(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name == DATA_LINK)
 }
 
 /// Whether the file or folder is read.
-fn is_seen(path: &Path, root: &Path, counters: bool) -> bool {
+fn is_watched(path: &Path, root: &Path, counters: bool) -> bool {
     let name = path.strip_prefix(root).unwrap_or(path);
     let hidden = |part: &OsStr| part.to_str().is_some_and(|part| part.starts_with('.'));
     is_read(name, counters) && !name.iter().any(hidden)
 }
 
-/// Notes an event; returns whether the files have to be refreshed.
-fn note(seen: &mut FileEvents, event: &notify::Event, root: &Path, counters: bool) -> bool {
+/// Records an event in `seen`; returns whether the files have to be refreshed.
+fn record_event(seen: &mut FileEvents, event: &notify::Event, root: &Path, counters: bool) -> bool {
     if event.need_rescan() || event.paths.is_empty() {
         seen.open.clear();
         seen.scan = true;
@@ -158,15 +158,15 @@ fn note(seen: &mut FileEvents, event: &notify::Event, root: &Path, counters: boo
     }
     let mut relevant = false;
     for path in &event.paths {
-        if is_mounted(path) {
+        if is_data_link(path) {
             seen.all = true;
             relevant = true;
         }
-        if !is_seen(path, root, counters) {
+        if !is_watched(path, root, counters) {
             continue;
         }
         if yaml::is_named(path) {
-            let counts = note_manifest(seen, event.kind, path);
+            let counts = record_manifest_event(seen, event.kind, path);
             if counts {
                 seen.touched.insert(path.clone());
             }
@@ -179,8 +179,8 @@ fn note(seen: &mut FileEvents, event: &notify::Event, root: &Path, counters: boo
     relevant
 }
 
-/// Notes an event of a manifest; returns whether the file may count now.
-fn note_manifest(seen: &mut FileEvents, kind: EventKind, path: &Path) -> bool {
+/// Records an event of a manifest file; returns whether the file may be ready to read.
+fn record_manifest_event(seen: &mut FileEvents, kind: EventKind, path: &Path) -> bool {
     match kind {
         EventKind::Access(AccessKind::Close(AccessMode::Write))
         | EventKind::Modify(ModifyKind::Name(RenameMode::To)) => settle(seen, path),

@@ -7,15 +7,16 @@ use kube::api::ApiResource;
 use kube::core::gvk::GroupVersionKind;
 use kube::{Api, Client};
 
-/// Name of the object that says who serves `projectcalico.org/v3`.
+/// Name of the `APIService` that registers `projectcalico.org/v3`.
 const API_SERVICE: &str = "v3.projectcalico.org";
 
-/// The API resource of a kind of Calico, in the group in force. `projectcalico.org/v3` is either served by Calico's own API server, which
-/// keeps all objects in `crd.projectcalico.org/v1`, or has CRDs of its own, and then the other group has old objects or none.
+/// The API resource of a Calico kind, in the group that stores the objects. `projectcalico.org/v3` is either served by Calico's
+/// own API server, which stores all objects in `crd.projectcalico.org/v1`, or by CRDs of its own; then the other group has stale
+/// objects or none.
 pub(super) async fn resource(client: &Client, kind: Kind) -> ApiResource {
     let service = Api::<APIService>::all(client.clone()).get_opt(API_SERVICE).await;
     let by_crds = match service {
-        // By an API server of its own, unless there is none to call.
+        // An `APIService` without a `service` is served by CRDs.
         Ok(service) => service.is_some_and(|service| service.spec.is_some_and(|spec| spec.service.is_none())),
         Err(error) => {
             let error = &error as &dyn std::error::Error;

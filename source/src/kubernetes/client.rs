@@ -14,16 +14,16 @@ use kube::{Client, Config};
 use thiserror::Error;
 use tower::{BoxError, ServiceBuilder};
 
-/// Deadline of a connection.
-const CONNECT: Duration = Duration::from_secs(5);
-/// Interval of PING frames (HTTP/2), or of TCP keepalive probes where a proxy speaks HTTP/1.1 only; client-go's.
-const PING: Duration = Duration::from_secs(30);
-/// Deadline of the answer to a PING frame; client-go's.
-const PONG: Duration = Duration::from_secs(15);
-/// Longest silence on the connection of a component: longer than a watch.
-const LONGEST_SILENCE: Duration = Duration::from_secs(900);
-/// The same for a command.
-const SILENCE: Duration = Duration::from_secs(60);
+/// Timeout of connecting to the API server.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval of HTTP/2 PING frames, or of TCP keepalive probes behind a proxy that speaks HTTP/1.1 only. The same as in client-go.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// Timeout of the answer to a PING frame. The same as in client-go.
+const PING_TIMEOUT: Duration = Duration::from_secs(15);
+/// Read timeout of a component's connection: longer than a watch lasts.
+const COMPONENT_READ_TIMEOUT: Duration = Duration::from_secs(900);
+/// Read timeout of a command's connection.
+const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// File with the namespace of a pod.
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
@@ -50,7 +50,7 @@ pub enum AccessError {
     },
     /// There is neither a kubeconfig nor a service account.
     #[error(
-        "no API server: neither a kubeconfig nor a pod's service account; say --kubeconfig PATH or --source dir=PATH"
+        "no API server: neither a kubeconfig nor a pod's service account; use --kubeconfig PATH or --source dir=PATH"
     )]
     Nowhere(#[source] Box<kube::config::InferConfigError>),
     /// The configuration is incomplete.
@@ -67,11 +67,11 @@ pub enum AccessError {
 /// [`AccessError`] names what is missing.
 pub async fn client(kubeconfig: Option<&Path>) -> Result<Client, AccessError> {
     let mut config = config(kubeconfig, None).await?;
-    config.read_timeout = Some(LONGEST_SILENCE);
+    config.read_timeout = Some(COMPONENT_READ_TIMEOUT);
     let client = if config.proxy_url.is_some() { Client::try_from(config) } else { multiplexed(&config) };
     let client = client.map_err(|error| AccessError::Client(Box::new(error)))?;
-    // Requests that begin together would open a connection each. An API server that is away is waited for later.
-    let _answer = tokio::time::timeout(CONNECT, client.apiserver_version()).await;
+    // Open the connection now: concurrent first requests would each open their own. An unreachable API server is retried later.
+    let _answer = tokio::time::timeout(CONNECT_TIMEOUT, client.apiserver_version()).await;
     Ok(client)
 }
 
@@ -95,19 +95,19 @@ async fn config(kubeconfig: Option<&Path>, context: Option<&str>) -> Result<Conf
             .map_err(|source| AccessError::Context { context: context.to_owned(), source: Box::new(source) })?,
         (None, None) => Config::infer().await.map_err(|error| AccessError::Nowhere(Box::new(error)))?,
     };
-    config.connect_timeout = Some(CONNECT);
-    config.read_timeout = Some(SILENCE);
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.read_timeout = Some(COMMAND_READ_TIMEOUT);
     config.reset_reader_on_write = true;
     config.default_retry = false;
     Ok(config)
 }
 
-/// The client that kube makes, but for HTTP/2.
+/// A client like kube's default one, but with HTTP/2.
 fn multiplexed(config: &Config) -> Result<Client, kube::Error> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
-    tcp.set_keepalive(Some(PING));
-    tcp.set_keepalive_interval(Some(PONG / 3));
+    tcp.set_keepalive(Some(PING_INTERVAL));
+    tcp.set_keepalive_interval(Some(PING_TIMEOUT / 3));
     tcp.set_keepalive_retries(Some(3));
     let tls = HttpsConnectorBuilder::new().with_tls_config(config.rustls_client_config()?).https_or_http();
     let name = config.tls_server_name.clone().and_then(|name| name.try_into().ok());
@@ -122,8 +122,8 @@ fn multiplexed(config: &Config) -> Result<Client, kube::Error> {
     let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())
-        .http2_keep_alive_interval(PING)
-        .http2_keep_alive_timeout(PONG)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .http2_keep_alive_timeout(PING_TIMEOUT)
         .build::<_, Body>(connector);
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
@@ -145,7 +145,7 @@ async fn from_file(path: &Path, options: &KubeConfigOptions) -> Result<Config, K
     Config::from_custom_kubeconfig(kubeconfig, options).await
 }
 
-/// Namespace of the own pod; `None`: outside a pod.
+/// Namespace of this pod; `None`: outside a pod.
 pub fn own_namespace() -> Option<String> {
     let text = std::fs::read_to_string(NAMESPACE_FILE).ok()?;
     Some(text.trim().to_owned()).filter(|namespace| !namespace.is_empty())

@@ -8,13 +8,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Deadline of a call, after which it is repeated.
-const CALL: Duration = Duration::from_secs(5);
-/// The first pause after a failure; it doubles up to [`LONGEST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+/// Timeout of a call, after which it is retried.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Initial backoff after a failure; doubles up to [`MAX_BACKOFF`].
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The UID; `None` until it is known.
+/// Fetches the UID in the background. The channel holds `None` until the UID is known.
 pub(super) fn find(
     client: Client,
     tasks: &TaskTracker,
@@ -35,18 +35,18 @@ pub(super) fn find(
 
 async fn uid(client: Client) -> String {
     let namespaces = Api::<Namespace>::all(client);
-    let mut pause = FIRST_PAUSE;
+    let mut pause = INITIAL_BACKOFF;
     loop {
-        let error = match tokio::time::timeout(CALL, namespaces.get_metadata("kube-system")).await {
+        let error = match tokio::time::timeout(CALL_TIMEOUT, namespaces.get_metadata("kube-system")).await {
             Ok(Ok(namespace)) => match namespace.metadata.uid {
                 Some(uid) => return uid,
                 None => "it has no UID".to_owned(),
             },
             Ok(Err(error)) => error.to_string(),
-            Err(_elapsed) => format!("no answer within {CALL:?}"),
+            Err(_elapsed) => format!("no answer within {CALL_TIMEOUT:?}"),
         };
-        tracing::warn!(error, "the namespace kube-system cannot be read, which tells this cluster from others");
+        tracing::warn!(error, "cannot read the namespace kube-system, whose UID identifies the cluster; retrying");
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_BACKOFF);
     }
 }

@@ -1,7 +1,8 @@
 //! Detection of an API server that was restored from a backup.
 //!
-//! Its versions begin again where the backup ends. A watch from a later version is accepted then, and silent until the API server
-//! has counted up to it (kubernetes/kubernetes#107457). Versions of one kind can be compared (Kubernetes' KEP-5504).
+//! After a restore, resource versions continue from those of the backup. A watch from a later version is accepted, but stays
+//! silent until the API server has reached that version (kubernetes/kubernetes#107457). Versions of one kind can be compared
+//! (Kubernetes' KEP-5504).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,9 +18,9 @@ use super::retry::jittered;
 use crate::refresh::Refresh;
 
 /// Pause after an interruption, and after each failed request.
-const PAUSE: Duration = Duration::from_secs(5);
+const CHECK_DELAY: Duration = Duration::from_secs(5);
 
-/// The latest version of Nodes, which change every five minutes at least.
+/// The highest `resourceVersion` seen of any Node. Nodes change at least every five minutes.
 #[derive(Debug, Default)]
 pub(super) struct History {
     latest: AtomicU64,
@@ -29,24 +30,24 @@ pub(super) struct History {
 // === impl History ===
 
 impl History {
-    /// Takes note of the version of a Node, or of the summary that stands for one.
-    pub(super) fn saw(&self, node: &ObjectMeta) {
+    /// Records the version of a Node, or of its `NodeSummary`.
+    pub(super) fn observe(&self, node: &ObjectMeta) {
         self.latest.fetch_max(version(node.resource_version.as_deref()), Ordering::Relaxed);
     }
 
-    /// Takes note of a failed watch: the API server may have been stopped.
+    /// Records a failed watch: the API server may have been stopped.
     pub(super) fn interrupted(&self) {
         self.interruption.notify_one();
     }
 
-    /// Compares versions after each interruption until shutdown, and has everything listed anew where they went back.
+    /// Compares versions after each interruption until shutdown, and requests a relist of everything if they went backwards.
     pub(super) async fn check(self: Arc<Self>, client: Client, refresh: Refresh, shutdown: CancellationToken) {
         let nodes = Api::<Node>::all(client);
         let check = async {
             loop {
                 self.interruption.notified().await;
                 let now = loop {
-                    tokio::time::sleep(jittered(PAUSE)).await;
+                    tokio::time::sleep(jittered(CHECK_DELAY)).await;
                     if let Ok(list) = nodes.list_metadata(&ListParams::default().limit(1)).await {
                         break version(list.metadata.resource_version.as_deref());
                     }
@@ -62,7 +63,7 @@ impl History {
     }
 }
 
-/// The version as a number; 0: it is none.
+/// Parses a `resourceVersion`; 0 if it is missing or not a number.
 fn version(text: Option<&str>) -> u64 {
     text.and_then(|text| text.parse().ok()).unwrap_or_default()
 }

@@ -5,7 +5,7 @@
 pub struct Identity {
     /// For example `ferrolb-controller`; the `fieldManager` of what it writes.
     pub component: String,
-    /// Name of the own pod, which owns status objects; empty outside a pod.
+    /// Name of this pod, which owns the status objects; empty outside a pod.
     pub pod: String,
     /// Node of a speaker; empty for other components.
     pub node: String,

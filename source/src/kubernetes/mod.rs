@@ -1,8 +1,7 @@
 //! The Kubernetes API as a source: one reflector for each kind, whose objects are transformed as they arrive.
 //!
-//! An API server that restarts, expires its history (410 Gone), stalls or lacks a CRD costs time and nothing else: the last
-//! known objects stay until newer ones are known. An object that cannot be read is a problem of its own and leaves the others
-//! alone.
+//! An API server that restarts, expires its history (410 Gone), stalls or lacks a CRD only causes delay: the last known objects
+//! stay until newer ones are known. An object that cannot be read is reported as a problem and does not affect the others.
 
 mod calico;
 pub(crate) mod client;
@@ -41,9 +40,9 @@ use crate::source::Source;
 use crate::writer::Writer;
 
 /// Capacity of the queue of changes: two pages of a list. Reflectors wait while it is full.
-const WAITING: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
-/// The namespace of the configuration: the given one, else that of the own pod, else the default.
+/// The namespace of the configuration: the given one, else that of this pod, else the default.
 pub fn namespace(given: Option<String>) -> String {
     given.or_else(own_namespace).unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned())
 }
@@ -60,7 +59,7 @@ pub fn open(
 ) -> Source {
     let first = Cluster { reading: true, namespace: namespace.clone(), ..Cluster::default() };
     let (sender, cluster) = tokio::sync::watch::channel(Arc::new(first));
-    let (changes, received) = mpsc::channel(WAITING);
+    let (changes, received) = mpsc::channel(QUEUE_CAPACITY);
     let (refresh, requested) = tokio::sync::watch::channel(0);
     let kinds = component.kinds();
     let failures = Arc::new(AtomicU64::new(0));
@@ -93,7 +92,7 @@ pub fn open(
     drop(reflector);
     let store = Store::new(&namespace, &kinds, |kind| component.needs(kind));
     tasks.spawn(publisher::publish(store, received, sender, shutdown.clone()));
-    // Speakers alone talk to each other, so they alone have to tell clusters apart.
+    // Only speakers gossip, so only they have to tell clusters apart.
     let cluster_id = component.runs_on_every_node().then(|| cluster_id::find(client.clone(), tasks, shutdown.clone()));
     let writer = KubernetesWriter::new(client.clone(), namespace, identity, cluster.clone(), statuses, summaries);
     let writer = Writer::kubernetes(writer, tasks, shutdown.clone());

@@ -12,15 +12,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-use super::WAITING;
+use super::QUEUE_CAPACITY;
 use super::node_watch::{Cache, NodeWatch, Summary};
 use super::reflector::{Reflector, Request};
-use super::retry::{jittered, patient};
+use super::retry::{jittered, retrying};
 use super::store::Change;
 use super::transform::Object;
 use crate::object::Node;
 
-/// Longest time for which summaries may be wrong before a speaker watches all Nodes. Half of it is enough for a change of the leader.
+/// Longest time for which summaries may be outdated before a speaker falls back to watching all Nodes. Half of it is enough for a
+/// leader change.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// The changes of NodeSummaries.
@@ -28,11 +29,11 @@ type Changes = mpsc::Receiver<(Kind, Change<Summary>)>;
 
 /// Reflects the summaries until shutdown. One that cannot be read counts as missing.
 pub(super) fn reflect(reflector: &Reflector, tasks: &TaskTracker) -> Changes {
-    let (sender, changes) = mpsc::channel(WAITING);
-    let api = Api::<NodeSummary>::namespaced(patient(&reflector.client), &reflector.namespace);
+    let (sender, changes) = mpsc::channel(QUEUE_CAPACITY);
+    let api = Api::<NodeSummary>::namespaced(retrying(&reflector.client), &reflector.namespace);
     let history = Arc::clone(&reflector.history);
     let read = move |summary: NodeSummary| {
-        history.saw(&summary.metadata);
+        history.observe(&summary.metadata);
         let node: Option<Node> = serde_json::from_str(&summary.spec.node).ok()?;
         Some(node.map(|node| Object::Node(Arc::new(node))))
     };
@@ -60,7 +61,7 @@ pub(super) async fn follow(reflector: Reflector, own: String, mut summaries: Cha
         if !all {
             tracing::info!("other nodes are read from their NodeSummaries");
         }
-        let (sender, mut nodes) = mpsc::channel(WAITING);
+        let (sender, mut nodes) = mpsc::channel(QUEUE_CAPACITY);
         let mut watch = pin!(reflector.with_changes(sender).reflect_nodes((!all).then_some(own.as_str())));
         let mut deadline = None;
         while state.watches_all() == all {

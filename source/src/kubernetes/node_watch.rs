@@ -1,8 +1,8 @@
 //! Choice of the Nodes that a speaker with summaries watches. Pure: changes of Nodes and summaries go in, changes for the store come out.
 //!
-//! A speaker watches all Nodes until the summaries say the same. From then on it watches its own Node, and takes the others from the
-//! summaries. So summaries that are incomplete or outdated at its start change nothing. Neither does one that disappears: the controller
-//! marks the summary of a deleted Node first.
+//! A speaker watches all Nodes until the summaries agree with them. From then on it watches its own Node, and takes the others
+//! from the summaries. So summaries that are incomplete or outdated at startup have no effect. Neither has a summary that
+//! disappears: the controller marks the summary of a deleted Node first.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(super) type Summary = Option<Object>;
 pub(super) struct Cache<T> {
     /// `None`: not listed.
     pub(super) objects: Option<BTreeMap<Arc<str>, T>>,
-    /// The list that is under way.
+    /// The list in progress.
     next: Option<BTreeMap<Arc<str>, T>>,
 }
 
@@ -68,17 +68,17 @@ impl NodeWatch {
         Self { own: own.into(), ..Self::default() }
     }
 
-    /// Whether all Nodes are to be watched, and not the own one alone. When this changes, a new watch has to begin.
+    /// Whether to watch all Nodes instead of only the speaker's own. The caller starts a new watch when this changes.
     pub(super) fn watches_all(&self) -> bool {
         self.stored.is_none()
     }
 
-    /// Whether the summaries in use are wrong: one is missing, or that of the own Node is outdated.
+    /// Whether the summaries in use are wrong: one is missing, or the one of the speaker's Node is outdated.
     pub(super) fn differs(&self) -> bool {
         self.differs
     }
 
-    /// Goes back to all Nodes.
+    /// Falls back to watching all Nodes.
     pub(super) fn watch_all(&mut self) {
         (self.stored, self.watched, self.differs) = (None, Cache::default(), false);
     }

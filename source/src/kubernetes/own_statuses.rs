@@ -1,5 +1,5 @@
-//! The component's status objects as the API server has them. With them its writer knows without a request whether an object is as it
-//! should be, also after another program has changed or deleted it.
+//! Cache of the component's own status objects. The writer uses it to check without a request whether an object is up to date,
+//! even after another program has changed or deleted the object.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
-use super::WAITING;
+use super::QUEUE_CAPACITY;
 use super::identity::Identity;
 use super::reflector::{Reflector, Request};
-use super::retry::patient;
+use super::retry::retrying;
 use super::store::Change;
 use super::transform::resource;
 use crate::component::Component;
@@ -39,29 +39,29 @@ pub(super) struct OwnStatuses(Arc<Mutex<BTreeMap<Kind, BTreeMap<ObjectKey, Statu
 // === impl OwnStatuses ===
 
 impl OwnStatuses {
-    /// Follows the objects until shutdown: those of a speaker's node, or the controller's. The fields of `reflector` are those of
-    /// other kinds.
+    /// Watches the status objects of a speaker's node, or of the controller, until shutdown. `reflector` is the template for the
+    /// reflectors of these kinds.
     pub(super) fn follow<T>(&self, identity: &Identity, reflector: &Reflector<T>, tasks: &TaskTracker) {
         let node = &identity.node;
         let bgp = if identity.no_service_bgp_status { Kind::NodeBgpStatus } else { Kind::ServiceBgpStatus };
         let kinds: &[Kind] = match reflector.component {
             Component::Controller => &[Kind::ConfigurationState],
-            // A longer name is no value of a label, so nothing can be selected by it.
+            // A longer name is not a valid label value, so no selector can match it.
             Component::Speaker | Component::CalicoSpeaker if !node.is_empty() && node.len() <= LONGEST_LABEL => {
                 &[Kind::ServiceL2Status, bgp, Kind::BgpSessionStatus, Kind::ConfigurationState]
             }
             Component::Speaker | Component::CalicoSpeaker | Component::Cli => return,
         };
-        let (changes, received) = mpsc::channel(WAITING);
+        let (changes, received) = mpsc::channel(QUEUE_CAPACITY);
         for &kind in kinds {
             let reflector = reflector.with_changes(changes.clone());
-            // The controller's rights are for its own object.
+            // RBAC allows the controller to read only its own object.
             let by_name = reflector.component == Component::Controller;
             let fields = by_name.then(|| format!("metadata.name={COMPONENT_CONTROLLER}"));
             let labels = (!by_name).then(|| format!("{}={node}", node_label(kind)));
             tasks.spawn(async move {
                 let api = Api::<DynamicObject>::namespaced_with(
-                    patient(&reflector.client),
+                    retrying(&reflector.client),
                     &reflector.namespace,
                     &resource(kind),
                 );
@@ -92,7 +92,7 @@ impl OwnStatuses {
         }
     }
 
-    /// Whether the object has these owners, and a status that `status` leaves as it is.
+    /// Whether the cached object has these owners, and a status that `status` would not change.
     pub(super) fn is_current(
         &self,
         kind: Kind,

@@ -7,19 +7,18 @@ use ferrolb_config::Kind;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::WAITING;
+use super::QUEUE_CAPACITY;
 use super::store::{Change, Store};
 use crate::cluster::Cluster;
 
-/// Burst of states after a calm: a Service, its endpoints and its address follow each other closely, and the last of them
-/// should not wait for the others.
+/// Number of states that are published without delay after an idle period: a Service, its endpoints and its address follow each
+/// other closely, and the last should not be delayed.
 const BURST: u32 = 4;
-/// Interval for each object. A state costs about a microsecond for each, so five times that leaves most of the processor to
-/// others while everything changes.
+/// Publishing interval per object. Building a state costs about a microsecond per object, so five times that leaves most of the
+/// processor free under constant change.
 const INTERVAL_PER_OBJECT: Duration = Duration::from_micros(5);
-/// Number of objects from which on the interval is longer: more changes go into one state there. With 10,000 objects it is a
-/// quarter of a second.
-const MANY: usize = 1_000;
+/// Number of objects beyond which the interval grows faster, to batch more changes. With 10,000 objects it is a quarter of a second.
+const LARGE_CLUSTER_OBJECTS: usize = 1_000;
 const INTERVAL_PER_FURTHER_OBJECT: Duration = Duration::from_micros(25);
 
 /// Applies changes to the store and publishes its states, until shutdown or the end of all reflectors.
@@ -38,8 +37,8 @@ pub(super) async fn publish(
             change = changes.recv() => {
                 let Some((kind, change)) = change else { return };
                 dirty |= store.apply(kind, change);
-                // At most a full queue of them, so that a stream of changes cannot hold back the state.
-                for (kind, change) in std::iter::from_fn(|| changes.try_recv().ok()).take(WAITING) {
+                // At most one full queue, so that a stream of changes cannot hold back the state.
+                for (kind, change) in std::iter::from_fn(|| changes.try_recv().ok()).take(QUEUE_CAPACITY) {
                     dirty |= store.apply(kind, change);
                 }
             }
@@ -69,7 +68,7 @@ impl RateLimiter {
         self.not_before.is_none_or(|at| at <= now)
     }
 
-    /// Counts a state, after which there is this interval on average.
+    /// Counts a published state; `interval` is the average time until the next one.
     fn take(&mut self, now: Instant, interval: Duration) {
         let arrival = self.arrival.map_or(now, |arrival| arrival.max(now)) + interval;
         (self.arrival, self.not_before) = (Some(arrival), arrival.checked_sub(interval * (BURST - 1)));
@@ -79,7 +78,7 @@ impl RateLimiter {
 /// Average interval of states with so many objects.
 fn interval(objects: usize) -> Duration {
     let times = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    let (first, further) = (objects.min(MANY), objects.saturating_sub(MANY));
+    let (first, further) = (objects.min(LARGE_CLUSTER_OBJECTS), objects.saturating_sub(LARGE_CLUSTER_OBJECTS));
     INTERVAL_PER_OBJECT * times(first) + INTERVAL_PER_FURTHER_OBJECT.saturating_mul(times(further))
 }
 
@@ -100,7 +99,7 @@ mod tests {
 
     #[test]
     fn few_objects_are_published_more_often_than_many() {
-        assert_eq!([0, 500, MANY].map(interval), [0, 2_500, 5_000].map(Duration::from_micros));
+        assert_eq!([0, 500, LARGE_CLUSTER_OBJECTS].map(interval), [0, 2_500, 5_000].map(Duration::from_micros));
         assert_eq!(interval(10_000), Duration::from_millis(230));
         assert!(interval(usize::MAX) > interval(100_000));
     }
@@ -120,7 +119,7 @@ mod tests {
         assert_eq!(at_once, BURST as usize);
         let paced = (1..=100).filter(|ms| publish(start + Duration::from_millis(*ms))).count();
         assert_eq!(paced, 10);
-        let calm = start + Duration::from_secs(1);
-        assert_eq!((0..10).filter(|_| publish(calm)).count(), BURST as usize);
+        let idle = start + Duration::from_secs(1);
+        assert_eq!((0..10).filter(|_| publish(idle)).count(), BURST as usize);
     }
 }

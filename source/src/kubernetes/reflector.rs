@@ -22,25 +22,24 @@ use tokio_util::sync::CancellationToken;
 use super::calico;
 use super::history::History;
 use super::partial_service::PartialService;
-use super::retry::{self, FIRST_PAUSE, LONGEST_PAUSE_OF_SERVER, jittered, patient};
+use super::retry::{self, INITIAL_BACKOFF, MAX_SERVER_BACKOFF, jittered, retrying};
 use super::store::Change;
 use super::transform::{self, Object};
 use crate::component::Component;
 use crate::interner::Interner;
 
-/// Seconds after which the API server ends a watch: at random, as client-go has it, so that thousands of watches that begin
-/// together do not end together.
+/// Timeout of a watch in seconds. Random, as in client-go, so that thousands of watches that begin together do not end together.
 const WATCH_SECONDS: RangeInclusive<u32> = 300..=600;
-/// Longest pause after a failure, unless the API server answered that it cannot.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// Pause before a kind is listed again that the API server does not know ...
-const UNKNOWN_PAUSE: Duration = Duration::from_secs(2);
-/// ... and the same for a kind of another product, which may never be installed.
-const FOREIGN_PAUSE: Duration = Duration::from_secs(300);
+/// Maximum backoff after a failure without an answer from the API server.
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// Delay before a kind that the API server does not know is listed again.
+const UNKNOWN_KIND_RETRY: Duration = Duration::from_secs(2);
+/// Delay before an unknown or forbidden kind of another product is listed again; it may never be installed.
+const FOREIGN_KIND_RETRY: Duration = Duration::from_secs(300);
 /// Objects on a page of a list. A page is in memory as text and as objects.
-const PAGE: u32 = 200;
-/// Labels of the EndpointSlices that belong to a Service with an address of the cluster, as kube-proxy watches them.
-const OF_A_SERVICE: &str = "kubernetes.io/service-name,!service.kubernetes.io/headless";
+const PAGE_SIZE: u32 = 200;
+/// Label selector for the EndpointSlices of Services that are not headless, the same as kube-proxy's.
+const SLICE_SELECTOR: &str = "kubernetes.io/service-name,!service.kubernetes.io/headless";
 
 /// Reflector of any kind; all kinds share the fields. Objects are reduced to `T`.
 #[derive(Clone)]
@@ -51,7 +50,7 @@ pub(super) struct Reflector<T = Object> {
     pub(super) component: Component,
     /// Changes for the store. When the queue is full, reflectors wait, and the API server with them.
     pub(super) changes: mpsc::Sender<(Kind, Change<T>)>,
-    /// Number of the last refresh: all kinds are listed anew when it rises.
+    /// Number of the last refresh: all kinds are listed again when it rises.
     pub(super) refresh: watch::Receiver<u64>,
     /// Number of failures.
     pub(super) failures: Arc<AtomicU64>,
@@ -59,7 +58,7 @@ pub(super) struct Reflector<T = Object> {
     pub(super) shutdown: CancellationToken,
 }
 
-/// The form of a reflector's list request. An API server that refuses one is too old, and asked for the next.
+/// The form of a reflector's list request. If an older API server rejects one form, the reflector falls back to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Request {
     /// A watch that begins with all objects, from the API server's cache (Kubernetes 1.32 and, by default, 1.34).
@@ -68,7 +67,7 @@ pub(super) enum Request {
     ListByType,
     /// A list from the cache, then a watch.
     List,
-    /// A list in pages of the most recent state, then a watch: for components of which there are few.
+    /// A paginated list of the most recent state, then a watch: for components with few replicas.
     RecentList,
 }
 
@@ -79,7 +78,7 @@ impl Request {
         if component.runs_on_every_node() { Self::StreamingList } else { Self::RecentList }
     }
 
-    /// What to ask for after an error; `None`: the error has another reason.
+    /// The fallback after an error; `None`: the error has another cause, or no fallback is left.
     fn after(self, error: Option<&Status>) -> Option<Self> {
         // BadRequest: a field that cannot be selected by. Invalid: a list that cannot be streamed.
         error.filter(|status| [400, 422].contains(&status.code))?;
@@ -96,7 +95,7 @@ impl Request {
             Self::StreamingList => config.streaming_lists(),
             // The cache has no pages: with a limit, the list would be read from etcd.
             Self::ListByType | Self::List => watcher::Config { page_size: None, ..config }.any_semantic(),
-            Self::RecentList => config.page_size(PAGE),
+            Self::RecentList => config.page_size(PAGE_SIZE),
         }
     }
 }
@@ -107,7 +106,7 @@ impl Reflector {
     /// Reflects one kind until shutdown.
     #[expect(clippy::wildcard_enum_match_arm, reason = "custom resources of all kinds are followed alike")]
     pub(super) async fn reflect(self, kind: Kind) {
-        let client = patient(&self.client);
+        let client = retrying(&self.client);
         match kind {
             Kind::Service => {
                 let api = Api::<PartialService>::all(client);
@@ -123,7 +122,7 @@ impl Reflector {
             Kind::EndpointSlice => {
                 let api = Api::<EndpointSlice>::all(client);
                 let mut interner = Interner::default();
-                let used = |request: Request| request.config().labels(OF_A_SERVICE);
+                let used = |request: Request| request.config().labels(SLICE_SELECTOR);
                 self.run(kind, api, used, |object| transform::slice(&object, &mut interner)).await;
             }
             Kind::Node => self.reflect_nodes(None).await,
@@ -146,14 +145,14 @@ impl Reflector {
             }
             Kind::Secret => {
                 let api = Api::<core::Secret>::namespaced(client, &self.namespace);
-                // Helm keeps its releases beside, up to a megabyte each.
+                // Helm stores its releases in the same namespace, up to a megabyte each.
                 let others = |request: Request| request.config().fields("type!=helm.sh/release.v1");
                 let component = self.component;
                 self.run(kind, api, others, |object| Some(transform::secret(&object, component))).await;
             }
             _ if kind.is_calico() => {
                 let shutdown = self.shutdown.clone();
-                // A group that ends may have been replaced by the other one.
+                // If the API group disappears, Calico may have moved to the other one.
                 while !shutdown.is_cancelled() && !self.changes.is_closed() {
                     let resource = calico::resource(&client, kind).await;
                     let api: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
@@ -179,10 +178,10 @@ impl Reflector {
 
     /// Reflects the Node of this name, or all Nodes, until shutdown.
     pub(super) async fn reflect_nodes(self, name: Option<&str>) {
-        let api = Api::<core::Node>::all(patient(&self.client));
+        let api = Api::<core::Node>::all(retrying(&self.client));
         let history = Arc::clone(&self.history);
         let read = |object: core::Node| {
-            history.saw(&object.metadata);
+            history.observe(&object.metadata);
             Some(transform::node(&object))
         };
         let fields = name.map(|name| format!("metadata.name={name}"));
@@ -206,7 +205,7 @@ impl<T> Reflector<T> {
         }
     }
 
-    /// Reflects one kind until shutdown, one of Calico until its group is gone; `config` makes the watch of a request.
+    /// Reflects one kind until shutdown, or a Calico kind until its API group is gone. `config` builds the watch for a form of request.
     pub(super) async fn run<K>(
         mut self,
         kind: Kind,
@@ -216,7 +215,7 @@ impl<T> Reflector<T> {
     ) where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = INITIAL_BACKOFF;
         let mut request = Request::first(self.component);
         loop {
             let refresh = *self.refresh.borrow_and_update();
@@ -231,9 +230,9 @@ impl<T> Reflector<T> {
                 let Some(event) = event else { break };
                 let change = match event {
                     Ok(event) => {
-                        // The begin of a list is no success yet.
+                        // The start of a list does not count as a success.
                         if !matches!(event, Event::Init) {
-                            pause = FIRST_PAUSE;
+                            pause = INITIAL_BACKOFF;
                         }
                         change(event, refresh, &mut transform)
                     }
@@ -252,7 +251,7 @@ impl<T> Reflector<T> {
                         tokio::select! {
                             biased;
                             () = self.shutdown.cancelled() => return,
-                            // The objects of an unknown kind were dropped, so a list has to begin anew.
+                            // The objects of an unknown kind were dropped, so a new list is needed.
                             () = tokio::time::sleep(wait) => match (unknown, kind.is_calico()) {
                                 (true, true) => return,
                                 (true, false) => break,
@@ -275,7 +274,7 @@ impl<T> Reflector<T> {
         let status = status(error);
         let is_foreign = kind.info().origin == KindOrigin::Foreign;
         if kind.info().origin != KindOrigin::Kubernetes && status.is_some_and(|status| status.code == 404) {
-            return (Some(Change::Unknown), if is_foreign { jittered(FOREIGN_PAUSE) } else { UNKNOWN_PAUSE });
+            return (Some(Change::Unknown), if is_foreign { jittered(FOREIGN_KIND_RETRY) } else { UNKNOWN_KIND_RETRY });
         }
         // With 410 (Gone) the API server asks for a new list.
         if status.is_some_and(|status| status.code == 410) {
@@ -283,12 +282,12 @@ impl<T> Reflector<T> {
         }
         self.failures.fetch_add(1, Ordering::Relaxed);
         let wait = jittered(*pause);
-        let longest = if status.is_some() { LONGEST_PAUSE_OF_SERVER } else { LONGEST_PAUSE };
+        let longest = if status.is_some() { MAX_SERVER_BACKOFF } else { MAX_BACKOFF };
         *pause = (*pause * 2).min(longest);
         let plural = kind.info().plural;
         if status.is_some_and(|status| status.code == 403) {
             tracing::error!(kind = plural, error = error as &dyn std::error::Error, "not allowed to watch; check RBAC");
-            return (Some(Change::Denied), if is_foreign { jittered(FOREIGN_PAUSE) } else { wait });
+            return (Some(Change::Denied), if is_foreign { jittered(FOREIGN_KIND_RETRY) } else { wait });
         }
         tracing::warn!(kind = plural, error = error as &dyn std::error::Error, ?wait, "watch failed");
         self.history.interrupted();

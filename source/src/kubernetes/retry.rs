@@ -1,4 +1,4 @@
-//! Pauses before what failed is tried again.
+//! Backoff and retries of requests to the API server.
 
 use std::time::Duration;
 
@@ -8,21 +8,21 @@ use kube::core::Status;
 use tower::retry::RetryLayer;
 use tower::{BoxError, ServiceBuilder};
 
-/// The first pause after a failure; it doubles until something succeeds.
-pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
-/// The longest one where the API server answers that it cannot: client-go's.
-pub(super) const LONGEST_PAUSE_OF_SERVER: Duration = Duration::from_secs(30);
-/// Number of times that a refused request is repeated before it counts as failed. So the pages of a long list that were read stay.
-const REPETITIONS: u32 = 5;
+/// Initial backoff after a failure; doubles until a request succeeds.
+pub(super) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+/// Maximum backoff if the API server answers with an error. The same as in client-go.
+pub(super) const MAX_SERVER_BACKOFF: Duration = Duration::from_secs(30);
+/// Number of retries of a refused request before it counts as failed. Retrying keeps the pages of a long list that were already read.
+const MAX_RETRIES: u32 = 5;
 
-/// A client that repeats what a busy API server refuses, after the pause that it asks for (`Retry-After`).
-pub(super) fn patient(client: &Client) -> Client {
+/// A client that retries requests that a busy API server refuses, honouring `Retry-After`.
+pub(super) fn retrying(client: &Client) -> Client {
     let inner = client.clone();
     let send = move |request| {
         let client = inner.clone();
         async move { client.send(request).await.map_err(BoxError::from) }
     };
-    match RetryPolicy::new(FIRST_PAUSE, LONGEST_PAUSE_OF_SERVER, REPETITIONS, true) {
+    match RetryPolicy::new(INITIAL_BACKOFF, MAX_SERVER_BACKOFF, MAX_RETRIES, true) {
         Ok(policy) => {
             let service = ServiceBuilder::new().layer(RetryLayer::new(policy)).service_fn(send);
             Client::new(service, client.default_namespace())
@@ -55,7 +55,7 @@ mod tests {
             let response = http::Response::builder().status(codes.next().unwrap()).header("Retry-After", "7");
             std::future::ready(response.body(Body::empty()))
         });
-        let (client, began) = (patient(&Client::new(server, "lb")), Instant::now());
+        let (client, began) = (retrying(&Client::new(server, "lb")), Instant::now());
         client.request_text(http::Request::get("/api/v1/nodes").body(Vec::new()).unwrap()).await.unwrap();
         assert!(began.elapsed() >= Duration::from_secs(7), "{:?}", began.elapsed());
     }

@@ -1,4 +1,4 @@
-//! Store of the watched objects, which makes one [`Cluster`] of them. Pure: changes go in, states come out.
+//! Store of the watched objects, which combines them into one [`Cluster`]. Pure: changes go in, states come out.
 //!
 //! A new list is collected beside the known objects and replaces them when it is complete, so that deleted objects disappear
 //! and no other ones do.
@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use super::transform::{ConfigObject, Object};
 use crate::cluster::{ByKey, Cluster};
-use crate::object::{Endpoint, ObjectKey, Service, unite};
+use crate::object::{Endpoint, ObjectKey, Service, merge_endpoints};
 
 /// A change that a watch reports, of objects reduced to `T`.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ pub(super) enum Change<T = Object> {
 #[derive(Debug, Default)]
 struct Table {
     objects: BTreeMap<ObjectKey, Object>,
-    /// The list that is under way, and its refresh.
+    /// The list in progress, and its refresh number.
     next: Option<(u64, Vec<(ObjectKey, Object)>)>,
     /// The refresh of the last list; `None`: never listed.
     refreshed: Option<u64>,
@@ -50,11 +50,11 @@ struct Table {
 pub(super) struct Store {
     namespace: String,
     tables: BTreeMap<Kind, Table>,
-    /// Services are here and not in their table: they are many, and published as they are.
+    /// The Services. Kept outside their table, because they are many and are published without conversion.
     services: ByKey<Service>,
     /// Endpoints of all slices of each Service.
     endpoints: ByKey<Vec<Endpoint>>,
-    /// EndpointSlices of each Service, in order; as a rule one.
+    /// EndpointSlices of each Service, in order; usually one.
     slices: BTreeMap<ObjectKey, SmallVec<[ObjectKey; 1]>>,
     /// The last state without Services and endpoints, which change more often than all the rest; `None`: outdated.
     rest: Option<Cluster>,
@@ -85,7 +85,7 @@ impl Store {
     }
 
     fn apply_to_tables(&mut self, kind: Kind, change: Change) -> bool {
-        let change = self.with_known(kind, change);
+        let change = self.merge_with_stored(kind, change);
         let Some(table) = self.tables.get_mut(&kind) else { return false };
         match change {
             Change::Begin(refresh) => {
@@ -94,7 +94,7 @@ impl Store {
             }
             Change::Listed(key, object) => {
                 if let Some((_, next)) = &mut table.next {
-                    next.push((key.beside(next.last().map(|(before, _)| before)), object));
+                    next.push((key.sharing_namespace(next.last().map(|(before, _)| before)), object));
                 }
                 false
             }
@@ -106,7 +106,8 @@ impl Store {
             Change::Applied(key, object) => self.put(kind, key, Some(object)),
             Change::Gone(key) => self.put(kind, key, None),
             Change::Denied => {
-                // Roles of an older release do not grant kinds of other products, which hardly any cluster has: as if not installed.
+                // Roles of an older release do not grant access to kinds of other products, which few clusters have: treat them
+                // as not installed.
                 let is_foreign = kind.info().origin == KindOrigin::Foreign;
                 table.unknown |= is_foreign;
                 let awaited = table.needed && !is_foreign;
@@ -138,14 +139,14 @@ impl Store {
         let before = std::mem::replace(&mut table.objects, next.into_iter().collect());
         let changed = before != table.objects;
         if changed && kind == Kind::EndpointSlice {
-            self.unite_all_slices();
+            self.merge_all_slices();
         }
         changed
     }
 
-    /// The change with what is known of its object: one that cannot be read keeps its last valid resources, and an unchanged
-    /// Service is not copied, or a new list would take as much memory as the known one.
-    fn with_known(&self, kind: Kind, change: Change) -> Change {
+    /// Merges a change with the stored object. An unreadable object keeps its last valid resources. An unchanged Service shares
+    /// its memory, or a relist would double the memory in use.
+    fn merge_with_stored(&self, kind: Kind, change: Change) -> Change {
         match change {
             Change::Listed(key, Object::Service(now)) => match self.services.get_key_value(&key) {
                 Some((key, before)) if *before == now => {
@@ -171,7 +172,7 @@ impl Store {
         }
     }
 
-    /// `None`: the object is of another product.
+    /// Fills an unreadable configuration object with its last valid resources; `None`: the object belongs to another product.
     fn config_object(&self, kind: Kind, key: &ObjectKey, mut now: Box<ConfigObject>) -> Option<Box<ConfigObject>> {
         let before = self.tables.get(&kind).and_then(|table| table.objects.get(key));
         if let Some(Object::Config(before)) = before
@@ -190,7 +191,7 @@ impl Store {
         match service {
             Some(service) => {
                 let before = self.services.range(..&key).next_back().map(|(before, _)| before);
-                let key = key.beside(before);
+                let key = key.sharing_namespace(before);
                 self.services.insert(key, service)
             }
             None => self.services.remove(&key),
@@ -232,7 +233,7 @@ impl Store {
             if let Err(place) = slices.binary_search(&key) {
                 slices.insert(place, key);
             }
-            self.unite_slices(&service);
+            self.merge_slices(&service);
         }
         true
     }
@@ -241,11 +242,11 @@ impl Store {
         if let Some(slices) = self.slices.get_mut(service) {
             slices.retain(|known| known != slice);
         }
-        self.unite_slices(service);
+        self.merge_slices(service);
     }
 
-    /// Unites the endpoints of all slices of a Service.
-    fn unite_slices(&mut self, service: &ObjectKey) {
+    /// Merges the endpoints of all slices of a Service.
+    fn merge_slices(&mut self, service: &ObjectKey) {
         if let Some(endpoints) = self.slices.get(service).and_then(|slices| self.endpoints_in(slices)) {
             self.endpoints.insert(service.clone(), endpoints);
         } else {
@@ -254,8 +255,8 @@ impl Store {
         }
     }
 
-    /// Unites the endpoints of every Service.
-    fn unite_all_slices(&mut self) {
+    /// Merges the endpoints of every Service.
+    fn merge_all_slices(&mut self) {
         self.slices.clear();
         let table = self.tables.get(&Kind::EndpointSlice);
         for (key, object) in table.into_iter().flat_map(|table| &table.objects) {
@@ -282,7 +283,7 @@ impl Store {
         });
         let mut endpoints = Arc::clone(all.next()?);
         for more in all {
-            unite(Arc::make_mut(&mut endpoints), more);
+            merge_endpoints(Arc::make_mut(&mut endpoints), more);
         }
         Some(endpoints)
     }
@@ -360,7 +361,7 @@ impl Store {
     }
 }
 
-/// The problem of a kind that the API server does not know; `None`: it may be missing.
+/// The problem of a kind that the API server does not know; `None`: the kind is optional.
 fn not_installed(kind: Kind) -> Option<Problem> {
     let info = kind.info();
     if info.origin == KindOrigin::Foreign {
@@ -369,7 +370,7 @@ fn not_installed(kind: Kind) -> Option<Problem> {
     let object = ObjectRef::new("CustomResourceDefinition", "", format!("{}.{}", info.plural, info.group));
     let message = format!("is not installed, so no {} can be read; apply the CRDs of ferrolb", info.kind);
     let problem = Problem::new(object, "", "", message);
-    // Without pools it is unknown which addresses Services may have. The other kinds are missed by what refers to them.
+    // Without pools it is unknown which addresses Services may have. Other kinds matter only to the objects that refer to them.
     Some(if kind == Kind::IpAddressPool { problem } else { problem.announcement().missing_reference() })
 }
 

@@ -85,13 +85,13 @@ fn nothing_counts_before_every_kind_was_listed() {
     assert!(!store.is_complete());
     store.apply(POOL, Change::Begin(0));
     assert!(!store.is_complete(), "half a list is no list");
-    assert!(store.apply(POOL, Change::Complete), "that everything is known is news");
+    assert!(store.apply(POOL, Change::Complete), "the last complete list changes the state");
     assert!(store.is_complete());
     assert_eq!(names(&store.cluster()), ["web"]);
 }
 
 #[test]
-fn what_a_new_list_lacks_is_gone_and_the_rest_was_never_away() {
+fn a_relist_removes_missing_objects_and_keeps_the_rest_throughout() {
     let mut store = listed(&[("a", service("1")), ("b", service("1"))], &[]);
     store.apply(Kind::Service, Change::Begin(0));
     store.apply(Kind::Service, Change::Listed(key("b"), service("1")));
@@ -120,12 +120,12 @@ fn what_is_listed_again_as_it_was_is_not_kept_twice() {
 fn a_list_that_breaks_off_changes_nothing() {
     let mut store = listed(&[("a", service("1"))], &[]);
     store.apply(Kind::Service, Change::Begin(0));
-    assert!(!list(&mut store, Kind::Service, 0, [(key("a"), service("1"))]), "the same again is no news");
+    assert!(!list(&mut store, Kind::Service, 0, [(key("a"), service("1"))]), "an equal list is no change");
     assert_eq!(names(&store.cluster()), ["a"]);
 }
 
 #[test]
-fn changes_are_taken_over_and_repetitions_are_none() {
+fn changes_are_applied_and_repetitions_are_ignored() {
     let mut store = listed(&[("a", service("1"))], &[]);
     assert!(!store.apply(Kind::Service, Change::Applied(key("a"), service("1"))));
     assert!(store.apply(Kind::Service, Change::Applied(key("a"), service("2"))));
@@ -169,7 +169,7 @@ fn the_configuration_stays_the_same_in_memory_while_services_and_endpoints_chang
 }
 
 #[test]
-fn what_cannot_be_read_says_what_it_said_before() {
+fn an_unreadable_object_keeps_its_last_valid_resources() {
     let mut store = listed(&[], &[pool("192.0.2.0/24", None)]);
     let key = ObjectKey::new("lb", "pool");
     store.apply(POOL, Change::Applied(key.clone(), pool("", Some("is nonsense"))));
@@ -177,7 +177,7 @@ fn what_cannot_be_read_says_what_it_said_before() {
     assert_eq!(cluster.resources.pools[0].spec.addresses, ["192.0.2.0/24"]);
     assert!(!cluster.is_complete_for_allocation());
     list(&mut store, POOL, 0, [(key.clone(), pool("", Some("is nonsense still")))]);
-    assert_eq!(store.cluster().resources.pools.len(), 1, "also when it is listed anew");
+    assert_eq!(store.cluster().resources.pools.len(), 1, "also when it is listed again");
     store.apply(POOL, Change::Applied(key, pool("198.51.100.0/24", None)));
     let cluster = store.cluster();
     assert_eq!(cluster.resources.pools[0].spec.addresses, ["198.51.100.0/24"]);
@@ -190,7 +190,7 @@ fn a_kind_that_the_api_server_does_not_know_is_a_problem_until_it_does() {
     list(&mut store, Kind::Service, 0, []);
     list(&mut store, Kind::EndpointSlice, 0, []);
     assert!(store.apply(POOL, Change::Unknown));
-    assert!(!store.apply(POOL, Change::Unknown), "told once");
+    assert!(!store.apply(POOL, Change::Unknown), "reported once");
     assert!(store.is_complete());
     let cluster = store.cluster();
     let sentences: Vec<String> = cluster.problems.iter().map(ToString::to_string).collect();
@@ -198,7 +198,7 @@ fn a_kind_that_the_api_server_does_not_know_is_a_problem_until_it_does() {
         sentences[0].contains("CustomResourceDefinition ipaddresspools.metallb.io: is not installed"),
         "{sentences:?}"
     );
-    assert!(!cluster.is_complete_for_allocation(), "nobody knows what the pools would be");
+    assert!(!cluster.is_complete_for_allocation(), "the pools are unknown");
     assert!(list(&mut store, POOL, 0, []));
     assert!(store.cluster().is_complete_for_allocation());
 }
@@ -208,14 +208,14 @@ fn a_state_is_as_recent_as_its_oldest_list() {
     let mut store = listed(&[], &[]);
     assert_eq!(store.cluster().refreshed, 0);
     for (kind, expected) in [(Kind::Service, 0), (Kind::EndpointSlice, 0), (POOL, 3)] {
-        assert!(list(&mut store, kind, 3, []), "that a list is recent is news");
+        assert!(list(&mut store, kind, 3, []), "a newer refresh changes the state");
         assert_eq!(store.cluster().refreshed, expected);
     }
 }
 
 /// With a peer and no route, End-of-RIB would have the router drop the routes that it kept.
 #[test]
-fn peers_wait_for_all_that_says_what_they_are_told_as_long_as_that_can_be_read() {
+fn peers_wait_for_the_first_list_of_every_readable_bgp_kind() {
     const PEER: Kind = Kind::BgpPeer;
     let peer = || {
         let document = serde_json::json!({"metadata": {"name": "tor"}, "spec": {"myASN": 64512, "peerASN": 64512}});
@@ -234,7 +234,7 @@ fn peers_wait_for_all_that_says_what_they_are_told_as_long_as_that_can_be_read()
 }
 
 #[test]
-fn a_config_map_that_was_ours_is_not_taken_for_somebody_elses_when_it_is_damaged() {
+fn a_corrupted_config_map_of_ours_is_not_mistaken_for_a_foreign_one() {
     let map = |text: &str| {
         let map = serde_json::json!({"metadata": {"name": "config", "namespace": "lb"}, "data": {"config": text}});
         transform::config_map(&serde_json::from_value(map).unwrap())
@@ -259,7 +259,7 @@ fn a_config_map_that_was_ours_is_not_taken_for_somebody_elses_when_it_is_damaged
 }
 
 #[test]
-fn a_kind_that_is_not_needed_keeps_nobody_waiting() {
+fn a_kind_that_is_not_needed_does_not_delay_the_first_state() {
     let mut store = Store::new("lb", &KINDS, |kind| kind != POOL);
     list(&mut store, Kind::Service, 2, [(key("web"), service("1"))]);
     list(&mut store, Kind::EndpointSlice, 2, []);

@@ -29,7 +29,7 @@ pub(super) enum Object {
     StatusRequest(Box<StatusRequest>),
 }
 
-/// An EndpointSlice: its Service and its endpoints, as a rule all that the Service has.
+/// An EndpointSlice: its Service and its endpoints, usually all that the Service has.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Slice {
     pub(super) service: ObjectKey,
@@ -41,11 +41,11 @@ pub(super) struct Slice {
 pub(super) struct ConfigObject {
     pub(super) object: ObjectRef,
     pub(super) uid: String,
-    /// Its resources; of one that cannot be read, those of its last valid version.
+    /// The resources in the object; if it cannot be read, those of its last valid version.
     pub(super) resources: Resources,
     /// Error that prevents reading the object.
     pub(super) problems: Vec<Problem>,
-    /// Whether it may be of another product: then it counts only if it was configuration before.
+    /// Whether the object may belong to another product. Such an object is used only if it was configuration before.
     pub(super) suspect: bool,
     pub(super) pool_status: Option<IPAddressPoolStatus>,
 }
@@ -104,7 +104,7 @@ pub(super) fn config_map(map: &core::ConfigMap) -> Option<Object> {
     Some(Object::Config(Box::new(ConfigObject { suspect, ..config_object(reference, &map.metadata, read, None) })))
 }
 
-/// A block of Calico; `None`: no node has it.
+/// Transforms a Calico `BlockAffinity`; `None`: the block is not assigned to a node.
 pub(super) fn block(object: &DynamicObject) -> Option<Object> {
     let spec = serde_json::from_value(object.data.get("spec")?.clone()).ok()?;
     Some(Object::Block(Block::of(&spec)?.into()))
@@ -121,7 +121,7 @@ pub(super) fn status_request(object: &DynamicObject) -> Option<Object> {
 pub(super) fn secret(secret: &core::Secret, component: Component) -> Object {
     let secret_type = secret.type_.clone().unwrap_or_default();
     let stored = secret.data.as_ref().and_then(|data| data.get("password"));
-    // A password that is no text does not match the router's, which `ferrolb bgp` shows.
+    // A password that is not text will not match the router's, which `ferrolb bgp` shows.
     let text = stored.filter(|_| secret_type == SecretInfo::BASIC_AUTH);
     let text = text.map(|bytes| String::from_utf8_lossy(&ferrolb_text::to_utf8(bytes.0.clone())).into_owned());
     let facts = SecretInfo { secret_type, has_password: stored.is_some(), password: text.unwrap_or_default().into() };
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_map_of_another_name_counts_where_pools_stand_in_it_and_until_it_is_deleted() {
+    fn a_config_map_of_another_name_counts_if_it_has_pools_and_until_it_is_deleted() {
         let read = |text: &str| {
             let map = serde_json::json!({"metadata": {"name": "metallb"}, "data": {"config": text}});
             let Some(Object::Config(read)) = config_map(&serde_json::from_value(map).unwrap()) else {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_map_of_somebody_else_is_nothing_or_suspect_and_a_wrong_one_of_ours_is_a_problem() {
+    fn a_foreign_config_map_is_ignored_or_suspect_and_an_invalid_one_of_ours_is_a_problem() {
         for foreign in ["", "other: text"] {
             assert_eq!(read(foreign), None, "{foreign}");
         }

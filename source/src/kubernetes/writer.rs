@@ -24,7 +24,7 @@ use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 use tokio::sync::{OnceCell, watch};
 
-use error::{CallError, in_time, within};
+use error::{CallError, call_with_timeout, with_timeout};
 pub(crate) use events::EventQueue;
 
 use super::identity::Identity;
@@ -34,8 +34,8 @@ use crate::cluster::Cluster;
 use crate::event::{WriteError, WriteErrorClass};
 use crate::object::{ObjectKey, Version};
 
-/// Pause before the counters of a pool are written, so that speakers see the assigned address first.
-const BEHIND: Duration = Duration::from_millis(20);
+/// Delay before the counters of a pool are written, so that speakers see the assigned address first.
+const POOL_STATUS_DELAY: Duration = Duration::from_millis(20);
 
 /// Writer of status and events on an API server.
 pub(crate) struct KubernetesWriter {
@@ -49,14 +49,14 @@ pub(crate) struct KubernetesWriter {
     summaries: Option<watch::Receiver<Cache<Summary>>>,
     /// Content of the `NodeBGPStatus`.
     advertised: watch::Sender<node_bgp_status::ServicesByPeers>,
-    /// Number of statuses that are being written.
-    under_way: watch::Sender<usize>,
-    /// UID of the own pod.
+    /// Number of status writes in flight.
+    in_flight: watch::Sender<usize>,
+    /// UID of this pod.
     pod: OnceCell<String>,
 }
 
-/// A status that is being written, counted until it is dropped.
-struct UnderWay<'a>(&'a watch::Sender<usize>);
+/// Guard that counts a status write as in flight until it is dropped.
+struct InFlightGuard<'a>(&'a watch::Sender<usize>);
 
 // === impl KubernetesWriter ===
 
@@ -83,7 +83,7 @@ impl KubernetesWriter {
             statuses,
             summaries,
             advertised: watch::Sender::default(),
-            under_way: watch::Sender::new(0),
+            in_flight: watch::Sender::new(0),
             pod: OnceCell::new(),
         }
     }
@@ -111,11 +111,11 @@ impl KubernetesWriter {
         self.patch_status(&path, &key.name, &patch).await.map_err(|error| error.of(what()))
     }
 
-    /// Writes the counters of a pool, unless it is in legacy configuration and no object.
+    /// Writes the counters of a pool. A pool of a legacy configuration has no object, and is skipped.
     pub(crate) async fn write_pool(&self, key: &ObjectKey, status: IPAddressPoolStatus) -> Result<(), WriteError> {
         let path = IPAddressPool::url_path(&(), Some(&key.namespace));
         let patch = json!({ "status": status });
-        tokio::time::sleep(BEHIND).await;
+        tokio::time::sleep(POOL_STATUS_DELAY).await;
         match self.patch_status(&path, &key.name, &patch).await {
             Err(CallError { class: WriteErrorClass::Gone, .. }) => Ok(()),
             other => other.map_err(|error| error.of(format!("the status of IPAddressPool {key}"))),
@@ -123,12 +123,12 @@ impl KubernetesWriter {
     }
 
     async fn patch_status(&self, path: &str, name: &str, patch: &Value) -> Result<(), CallError> {
-        let _under_way = UnderWay::new(&self.under_way);
+        let _in_flight = InFlightGuard::new(&self.in_flight);
         let params = PatchParams { field_manager: Some(self.identity.component.clone()), ..PatchParams::default() };
         let request = Request::new(path)
             .patch_subresource("status", name, &params, &Patch::Merge(patch))
             .map_err(|error| CallError::local(Box::new(error)))?;
-        in_time(self.send(request.map(Body::from))).await
+        call_with_timeout(self.send(request.map(Body::from))).await
     }
 
     /// Sends a request and drops the answer.
@@ -140,21 +140,21 @@ impl KubernetesWriter {
         if head.status.is_success() { Ok(()) } else { Err(CallError::answer(head.status, &head.headers, &body)) }
     }
 
-    /// UID of the own pod; `None`: outside a pod, or the pod is deleted.
+    /// UID of this pod; `None`: outside a pod, or the pod is deleted.
     async fn pod_uid(&self) -> Result<Option<&str>, CallError> {
         if self.identity.pod.is_empty() {
             return Ok(None);
         }
         let fetch = || async {
             let pods: Api<PartialObjectMeta<core::Pod>> = Api::namespaced(self.client.clone(), &self.namespace);
-            let pod = within(pods.get(&self.identity.pod)).await?;
+            let pod = with_timeout(pods.get(&self.identity.pod)).await?;
             Ok(pod.metadata.uid.unwrap_or_default())
         };
         match self.pod.get_or_try_init(fetch).await {
             Ok(uid) => Ok(Some(uid.as_str())),
             Err(CallError { class: WriteErrorClass::Gone, .. }) => {
                 let (namespace, pod) = (&self.namespace, &self.identity.pod);
-                tracing::debug!(namespace, pod, "own pod not found; status objects get no owner");
+                tracing::debug!(namespace, pod, "this pod was not found; status objects get no owner");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -172,21 +172,21 @@ impl KubernetesWriter {
 
 // === impl UnderWay ===
 
-impl<'a> UnderWay<'a> {
+impl<'a> InFlightGuard<'a> {
     fn new(count: &'a watch::Sender<usize>) -> Self {
         count.send_modify(|count| *count += 1);
         Self(count)
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }
 }
 
-/// Parameters that delete the object with this UID, and none that has its name by now.
-fn exactly(uid: Option<String>) -> DeleteParams {
+/// Parameters that delete only the object with this UID, not a newer one of the same name.
+fn delete_by_uid(uid: Option<String>) -> DeleteParams {
     let preconditions = kube::api::Preconditions { uid, resource_version: None };
     DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() }
 }

@@ -2,14 +2,14 @@
 
 use super::*;
 
-struct Followed {
+struct WatchedDirectory {
     cluster: watch::Receiver<Arc<Cluster>>,
     _folder: TempDir,
     shutdown: CancellationToken,
     tasks: TaskTracker,
 }
 
-impl Followed {
+impl WatchedDirectory {
     fn new(folder: TempDir) -> Self {
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let cluster =
@@ -30,7 +30,7 @@ impl Followed {
 }
 
 #[tokio::test]
-async fn the_counters_of_pools_are_read_for_whoever_uses_them() {
+async fn the_counters_of_pools_are_read_for_components_that_use_them() {
     let folder = directory(&[("pool.yaml", POOL)]);
     let counters = IPAddressPoolStatus { assigned_ipv4: 1, available_ipv4: 255, ..Default::default() };
     let writer = Writer::directory(folder.path());
@@ -51,7 +51,7 @@ async fn a_written_status_counts_while_its_file_is_there_and_the_manifests_own_b
     let with_status = format!("{WEB}status: {{loadBalancer: {{ingress: [{{ip: 10.10.52.9}}]}}}}\n");
     let folder = directory(&[("web.yaml", &with_status), ("bare.yaml", &WEB.replace("name: web", "name: bare"))]);
     let writer = Writer::directory(folder.path());
-    let mut followed = Followed::new(folder);
+    let mut watched = WatchedDirectory::new(folder);
     let bare = ObjectKey::new("default", "bare");
     let shown = |cluster: &Cluster| {
         [web(), bare.clone()].map(|key| {
@@ -59,56 +59,56 @@ async fn a_written_status_counts_while_its_file_is_there_and_the_manifests_own_b
             (service.ingress.iter().map(ToString::to_string).collect::<String>(), service.annotations.iter().count())
         })
     };
-    let before = shown(&followed.cluster.borrow());
+    let before = shown(&watched.cluster.borrow());
     assert_eq!(before, [("10.10.52.9".to_owned(), 0), (String::new(), 0)]);
     for (key, ip) in [(web(), [10, 10, 52, 1]), (bare.clone(), [10, 10, 52, 2])] {
         writer.service_status(&key, &Version::default(), &[ip.into()], Some("default")).await.unwrap();
     }
     let written = [("10.10.52.1".to_owned(), 1), ("10.10.52.2".to_owned(), 1)];
-    followed.until("saw both statuses", |cluster| shown(cluster) == written).await;
+    watched.until("saw both statuses", |cluster| shown(cluster) == written).await;
     writer.retain_services(&|_| false).unwrap();
-    followed.until("saw them go", |cluster| shown(cluster) == before).await;
-    followed.end().await;
+    watched.until("saw them go", |cluster| shown(cluster) == before).await;
+    watched.end().await;
 }
 
 #[tokio::test]
-async fn changes_are_followed_and_a_broken_file_keeps_what_it_last_said() {
+async fn changes_are_followed_and_a_broken_file_keeps_its_last_valid_content() {
     let folder = directory(&[("pool.yaml", POOL)]);
     let path = folder.path().to_owned();
-    let mut followed = Followed::new(folder);
-    assert_eq!(followed.cluster.borrow().resources.pools.len(), 1);
+    let mut watched = WatchedDirectory::new(folder);
+    assert_eq!(watched.cluster.borrow().resources.pools.len(), 1);
 
     write(&path, "sub/web.yaml", WEB);
-    followed.until("saw the Service", |cluster| cluster.services.contains_key(&web())).await;
+    watched.until("saw the Service", |cluster| cluster.services.contains_key(&web())).await;
 
     write(&path, "pool.yaml", "kind: [");
-    let broken = followed.until("saw the broken file", |cluster| !cluster.is_complete_for_allocation()).await;
+    let broken = watched.until("saw the broken file", |cluster| !cluster.is_complete_for_allocation()).await;
     assert_eq!(broken.resources.pools.len(), 1, "the last good content stays");
 
     write(&path, "pool.yaml", &POOL.replace("10.10.52.0/24", "nonsense: [1"));
-    followed.until("still saw it broken", |cluster| !cluster.is_complete_for_allocation()).await;
+    watched.until("still saw it broken", |cluster| !cluster.is_complete_for_allocation()).await;
     write(&path, "pool.yaml", POOL);
-    followed.until("saw it mended", Cluster::is_complete_for_allocation).await;
+    watched.until("saw it fixed", Cluster::is_complete_for_allocation).await;
 
     fs::remove_file(path.join("sub/web.yaml")).unwrap();
-    followed.until("saw the Service go", |cluster| cluster.services.is_empty()).await;
+    watched.until("saw the Service go", |cluster| cluster.services.is_empty()).await;
     Writer::directory(&path).service_status(&web(), &Version::default(), &[], None).await.unwrap();
-    followed.end().await;
+    watched.end().await;
 }
 
 #[tokio::test]
-async fn a_file_that_is_removed_and_written_anew_was_never_gone() {
+async fn a_file_that_is_removed_and_recreated_never_disappears() {
     let folder = directory(&[("web.yaml", WEB), ("pool.yaml", POOL)]);
     let path = folder.path().to_owned();
-    let mut followed = Followed::new(folder);
+    let mut watched = WatchedDirectory::new(folder);
     for (round, port) in (81..91).enumerate() {
         fs::remove_file(path.join("web.yaml")).unwrap();
-        // Anything else that happens meanwhile makes the folder be looked at.
+        // Any other event meanwhile causes a scan of the folder.
         write(&path, &format!("other-{round}.txt"), "x");
         write(&path, "web.yaml", &WEB.replace("port: 80", &format!("port: {port}")));
         loop {
-            followed.cluster.changed().await.unwrap();
-            let cluster = Arc::clone(&followed.cluster.borrow_and_update());
+            watched.cluster.changed().await.unwrap();
+            let cluster = Arc::clone(&watched.cluster.borrow_and_update());
             assert!(cluster.services.contains_key(&web()), "round {round}");
             assert!(cluster.is_complete_for_allocation(), "{:?}", cluster.problems);
             if cluster.services[&web()].ports[0].port == port {
@@ -119,16 +119,16 @@ async fn a_file_that_is_removed_and_written_anew_was_never_gone() {
     fs::rename(path.join("web.yaml"), path.join("renamed.yaml")).unwrap();
     write(&path, "more.yaml", &WEB.replace("name: web", "name: more"));
     let more = ObjectKey::new("default", "more");
-    let cluster = followed.until("saw the other Service", |cluster| cluster.services.contains_key(&more)).await;
+    let cluster = watched.until("saw the other Service", |cluster| cluster.services.contains_key(&more)).await;
     assert!(cluster.services.contains_key(&web()) && cluster.problems.is_empty(), "{:?}", cluster.problems);
-    followed.end().await;
+    watched.end().await;
 }
 
 #[tokio::test]
 async fn a_new_file_counts_only_when_its_writer_has_closed_it() {
     let folder = directory(&[]);
     let path = folder.path().to_owned();
-    let mut followed = Followed::new(folder);
+    let mut watched = WatchedDirectory::new(folder);
     let mut file = fs::File::create(path.join("pool.yaml")).unwrap();
     let half = POOL.len() - 4; // ...10.10.52.0/2
     file.write_all(&POOL.as_bytes()[..half]).unwrap();
@@ -136,17 +136,17 @@ async fn a_new_file_counts_only_when_its_writer_has_closed_it() {
     for name in ["README.txt", ".pool.yaml.swp", "web.yaml"] {
         write(&path, name, WEB);
     }
-    let cluster = followed.until("saw the Service", |cluster| !cluster.services.is_empty()).await;
+    let cluster = watched.until("saw the Service", |cluster| !cluster.services.is_empty()).await;
     assert!(cluster.resources.pools.is_empty() && cluster.problems.is_empty(), "{:?}", cluster.problems);
     file.write_all(&POOL.as_bytes()[half..]).unwrap();
     drop(file);
-    let cluster = followed.until("saw the pool", |cluster| !cluster.resources.pools.is_empty()).await;
+    let cluster = watched.until("saw the pool", |cluster| !cluster.resources.pools.is_empty()).await;
     assert_eq!(cluster.resources.pools[0].spec.addresses, ["10.10.52.0/24"]);
-    followed.end().await;
+    watched.end().await;
 }
 
 #[tokio::test]
-async fn configuration_that_is_none_any_more_has_been_damaged() {
+async fn configuration_that_becomes_unrecognizable_counts_as_corrupted() {
     let map = |text: &str, values: &str| {
         let head = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: config, namespace: metallb-system}\n";
         format!("{head}data: {{config: '{text}', values: '{values}'}}\n")
@@ -158,7 +158,7 @@ async fn configuration_that_is_none_any_more_has_been_damaged() {
         ("values.yaml", "configInline: {address-pools: [{name: b, protocol: layer2, addresses: [10.0.1.0/24]}]}"),
     ]);
     let path = folder.path().to_owned();
-    let mut followed = Followed::new(folder);
+    let mut watched = WatchedDirectory::new(folder);
     for (name, wrong) in [
         ("map.yaml", map(&good.replace("address-pools", "adress-pools"), lists)),
         ("map.yaml", map("{address-pools: [}", lists)),
@@ -169,56 +169,56 @@ async fn configuration_that_is_none_any_more_has_been_damaged() {
     ] {
         let before = fs::read_to_string(path.join(name)).unwrap();
         write(&path, name, &wrong);
-        let cluster = followed.until("saw the damage", |cluster| !cluster.is_complete_for_allocation()).await;
+        let cluster = watched.until("saw the damage", |cluster| !cluster.is_complete_for_allocation()).await;
         assert_eq!(cluster.resources.pools.len(), 3, "{wrong}");
         write(&path, name, &before);
-        followed.until("saw it mended", Cluster::is_complete_for_allocation).await;
+        watched.until("saw it fixed", Cluster::is_complete_for_allocation).await;
     }
-    followed.end().await;
+    watched.end().await;
 }
 
 #[tokio::test]
 async fn a_file_that_is_being_written_in_place_keeps_its_last_content_until_it_is_closed() {
     let folder = directory(&[("web.yaml", WEB)]);
     let path = folder.path().to_owned();
-    let mut followed = Followed::new(folder);
+    let mut watched = WatchedDirectory::new(folder);
     let mut file = fs::File::create(path.join("web.yaml")).unwrap();
     file.write_all(&WEB.as_bytes()[..20]).unwrap();
     file.flush().unwrap();
-    // Another file's change makes everything be looked at again while the first one is half written.
+    // A change of another file causes a full scan while the first file is half written.
     write(&path, "pool.yaml", POOL);
-    let seen = followed.until("saw the pool", |cluster| !cluster.resources.pools.is_empty()).await;
+    let seen = watched.until("saw the pool", |cluster| !cluster.resources.pools.is_empty()).await;
     assert!(seen.services.contains_key(&web()) && seen.is_complete_for_allocation());
     file.write_all(WEB.replace("port: 80", "port: 81").as_bytes().get(20..).unwrap()).unwrap();
     drop(file);
-    followed.until("saw the new port", |cluster| cluster.services[&web()].ports[0].port == 81).await;
-    followed.end().await;
+    watched.until("saw the new port", |cluster| cluster.services[&web()].ports[0].port == 81).await;
+    watched.end().await;
 }
 
 #[tokio::test]
-async fn what_links_to_places_outside_lead_to_is_followed() {
+async fn targets_of_links_outside_the_directory_are_watched() {
     let (folder, elsewhere) = (directory(&[("pool.yaml", POOL)]), directory(&[("v1/web.yaml", WEB)]));
     let (link, target) = (folder.path().join("web.yaml"), elsewhere.path().join("current"));
     std::os::unix::fs::symlink(elsewhere.path().join("v1"), &target).unwrap();
     std::os::unix::fs::symlink(target.join("web.yaml"), &link).unwrap();
-    let mut followed = Followed::new(folder);
-    assert!(followed.cluster.borrow().services.contains_key(&web()));
+    let mut watched = WatchedDirectory::new(folder);
+    assert!(watched.cluster.borrow().services.contains_key(&web()));
 
     // The file is edited where it is.
     write(elsewhere.path(), "v1/web.yaml", &WEB.replace("name: web}", "name: shop}"));
     let shop = ObjectKey::new("default", "shop");
-    followed.until("saw the edit", |cluster| cluster.services.contains_key(&shop)).await;
+    watched.until("saw the edit", |cluster| cluster.services.contains_key(&shop)).await;
     // A link on the way is replaced, as for a mounted ConfigMap.
     write(elsewhere.path(), "v2/web.yaml", WEB);
     std::os::unix::fs::symlink(elsewhere.path().join("v2"), elsewhere.path().join("next")).unwrap();
     fs::rename(elsewhere.path().join("next"), &target).unwrap();
-    followed.until("saw what the link leads to now", |cluster| cluster.services.contains_key(&web())).await;
+    watched.until("saw what the link leads to now", |cluster| cluster.services.contains_key(&web())).await;
     // The target of the link is removed, and created again.
     fs::remove_file(&target).unwrap();
-    followed.until("saw it go", |cluster| cluster.services.is_empty()).await;
+    watched.until("saw it go", |cluster| cluster.services.is_empty()).await;
     std::os::unix::fs::symlink(elsewhere.path().join("v1"), &target).unwrap();
-    followed.until("saw it come", |cluster| cluster.services.contains_key(&shop)).await;
-    followed.end().await;
+    watched.until("saw it come", |cluster| cluster.services.contains_key(&shop)).await;
+    watched.end().await;
 }
 
 #[tokio::test]
@@ -227,7 +227,7 @@ async fn what_a_killed_writer_left_behind_is_removed_and_what_is_being_written_i
         ("status/services/default/.web.4711.tmp", "half"),
         ("status/services/default/.late.4712.tmp", "half"),
         ("status/services/default/old.yaml", "kind: Service"),
-        ("status/ipaddresspools/.notes", "somebody's"),
+        ("status/ipaddresspools/.notes", "user notes"),
     ]);
     let file = |name: &str| folder.path().join("status").join(name);
     let hours_ago =

@@ -167,7 +167,7 @@ fn configuration_in_any_form_is_read_or_refused_and_never_left_out() {
 }
 
 #[test]
-fn what_metallb_left_behind_does_not_say_where_the_configuration_is() {
+fn leftovers_of_metallb_do_not_determine_the_namespace() {
     let left = POOL.replace("IPAddressPool", "AddressPool").replace("lb}", "metallb-system}");
     let cluster = load(&directory(&[("new.yaml", POOL), ("old.yaml", &left.replace("{addr", "{protocol: bgp, addr"))]));
     assert_eq!((sentences(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
@@ -175,7 +175,7 @@ fn what_metallb_left_behind_does_not_say_where_the_configuration_is() {
 }
 
 #[test]
-fn names_that_are_missing_or_no_names_say_where_they_stand() {
+fn missing_or_invalid_names_are_reported_with_their_position() {
     for (metadata, expected) in [
         ("{}", "metadata.name: is missing (in x.yaml)"),
         ("{name: 123}", "metadata.name = 123: must be a DNS name"),
@@ -368,7 +368,7 @@ fn secrets_count_in_the_namespace_of_the_configuration_only_and_do_not_choose_it
 }
 
 #[test]
-fn everything_that_is_wrong_with_one_object_is_said() {
+fn all_problems_of_one_object_are_reported() {
     let wrong = PEER.replace("myASN: 64512, ", "holdtime: 3s, multiHop: true, myASN: 1, ");
     let cluster = load(&directory(&[("peer.yaml", &wrong)]));
     let all: Vec<String> =

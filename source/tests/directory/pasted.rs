@@ -59,8 +59,8 @@ fn load(folder: &Path, name: &str, content: &[u8]) -> Cluster {
     directory::load(folder, None).unwrap()
 }
 
-/// Everything that is said about a state.
-fn said(cluster: &Cluster) -> String {
+/// All problems and skipped objects of a state, as one text.
+fn messages(cluster: &Cluster) -> String {
     let problems = parse(&cluster.resources).problems;
     let problems = cluster.problems.iter().chain(&problems).map(ToString::to_string);
     problems.chain(cluster.skipped.iter().map(ToString::to_string)).collect::<Vec<_>>().join("\n")
@@ -70,7 +70,7 @@ fn said(cluster: &Cluster) -> String {
 fn a_file_means_the_same_however_it_was_saved() {
     let folder = tempfile::tempdir().unwrap();
     let right = load(folder.path(), "all.yaml", MANIFESTS.as_bytes());
-    assert_eq!(said(&right), "");
+    assert_eq!(messages(&right), "");
     let windows = format!("\u{feff}{}", MANIFESTS.replace('\n', "\r\n"));
     let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
     for content in [
@@ -99,7 +99,11 @@ fn a_character_that_people_overlook_changes_nothing_in_silence() {
         let text = MANIFESTS.char_indices().map(|(at, c)| if at == place { other } else { c }).collect::<String>();
         let state = load(folder.path(), "all.yaml", text.as_bytes());
         let name = if other == '\t' { "a tab".to_owned() } else { format!("U+{:04X}", u32::from(other)) };
-        assert!(state == right || said(&state).contains(&name), "seed {seed}: {name} in\n{text}\n{}", said(&state));
+        assert!(
+            state == right || messages(&state).contains(&name),
+            "seed {seed}: {name} in\n{text}\n{}",
+            messages(&state)
+        );
     }
 }
 
@@ -109,12 +113,16 @@ fn names_that_windows_gives_are_read_or_named() {
     let right = load(folder.path(), "pool.yaml", MANIFESTS.as_bytes());
     fs::remove_file(folder.path().join("pool.yaml")).unwrap();
     let upper = load(folder.path(), "POOL.YML", MANIFESTS.as_bytes());
-    assert_eq!((upper.resources, said(&right)), (right.resources, String::new()));
+    assert_eq!((upper.resources, messages(&right)), (right.resources, String::new()));
     fs::remove_file(folder.path().join("POOL.YML")).unwrap();
     for name in ["pool.yaml.txt", "POOL.YML.BAK", "pool.yaml~"] {
         let state = load(folder.path(), name, MANIFESTS.as_bytes());
-        assert!(state.services.is_empty() && said(&state).contains(&format!("File {name}")), "{}", said(&state));
+        assert!(
+            state.services.is_empty() && messages(&state).contains(&format!("File {name}")),
+            "{}",
+            messages(&state)
+        );
         fs::remove_file(folder.path().join(name)).unwrap();
     }
-    assert_eq!(said(&load(folder.path(), "notes.txt", b"```yaml\n")), "");
+    assert_eq!(messages(&load(folder.path(), "notes.txt", b"```yaml\n")), "");
 }

@@ -1,4 +1,4 @@
-//! Errors of calls to the API server, which end within a deadline.
+//! Errors and timeouts of calls to the API server.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use kube::core::Status;
 use crate::event::{WriteError, WriteErrorClass};
 use crate::kubernetes::retry;
 
-/// Deadline of a call. Short enough that calls of a former leader end before another controller takes over its lease.
-const CALL: Duration = Duration::from_secs(4);
-/// Longest pause that an API server gets with `Retry-After`.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Timeout of a call. Short enough that calls of a former leader end before another controller takes over its Lease.
+const CALL_TIMEOUT: Duration = Duration::from_secs(4);
+/// Longest `Retry-After` that is honoured.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
 /// Pause after 429 (Too Many Requests) without `Retry-After`.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Longest part of an answer that is no `Status` in an error, in bytes.
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
+/// Maximum number of bytes that an error quotes of a response that is not a `Status`.
 const LONGEST_MESSAGE: usize = 1024;
 
 /// Error of a call.
@@ -63,14 +63,14 @@ impl CallError {
         let details = status.details.as_ref().map_or(0, |details| details.retry_after_seconds);
         let asked = header.or_else(|| (details > 0).then(|| Duration::from_secs(details.into())));
         let retry_after = match code {
-            429 => Some(asked.unwrap_or(PAUSE)),
+            429 => Some(asked.unwrap_or(DEFAULT_RETRY_AFTER)),
             500..=599 => asked,
             _ => None,
         };
         let message = if status.message.is_empty() { "no reason was given" } else { &*status.message }.to_owned();
         Self {
             class: class(code, &message),
-            retry_after: retry_after.map(|pause| pause.min(LONGEST_PAUSE)),
+            retry_after: retry_after.map(|pause| pause.min(MAX_RETRY_AFTER)),
             source: Box::new(ApiMessage { code, message }),
         }
     }
@@ -80,8 +80,8 @@ impl CallError {
     }
 }
 
-/// The class by the code of the answer. Credentials (401), time (408, 429) and failures behind the API server (5xx) are no
-/// fault of the object, unless a webhook cannot be called for it or it is too large for etcd.
+/// Classifies an HTTP status code. Authentication (401), timeouts and throttling (408, 429) and server errors (5xx) are not the
+/// object's fault, unless a webhook cannot be called for the object or it is too large for etcd.
 fn class(code: u16, message: &str) -> WriteErrorClass {
     match code {
         404 => WriteErrorClass::Gone,
@@ -95,15 +95,15 @@ fn class(code: u16, message: &str) -> WriteErrorClass {
     }
 }
 
-/// Result of a call of the client, within the deadline.
-pub(super) async fn within<T>(call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
-    in_time(async { call.await.map_err(CallError::call) }).await
+/// Awaits a call of the kube client for at most [`CALL_TIMEOUT`].
+pub(super) async fn with_timeout<T>(call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
+    call_with_timeout(async { call.await.map_err(CallError::call) }).await
 }
 
-/// Result of a call, within the deadline.
-pub(super) async fn in_time<T>(call: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
-    tokio::time::timeout(CALL, call).await.unwrap_or_else(|_elapsed| {
-        let source = std::io::Error::new(std::io::ErrorKind::TimedOut, format!("no answer within {CALL:?}"));
+/// Awaits any call for at most [`CALL_TIMEOUT`].
+pub(super) async fn call_with_timeout<T>(call: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
+    tokio::time::timeout(CALL_TIMEOUT, call).await.unwrap_or_else(|_elapsed| {
+        let source = std::io::Error::new(std::io::ErrorKind::TimedOut, format!("no answer within {CALL_TIMEOUT:?}"));
         Err(CallError::local(Box::new(source)))
     })
 }
@@ -122,12 +122,12 @@ mod tests {
         (failed.class, failed.retry_after.map(|pause| pause.as_secs()), failed.source.to_string())
     }
 
-    fn said(code: u16, message: &str) -> (WriteErrorClass, Option<u64>, String) {
+    fn status_answer(code: u16, message: &str) -> (WriteErrorClass, Option<u64>, String) {
         answer(code, None, &json!({ "kind": "Status", "code": code, "message": message }).to_string())
     }
 
     #[test]
-    fn what_the_api_server_has_a_reason_for_is_refused_and_its_sentence_is_kept() {
+    fn errors_caused_by_the_object_are_refusals_and_keep_their_message() {
         let refused = [
             (400, "bad"),
             (403, "admission webhook \"a\" denied the request: no"),
@@ -137,7 +137,7 @@ mod tests {
             (500, "rpc error: trying to send message larger than max (3000000 vs. 2097152)"),
         ];
         for (code, message) in refused {
-            assert_eq!(said(code, message), (WriteErrorClass::Refused, None, format!("{message} ({code})")));
+            assert_eq!(status_answer(code, message), (WriteErrorClass::Refused, None, format!("{message} ({code})")));
         }
         for (code, class) in [
             (401, WriteErrorClass::Failed),
@@ -146,12 +146,12 @@ mod tests {
             (500, WriteErrorClass::Failed),
             (503, WriteErrorClass::Failed),
         ] {
-            assert_eq!(said(code, "etcdserver: leader changed").0, class, "{code}");
+            assert_eq!(status_answer(code, "etcdserver: leader changed").0, class, "{code}");
         }
     }
 
     #[test]
-    fn whoever_asks_to_be_left_alone_is_left_alone_for_a_bounded_time() {
+    fn retry_after_is_honoured_up_to_a_limit() {
         let text = "Too many requests, please try again later.\n";
         let failed = WriteErrorClass::Failed;
         let sentence = format!("{} (429)", text.trim());

@@ -14,26 +14,26 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{KubernetesWriter, within};
+use super::{KubernetesWriter, with_timeout};
 use crate::cluster::Cluster;
 use crate::event::{Event, EventType, WriteError, WriteErrorClass};
 use crate::object::ObjectKey;
 
 /// Capacity: an event for each Service of a large cluster. Further events are dropped, and counted by the sender.
-const WAITING: usize = 16_384;
-/// Events that are sent at once after a quiet time ...
+const QUEUE_CAPACITY: usize = 16_384;
+/// Number of events that are sent without delay after an idle period.
 const BURST: u32 = 100;
-/// ... and the interval after them, so that statuses go first and the API server has time for others.
-const PACE: Duration = Duration::from_millis(10);
+/// Interval of events after a burst, so that statuses go first and the API server has time for other clients.
+const EVENT_INTERVAL: Duration = Duration::from_millis(10);
 /// Attempts to send an event to an API server that is too busy (429).
-const TRIALS: u32 = 4;
+const MAX_ATTEMPTS: u32 = 4;
 /// Longest name of an object (RFC 1123 section 2.1).
 const LONGEST_NAME: usize = 253;
 /// Longest message, in bytes: the limit of `events.k8s.io/v1`.
 const LONGEST_MESSAGE: usize = 1024;
-/// Time without a written status that an event waits for: an API server that is busy with events assigns addresses later ...
-const QUIET: Duration = Duration::from_millis(20);
-/// ... and the longest wait, so that events are sent while statuses are written all the time.
+/// Time without status writes that an event waits for: an API server that is busy with events delays address assignment.
+const IDLE_TIME: Duration = Duration::from_millis(20);
+/// Longest wait for that idle time, so that events are sent even while statuses are written continuously.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
 /// The sending side of the queue.
@@ -43,7 +43,7 @@ pub(crate) struct EventQueue(mpsc::Sender<Event>);
 impl EventQueue {
     /// Starts the task that sends events until shutdown.
     pub(crate) fn start(writer: Arc<KubernetesWriter>, tasks: &TaskTracker, shutdown: CancellationToken) -> Self {
-        let (sender, receiver) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         tasks.spawn(publish(writer, receiver, shutdown));
         Self(sender)
     }
@@ -54,7 +54,7 @@ impl EventQueue {
             what: "an event".to_owned(),
             class: WriteErrorClass::Failed,
             retry_after: None,
-            source: format!("{WAITING} are waiting already ({})", reason(&error)).into(),
+            source: format!("the queue of {QUEUE_CAPACITY} events is full ({})", reason(&error)).into(),
         })
     }
 }
@@ -66,10 +66,10 @@ fn reason(error: &mpsc::error::TrySendError<Event>) -> &'static str {
 }
 
 async fn publish(writer: Arc<KubernetesWriter>, mut events: mpsc::Receiver<Event>, shutdown: CancellationToken) {
-    let mut ticks = tokio::time::interval_at(Instant::now(), PACE);
+    let mut ticks = tokio::time::interval_at(Instant::now(), EVENT_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let mut allowance = BURST;
-    let mut quiet_since = Instant::now();
+    let mut tokens = BURST;
+    let mut idle_since = Instant::now();
     loop {
         let event = tokio::select! {
             biased;
@@ -77,21 +77,21 @@ async fn publish(writer: Arc<KubernetesWriter>, mut events: mpsc::Receiver<Event
             event = events.recv() => event,
         };
         let Some(event) = event else { return };
-        let rested = u32::try_from(quiet_since.elapsed().as_millis() / PACE.as_millis()).unwrap_or(BURST);
-        allowance = allowance.saturating_add(rested).min(BURST);
-        if allowance == 0 {
+        let refill = u32::try_from(idle_since.elapsed().as_millis() / EVENT_INTERVAL.as_millis()).unwrap_or(BURST);
+        tokens = tokens.saturating_add(refill).min(BURST);
+        if tokens == 0 {
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return,
                 _ = ticks.tick() => {}
             }
         } else {
-            allowance -= 1;
+            tokens -= 1;
         }
         tokio::select! {
             biased;
             () = shutdown.cancelled() => return,
-            _ = tokio::time::timeout(LONGEST_WAIT, quiet(writer.under_way.subscribe())) => {}
+            _ = tokio::time::timeout(LONGEST_WAIT, wait_for_idle(writer.in_flight.subscribe())) => {}
         }
         let event = core_event(&event, &writer.cluster.borrow());
         if let Some(event) = event {
@@ -101,18 +101,18 @@ async fn publish(writer: Arc<KubernetesWriter>, mut events: mpsc::Receiver<Event
                 () = create(&writer, &event) => {}
             }
         }
-        quiet_since = Instant::now();
+        idle_since = Instant::now();
     }
 }
 
-/// Creates an event, again after the pause that a busy API server asks for.
+/// Creates an event, and retries after the `Retry-After` of a busy API server.
 async fn create(writer: &KubernetesWriter, event: &CoreEvent) {
     let namespace = event.metadata.namespace.as_deref().unwrap_or_default();
     let api: Api<CoreEvent> = Api::namespaced(writer.client.clone(), namespace);
-    for trial in 1..=TRIALS {
-        let Err(error) = within(api.create(&PostParams::default(), event)).await else { return };
+    for attempt in 1..=MAX_ATTEMPTS {
+        let Err(error) = with_timeout(api.create(&PostParams::default(), event)).await else { return };
         match error.retry_after {
-            Some(pause) if trial < TRIALS => tokio::time::sleep(pause).await,
+            Some(pause) if attempt < MAX_ATTEMPTS => tokio::time::sleep(pause).await,
             Some(_) | None => {
                 // The log of the component has the same message.
                 tracing::debug!(error = &*error.source as &dyn std::error::Error, "event not published");
@@ -122,20 +122,20 @@ async fn create(writer: &KubernetesWriter, event: &CoreEvent) {
     }
 }
 
-/// Waits until no status has been written for [`QUIET`].
-async fn quiet(mut under_way: watch::Receiver<usize>) {
+/// Waits until no status has been written for [`IDLE_TIME`].
+async fn wait_for_idle(mut in_flight: watch::Receiver<usize>) {
     loop {
-        // It does not end while the writer is there.
-        if under_way.wait_for(|count| *count == 0).await.is_err() {
+        // The channel stays open as long as the writer exists.
+        if in_flight.wait_for(|count| *count == 0).await.is_err() {
             return;
         }
-        if tokio::time::timeout(QUIET, under_way.changed()).await.is_err() {
+        if tokio::time::timeout(IDLE_TIME, in_flight.changed()).await.is_err() {
             return;
         }
     }
 }
 
-/// The event as the API has it; `None`: it is about no object of the API, such as a file.
+/// Converts an event to a `v1` Event; `None`: it is not about an API object, but about a file, for example.
 fn core_event(event: &Event, cluster: &Cluster) -> Option<CoreEvent> {
     let object = &event.object;
     let kind = object.known_kind()?;
@@ -143,17 +143,17 @@ fn core_event(event: &Event, cluster: &Cluster) -> Option<CoreEvent> {
         let key = ObjectKey::new(&*object.namespace, &*object.name);
         cluster.services.get(&key).map(|service| service.version.uid.to_string())
     } else if kind == Kind::Node {
-        // As kubelets name it, whose events `kubectl describe node` shows.
+        // Kubelets use the name as the UID, and `kubectl describe node` looks for that.
         Some(object.name.to_string())
     } else {
         cluster.uids.get(object).cloned()
     };
     let now = Timestamp::now();
-    // The API server wants events of objects without a namespace there.
+    // The API server requires events of cluster-scoped objects to be in `default`.
     let namespace = if object.namespace.is_empty() { "default" } else { &object.namespace };
     Some(CoreEvent {
         metadata: ObjectMeta {
-            // As clients of Go name them: unique, and found by the object's name.
+            // Named as by client-go: unique, and prefixed with the object's name.
             name: Some(event_name(&object.name, now)),
             namespace: Some(namespace.to_owned()),
             ..ObjectMeta::default()
@@ -184,8 +184,8 @@ fn core_event(event: &Event, cluster: &Cluster) -> Option<CoreEvent> {
     })
 }
 
-/// `<object>.<time in hex>`; of an object whose name leaves no room for the time, the beginning of its name. What is
-/// left ends as a name has to (RFC 1123 section 2.1): with a letter or a digit.
+/// The name of an event: `<object>.<time in hex>`. A long object name is truncated so that it ends with a letter or a digit (RFC
+/// 1123 section 2.1).
 fn event_name(object: &str, now: Timestamp) -> String {
     let time = format!("{:x}", now.as_nanosecond());
     let kept = shortened(object, LONGEST_NAME.saturating_sub(time.len() + 1));
@@ -245,23 +245,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_quiet_a_while_after_the_last_status() {
+    async fn the_writer_is_idle_a_while_after_the_last_status() {
         let count = watch::Sender::new(1);
         let began = Instant::now();
         let statuses = async {
             for number in [0, 1, 0] {
-                tokio::time::sleep(QUIET / 2).await;
+                tokio::time::sleep(IDLE_TIME / 2).await;
                 count.send_replace(number);
             }
         };
-        tokio::join!(statuses, quiet(count.subscribe()));
-        assert_eq!(began.elapsed(), QUIET / 2 * 3 + QUIET);
+        tokio::join!(statuses, wait_for_idle(count.subscribe()));
+        assert_eq!(began.elapsed(), IDLE_TIME / 2 * 3 + IDLE_TIME);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_status_is_under_way_until_its_call_ends() {
+    async fn a_status_is_in_flight_until_its_call_ends() {
         let count = watch::Sender::new(0);
-        let (one, other) = (super::super::UnderWay::new(&count), super::super::UnderWay::new(&count));
+        let (one, other) = (super::super::InFlightGuard::new(&count), super::super::InFlightGuard::new(&count));
         drop(one);
         assert_eq!(*count.borrow(), 1);
         drop(other);

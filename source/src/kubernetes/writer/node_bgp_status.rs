@@ -14,16 +14,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::KubernetesWriter;
 use crate::event::WriteError;
-use crate::kubernetes::retry::{LONGEST_PAUSE_OF_SERVER, jittered};
+use crate::kubernetes::retry::{MAX_SERVER_BACKOFF, jittered};
 use crate::object::ObjectKey;
 use crate::status_objects::{fitting, node_label};
 
-/// Most bytes of names in one object.
-const LARGEST: usize = 32 * 1024;
-/// Time in which changes are collected for one write ...
-const PAUSE: Duration = Duration::from_secs(1);
-/// ... and what each node of the cluster adds to that time.
-const PAUSE_PER_NODE: Duration = Duration::from_millis(50);
+/// Maximum number of bytes of names in one object.
+const MAX_NAME_BYTES: usize = 32 * 1024;
+/// Time for which changes are batched into one write.
+const BATCH_DELAY: Duration = Duration::from_secs(1);
+/// Additional batching time for each node of the cluster.
+const BATCH_DELAY_PER_NODE: Duration = Duration::from_millis(50);
 
 /// The Services of a node, by the names of the peers that receive them.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ impl ServicesByPeers {
             for name in keys.iter().map(ToString::to_string) {
                 size += bytes(&name);
                 status.services += 1;
-                if size <= LARGEST {
+                if size <= MAX_NAME_BYTES {
                     services.push(name);
                 } else {
                     status.omitted += 1;
@@ -82,11 +82,11 @@ impl KubernetesWriter {
         let keep = async {
             while advertised.changed().await.is_ok() {
                 let nodes = u32::try_from(self.cluster.borrow().nodes.len()).unwrap_or(u32::MAX);
-                tokio::time::sleep(jittered(PAUSE + PAUSE_PER_NODE * nodes)).await;
+                tokio::time::sleep(jittered(BATCH_DELAY + BATCH_DELAY_PER_NODE * nodes)).await;
                 let status = advertised.borrow_and_update().status();
                 if let Err(error) = self.write_node_bgp_status(&status).await {
                     tracing::error!(error = &error as &dyn std::error::Error, "status could not be written");
-                    tokio::time::sleep(LONGEST_PAUSE_OF_SERVER).await;
+                    tokio::time::sleep(MAX_SERVER_BACKOFF).await;
                     advertised.mark_changed();
                 }
             }
@@ -124,6 +124,6 @@ mod tests {
         }
         let status = services.status();
         assert_eq!((status.services, status.groups[0].services.len(), status.omitted), (10_000, 252, 9748));
-        assert!(json!(status).to_string().len() < LARGEST + 100);
+        assert!(json!(status).to_string().len() < MAX_NAME_BYTES + 100);
     }
 }

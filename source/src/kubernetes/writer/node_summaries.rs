@@ -11,7 +11,7 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use rand::seq::SliceRandom;
 use serde_json::json;
 
-use super::{CallError, KubernetesWriter, within};
+use super::{CallError, KubernetesWriter, with_timeout};
 use crate::cluster::Cluster;
 use crate::kubernetes::node_watch::{Cache, Summary};
 use crate::kubernetes::transform::Object;
@@ -20,8 +20,8 @@ use crate::kubernetes::transform::Object;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a failed write.
 const RETRY: Duration = Duration::from_secs(5);
-/// Number of writes at a time.
-const UNDER_WAY: usize = 8;
+/// Maximum number of writes in flight.
+const CONCURRENCY: usize = 8;
 
 impl KubernetesWriter {
     pub(crate) async fn keep_node_summaries(&self, is_leader: impl Fn() -> bool) {
@@ -33,9 +33,9 @@ impl KubernetesWriter {
             }
             let cluster = Arc::clone(&self.cluster.borrow());
             let mut names = outdated(&cluster, &summaries.borrow());
-            // One that is always refused must not hold back the same others each time.
+            // Shuffle, so that a summary that is always refused does not block the same others each time.
             names.shuffle(&mut rand::rng());
-            for names in names.chunks(UNDER_WAY) {
+            for names in names.chunks(CONCURRENCY) {
                 if !is_leader() {
                     break;
                 }
@@ -50,23 +50,23 @@ impl KubernetesWriter {
         }
     }
 
-    /// Writes the summary of a Node. That of a deleted one says so before it is deleted, too.
+    /// Writes the summary of a Node. The summary of a deleted Node is first marked as deleted, then deleted.
     async fn write_node_summary(&self, name: &str) -> Result<(), CallError> {
         let node = self.cluster.borrow().nodes.get(name).cloned();
         if node.is_none() {
-            // Speakers would remove the routes to its pods, so a watch that lags is not believed.
+            // Speakers would remove the routes to the node's pods, so confirm the deletion: the watch may lag.
             let nodes = Api::<core::Node>::all(self.client.clone());
             let named = ListParams::default().fields(&format!("metadata.name={name}"));
-            if !within(nodes.list_metadata(&named)).await?.items.is_empty() {
+            if !with_timeout(nodes.list_metadata(&named)).await?.items.is_empty() {
                 return Ok(());
             }
         }
         let api = Api::<NodeSummary>::namespaced(self.client.clone(), &self.namespace);
         let summary = NodeSummary::new(name, NodeSummarySpec { node: json!(node.as_deref()).to_string() });
         let params = PatchParams::apply(&self.identity.component).force();
-        within(api.patch(name, &params, &Patch::Apply(&summary))).await?;
+        with_timeout(api.patch(name, &params, &Patch::Apply(&summary))).await?;
         if node.is_none() {
-            within(api.delete(name, &DeleteParams::default())).await?;
+            with_timeout(api.delete(name, &DeleteParams::default())).await?;
         }
         Ok(())
     }

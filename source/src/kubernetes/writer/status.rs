@@ -9,7 +9,7 @@ use kube::Api;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{CallError, KubernetesWriter, within};
+use super::{CallError, KubernetesWriter, with_timeout};
 use crate::configuration_state::ConfigurationState;
 use crate::event::{WriteError, WriteErrorClass};
 use crate::kubernetes::calico;
@@ -32,13 +32,13 @@ impl KubernetesWriter {
     pub(crate) async fn remove_bgp_session(&self, namespace: &str, node: &str, peer: &str) -> Result<(), WriteError> {
         let name = session_name(node, peer);
         let api = self.api(Kind::BgpSessionStatus, namespace);
-        match within(api.delete(&name, &DeleteParams::default())).await {
+        match with_timeout(api.delete(&name, &DeleteParams::default())).await {
             Err(CallError { class: WriteErrorClass::Gone, .. }) | Ok(_) => Ok(()),
             Err(error) => Err(error.of(format!("BGPSessionStatus {name}"))),
         }
     }
 
-    /// Writes nothing where the own pod is not known, which would own the object.
+    /// Writes the `ConfigurationState`, unless the pod that would own it is unknown.
     pub(crate) async fn write_configuration_state(&self, state: &ConfigurationState) -> Result<(), WriteError> {
         if self.identity.pod.is_empty() {
             return Ok(());
@@ -56,7 +56,7 @@ impl KubernetesWriter {
 
     pub(crate) async fn write_node_network(&self, node: &str, network: &NodeNetworkSpec) -> Result<(), WriteError> {
         match self.apply_spec(Kind::NodeNetwork, node, json!(network)).await {
-            // After an update without its CRDs and roles. The controller does without.
+            // Happens after an upgrade without the new CRDs and roles. The controller works without the object.
             Err(error) if matches!(error.class, WriteErrorClass::Gone | WriteErrorClass::Refused) => {
                 tracing::warn!(error = &error as &dyn std::error::Error, "apply the CRDs and roles of this version");
                 Ok(())
@@ -70,10 +70,10 @@ impl KubernetesWriter {
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &resource);
         let patch = Patch::Merge(json!({ "status": status }));
         let params = PatchParams::default();
-        let mut written = within(api.patch_status(name, &params, &patch)).await.map(drop);
+        let mut written = with_timeout(api.patch_status(name, &params, &patch)).await.map(drop);
         // Older CRDs of Calico have no status subresource.
         if matches!(written, Err(CallError { class: WriteErrorClass::Gone, .. })) {
-            written = within(api.patch(name, &params, &patch)).await.map(drop);
+            written = with_timeout(api.patch(name, &params, &patch)).await.map(drop);
         }
         written.map_err(|error| error.of(format!("CalicoNodeStatus {name}")))
     }
@@ -86,7 +86,7 @@ impl KubernetesWriter {
             set(&mut object, "spec", spec);
             let params = PatchParams::apply(&self.identity.component).force();
             let api = self.api(kind, &self.namespace);
-            within(api.patch(name, &params, &Patch::Apply(&object))).await.map(drop)
+            with_timeout(api.patch(name, &params, &Patch::Apply(&object))).await.map(drop)
         };
         apply.await.map_err(|error: CallError| error.of(format!("{} {name}", kind.info().kind)))
     }
@@ -95,8 +95,8 @@ impl KubernetesWriter {
         Api::namespaced_with(self.client.clone(), namespace, &resource(kind))
     }
 
-    /// Applies the object where it is missing or owned by another pod, then its status where that is different; `status` makes
-    /// it of the present one.
+    /// Applies the object if it is missing or owned by another pod, then its status if that differs. `status` computes the
+    /// desired status from the current one.
     pub(super) async fn apply(
         &self,
         kind: Kind,
@@ -110,17 +110,17 @@ impl KubernetesWriter {
             return Ok(());
         }
         let api = self.api(kind, namespace);
-        let present = within(api.get_opt(name)).await?;
+        let present = with_timeout(api.get_opt(name)).await?;
         let before = present.as_ref().and_then(|object| object.data.get("status")).cloned().unwrap_or_default();
         let params = PatchParams::apply(manager).force();
         if present.is_none_or(|object| json!(object.metadata.owner_references.unwrap_or_default()) != owner) {
             let mut object = head(kind);
             set(&mut object, "metadata", json!({ "name": name, "labels": labels, "ownerReferences": owner }));
-            // A ConfigurationState has none.
+            // A ConfigurationState has no spec.
             if kind != Kind::ConfigurationState {
                 set(&mut object, "spec", json!({}));
             }
-            within(api.patch(name, &params, &Patch::Apply(&object))).await?;
+            with_timeout(api.patch(name, &params, &Patch::Apply(&object))).await?;
         }
         let status = status(&before);
         if status == before {
@@ -128,7 +128,7 @@ impl KubernetesWriter {
         }
         let mut object = head(kind);
         set(&mut object, "status", status);
-        within(api.patch_status(name, &params, &Patch::Apply(&object))).await.map(drop)
+        with_timeout(api.patch_status(name, &params, &Patch::Apply(&object))).await.map(drop)
     }
 }
 

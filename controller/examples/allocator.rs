@@ -29,8 +29,7 @@ fn per_second(count: u32, began: Duration) -> f64 {
     f64::from(count) / now().saturating_sub(began).as_secs_f64()
 }
 
-/// As many Services as there are; those for whom nothing is left are refused, which counts as well: a full pool must
-/// not be slow either.
+/// Assignments per second for `count` Services. Failed allocations count too: a full pool must not be slow either.
 fn assign(range: &str, family: Family, keys: &[Arc<ObjectKey>], count: u32) -> Result<f64, Box<dyn Error>> {
     let labels = Labels::new();
     let mut best = 0.0_f64;
@@ -49,7 +48,7 @@ fn assign(range: &str, family: Family, keys: &[Arc<ObjectKey>], count: u32) -> R
     Ok(best)
 }
 
-/// First fit by stepping over what is taken.
+/// Assignments per second of a linear first-fit scan, the baseline.
 fn scan(count: u32) -> f64 {
     let mut taken: HashSet<IpAddr> = HashSet::new();
     let (base, last) = (u32::from(Ipv4Addr::new(10, 0, 0, 0)), u32::from(Ipv4Addr::new(10, 255, 255, 255)));

@@ -33,7 +33,7 @@ fn cluster() -> Result<Cluster, Box<dyn Error>> {
     Ok(cluster)
 }
 
-/// Writes all statuses that are due, and shows them in the cluster.
+/// Writes all pending statuses and applies them to `cluster`.
 fn write_all(assignments: &mut Assignments, cluster: &mut Cluster) {
     while let Some(write) = assignments.statuses.next_write() {
         assignments.statuses.written(&write);

@@ -1,4 +1,4 @@
-//! Calls to the API server beside those of the source. Each ends in time, and its error names the object.
+//! Calls to the API server that do not go through the source. Each has a timeout, and its error names the object.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use kube::Api;
 use kube::api::PostParams;
 use thiserror::Error;
 
-/// Default limit of one call.
+/// Default timeout of one call.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A call that failed. No change of the object is known.
+/// Error of a call. The object is not known to have changed.
 #[derive(Debug, Error)]
 pub(crate) enum CallError {
     #[error("{call}: no answer from the API server within {limit:?}")]
@@ -26,7 +26,7 @@ pub(crate) enum CallError {
     },
 }
 
-/// Makes a call and ends it after `limit`. `call` names it in errors, for example `get Secret a`.
+/// Makes a call with the timeout `limit`. `call` names it in errors, for example `get Secret a`.
 pub(crate) async fn timed<T>(
     call: String,
     limit: Duration,

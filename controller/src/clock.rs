@@ -1,4 +1,4 @@
-//! The clock of everything that is not pure.
+//! The clock of all code that does I/O.
 
 use std::time::Instant;
 

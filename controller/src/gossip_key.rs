@@ -1,11 +1,10 @@
-//! The Secret with the gossip encryption keys. The controller creates it where there is none, so that all speakers have
-//! one key however ferrolb was installed, and never changes a key.
+//! The Secret with the gossip encryption keys. The controller creates the Secret if it is missing, so that all speakers have the
+//! same key however ferrolb was installed, and never changes a key.
 //!
-//! Running speakers keep their key when the Secret is deleted, and new ones wait for a Secret. So a controller creates it
-//! again with the content that it saw last: another key would separate new speakers from running ones until each
-//! kubelet has updated its volume. A controller that starts and finds no Secret cannot know the old key, which only
-//! speakers have, and they give it to nobody. It creates a new one at once: without a Secret no speaker starts, and
-//! running speakers take over the new key as they do one that was replaced by hand.
+//! When the Secret is deleted, running speakers keep their key and new ones wait. So the controller recreates the Secret with the
+//! content that it saw last: another key would separate new speakers from running ones until each kubelet has updated its volume.
+//! A controller that starts and finds no Secret cannot know the old key, which speakers never reveal. It creates a new key at
+//! once: no speaker starts without the Secret, and running speakers adopt the new key as they do after a manual replacement.
 
 use std::pin::pin;
 
@@ -23,16 +22,15 @@ use crate::call::{CallError, TIMEOUT, timed, write_secret};
 use crate::watch::events;
 
 /// Length of a key in bytes.
-const LENGTH: usize = 32;
+const KEY_LENGTH: usize = 32;
 
 /// Flags for the gossip encryption keys.
 #[derive(Debug, Clone, Default, Args)]
 pub struct GossipKeyArgs {
-    /// Secret with the key ring of gossip under `keys`, made with a random key where there is none [default: none is
-    /// made].
+    /// Secret with the gossip encryption keys under `keys`; created with a random key if it is missing [default: none is created].
     #[arg(long, env = "FERROLB_GOSSIP_SECRET", value_name = "NAME", conflicts_with = "ml_secret_name")]
     pub gossip_secret: Option<String>,
-    /// The same as MetalLB has it: any random text under `secretkey`.
+    /// Secret with the gossip encryption key in MetalLB's format: any random text under `secretkey`.
     #[arg(long, env = "METALLB_ML_SECRET_NAME", value_name = "NAME")]
     pub ml_secret_name: Option<String>,
 }
@@ -59,7 +57,7 @@ async fn follow(secrets: &Api<Secret>, name: &str, key: &str) {
     let mut known = None;
     loop {
         let mut backoff = DefaultBackoff::default();
-        while let Err(error) = round(secrets, name, key, &mut known).await {
+        while let Err(error) = reconcile(secrets, name, key, &mut known).await {
             if !matches!(error, CallError::Conflict { .. }) {
                 let error = ferrolb_daemon::sentence(&error);
                 tracing::warn!(
@@ -78,7 +76,12 @@ async fn follow(secrets: &Api<Secret>, name: &str, key: &str) {
 }
 
 /// Reads the Secret, and writes it if need be. `known`: the keys as last read or written.
-async fn round(secrets: &Api<Secret>, name: &str, key: &str, known: &mut Option<ByteString>) -> Result<(), CallError> {
+async fn reconcile(
+    secrets: &Api<Secret>,
+    name: &str,
+    key: &str,
+    known: &mut Option<ByteString>,
+) -> Result<(), CallError> {
     let keys = |secret: &Secret| secret.data.as_ref()?.get(key).cloned();
     let read = timed(format!("get Secret {name}"), TIMEOUT, secrets.get_opt(name)).await?;
     *known = read.as_ref().and_then(keys).or_else(|| known.take());
@@ -89,8 +92,8 @@ async fn round(secrets: &Api<Secret>, name: &str, key: &str, known: &mut Option<
     Ok(())
 }
 
-/// The Secret as it should be, with the `known` keys or a random one, and without owners; `None`: it is so. MetalLB's
-/// controller owns its Secret, which would be deleted with it, while running speakers keep the key and new ones find none.
+/// The desired Secret, with the `known` keys or a random one, and without owners; `None`: no write is needed. MetalLB's
+/// controller owns its Secret, so deleting that controller would delete the Secret, and new speakers would find no key.
 fn desired(read: Option<Secret>, name: &str, key: &str, known: Option<&ByteString>) -> Option<Secret> {
     let has_key = |secret: &Secret| secret.data.as_ref().is_some_and(|data| data.contains_key(key));
     let is_owned = |secret: &Secret| secret.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
@@ -101,7 +104,7 @@ fn desired(read: Option<Secret>, name: &str, key: &str, known: Option<&ByteStrin
     secret.metadata.name = Some(name.to_owned());
     secret.metadata.managed_fields = None;
     secret.metadata.owner_references = None;
-    let random = || ByteString(STANDARD.encode(rand::random::<[u8; LENGTH]>()).into_bytes());
+    let random = || ByteString(STANDARD.encode(rand::random::<[u8; KEY_LENGTH]>()).into_bytes());
     let keys = || known.cloned().unwrap_or_else(random);
     secret.data.get_or_insert_default().entry(key.to_owned()).or_insert_with(keys);
     Some(secret)
@@ -120,7 +123,7 @@ mod tests {
     #[test]
     fn a_key_is_made_once_and_has_no_owner() {
         let made = desired(None, "ring", "keys", None).unwrap();
-        assert_eq!(STANDARD.decode(ring(&made, "keys")).unwrap().len(), LENGTH);
+        assert_eq!(STANDARD.decode(ring(&made, "keys")).unwrap().len(), KEY_LENGTH);
         assert_ne!(ring(&desired(None, "ring", "keys", None).unwrap(), "keys"), ring(&made, "keys"));
         assert_eq!(desired(Some(made.clone()), "ring", "keys", None), None);
 

@@ -1,6 +1,6 @@
 //! The controller: gives every Service of type `LoadBalancer` its addresses and writes them into its status.
 //!
-//! | Noun | What it is | Word of |
+//! | Noun | What it is | From |
 //! | --- | --- | --- |
 //! | [`Allocator`] | the pools: which address is free, which Services hold the others | MetalLB |
 //! | [`Assignment`](allocator::Assignment) | the addresses that one Service holds, and their pool | MetalLB |

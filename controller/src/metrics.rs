@@ -1,4 +1,4 @@
-//! The controller's metrics; the names are those that dashboards made for MetalLB look for.
+//! The controller's metrics, under the names that dashboards for MetalLB query.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub struct Metrics {
     pub config_loaded: IntGauge,
     /// `metallb_k8s_client_config_stale_bool`: whether the newest configuration was refused.
     pub config_stale: IntGauge,
-    /// `ferrolb_status_refused_total`: statuses that were refused for a reason that lasts.
+    /// `ferrolb_status_refused_total`: status updates that the API server refused for a persistent reason.
     pub status_refused: IntCounter,
     services_refused: IntGauge,
     /// `ferrolb_webhook_requests_total`: reviews of the API server, by kind and verdict.
@@ -36,7 +36,7 @@ impl Metrics {
     /// Registers all metrics.
     ///
     /// # Errors
-    /// A name is taken in this registry.
+    /// A metric name is already registered.
     pub fn new(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help));
         let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help));
@@ -47,7 +47,8 @@ impl Metrics {
             let of = |family: &str| of_pools(&format!("{family}addresses_{kind}"), help);
             Ok([of("")?, of("ipv4_")?, of("ipv6_")?])
         };
-        let requests = Opts::new("ferrolb_webhook_requests_total", "Questions of the API server");
+        let requests =
+            Opts::new("ferrolb_webhook_requests_total", "Admission and conversion reviews from the API server");
         Ok(Self {
             updates: counter("metallb_k8s_client_updates_total", "States of the source that were worked on")?,
             update_errors: counter("metallb_k8s_client_update_errors_total", "Writes that failed")?,
@@ -73,7 +74,7 @@ impl Metrics {
         let now: BTreeSet<String> = allocator.pool_names().map(str::to_owned).collect();
         for gone in self.pools.difference(&now) {
             for gauge in self.total.iter().chain(&self.in_use).chain([&self.services]) {
-                // It was never there if it is not there now.
+                // The only error is that the series does not exist.
                 drop(gauge.remove_label_values(&[gone]));
             }
         }
@@ -103,7 +104,7 @@ pub(crate) fn register<M: Collector + Clone + 'static>(
     Ok(metric)
 }
 
-/// Prometheus has floats only; beyond 2^53 the last digits are rounded.
+/// Converts a count to a gauge value; beyond 2^53 the last digits are rounded.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
 fn approximate(n: u128) -> f64 {
     n as f64
@@ -134,7 +135,7 @@ mod tests {
         Allocator::new(parsed.strict().unwrap().pools.values())
     }
 
-    fn shown(registry: &Registry) -> Vec<(String, Vec<(String, f64)>)> {
+    fn gathered(registry: &Registry) -> Vec<(String, Vec<(String, f64)>)> {
         let value = |metric: &prometheus::proto::Metric| {
             let label = metric.get_label().iter().map(|label| label.value().to_owned()).collect();
             (label, metric.get_gauge().get_value() + metric.get_counter().get_value())
@@ -180,10 +181,10 @@ mod tests {
             ("metallb_k8s_client_updates_total", plain(1.0)),
         ];
         let expected: Vec<_> = expected.into_iter().map(|(name, values)| (name.to_owned(), values)).collect();
-        assert_eq!(shown(&registry), expected);
+        assert_eq!(gathered(&registry), expected);
 
         metrics.pools(&allocator(&["b"]));
-        let gone = shown(&registry).into_iter().all(|(_, values)| values.iter().all(|(pool, _)| pool != "a"));
+        let gone = gathered(&registry).into_iter().all(|(_, values)| values.iter().all(|(pool, _)| pool != "a"));
         assert!(gone, "a pool that is gone is not shown");
     }
 }

@@ -7,11 +7,11 @@ use kube::Client;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Secure serving of metrics that asks the API server (TokenReview, SubjectAccessReview) whether the client with a token may get a path.
-/// A certificate in files is followed on `tasks` until `shutdown`.
+/// Sets up secure serving of metrics: the API server decides (TokenReview, SubjectAccessReview) whether a client's token may get
+/// a path. Certificate files are watched on `tasks` until `shutdown`.
 ///
 /// # Errors
-/// A flag cannot be followed, or no certificate can be made. Nothing was started then.
+/// A flag is invalid, or no certificate can be created. Nothing was started then.
 pub fn secure_serving(
     args: &SecureServingArgs,
     tls: &TlsArgs,

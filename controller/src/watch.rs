@@ -1,4 +1,4 @@
-//! Watches of the API server beside those of the source.
+//! Watches of the API server that do not go through the source.
 
 use std::fmt::Debug;
 use std::future::ready;
@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 /// The server ends a watch after this many seconds, so a dead connection is noticed soon after.
 const TIMEOUT: u32 = 50;
 
-/// The events of a watch. One that fails is logged and begins again after a pause.
+/// The events of a watch. A failed watch is logged, and restarted after a backoff.
 pub(crate) fn events<K>(api: Api<K>, config: watcher::Config) -> impl Stream<Item = watcher::Event<K>> + Send
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,

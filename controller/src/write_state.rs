@@ -7,17 +7,17 @@ use std::time::Instant;
 /// ```text
 /// Settled ── object changed ──> Due ──> InFlight ── written ──> Settled
 ///                                ^          │
-///                                │          ├── refused ──> Refused(until) ── time has come ──┐
-///                                │          └── failed ───> Failed ── time has come ──> Retry <┘
+///                                │          ├── refused ──> Refused(until) ── backoff ended ──┐
+///                                │          └── failed ───> Failed ── backoff ended ──> Retry <┘
 ///                                └── object changed ── Refused, Failed              Retry ──> InFlight
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) enum WriteState {
-    /// To be written now.
+    /// Ready to be written.
     Due,
-    /// To be written again, after all that are [`Due`](Self::Due): an object that keeps failing delays no other.
+    /// Ready to be retried, after all that are [`Due`](Self::Due): an object that keeps failing delays no other.
     Retry,
-    /// Backing off until everything that failed is tried again.
+    /// Waiting for the backoff that all failed writes share.
     Failed,
     /// Backing off until this time: the API server refused the status.
     Refused(Instant),
@@ -26,7 +26,7 @@ pub(crate) enum WriteState {
         /// Whether the object has changed since the write began.
         changed: bool,
     },
-    /// The object shows what it should.
+    /// The observed status equals the desired one.
     #[default]
     Settled,
 }
@@ -34,7 +34,7 @@ pub(crate) enum WriteState {
 // === impl WriteState ===
 
 impl WriteState {
-    /// The state after a change of the object, or of what its status should be.
+    /// The state after a change of the object or of its desired status.
     #[must_use]
     pub(crate) fn changed(self) -> Self {
         match self {
@@ -64,7 +64,7 @@ impl WriteState {
         }
     }
 
-    /// The state after the pause that follows on failures.
+    /// The state after the shared backoff has expired.
     #[must_use]
     pub(crate) fn retried(self) -> Self {
         if self == Self::Failed { Self::Retry } else { self }

@@ -46,9 +46,9 @@ async fn a_deleted_secret_comes_back_with_the_keys_that_speakers_have() {
         secret["metadata"]["annotations"] = json!({ "note": "kept" });
         state.put(SECRET, secret)
     });
-    let mended = server.until(|state| keys(state).is_some_and(|keys| keys.is_string())).await;
+    let repaired = server.until(|state| keys(state).is_some_and(|keys| keys.is_string())).await;
     assert_eq!(
-        (keys(&mended), &mended.objects[SECRET]["metadata"]["annotations"]["note"]),
+        (keys(&repaired), &repaired.objects[SECRET]["metadata"]["annotations"]["note"]),
         (Some(made), &json!("kept"))
     );
     drop(controller);

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 const TICK: Duration = Duration::from_millis(100);
 const TICKS: u32 = 1_800;
 
-/// The API server's part: a write succeeds only if nobody wrote since it was read.
+/// The simulated API server: a write succeeds only if the Lease is unchanged since it was read.
 #[derive(Default)]
 struct Store {
     record: Option<LeaseSpec>,
@@ -33,11 +33,11 @@ impl Store {
     }
 }
 
-/// What befalls one call: how long it takes to get there, how long the answer takes, and whether either is lost.
+/// Network conditions of one call: the delays of request and response, and whether either is lost.
 #[derive(Debug, Clone, Copy)]
-struct Fate {
-    there: u32,
-    back: u32,
+struct CallConditions {
+    request_delay: u32,
+    response_delay: u32,
     lost: bool,
     unanswered: bool,
 }
@@ -72,8 +72,8 @@ enum State {
 struct Actor {
     candidate: Candidate,
     state: State,
-    fates: VecDeque<Fate>,
-    /// When it stands still, in ticks: calls on their way go on without it.
+    conditions: VecDeque<CallConditions>,
+    /// The ticks during which the process is stalled; its calls in flight continue.
     paused: std::ops::Range<u32>,
 }
 
@@ -81,7 +81,7 @@ struct World {
     start: Instant,
     store: Store,
     actors: Vec<Actor>,
-    /// Answers that were given up come too late, but what they wrote stays written.
+    /// Calls that timed out: their responses are dropped, but their writes take effect.
     stray: Vec<(u32, Option<u64>, LeaseSpec)>,
 }
 
@@ -135,7 +135,7 @@ impl World {
                         Answer::Read(record, version) => {
                             actor.candidate.observe(record, now);
                             match actor.candidate.step(now) {
-                                Step::Wait(_) => actor.rest(tick, now),
+                                Step::Wait(_) => actor.wait(tick, now),
                                 Step::Create | Step::Renew | Step::TakeOver => {
                                     let record = actor.candidate.proposal(Timestamp::UNIX_EPOCH + TICK * tick);
                                     actor.call(Call::Write { read: version, record }, tick);
@@ -144,15 +144,15 @@ impl World {
                         }
                         Answer::Written(record) => {
                             actor.candidate.written(record, began, now);
-                            actor.rest(tick, now);
+                            actor.wait(tick, now);
                         }
-                        Answer::Refused => actor.rest(tick, now),
+                        Answer::Refused => actor.wait(tick, now),
                     }
                 } else if *expires <= tick {
                     if let Some(Call::Write { read, record }) = call.take() {
                         self.stray.push((*arrives, read, record));
                     }
-                    actor.rest(tick, now);
+                    actor.wait(tick, now);
                 }
             }
         }
@@ -160,37 +160,42 @@ impl World {
 }
 
 impl Actor {
-    fn rest(&mut self, tick: u32, now: Instant) {
-        let rest = self.candidate.rest(now).as_millis().div_ceil(TICK.as_millis());
-        self.state = State::Resting { until: tick + u32::try_from(rest).unwrap() };
+    fn wait(&mut self, tick: u32, now: Instant) {
+        let wait = self.candidate.retry_delay(now).as_millis().div_ceil(TICK.as_millis());
+        self.state = State::Resting { until: tick + u32::try_from(wait).unwrap() };
     }
 
     fn call(&mut self, call: Call, tick: u32) {
-        let fate = self.fates.pop_front().unwrap();
-        self.fates.push_back(fate);
-        let arrives = if fate.lost { u32::MAX } else { tick + fate.there };
-        let returns = if fate.unanswered { u32::MAX } else { tick + fate.there + fate.back };
+        let network = self.conditions.pop_front().unwrap();
+        self.conditions.push_back(network);
+        let arrives = if network.lost { u32::MAX } else { tick + network.request_delay };
+        let returns = if network.unanswered { u32::MAX } else { tick + network.request_delay + network.response_delay };
         self.state =
             State::Calling { call: Some(call), arrives, answer: None, returns, began: tick, expires: tick + 50 };
     }
 }
 
-fn fate() -> impl Strategy<Value = Fate> {
-    let one = |there, back, lost, unanswered| Fate { there, back, lost, unanswered };
+fn call_conditions() -> impl Strategy<Value = CallConditions> {
+    let one = |request_delay, response_delay, lost, unanswered| CallConditions {
+        request_delay,
+        response_delay,
+        lost,
+        unanswered,
+    };
     prop_oneof![
-        6 => (0u32..3, 0u32..3).prop_map(move |(there, back)| one(there, back, false, false)),
-        2 => (0u32..150, 0u32..60).prop_map(move |(there, back)| one(there, back, false, false)),
+        6 => (0u32..3, 0u32..3).prop_map(move |(request_delay, response_delay)| one(request_delay, response_delay, false, false)),
+        2 => (0u32..150, 0u32..60).prop_map(move |(request_delay, response_delay)| one(request_delay, response_delay, false, false)),
         1 => Just(one(0, 0, true, false)),
-        1 => (0u32..80).prop_map(move |there| one(there, 0, false, true)),
+        1 => (0u32..80).prop_map(move |request_delay| one(request_delay, 0, false, true)),
     ]
 }
 
-fn simulate(plans: &[(Vec<Fate>, u32, u32)]) -> (Vec<u32>, u32) {
+fn simulate(plans: &[(Vec<CallConditions>, u32, u32)]) -> (Vec<u32>, u32) {
     let start = start();
-    let actor = |(index, (fates, from, length)): (usize, &(Vec<Fate>, u32, u32))| Actor {
+    let actor = |(index, (conditions, from, length)): (usize, &(Vec<CallConditions>, u32, u32))| Actor {
         candidate: Candidate::new(format!("candidate-{index}"), start),
         state: State::Resting { until: 0 },
-        fates: fates.iter().copied().collect(),
+        conditions: conditions.iter().copied().collect(),
         paused: *from..from + length,
     };
     let actors = plans.iter().enumerate().map(actor).collect();
@@ -220,10 +225,10 @@ fn config() -> ProptestConfig {
 proptest! {
     #![proptest_config(config())]
 
-    /// Calls are late, are lost, land after they were given up; processes stand still and go on where they were.
+    /// Calls are late, are lost, or arrive after their timeout; processes stall and resume.
     #[test]
-    fn never_are_two_candidates_the_leader_at_one_instant(
-        plans in prop::collection::vec((prop::collection::vec(fate(), 1..40), 0u32..1_500, 0u32..600), 2..4)
+    fn two_candidates_never_lead_at_the_same_instant(
+        plans in prop::collection::vec((prop::collection::vec(call_conditions(), 1..40), 0u32..1_500, 0u32..600), 2..4)
     ) {
         let (_, most) = simulate(&plans);
         prop_assert!(most <= 1);
@@ -231,8 +236,8 @@ proptest! {
 }
 
 #[test]
-fn there_is_nearly_always_a_leader_also_after_one_stands_still() {
-    let fine = vec![Fate { there: 0, back: 1, lost: false, unanswered: false }];
+fn there_is_nearly_always_a_leader_even_after_a_stall() {
+    let fine = vec![CallConditions { request_delay: 0, response_delay: 1, lost: false, unanswered: false }];
     let (held, most) = simulate(&[(fine.clone(), 600, 1_200), (fine, 0, 0)]);
     assert_eq!(most, 1);
     // 60 s the first one, which may act 10 s longer without knowing better; the second after 15 s and a retry.

@@ -1,4 +1,4 @@
-//! The allocator against the plainest one there could be: every address looked at, one after the other.
+//! The allocator against a naive model that scans all addresses in order.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -15,10 +15,10 @@ use proptest::prelude::*;
 const RANGES: [&str; 3] = ["10.0.0.252-10.0.1.1", "fd00::/127", "10.0.9.0/31"];
 
 #[derive(Debug, Clone)]
-enum Do {
-    /// Who, sharing key (0: none), ports, families.
+enum Operation {
+    /// Index of the Service, sharing key (0: none), ports, families.
     Allocate(usize, u8, Vec<u8>, u8),
-    /// The same with exactly this address of the pool.
+    /// Like `Allocate`, but of exactly this address of the pool.
     Assign(usize, u8, Vec<u8>, usize),
     Release(usize),
     Reserve(usize, Vec<usize>),
@@ -37,9 +37,9 @@ struct Model {
 }
 
 impl Model {
-    fn admits(&self, who: usize, key: u8, ports: &[u8], ip: IpAddr) -> bool {
-        let mut others = self.held.iter().filter(|(other, (ips, ..))| **other != who && ips.contains(&ip));
-        let mine = self.held.get(&who).is_some_and(|(ips, ..)| ips.contains(&ip));
+    fn admits(&self, service: usize, key: u8, ports: &[u8], ip: IpAddr) -> bool {
+        let mut others = self.held.iter().filter(|(other, (ips, ..))| **other != service && ips.contains(&ip));
+        let mine = self.held.get(&service).is_some_and(|(ips, ..)| ips.contains(&ip));
         let used = mine || others.clone().next().is_some();
         let reserved = self.reserved.values().any(|ips| ips.contains(&ip));
         (used || !reserved)
@@ -57,9 +57,9 @@ impl Model {
         !self.is_used(ip) && (is_reserved || self.unusable.contains(&ip))
     }
 
-    fn first(&self, who: usize, key: u8, ports: &[u8], family: Family) -> Option<IpAddr> {
+    fn first(&self, service: usize, key: u8, ports: &[u8], family: Family) -> Option<IpAddr> {
         let mut all = self.addresses.iter().copied().filter(|ip| Family::of(*ip) == family && !self.is_withheld(*ip));
-        all.find(|ip| self.admits(who, key, ports, *ip))
+        all.find(|ip| self.admits(service, key, ports, *ip))
     }
 }
 
@@ -80,15 +80,15 @@ fn addresses(avoid: bool) -> Vec<IpAddr> {
     all.split(' ').filter(|ip| !avoid || !left_out.contains(ip)).map(|ip| ip.parse().unwrap()).collect()
 }
 
-fn step() -> impl Strategy<Value = Do> {
+fn step() -> impl Strategy<Value = Operation> {
     let ports = || prop::collection::vec(0u8..3, 1..3);
     prop_oneof![
-        4 => (0usize..9, 0u8..3, ports(), 0u8..3).prop_map(|(who, key, ports, f)| Do::Allocate(who, key, ports, f)),
-        3 => (0usize..9, 0u8..3, ports(), 0usize..7).prop_map(|(who, key, ports, ip)| Do::Assign(who, key, ports, ip)),
-        2 => (0usize..9).prop_map(Do::Release),
-        1 => (20usize..22, prop::collection::vec(0usize..7, 1..3)).prop_map(|(who, ips)| Do::Reserve(who, ips)),
-        1 => (20usize..22).prop_map(Do::Unreserve),
-        1 => prop::collection::vec(0usize..7, 0..4).prop_map(Do::SetUnusable),
+        4 => (0usize..9, 0u8..3, ports(), 0u8..3).prop_map(|(service, key, ports, f)| Operation::Allocate(service, key, ports, f)),
+        3 => (0usize..9, 0u8..3, ports(), 0usize..7).prop_map(|(service, key, ports, ip)| Operation::Assign(service, key, ports, ip)),
+        2 => (0usize..9).prop_map(Operation::Release),
+        1 => (20usize..22, prop::collection::vec(0usize..7, 1..3)).prop_map(|(service, ips)| Operation::Reserve(service, ips)),
+        1 => (20usize..22).prop_map(Operation::Unreserve),
+        1 => prop::collection::vec(0usize..7, 0..4).prop_map(Operation::SetUnusable),
     ]
 }
 
@@ -96,10 +96,15 @@ fn ports(numbers: &[u8]) -> Vec<Port> {
     numbers.iter().map(|n| Port { protocol: "TCP".into(), port: i32::from(*n) }).collect()
 }
 
-fn apply(allocator: &mut Allocator, model: &mut Model, keys: &[Arc<ObjectKey>], what: Do) -> Result<(), TestCaseError> {
+fn apply(
+    allocator: &mut Allocator,
+    model: &mut Model,
+    keys: &[Arc<ObjectKey>],
+    what: Operation,
+) -> Result<(), TestCaseError> {
     let labels = Labels::new();
     let ask = |allocator: &mut Allocator,
-               who: usize,
+               service: usize,
                key: u8,
                numbers: &[u8],
                exactly: Option<IpAddr>,
@@ -107,7 +112,7 @@ fn apply(allocator: &mut Allocator, model: &mut Model, keys: &[Arc<ObjectKey>], 
         let sharing = (key != 0).then(|| SharingKey { key: key.to_string(), backend: String::new() });
         let ports = ports(numbers);
         let requester = Requester {
-            key: &keys[who],
+            key: &keys[service],
             labels: &labels,
             namespace_labels: &labels,
             sharing: sharing.as_ref(),
@@ -120,37 +125,37 @@ fn apply(allocator: &mut Allocator, model: &mut Model, keys: &[Arc<ObjectKey>], 
         offer.map(|offer| allocator.accept(&requester, offer).unwrap().ips.to_vec())
     };
     match what {
-        Do::Allocate(who, key, numbers, families) => {
+        Operation::Allocate(service, key, numbers, families) => {
             let families = [&[Family::V4][..], &[Family::V6], &[Family::V4, Family::V6]][usize::from(families)];
             // As for a Service that has lost what it had.
-            allocator.release(&keys[who]);
-            model.held.remove(&who);
+            allocator.release(&keys[service]);
+            model.held.remove(&service);
             let expected: Option<Vec<IpAddr>> =
-                families.iter().map(|family| model.first(who, key, &numbers, *family)).collect();
-            prop_assert_eq!(&ask(allocator, who, key, &numbers, None, families), &expected);
-            model.held.extend(expected.map(|ips| (who, (ips, key, numbers))));
+                families.iter().map(|family| model.first(service, key, &numbers, *family)).collect();
+            prop_assert_eq!(&ask(allocator, service, key, &numbers, None, families), &expected);
+            model.held.extend(expected.map(|ips| (service, (ips, key, numbers))));
         }
-        Do::Assign(who, key, numbers, index) => {
+        Operation::Assign(service, key, numbers, index) => {
             let ip = model.addresses[index];
-            let admitted = model.admits(who, key, &numbers, ip);
+            let admitted = model.admits(service, key, &numbers, ip);
             let expected = admitted.then(|| vec![ip]);
-            prop_assert_eq!(&ask(allocator, who, key, &numbers, Some(ip), &[]), &expected);
-            model.held.extend(expected.map(|ips| (who, (ips, key, numbers))));
+            prop_assert_eq!(&ask(allocator, service, key, &numbers, Some(ip), &[]), &expected);
+            model.held.extend(expected.map(|ips| (service, (ips, key, numbers))));
         }
-        Do::Release(who) => {
-            let held = model.held.remove(&who).is_some();
-            prop_assert_eq!(allocator.release(&keys[who]), held);
+        Operation::Release(service) => {
+            let held = model.held.remove(&service).is_some();
+            prop_assert_eq!(allocator.release(&keys[service]), held);
         }
-        Do::Reserve(who, indices) => {
+        Operation::Reserve(service, indices) => {
             let ips: Vec<IpAddr> = indices.iter().map(|index| model.addresses[*index]).collect();
-            allocator.reserve(&keys[who], &ips);
-            model.reserved.insert(who, ips);
+            allocator.reserve(&keys[service], &ips);
+            model.reserved.insert(service, ips);
         }
-        Do::Unreserve(who) => {
-            let reserved = model.reserved.remove(&who).is_some();
-            prop_assert_eq!(allocator.unreserve(&keys[who]), reserved);
+        Operation::Unreserve(service) => {
+            let reserved = model.reserved.remove(&service).is_some();
+            prop_assert_eq!(allocator.unreserve(&keys[service]), reserved);
         }
-        Do::SetUnusable(indices) => {
+        Operation::SetUnusable(indices) => {
             model.unusable = indices.iter().map(|index| model.addresses[*index]).collect();
             let why = || Unusable::NodeAddress("node".to_owned());
             allocator.set_unusable(model.unusable.iter().map(|ip| (*ip, why())).collect());
@@ -163,7 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn it_gives_what_the_plainest_allocator_gives_and_counts_the_same(
+    fn assignments_and_counters_equal_those_of_the_model(
         avoid: bool, steps in prop::collection::vec(step(), 1..60)
     ) {
         let config = config(avoid);

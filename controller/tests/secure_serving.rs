@@ -36,7 +36,7 @@ impl Handle for Reviews {
             "TokenReview" if review["spec"]["token"] == "broken" => {
                 return response(StatusCode::INTERNAL_SERVER_ERROR, "no");
             }
-            "TokenReview" if review["spec"]["token"] == "stranger" => json!({"error": "unknown token"}),
+            "TokenReview" if review["spec"]["token"] == "invalid" => json!({"error": "unknown token"}),
             "TokenReview" => {
                 let name = format!("user-of-{}", review["spec"]["token"].as_str().unwrap());
                 json!({"authenticated": true, "user": {"username": name, "groups": ["watchers"]}})
@@ -86,8 +86,8 @@ async fn start() -> Running {
 async fn the_api_server_decides_who_may_get_metrics() {
     let running = start().await;
     assert_eq!(running.access("monitoring").await, Access::Granted);
-    assert_eq!(running.access("nobody").await, Access::Forbidden);
-    assert_eq!(running.access("stranger").await, Access::Unauthenticated);
+    assert_eq!(running.access("unprivileged").await, Access::Forbidden);
+    assert_eq!(running.access("invalid").await, Access::Unauthenticated);
     assert_eq!(running.access("broken").await, Access::Unanswered);
     let asked = running.reviews.asked.lock().clone();
     let access = asked.iter().find(|review| review["kind"] == "SubjectAccessReview").unwrap();
@@ -105,11 +105,11 @@ async fn answers_are_cached_for_a_while_and_failures_are_not() {
     }
     assert_eq!(running.reviews.asked.lock().len(), 2);
     for _ in 0..3 {
-        assert_eq!(running.access("stranger").await, Access::Unauthenticated);
+        assert_eq!(running.access("invalid").await, Access::Unauthenticated);
     }
     assert_eq!(running.reviews.asked.lock().len(), 3);
     for _ in 0..3 {
-        assert_eq!(running.access("nobody").await, Access::Forbidden);
+        assert_eq!(running.access("unprivileged").await, Access::Forbidden);
     }
     assert_eq!(running.reviews.asked.lock().len(), 5);
     for _ in 0..3 {

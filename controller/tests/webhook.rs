@@ -172,7 +172,7 @@ async fn an_update_takes_the_place_of_what_was_there() {
 }
 
 #[tokio::test]
-async fn what_was_wrong_before_can_be_mended_step_by_step() {
+async fn existing_problems_can_be_fixed_step_by_step() {
     let old = pool("first", &["nonsense", "rubbish"]);
     let webhooks = start(std::slice::from_ref(&old)).await;
     assert!(webhooks.update(POOL, &old, &pool("first", &["nonsense"])).await.0);

@@ -65,7 +65,7 @@ fn a_ca_is_replaced_when_a_third_of_its_validity_is_left_and_trusted_until_its_e
     assert_eq!(bundle.matches("BEGIN CERTIFICATE").count(), 2);
     assert!(bundle.replace("\r\n", "\n").ends_with(&former.replace("\r\n", "\n")), "the new one comes first");
     until(&new, now);
-    // The bundle does not grow for ever, and does not keep the dead.
+    // The bundle does not grow for ever, and drops expired CAs.
     let next = create(&new, &service(), after(4900)).unwrap();
     assert_eq!(String::from_utf8(next.ca.unwrap()).unwrap().matches("BEGIN CERTIFICATE").count(), 2);
     let late = create(&old, &service(), after(4000)).unwrap();

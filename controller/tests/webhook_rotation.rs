@@ -214,7 +214,7 @@ async fn a_certificate_in_files_is_served_and_nothing_is_written() {
     address.set_ip([127, 0, 0, 1].into());
     let ca = made.ca.unwrap();
     let question = review("CREATE", "default", &pool("first", &["192.0.2.0/28"]), &Value::Null);
-    // Until the files were read there is nothing to shake hands with.
+    // TLS handshakes fail until the files have been read.
     let answer = loop {
         if let Ok(answer) = ask(address, &ca, NAME, POOL, question.clone()).await {
             break answer;

@@ -7,10 +7,10 @@ use thiserror::Error;
 
 use super::reason::{SharingConflict, Unusable};
 
-/// Services that a message names.
+/// Maximum number of Services that a message lists by name.
 pub(super) const NAMED: usize = 5;
 
-/// Reason why an address cannot be assigned. Nothing has changed then.
+/// Reason why an address cannot be assigned. The allocator is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Error)]
 pub enum AssignError {
     /// No pool holds all of the addresses.
@@ -42,7 +42,7 @@ pub enum AssignError {
     Reserved {
         /// The address.
         ip: IpAddr,
-        /// The Services that show it.
+        /// The Services with the address in their status.
         others: String,
     },
     /// The two Services may share the address, but both listen on this port.
@@ -64,7 +64,7 @@ fn quoted(ips: &[IpAddr]) -> String {
     ips.iter().map(|ip| format!("\"{ip}\"")).collect::<Vec<_>>().join(" ")
 }
 
-/// The first [`NAMED`] of `names` with `separator` between them, and how many more there are, `unseen` ones included.
+/// Joins the first [`NAMED`] of `names` with `separator`, and appends the number of the rest plus `unseen`.
 pub(crate) fn some_of(names: impl Iterator<Item = String>, unseen: usize, separator: &str) -> String {
     let mut names = names.fuse();
     let text = names.by_ref().take(NAMED).collect::<Vec<_>>().join(separator);

@@ -8,12 +8,11 @@ use ferrolb_source::Family;
 
 use super::families::PerFamily;
 
-/// Position of an address in its pool: number of the range, and the address as a number. Addresses are given out in
-/// order of position.
+/// Position of an address in its pool: index of the range, and the address as a number. Addresses are allocated in order of position.
 pub(super) type Position = (usize, u128);
 
-/// The free addresses of one pool. With `avoidBuggyIPs` some are skipped; no interval begins or ends with one of these,
-/// so the first free address is found without a search.
+/// The free addresses of one pool. No interval begins or ends with an address that `avoidBuggyIPs` skips, so the first free
+/// address is found without a search.
 #[derive(Debug)]
 pub(super) struct FreeAddresses {
     ranges: Vec<Range>,
@@ -27,7 +26,7 @@ pub(super) struct FreeAddresses {
 struct Range {
     span: AddressRange,
     family: Family,
-    /// First address of each interval by its last, both included: giving out the lowest one leaves the key as it is.
+    /// Free intervals, inclusive, as a map from last to first address: allocating the lowest address leaves the key unchanged.
     intervals: BTreeMap<u128, u128>,
 }
 
@@ -104,7 +103,7 @@ impl Range {
         avoid && is_buggy(address(number, self.family))
     }
 
-    /// Adds an interval without the skipped addresses at its ends. There are never more than two in a row.
+    /// Adds an interval, trimmed of skipped addresses at both ends. At most two skipped addresses are adjacent.
     fn insert(&mut self, mut first: u128, mut last: u128, avoid: bool) {
         while first < last && self.skipped(first, avoid) {
             first += 1;
@@ -128,7 +127,7 @@ impl Range {
             }
             return;
         }
-        // The last address is never a skipped one, so this ends there at the latest.
+        // The last address of an interval is never skipped, so the loop ends there at the latest.
         let mut above = number + 1;
         while self.skipped(above, avoid) {
             above += 1;
@@ -229,7 +228,7 @@ mod tests {
     }
 
     proptest! {
-        /// Against a plain set, step by step.
+        /// Compares each step with a `BTreeSet`.
         #[test]
         fn it_behaves_as_a_set_of_addresses(
             start in 0u32..600, length in 0u32..700, avoid: bool,
@@ -262,7 +261,7 @@ mod tests {
                     }
                 }
                 prop_assert_eq!(pool.first(Family::V4), naive.first().copied());
-                // Intervals never touch: memory follows what is held.
+                // Adjacent intervals are merged, so memory is proportional to the addresses in use.
                 prop_assert!(pool.ranges[0].intervals.len() <= all.len() - naive.len() + 1);
             }
         }

@@ -41,7 +41,7 @@ pub struct Requester<'a> {
     pub labels: &'a Labels,
     /// The labels of the namespace.
     pub namespace_labels: &'a Labels,
-    /// What other Services must have in common with it to share its address. `None`: it does not share.
+    /// The sharing key; `None`: the Service does not share its address.
     pub sharing: Option<&'a SharingKey>,
     /// `spec.ports`.
     pub ports: &'a [Port],
@@ -77,7 +77,7 @@ impl Offer {
     }
 }
 
-/// Number of a pool in one allocator, in order of name.
+/// Index of a pool in one allocator, in order of name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PoolId(usize);
 
@@ -86,8 +86,7 @@ pub struct PoolId(usize);
 pub struct Count {
     /// Distinct addresses in use.
     pub used: u128,
-    /// Addresses that are not given out: no Service holds them, and they are unusable, or in the status of a Service of
-    /// another class.
+    /// Unassigned addresses that are excluded from allocation: unusable ones, and those in the status of a Service of another class.
     pub withheld: u128,
     /// All addresses.
     pub total: u128,
@@ -96,7 +95,7 @@ pub struct Count {
 }
 
 impl Count {
-    /// Addresses that are in use or can be: a pool of which these are used up is full.
+    /// Number of addresses that are in use or available. The pool is full when all of them are in use.
     pub fn assignable(&self) -> u128 {
         self.total.saturating_sub(self.withheld)
     }
@@ -181,12 +180,12 @@ impl Allocator {
         self.holdings.get(key).map(|holding| &holding.assignment)
     }
 
-    /// The pool that may give out `ip`, and its position there.
+    /// The pool from which `ip` can be allocated, and the position of `ip` in that pool.
     fn locate(&self, ip: IpAddr) -> Option<(PoolId, Position)> {
         let after = self.ranges.partition_point(|(range, ..)| range.first() <= ip);
         let (range, pool, index) = self.ranges.get(after.checked_sub(1)?)?;
-        let left_out = || self.pools.get(pool.0).is_some_and(|state| state.pool.avoid_buggy_ips) && is_buggy(ip);
-        (range.contains(ip) && !left_out()).then(|| (*pool, (*index, free::number(ip))))
+        let is_skipped = || self.pools.get(pool.0).is_some_and(|state| state.pool.avoid_buggy_ips) && is_buggy(ip);
+        (range.contains(ip) && !is_skipped()).then(|| (*pool, (*index, free::number(ip))))
     }
 
     /// The one pool that holds all of `ips`.
@@ -197,11 +196,10 @@ impl Allocator {
         pool.ok_or_else(|| AssignError::NotInConfig(ips.to_vec()))
     }
 
-    /// Assigns exactly these addresses and releases all others of the Service. Assigning again what the Service holds
-    /// checks it again.
+    /// Assigns exactly these addresses and releases all others of the Service. Addresses that the Service already holds are checked again.
     ///
     /// # Errors
-    /// The reason; nothing has changed then.
+    /// The addresses cannot be assigned; the allocator is unchanged.
     pub fn assign(&mut self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<&Assignment, AssignError> {
         let offer = self.check(requester, ips)?;
         self.take(requester, offer)
@@ -217,12 +215,12 @@ impl Allocator {
         let mut ips = Addresses::from_slice(ips);
         ips.sort_unstable();
         ips.dedup();
-        self.joinable(requester, &ips)?;
+        self.check_conflicts(requester, &ips)?;
         Ok(Offer { pool: id, ips })
     }
 
-    /// Checks that no other Service keeps the requester from these addresses.
-    fn joinable(&self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<(), AssignError> {
+    /// Checks that no other Service holds or reserves these addresses in conflict with the requester.
+    fn check_conflicts(&self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<(), AssignError> {
         for ip in ips {
             match self.users.get(ip) {
                 Some(users) => users.admits(requester, *ip)?,
@@ -232,12 +230,12 @@ impl Allocator {
         Ok(())
     }
 
-    /// Assigns what was offered and releases all other addresses of the Service.
+    /// Assigns the offered addresses and releases all others of the Service.
     ///
     /// # Errors
-    /// Another Service has taken it since; nothing has changed then.
+    /// Another Service has taken an offered address meanwhile; the allocator is unchanged.
     pub fn accept(&mut self, requester: &Requester<'_>, offer: Offer) -> Result<&Assignment, AssignError> {
-        self.joinable(requester, &offer.ips)?;
+        self.check_conflicts(requester, &offer.ips)?;
         self.take(requester, offer)
     }
 
@@ -288,7 +286,7 @@ impl Allocator {
         }
     }
 
-    /// Releases what a Service holds. Returns whether that was anything: then an address is free, or easier to share.
+    /// Releases the addresses of a Service. Returns whether the Service had any; if so, an address is now free or easier to share.
     pub fn release(&mut self, key: &ObjectKey) -> bool {
         let Some(Holding { assignment, pool, ports }) = self.holdings.remove(key) else { return false };
         if let Some(state) = self.pools.get_mut(pool.0) {
@@ -331,7 +329,7 @@ impl Allocator {
         }
     }
 
-    /// Takes an address out of the free ones, unless there is a reason for that already.
+    /// Excludes an address from allocation, unless it is in use or already withheld.
     fn withhold(&mut self, ip: IpAddr) {
         let Some((id, position)) = self.withheld_position(ip) else { return };
         if let Some(state) = self.pools.get_mut(id.0) {
@@ -340,7 +338,7 @@ impl Allocator {
         }
     }
 
-    /// Puts an address back among the free ones, unless there is another reason to withhold it.
+    /// Makes a withheld address free again, unless there is another reason to withhold it.
     fn end_withholding(&mut self, ip: IpAddr) {
         let Some((id, position)) = self.withheld_position(ip) else { return };
         if let Some(state) = self.pools.get_mut(id.0) {
@@ -350,13 +348,13 @@ impl Allocator {
         }
     }
 
-    /// The place of an address that no Service holds and that nothing else withholds.
+    /// The pool and position of an address that is neither in use, reserved nor unusable.
     fn withheld_position(&self, ip: IpAddr) -> Option<(PoolId, Position)> {
         let is_free = !self.users.contains_key(&ip) && !self.reserved.contains(ip) && !self.unusable.contains_key(&ip);
         self.locate(ip).filter(|_| is_free)
     }
 
-    /// Addresses of all `families` from one pool, `serviceAllocation` left aside. `None`: the pool has none.
+    /// Offers one address of each of `families` from a pool, ignoring `serviceAllocation`. `None`: a family has no address left.
     pub fn offer(&self, requester: &Requester<'_>, pool: PoolId, families: &[Family]) -> Option<Offer> {
         let state = self.pools.get(pool.0)?;
         let first = |family: &Family| state.free.address(state.first(requester, *family)?);
@@ -365,7 +363,7 @@ impl Allocator {
         Some(Offer { pool, ips })
     }
 
-    /// An address of one family in addition to what the Service holds, and the offer of both.
+    /// Finds an additional address of `family` for a Service. Returns that address, and an offer of both addresses.
     pub fn addition(&self, requester: &Requester<'_>, family: Family) -> Option<(IpAddr, Offer)> {
         let Holding { assignment, pool, .. } = self.holdings.get(requester.key)?;
         let Offer { ips, .. } = self.offer(requester, *pool, &[family])?;
@@ -418,7 +416,7 @@ impl Allocator {
         self.pools.get(pool.0).map_or("", |state| state.name.as_ref())
     }
 
-    /// The pool that an address lies in, whether it may be given out or not.
+    /// The pool that contains an address, whether or not the address can be allocated.
     pub fn pool_name_of(&self, ip: IpAddr) -> Option<&str> {
         self.pools_overlapping(IpNet::from(ip).into()).next()
     }
@@ -442,7 +440,7 @@ impl Allocator {
         })
     }
 
-    /// Why `pools` have no address, for a message: how much of them is in use, and some of the holders.
+    /// Explains why `pools` have no free address: their usage, and some of the Services that use them.
     pub fn describe(&self, pools: &[PoolId], families: &[Family]) -> String {
         if pools.is_empty() {
             return "no pool is for this service (autoAssign, serviceAllocation)".to_owned();
@@ -452,14 +450,14 @@ impl Allocator {
         format!("{described}{}{}", self.holders_of(pools, families), self.describe_withheld(pools, families))
     }
 
-    /// The same for one requested pool.
+    /// Explains why a requested pool has no free address, in the form of [`describe`](Self::describe).
     pub fn describe_one(&self, pool: PoolId, families: &[Family]) -> String {
         let described: String = self.states(&[pool]).map(|state| state.describe(families)).collect();
         format!("{described}{}{}", self.holders_of(&[pool], families), self.describe_withheld(&[pool], families))
     }
 
-    /// Why a Service with a sharing key cannot share an address of these pools, which have no free one: the reason of the
-    /// first holder with the same annotation, else of the first one. `None`: it does not want to share, or there is none.
+    /// The conflict that prevents a Service from sharing an address of these full pools: the one with the first holder that has
+    /// the same annotation, else with the first holder. `None`: the Service has no sharing key, or there is no conflict.
     pub fn sharing_refusal(
         &self,
         requester: &Requester<'_>,

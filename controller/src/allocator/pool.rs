@@ -1,4 +1,4 @@
-//! One pool: its free addresses, those that can be shared, and its counters.
+//! Usage of one pool: free addresses, shareable addresses, and counters.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,10 +14,10 @@ use super::free::{FreeAddresses, Position};
 use super::sharing::{Group, SharingKey};
 use super::{Count, Requester, Users};
 
-/// Holders of a pool that are looked at for names: many may share an address.
-const SEARCHED: usize = 64;
+/// Maximum number of addresses, and of their holders, that are searched for a message. Many Services may share an address.
+const SEARCH_LIMIT: usize = 64;
 
-/// A pool and what of it is in use.
+/// A pool and its usage.
 #[derive(Debug)]
 pub(super) struct PoolUsage {
     pub(super) name: Arc<str>,
@@ -60,7 +60,7 @@ impl PoolUsage {
         group.and_then(|group| group.first(requester.ports, free)).or(free)
     }
 
-    /// How much of the pool is in use, for a message.
+    /// Describes the usage of the pool for a message.
     pub(super) fn describe(&self, families: &[Family]) -> String {
         let describe = |family: &Family| {
             let Count { used, withheld, total, .. } = *self.counts.of(*family);
@@ -89,14 +89,14 @@ impl PoolUsage {
         users: &'a HashMap<IpAddr, Users>,
     ) -> impl Iterator<Item = (IpAddr, &'a Users)> {
         let all = self.full_family(families).into_iter().flat_map(|family| self.free.all(family));
-        all.filter_map(|ip| Some((ip, users.get(&ip)?))).take(SEARCHED)
+        all.filter_map(|ip| Some((ip, users.get(&ip)?))).take(SEARCH_LIMIT)
     }
 
     /// Adds the holders of the first of `families` that has no free address.
     pub(super) fn name_holders(&self, families: &[Family], users: &HashMap<IpAddr, Users>, holders: &mut Holders) {
         let Some(family) = self.full_family(families) else { return };
         holders.count += self.counts.of(family).services;
-        for key in self.first_in_use(families, users).flat_map(|(_, users)| users.holders()).take(SEARCHED) {
+        for key in self.first_in_use(families, users).flat_map(|(_, users)| users.holders()).take(SEARCH_LIMIT) {
             if holders.named.len() == NAMED {
                 return;
             }

@@ -8,23 +8,23 @@ use ipnet::IpNet;
 /// Reason why two Services may not share an address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum SharingConflict {
-    /// The annotation `allow-shared-ip` is missing: here, there, or on both.
+    /// The annotation `allow-shared-ip` is missing on one Service or on both.
     NoKey {
-        /// Whether the Service that asks has it.
+        /// Whether the requesting Service has the annotation.
         here: bool,
-        /// Whether the Service that holds the address has it.
+        /// Whether the Service that holds the address has the annotation.
         there: bool,
     },
     /// The annotations differ.
     OtherKey {
-        /// Value of the Service that asks.
+        /// Value of the requesting Service.
         here: String,
         /// Value of the Service that holds the address.
         there: String,
     },
     /// One of the two has `externalTrafficPolicy: Local`, or both have it and different selectors.
     OtherBackend {
-        /// [`SharingKey::backend`](super::SharingKey::backend) of the Service that asks.
+        /// [`SharingKey::backend`](super::SharingKey::backend) of the requesting Service.
         here: String,
         /// [`SharingKey::backend`](super::SharingKey::backend) of the Service that holds the address.
         there: String,
@@ -56,13 +56,13 @@ impl fmt::Display for SharingConflict {
 /// Reason why an address would not work as the address of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Unusable {
-    /// The address of a Node: another node that answers for it takes this one off the network.
+    /// The address of a Node. Announcing it from another node would cut that Node off the network.
     NodeAddress(String),
-    /// The address of the only Node, which can be requested: no other node takes it away.
+    /// The address of the only Node. A Service may request it, because no other node can take it over.
     OnlyNodeAddress(String),
     /// The default gateway of a Node.
     Gateway(String),
-    /// The network address of an IPv4 subnet, which hosts take for a broadcast address (RFC 1122 section 3.3.6).
+    /// The network address of an IPv4 subnet, which hosts treat as a broadcast address (RFC 1122 section 3.3.6).
     NetworkAddress(IpNet),
     /// The broadcast address of an IPv4 subnet (RFC 919).
     BroadcastAddress(IpNet),

@@ -1,4 +1,4 @@
-//! Addresses that are not given out because Services of other classes show them in their status.
+//! Addresses that are excluded from allocation because they are in the status of Services of other classes.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use super::error::some_of;
 use super::{Allocator, AssignError};
 
-/// The reserved addresses, and the Services that show them.
+/// The reserved addresses, and the Services that have them in their status.
 #[derive(Debug, Default)]
 pub(super) struct Reservations {
     by_key: HashMap<Arc<ObjectKey>, Addresses>,
@@ -28,7 +28,7 @@ impl Reservations {
         self.by_address.get(&ip).map_or(Ok(()), |keys| Err(AssignError::Reserved { ip, others: names(keys) }))
     }
 
-    /// Each reserved address with the names of the Services that show it, in no order.
+    /// Each reserved address with the names of the Services that reserve it, unordered.
     pub(super) fn all(&self) -> impl Iterator<Item = (IpAddr, String)> {
         self.by_address.iter().map(|(ip, keys)| (*ip, names(keys)))
     }
@@ -39,8 +39,8 @@ fn names(keys: &[Arc<ObjectKey>]) -> String {
 }
 
 impl Allocator {
-    /// Reserves those of `ips` that lie in a pool for `key`, in place of what `key` reserved before. A Service that
-    /// holds one already keeps it.
+    /// Replaces the reservations of `key` by the addresses of `ips` that are in a pool. A Service that already holds such an
+    /// address keeps it.
     pub fn reserve(&mut self, key: &Arc<ObjectKey>, ips: &[IpAddr]) {
         self.unreserve(key);
         let ips: Addresses = ips.iter().copied().filter(|ip| self.locate(*ip).is_some()).collect();

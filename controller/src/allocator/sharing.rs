@@ -18,8 +18,8 @@ use super::{AssignError, Requester};
 pub struct SharingKey {
     /// The annotation `allow-shared-ip`; never empty.
     pub key: String,
-    /// The selector of a Service with `externalTrafficPolicy: Local`, else empty: one node answers for all that share
-    /// the address, so it must have endpoints of all.
+    /// The selector of a Service with `externalTrafficPolicy: Local`, else empty. One node announces a shared address, so that
+    /// node needs endpoints of all Services that share it.
     pub backend: String,
 }
 
@@ -36,8 +36,8 @@ impl SharingKey {
     }
 }
 
-/// Compares the sharing keys of a Service that asks for an address and of one that holds it.
-fn not_shared(here: Option<&SharingKey>, there: Option<&SharingKey>) -> SharingConflict {
+/// The conflict between the sharing keys of the requesting Service (`here`) and of the holder (`there`).
+fn sharing_conflict(here: Option<&SharingKey>, there: Option<&SharingKey>) -> SharingConflict {
     match (here, there) {
         (Some(here), Some(there)) if here.key == there.key => {
             SharingConflict::OtherBackend { here: here.backend.clone(), there: there.backend.clone() }
@@ -78,7 +78,7 @@ impl Users {
         self.shared.as_ref().map(|shared| &shared.sharing)
     }
 
-    /// Whether the requester may hold the address beside its other holders.
+    /// Checks that the requester may share the address with its other holders.
     pub(super) fn admits(&self, requester: &Requester<'_>, ip: IpAddr) -> Result<(), AssignError> {
         let alone = match self.holders.as_slice() {
             [] => true,
@@ -90,7 +90,7 @@ impl Users {
         }
         let Some(shared) = self.shared.as_ref().filter(|shared| Some(&shared.sharing) == requester.sharing) else {
             let others = self.holders.iter().filter(|holder| *holder != requester.key).map(ToString::to_string);
-            let why = not_shared(requester.sharing, self.sharing());
+            let why = sharing_conflict(requester.sharing, self.sharing());
             return Err(AssignError::InUse { ip, others: some_of(others, 0, ","), why });
         };
         let other = |port: &Port| shared.ports.get(port).filter(|holder| *holder != requester.key);
@@ -100,7 +100,7 @@ impl Users {
         }
     }
 
-    /// Only after [`Users::admits`].
+    /// Adds the requester as a holder. Check with [`Users::admits`] first.
     pub(super) fn join(&mut self, requester: &Requester<'_>) {
         if let Err(position) = self.holders.binary_search(requester.key) {
             self.holders.insert(position, Arc::clone(requester.key));
@@ -134,7 +134,7 @@ impl Users {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     addresses: BTreeSet<Position>,
-    /// The addresses on which a port is taken: finds an address for a Service without a look at its holders.
+    /// The addresses on which each port is in use: an index that finds a shareable address without visiting its holders.
     ports: HashMap<Port, BTreeSet<Position>>,
 }
 

@@ -1,4 +1,4 @@
-//! Addresses of pools that would not work as the address of a Service, and are not given out.
+//! Addresses of pools that would not work for a Service, and are excluded from allocation.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,8 +10,8 @@ use super::reason::Unusable;
 use super::{Allocator, AssignError, PoolId};
 
 impl Allocator {
-    /// Sets the unusable addresses. Those that lie in no pool are left out, and a Service that holds one keeps it. Returns
-    /// whether an address can be given out that could not before.
+    /// Sets the unusable addresses. Addresses outside all pools are ignored, and a Service that holds an unusable address keeps
+    /// it. Returns whether any address has become usable.
     pub fn set_unusable(&mut self, mut unusable: BTreeMap<IpAddr, Unusable>) -> bool {
         unusable.retain(|ip, _| self.locate(*ip).is_some());
         let before = std::mem::take(&mut self.unusable);
@@ -45,17 +45,17 @@ impl Allocator {
         Ok(())
     }
 
-    /// The addresses of `pools` that no Service holds and that are not given out, with the reasons, for a message.
+    /// Describes the withheld addresses of `pools`, with the reasons, for a message.
     pub(super) fn describe_withheld(&self, pools: &[PoolId], families: &[Family]) -> String {
-        let is_wanted = |ip: IpAddr| {
+        let is_relevant = |ip: IpAddr| {
             let is_of_pools = || self.locate(ip).is_some_and(|(pool, _)| pools.contains(&pool));
             !self.users.contains_key(&ip) && families.contains(&Family::of(ip)) && is_of_pools()
         };
         let mut withheld: BTreeMap<IpAddr, String> = BTreeMap::new();
-        for (ip, others) in self.reserved.all().filter(|(ip, _)| is_wanted(*ip)) {
+        for (ip, others) in self.reserved.all().filter(|(ip, _)| is_relevant(*ip)) {
             withheld.insert(ip, format!("{ip} is in the status of {others}"));
         }
-        for (ip, why) in self.unusable.iter().filter(|(ip, _)| is_wanted(**ip)) {
+        for (ip, why) in self.unusable.iter().filter(|(ip, _)| is_relevant(**ip)) {
             withheld.insert(*ip, format!("{ip} is {why}"));
         }
         if withheld.is_empty() {

@@ -22,10 +22,10 @@ pub(super) struct Request<'a> {
     pub(super) namespace_labels: &'a Labels,
     /// The addresses that the Service holds: those of its status, or those that were just assigned.
     pub(super) held: &'a [IpAddr],
-    /// The part of `held` that the status shows, while the rest is not written yet; else empty. An address that no client knows of must not
-    /// cost the Service the one that is in use.
+    /// The part of `held` that is already in the status while the rest is not yet written; else empty. The Service must not lose
+    /// an address in use because of one that no client knows yet.
     pub(super) written: &'a [IpAddr],
-    /// What the Service lost to changes of the configuration, the last loss at the end.
+    /// Addresses that the Service lost to configuration changes, oldest first.
     pub(super) losses: &'a [Loss],
 }
 
@@ -40,17 +40,17 @@ struct Assigner<'a, 'b> {
 // === impl Request ===
 
 impl<'a> Request<'a> {
-    /// Claims addresses that the Service holds, or that it lost, if it may have them; nothing new is given out. Done for
-    /// all Services before any gets a new address, so that nothing that belongs to one is given to another.
+    /// Claims addresses that the Service holds or has lost, if it may have them; allocates no new ones. Runs for all Services
+    /// before any allocation, so that no Service gets the address of another.
     pub(super) fn claim(&self, allocator: &mut Allocator, ips: &[IpAddr]) {
         if self.is_served && !ips.is_empty() && self.families_fit(ips) {
             let sharing = sharing_key(self.service);
-            // A refusal is reported by `assign`, which comes to the same.
+            // `assign` meets the same error and reports it.
             let _refused = allocator.assign(&self.requester(sharing.as_ref()), ips).is_err();
         }
     }
 
-    /// Makes the allocator hold for this Service what it should.
+    /// Reconciles the assignment of this Service in the allocator.
     pub(super) fn assign(&self, allocator: &mut Allocator, outcome: &mut Outcome<'_>) {
         let sharing = sharing_key(self.service);
         Assigner { request: self, requester: self.requester(sharing.as_ref()), allocator, outcome }.run();
@@ -75,9 +75,9 @@ impl<'a> Request<'a> {
 
     /// Whether `ips` are of the families that the Service should have.
     fn families_fit(&self, ips: &[IpAddr]) -> bool {
-        let wanted = &self.service.cluster_families;
-        let enough = ips.len() == wanted.len() || self.prefers_dual_stack();
-        families_differ(ips) && enough && ips.iter().all(|ip| wanted.contains(&Family::of(*ip)))
+        let families = &self.service.cluster_families;
+        let enough = ips.len() == families.len() || self.prefers_dual_stack();
+        families_differ(ips) && enough && ips.iter().all(|ip| families.contains(&Family::of(*ip)))
     }
 }
 
@@ -154,7 +154,7 @@ impl Assigner<'_, '_> {
         });
     }
 
-    /// Claims the held addresses again, which checks them against the pools, rules and other Services of now.
+    /// Claims the held addresses again, which checks them against the current pools, rules and other Services.
     fn keep(&mut self) -> Option<Assignment> {
         let held = self.request.held;
         if held.is_empty() {
@@ -181,21 +181,21 @@ impl Assigner<'_, '_> {
         None
     }
 
-    /// Gives back what the status shows, or what the Service lost to a change of the configuration, the last loss first, if it may have
-    /// that and requests no addresses other than `requested`.
+    /// Restores the addresses in the status, else addresses lost to a configuration change (most recent first), if the Service
+    /// may have them and they match any `requested` addresses and `pool`.
     fn restore(&mut self, requested: &Addresses, pool: Option<&str>) -> Option<Assignment> {
         let (request, allocator) = (self.request, &*self.allocator);
-        let is_wanted = |ips: &&[IpAddr]| {
+        let is_suitable = |ips: &&[IpAddr]| {
             !ips.is_empty() && request.families_fit(ips) && (requested.is_empty() || **ips == **requested)
         };
         let earlier = std::iter::once(request.written).chain(request.losses.iter().rev().map(|loss| &*loss.ips));
-        let mut offers = earlier.filter(is_wanted).filter_map(|ips| allocator.check(&self.requester, ips).ok());
+        let mut offers = earlier.filter(is_suitable).filter_map(|ips| allocator.check(&self.requester, ips).ok());
         let offer = offers.find(|offer| pool.is_none_or(|name| resolve_pool(name, allocator) == Some(offer.pool())))?;
         self.take(offer);
         self.allocator.assignment(request.key).cloned()
     }
 
-    /// Adds an address of the missing family from the pool that the other one is from.
+    /// Adds an address of the missing family from the pool of the held address.
     fn add(&mut self, held: &Assignment) {
         let missing = if held.ips.iter().any(IpAddr::is_ipv4) { Family::V6 } else { Family::V4 };
         if let Some((ip, offer)) = self.allocator.addition(&self.requester, missing) {
@@ -234,8 +234,7 @@ impl Assigner<'_, '_> {
         }
     }
 
-    /// Takes an offer that was just made. No other Service can have taken it since; should it fail all the same, an
-    /// event says so.
+    /// Accepts an offer that was just made. No other Service can have taken it since; a failure is reported as an `InternalError` event.
     fn accept(&mut self, offer: Offer) -> bool {
         let Err(error) = self.allocator.accept(&self.requester, offer) else { return true };
         self.release();

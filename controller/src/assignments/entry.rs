@@ -1,4 +1,4 @@
-//! State of one Service: its assignment, the status that it shows, and the progress of writing that status.
+//! State of one Service: its assignment, its observed status, and the progress of writing the status.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -13,17 +13,17 @@ use super::event::{Fingerprints, ServiceEvent};
 use crate::allocator::Assignment;
 use crate::write_state::WriteState;
 
-/// First pause after a refusal; the next ones double up to [`LONGEST_PAUSE`].
-pub(super) const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// As long as Kubernetes' own controller of load balancers waits at most.
-pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// Reasons of refusals that are published until a status is written: some texts hold a time or a port.
+/// Initial backoff after a refused status update; doubles up to [`MAX_BACKOFF`].
+pub(super) const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+/// Maximum backoff, the same as in Kubernetes' service controller.
+pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// Maximum number of distinct refusal reasons that are published until a status is written: some contain a time or a port.
 pub(super) const REASONS_MAX: usize = 4;
-/// Number of times that another program may replace a status before the controller pauses.
-const FREE_OVERWRITES: u32 = 3;
-/// Losses of one Service that are remembered.
+/// Number of times that another program may overwrite a status before the controller backs off.
+const TOLERATED_OVERWRITES: u32 = 3;
+/// Maximum number of losses that are remembered for one Service.
 const LOSSES_MAX: usize = 4;
-/// A warning is published again after this time: API servers forget events after an hour.
+/// Interval at which a warning is published again: API servers delete events after an hour.
 pub(super) const REMIND_AFTER: Duration = Duration::from_secs(30 * 60);
 
 /// The part of a Service's status, and the annotation, that the controller writes.
@@ -33,7 +33,7 @@ pub struct Status {
     pub ips: Addresses,
     /// Annotation `metallb.io/ip-allocated-from-pool`.
     pub pool: Option<Arc<str>>,
-    /// Whether the status also holds what the controller never writes, such as a host name. A write replaces that.
+    /// Whether the status has fields that the controller never writes, such as a host name. A write replaces them.
     pub has_more: bool,
 }
 
@@ -55,7 +55,7 @@ impl From<Option<&Assignment>> for Status {
 }
 
 impl Status {
-    /// Whether it holds nothing that the controller writes.
+    /// Whether the status has neither addresses nor a pool.
     pub(super) fn is_empty(&self) -> bool {
         self.ips.is_empty() && self.pool.is_none()
     }
@@ -64,14 +64,14 @@ impl Status {
 /// Observed status of a Service: that of the last event of the watch or of the last successful write.
 #[derive(Debug)]
 enum ObservedStatus {
-    /// The assignment.
+    /// Equal to the desired status.
     Desired,
-    /// An empty status. Costs no memory of its own: in a cluster that starts, thousands of Services have none.
+    /// An empty status. Needs no allocation: in a new cluster, thousands of Services have one.
     Nothing,
     Other(Box<Status>),
 }
 
-/// Addresses that a Service lost to a change of the configuration. Once they can be assigned again, it gets them back.
+/// Addresses that a Service lost to a configuration change. The Service gets them back once they can be assigned again.
 #[derive(Debug, Clone)]
 pub(super) struct Loss {
     pub(super) at: Instant,
@@ -82,16 +82,16 @@ pub(super) struct Loss {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) service: Arc<Service>,
-    /// The assignment as the status should show it.
+    /// The desired status.
     pub(super) desired: Status,
     observed: ObservedStatus,
-    /// In order of time.
+    /// Oldest first.
     pub(super) losses: Vec<Loss>,
     pub(super) write: WriteState,
-    /// Whether the Service wants an address, or one more.
+    /// Whether the Service waits for an address, or for a second one.
     waiting: bool,
     pub(super) fingerprints: Fingerprints,
-    /// The last warning of a Service that waits, and when it is published again.
+    /// The last warning of a waiting Service, with the time at which to publish it again.
     pub(super) reminder: Option<Box<(Instant, ServiceEvent)>>,
     /// State that is needed only until the status shows the assignment.
     pub(super) unsettled: Option<Box<PendingStatus>>,
@@ -108,7 +108,7 @@ struct Overwrites {
 /// State of a Service that is needed only until its status shows the assignment.
 #[derive(Debug, Default)]
 pub(super) struct PendingStatus {
-    /// Published once the status is written: an event never speaks of an address that the Service does not show.
+    /// Events to publish once the status is written, so that no event names an address that is not in the status.
     pub(super) events: SmallVec<[ServiceEvent; 1]>,
     refusals: u32,
     /// Reasons of refusals that were published.
@@ -121,7 +121,7 @@ pub(super) struct IndexKeys {
     pub(super) write: WriteState,
     /// The Service, if it waits for an address.
     pub(super) waiting: Option<Arc<Service>>,
-    /// Addresses that the status shows and that the Service does not hold any more.
+    /// Addresses that are still in the status but no longer assigned to the Service.
     pub(super) releasing: Addresses,
     pub(super) refused: bool,
 }
@@ -129,12 +129,12 @@ pub(super) struct IndexKeys {
 // === impl Entry ===
 
 impl Entry {
-    /// A Service that holds what it shows.
+    /// An entry whose assignment is the current status of the Service.
     pub(super) fn new(service: Arc<Service>) -> Self {
-        let shown = Status::from(service.as_ref());
+        let observed = Status::from(service.as_ref());
         let mut entry = Self {
             service,
-            desired: Status { has_more: false, ..shown.clone() },
+            desired: Status { has_more: false, ..observed.clone() },
             observed: ObservedStatus::Desired,
             losses: Vec::new(),
             write: WriteState::Settled,
@@ -144,42 +144,42 @@ impl Entry {
             unsettled: None,
             overwrites: None,
         };
-        entry.show(shown);
+        entry.observe(observed);
         entry
     }
 
-    /// Takes over the status that the source or a write shows.
-    pub(super) fn show(&mut self, shown: Status) {
-        self.observed = match shown {
-            shown if shown == self.desired => ObservedStatus::Desired,
-            shown if shown == Status::default() => ObservedStatus::Nothing,
-            shown => ObservedStatus::Other(Box::new(shown)),
+    /// Records the status as reported by the source or set by a write.
+    pub(super) fn observe(&mut self, observed: Status) {
+        self.observed = match observed {
+            observed if observed == self.desired => ObservedStatus::Desired,
+            observed if observed == Status::default() => ObservedStatus::Nothing,
+            observed => ObservedStatus::Other(Box::new(observed)),
         };
     }
 
-    /// The addresses that the status shows, where it does not show the assignment.
+    /// The addresses in the observed status, if that differs from the desired status; else none.
     pub(super) fn outdated(&self) -> &[IpAddr] {
         match &self.observed {
             ObservedStatus::Desired | ObservedStatus::Nothing => &[],
-            ObservedStatus::Other(shown) => &shown.ips,
+            ObservedStatus::Other(observed) => &observed.ips,
         }
     }
 
-    /// Whether the status is `desired`.
+    /// Whether the observed status equals `desired`.
     pub(super) fn shows(&self, desired: &Status) -> bool {
         match &self.observed {
             ObservedStatus::Desired => self.desired == *desired,
             ObservedStatus::Nothing => *desired == Status::default(),
-            ObservedStatus::Other(shown) => **shown == *desired,
+            ObservedStatus::Other(observed) => **observed == *desired,
         }
     }
 
-    /// Whether the status is as it should be.
+    /// Whether the observed status equals the desired status.
     pub(super) fn is_current(&self) -> bool {
         matches!(self.observed, ObservedStatus::Desired)
     }
 
-    /// Remembers what the Service holds, if a change of the configuration leaves it `desired` in place of that.
+    /// Records the current addresses as a loss, if `desired`, the result of a configuration change, lacks any of them.
     pub(super) fn remember_loss(&mut self, desired: &Status, now: Instant) {
         let ips = &self.desired.ips;
         if ips.iter().all(|ip| desired.ips.contains(ip)) {
@@ -192,7 +192,7 @@ impl Entry {
         self.losses.push(Loss { at: now, ips: ips.clone() });
     }
 
-    /// Takes over what the Service holds from now on, and what came of reconciling it.
+    /// Records the result of reconciling the Service: desired status, events, and whether it waits for an address.
     pub(super) fn assign(
         &mut self,
         desired: Status,
@@ -203,14 +203,14 @@ impl Entry {
     ) {
         let before = std::mem::replace(&mut self.desired, desired);
         if before != self.desired {
-            // The refusal was one of another status.
+            // A refusal of the previous status does not apply to the new one.
             self.write = self.write.changed();
-            let shown = match std::mem::replace(&mut self.observed, ObservedStatus::Nothing) {
+            let observed = match std::mem::replace(&mut self.observed, ObservedStatus::Nothing) {
                 ObservedStatus::Desired => before,
                 ObservedStatus::Nothing => Status::default(),
-                ObservedStatus::Other(shown) => *shown,
+                ObservedStatus::Other(observed) => *observed,
             };
-            self.show(shown);
+            self.observe(observed);
         }
         self.fingerprints = fingerprints;
         self.waiting = waiting;
@@ -224,15 +224,15 @@ impl Entry {
         }
     }
 
-    /// Whether this write is the one that is in flight: not one for an older Service of the same name.
+    /// Whether a write of this Service is in flight, as opposed to one of a deleted Service of the same name.
     pub(super) fn is_writing(&self, version: &Version) -> bool {
         matches!(self.write, WriteState::InFlight { .. }) && self.service.version.uid == version.uid
     }
 
-    /// Backs off after a refusal. Returns whether the reason is new and is to be published.
+    /// Backs off after a refusal. Returns whether the reason is new and should be published.
     pub(super) fn refuse(&mut self, reason: &str, now: Instant) -> bool {
         let PendingStatus { refusals, reasons, .. } = &mut **self.unsettled.get_or_insert_default();
-        let pause = FIRST_PAUSE.saturating_mul(1 << (*refusals).min(20)).min(LONGEST_PAUSE);
+        let pause = INITIAL_BACKOFF.saturating_mul(1 << (*refusals).min(20)).min(MAX_BACKOFF);
         *refusals += 1;
         self.write = WriteState::Refused(now + pause);
         let is_new = reasons.len() < REASONS_MAX && reasons.iter().all(|known| known != reason);
@@ -242,18 +242,19 @@ impl Entry {
         is_new
     }
 
-    /// Backs off where another program replaces the status again and again. Returns whether that begins, and is to be published.
+    /// Counts an overwrite of the status by another program, and backs off if there are too many. Returns whether the backoff
+    /// begins now and should be published.
     pub(super) fn overwritten(&mut self, now: Instant) -> bool {
-        let before = self.overwrites.take().filter(|before| now.duration_since(before.last) < 2 * LONGEST_PAUSE);
+        let before = self.overwrites.take().filter(|before| now.duration_since(before.last) < 2 * MAX_BACKOFF);
         let count = before.map_or(0, |before| before.count) + 1;
         self.overwrites = Some(Box::new(Overwrites { last: now, count }));
-        let Some(pauses) = count.checked_sub(FREE_OVERWRITES + 1) else { return false };
-        let pause = FIRST_PAUSE.saturating_mul(1 << pauses.min(20)).min(LONGEST_PAUSE);
+        let Some(pauses) = count.checked_sub(TOLERATED_OVERWRITES + 1) else { return false };
+        let pause = INITIAL_BACKOFF.saturating_mul(1 << pauses.min(20)).min(MAX_BACKOFF);
         self.write = WriteState::Refused(now + pause);
         pauses == 0
     }
 
-    /// Brings the write state in line with what the status shows. Returns what ends once it shows the assignment.
+    /// Updates the write state from the observed status. Returns the pending state once the status equals the desired one.
     pub(super) fn settle(&mut self) -> Option<Box<PendingStatus>> {
         self.write = match (self.is_current(), self.write) {
             (_, in_flight @ WriteState::InFlight { .. }) => in_flight,
@@ -275,7 +276,7 @@ impl Entry {
     }
 }
 
-/// A Service and its key, in order of age: in a dispute the older Service keeps its address.
+/// A Service and its key, ordered by age: in a conflict the older Service keeps its address.
 #[derive(Debug, Clone)]
 pub(super) struct ServiceRef {
     pub(super) key: Arc<ObjectKey>,

@@ -22,13 +22,13 @@ pub(super) type Fingerprints = SmallVec<[u64; 2]>;
 /// Result of reconciling one Service.
 #[derive(Debug)]
 pub(super) struct Outcome<'a> {
-    /// Fingerprints of the last time; their events are published already.
+    /// Fingerprints of the previous reconciliation, whose events are already published.
     known: &'a [u64],
     /// New events in the order in which they happened.
     pub(super) events: SmallVec<[ServiceEvent; 1]>,
-    /// Fingerprints of everything that is so now.
+    /// Fingerprints of all current events, new or not.
     pub(super) fingerprints: Fingerprints,
-    /// Whether the Service wants an address, or one more, and is reconciled again when one becomes free.
+    /// Whether the Service waits for an address, or for a second one. It is reconciled again when an address becomes free.
     pub(super) waiting: bool,
 }
 
@@ -39,7 +39,7 @@ impl<'a> Outcome<'a> {
         Self { known, events: SmallVec::new(), fingerprints: Fingerprints::new(), waiting: false }
     }
 
-    /// Adds an event, unless it is known; only then its message is made.
+    /// Adds an event, unless it is already published. `message` is called only for a new event.
     pub(super) fn report(
         &mut self,
         event_type: EventType,

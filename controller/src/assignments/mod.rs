@@ -1,7 +1,6 @@
 //! The assignments of all Services.
 //!
-//! An assignment holds from the moment in which it is made, not from the one in which the source shows it: a status
-//! that was just written needs a moment to come back.
+//! An assignment takes effect when it is made, not when the source reports it: a written status comes back through the watch with a delay.
 
 mod assign;
 mod entry;
@@ -38,7 +37,7 @@ use crate::write_state::WriteState;
 /// The assignments of all Services.
 #[derive(Debug, Default)]
 pub struct Assignments {
-    /// What has to be written and published.
+    /// The statuses to write and the events to publish.
     pub statuses: Statuses,
     class: Option<String>,
     config: Option<Arc<Config>>,
@@ -82,9 +81,9 @@ struct Pass {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ConfigChange {
     None,
-    /// Which Service may have which address: all are reconciled.
+    /// The rules for which Service may have which address changed: all Services are reconciled.
     Rules,
-    /// Which addresses there are: all are claimed again, then reconciled.
+    /// The pools changed: all addresses are claimed again, then all Services are reconciled.
     Pools,
 }
 
@@ -96,7 +95,7 @@ impl Assignments {
         Self { class, ..Self::default() }
     }
 
-    /// The pools and what of them is in use.
+    /// The pools and their usage.
     pub fn allocator(&self) -> &Allocator {
         &self.allocator
     }
@@ -107,7 +106,7 @@ impl Assignments {
         self.allocator.pool_names().filter_map(status).collect()
     }
 
-    /// Reconciles every Service that may be concerned by what has changed.
+    /// Reconciles every Service that the changes since the last update may affect.
     pub fn update(&mut self, cluster: &Cluster, config: &Arc<Config>, now: Instant) {
         // While some objects cannot be read, a missing Service or Namespace may be among them.
         let is_complete = cluster.authoritative || cluster.is_complete_for_allocation();
@@ -130,7 +129,7 @@ impl Assignments {
             pass.freed |= self.allocator.unreserve(key);
         }
         for service in changed {
-            self.take_over(service, &mut pass);
+            self.update_service(service, &mut pass);
         }
         pass.dirty.sort_unstable();
         self.claim_all(change, &pass.dirty);
@@ -140,7 +139,7 @@ impl Assignments {
             self.reclaim();
             pass.dirty = self.statuses.services().collect();
         } else if pass.freed {
-            // A Service that has waited for an address is older than one that asks now.
+            // Services that already wait for an address take precedence over new requests, as they are older.
             pass.dirty.extend(self.statuses.waiting().cloned());
         }
         pass.dirty.sort_unstable();
@@ -157,7 +156,7 @@ impl Assignments {
         }
     }
 
-    /// Takes over configuration and namespaces.
+    /// Stores the configuration and the namespaces, and returns the extent of their change.
     fn reconfigure(&mut self, cluster: &Cluster, config: &Arc<Config>, is_complete: bool) -> ConfigChange {
         let change = match &self.config {
             Some(before) if Arc::ptr_eq(before, config) => ConfigChange::None,
@@ -186,8 +185,8 @@ impl Assignments {
         self.allocator.release(key)
     }
 
-    /// Takes over a new or changed Service.
-    fn take_over(&mut self, new: ServiceRef, pass: &mut Pass) {
+    /// Records a new or changed Service.
+    fn update_service(&mut self, new: ServiceRef, pass: &mut Pass) {
         let ServiceRef { key, service } = &new;
         let ownership = self.ownership(service);
         pass.freed |= self.allocator.unreserve(key);
@@ -202,31 +201,31 @@ impl Assignments {
             }
             return;
         };
-        let (shown, before) = (Status::from(service.as_ref()), Status::from(entry.service.as_ref()));
+        let (observed, before) = (Status::from(service.as_ref()), Status::from(entry.service.as_ref()));
         let is_replaced = service.version.uid != entry.service.version.uid;
-        let is_as_before = shown == before && !is_replaced;
+        let is_unchanged = observed == before && !is_replaced;
         pass.sharing_changed |= !entry.desired.ips.is_empty()
             && (sharing_key(&entry.service) != sharing_key(service) || entry.service.ports != service.ports);
-        let is_written_by_us = !shown.is_empty();
-        let is_mine = match ownership {
+        let is_written_by_us = !observed.is_empty();
+        let is_managed = match ownership {
             Ownership::Served => true,
-            // What this controller wrote it takes back; what another one has written there since stays.
-            Ownership::OtherClass => is_written_by_us && (is_as_before || shown.ips == entry.desired.ips),
+            // The controller clears a status that it wrote itself, and leaves one that another controller has written since.
+            Ownership::OtherClass => is_written_by_us && (is_unchanged || observed.ips == entry.desired.ips),
             Ownership::NoLoadBalancer => is_written_by_us,
         };
-        if !is_mine {
+        if !is_managed {
             pass.freed |= self.forget(key);
             if ownership == Ownership::OtherClass {
                 pass.other_class.push(new);
             }
             return;
         }
-        let begins = self.statuses.change(key, |entry| {
+        let starts_backoff = self.statuses.change(key, |entry| {
             let was_current = entry.is_current();
-            // Only what the source has newly come to show is news: an older state may still be on its way here when a
-            // newer one was written. Of another Service of the same name nothing was.
-            if !is_as_before {
-                entry.show(shown);
+            // Only a changed status counts as observed: the source may still deliver an older state after a newer status was
+            // written. A recreated Service has had no write yet, so its status always counts.
+            if !is_unchanged {
+                entry.observe(observed);
             }
             entry.write = if is_replaced { WriteState::Due } else { entry.write.changed() };
             if is_replaced {
@@ -235,14 +234,14 @@ impl Assignments {
             entry.service = Arc::clone(service);
             was_current && !entry.is_current() && !is_replaced && entry.overwritten(pass.now)
         });
-        if begins == Some(true) {
+        if starts_backoff == Some(true) {
             self.statuses.report_overwrites(key);
         }
         pass.dirty.push(new);
     }
 
-    /// Claims what is held before anything is given out. Services that are as they were come first: who holds an
-    /// address keeps it, not who is older.
+    /// Claims all held addresses before any allocation. Unchanged Services come first: the holder of an address keeps it,
+    /// regardless of age.
     fn claim_all(&mut self, change: ConfigChange, changed: &[ServiceRef]) {
         if change == ConfigChange::Pools {
             let pools = self.config.iter().flat_map(|config| config.pools.values());
@@ -265,15 +264,15 @@ impl Assignments {
         let Some(entry) = self.statuses.get(key) else { return };
         let request = request_of(key, entry, &self.namespaces, self.class.as_deref());
         for ips in [request.held, request.written] {
-            // What is claimed already is safe.
+            // Keep an assignment that is already claimed.
             if self.allocator.assignment(key).is_none() {
                 request.claim(&mut self.allocator, ips);
             }
         }
     }
 
-    /// Claims what Services without addresses lost to earlier changes of the configuration: of a pool that was deleted
-    /// and is there again, each gets what it had, and none what another had.
+    /// Claims, for Services without addresses, those that they lost to earlier configuration changes. When a deleted pool is
+    /// recreated, each Service gets its own address back.
     fn reclaim(&mut self) {
         for (loss, ServiceRef { key, .. }) in self.statuses.losses() {
             if let Some(entry) = self.statuses.get(&key)
@@ -285,8 +284,7 @@ impl Assignments {
         }
     }
 
-    /// Reserves what Services of other classes show, so that it is not given out, and has a look at who holds it
-    /// already.
+    /// Reserves the addresses in the status of Services of other classes, and marks the holders of these addresses for reconciliation.
     fn reserve_all(&mut self, change: ConfigChange, pass: &mut Pass) {
         let mut others = std::mem::take(&mut pass.other_class);
         if change == ConfigChange::Pools {
@@ -327,8 +325,9 @@ impl Assignments {
         for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning) {
             tracing::warn!(service = %key, reason = event.reason, "{}", event.message);
         }
-        // Until the source shows that the status is cleared, an old state of it may come again.
-        let is_over = !request.is_served && entry.shows(&desired) && Status::from(entry.service.as_ref()).is_empty();
+        // Keep the entry until the source reports the cleared status: an older state may still arrive.
+        let is_cleaned_up =
+            !request.is_served && entry.shows(&desired) && Status::from(entry.service.as_ref()).is_empty();
         let is_lost_to_config = pass.config_changed && request.is_served;
         let Outcome { events, fingerprints, waiting, .. } = outcome;
         self.statuses.change(key, |entry| {
@@ -337,7 +336,7 @@ impl Assignments {
             }
             entry.assign(desired, events, fingerprints, waiting, pass.now);
         });
-        if is_over {
+        if is_cleaned_up {
             self.forget(key);
         }
     }
@@ -351,8 +350,8 @@ impl Assignments {
     }
 }
 
-/// Whether a Service that is no load balancer any more still shows what it had as one. A change of the type takes the
-/// class away too, so where the controller serves a class only its annotation tells that the Service was of it.
+/// Whether a former load balancer still has its status or annotation. Changing the type also removes the class, so a controller
+/// with a class recognizes its former Services by the annotation alone.
 fn has_leftovers(service: &Service, class: Option<&str>) -> bool {
     service.annotations.get(ALLOCATED_FROM_POOL).is_some() || (class.is_none() && !service.ingress.is_empty())
 }

@@ -1,4 +1,4 @@
-//! Pools that hold addresses of the cluster itself. These are assigned all the same, as the pools say.
+//! Detection of pools that overlap with addresses of the cluster itself. Such pools stay in force.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -9,7 +9,7 @@ use ferrolb_source::Cluster;
 
 use super::Assignments;
 
-/// Addresses of one kind that are named for one pool.
+/// Maximum number of addresses of one kind that a message lists for one pool.
 const NAMED_MAX: usize = 3;
 
 /// Kind of addresses that a pool overlaps with, the most harmful first.
@@ -23,8 +23,8 @@ enum Overlap {
 // === impl Assignments ===
 
 impl Assignments {
-    /// Pools that hold addresses of nodes or Pods, or cluster IPs of Services: one problem for each pool and kind. None
-    /// keeps the configuration from being in force.
+    /// Finds pools that contain node addresses, Pod addresses or cluster IPs: one problem for each pool and kind. These problems
+    /// do not invalidate the configuration.
     pub fn overlaps(&self, cluster: &Cluster) -> Vec<Problem> {
         let mut found: BTreeMap<(&str, Overlap), (Vec<String>, usize)> = BTreeMap::new();
         let mut add = |pool, overlap, address: &dyn Display, owner: fmt::Arguments<'_>| {

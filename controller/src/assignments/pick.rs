@@ -1,4 +1,4 @@
-//! Which addresses a Service without any gets, or why it gets none.
+//! Choice of addresses for a Service that has none, and the reasons why that fails.
 
 use std::net::IpAddr;
 
@@ -8,19 +8,18 @@ use smallvec::SmallVec;
 use super::request::{RequestError, resolve_pool};
 use crate::allocator::{Allocator, AssignError, Offer, PoolId, Requester};
 
-/// Reason why a Service gets no address. Equal for as long as nothing changes but numbers and names of other Services, which
-/// only the message has.
+/// Reason why a Service gets no address. Usage counts and names of other Services are only in the message, so they do not affect equality.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) enum AllocationFailure {
     NoPools,
     /// Without a cluster IP the address families of the Service are not known.
     NoClusterIp,
-    /// The Service asks for something that cannot be understood.
+    /// The annotations or `spec.loadBalancerIP` of the Service are invalid.
     Request(RequestError),
     Assign(AssignError),
     /// The requested pool has no free address.
     PoolFull(PoolId, Families),
-    /// No pool that would do has a free address.
+    /// No eligible pool has a free address.
     Exhausted(SmallVec<[PoolId; 4]>, Families),
     /// The requested addresses are of other families than the Service.
     OtherFamilies(Addresses, Families),
@@ -30,7 +29,7 @@ pub(super) enum AllocationFailure {
         requested: String,
         pool: PoolId,
     },
-    /// Two cluster IPs and one address: nothing says of which family.
+    /// The Service has two cluster IPs and policy `SingleStack`, so the family of its address is ambiguous.
     SingleStack,
 }
 
@@ -100,7 +99,7 @@ pub(super) fn requested(
         return Err(AllocationFailure::OtherFamilies(ips.clone(), service.cluster_families));
     }
     let offer = allocator.check(requester, ips)?;
-    // What another Service holds works.
+    // An address that another Service already holds counts as usable.
     allocator.check_usable(ips.iter().filter(|ip| allocator.holders(**ip).is_empty()))?;
     match pool {
         Some(name) if resolve_pool(name, allocator) != Some(offer.pool()) => {
@@ -111,33 +110,33 @@ pub(super) fn requested(
     }
 }
 
-/// Any address of the requested pool, else of the pools that are for this Service.
+/// Offers any address of the requested pool, else of the pools that admit this Service.
 pub(super) fn any(
     allocator: &Allocator,
     requester: &Requester<'_>,
     service: &Service,
     pool: Option<&str>,
 ) -> Result<Offer, AllocationFailure> {
-    let wanted = service.cluster_families;
+    let service_families = service.cluster_families;
     let alternatives = alternatives(service)?;
     if let Some(name) = pool {
         let id = resolve_pool(name, allocator).ok_or_else(|| AssignError::UnknownPool(name.to_owned()))?;
         allocator.admit(requester, id)?;
         let offer = alternatives.iter().find_map(|families| allocator.offer(requester, id, families));
-        return offer.ok_or(AllocationFailure::PoolFull(id, wanted));
+        return offer.ok_or(AllocationFailure::PoolFull(id, service_families));
     }
     let pinned: SmallVec<[PoolId; 4]> = allocator.pinned(requester).collect();
-    // Both families or one is decided within a stage: a Service keeps to the pools that are set apart for it.
+    // Pinned pools are tried for all alternatives first: one family from a pinned pool beats both families from a general pool.
     let offer = |pool, families: &Families| allocator.offer(requester, pool, families);
     let from_pinned = |families| pinned.iter().find_map(|pool| offer(*pool, families));
     let from_general = |families| allocator.general().find_map(|pool| offer(pool, families));
     let offer = alternatives.iter().find_map(from_pinned).or_else(|| alternatives.iter().find_map(from_general));
     offer.ok_or_else(|| {
-        AllocationFailure::Exhausted(pinned.iter().copied().chain(allocator.general()).collect(), wanted)
+        AllocationFailure::Exhausted(pinned.iter().copied().chain(allocator.general()).collect(), service_families)
     })
 }
 
-/// The families that would do, the best first.
+/// The acceptable sets of families, in order of preference.
 fn alternatives(service: &Service) -> Result<SmallVec<[Families; 3]>, AllocationFailure> {
     let families = service.cluster_families;
     match (families.len(), service.family_policy) {

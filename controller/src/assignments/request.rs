@@ -1,4 +1,4 @@
-//! What a Service asks for in its annotations and in `spec.loadBalancerIP`.
+//! The addresses, pool and sharing key that a Service requests by annotations and `spec.loadBalancerIP`.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use crate::allocator::{Allocator, PoolId, SharingKey};
 
-/// A request that cannot be understood.
+/// Error in the annotations or in `spec.loadBalancerIP` of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Error)]
 pub(super) enum RequestError {
     #[error("service can not have both {LOAD_BALANCER_IPS} and svc.Spec.LoadBalancerIP")]
@@ -29,8 +29,7 @@ pub(super) fn pool(service: &Service) -> Option<&str> {
     annotation(service, ADDRESS_POOL)
 }
 
-/// The pool of a requested name, else the one that a pool of this name became when its legacy configuration was
-/// converted.
+/// The pool of a requested name, else the pool that the conversion of a legacy configuration made of that name.
 pub(super) fn resolve_pool(name: &str, allocator: &Allocator) -> Option<PoolId> {
     allocator.pool(name).or_else(|| allocator.pool(&resource_name(name)))
 }
@@ -60,7 +59,7 @@ pub(super) fn addresses(service: &Service) -> Result<Addresses, RequestError> {
     }
 }
 
-/// What other Services must have in common with this one to share its address. `None`: it shares with none.
+/// The sharing key of a Service; `None`: the Service does not share its address.
 pub(super) fn sharing_key(service: &Service) -> Option<SharingKey> {
     Some(SharingKey::of(annotation(service, ALLOW_SHARED_IP)?, service))
 }
@@ -68,7 +67,7 @@ pub(super) fn sharing_key(service: &Service) -> Option<SharingKey> {
 /// The value of an annotation, or of its deprecated name. An empty one counts as absent, and hides the deprecated one.
 fn annotation<'a>(service: &'a Service, key: &str) -> Option<&'a str> {
     let own = service.annotations.get(key);
-    // Deprecated annotations are rare, and this is asked of every Service.
+    // Fast path: deprecated annotations are rare, and this runs for every Service.
     let value = own.or_else(|| {
         annotations::deprecated(&service.annotations).next()?;
         annotations::get(&service.annotations, key)

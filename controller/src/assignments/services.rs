@@ -15,7 +15,7 @@ pub(super) struct Difference {
     pub(super) changed: Vec<ServiceRef>,
 }
 
-/// Brings `known`, which is in order of key, to the state `now` in one walk over both.
+/// Updates `known`, which is sorted by key, to the state `now` in one pass over both.
 pub(super) fn update(known: &mut Vec<ServiceRef>, now: &BTreeMap<ObjectKey, Arc<Service>>) -> Difference {
     let mut difference = Difference::default();
     if update_same_keys(known, now, &mut difference.changed) {
@@ -40,14 +40,14 @@ pub(super) fn update(known: &mut Vec<ServiceRef>, now: &BTreeMap<ObjectKey, Arc<
     difference
 }
 
-/// The same for the common case that no Service came and none went. Returns `false` at the first key that differs; then
-/// nothing was taken over that the other walk would not find as it is.
+/// Fast path of [`update`] for the common case that no Service was added or removed. Returns `false`, and changes nothing, if the
+/// keys differ.
 fn update_same_keys(
     known: &mut [ServiceRef],
     now: &BTreeMap<ObjectKey, Arc<Service>>,
     changed: &mut Vec<ServiceRef>,
 ) -> bool {
-    // Equality, not order: keys that share their text are equal without a look at it.
+    // Equality is cheaper than ordering: keys that share their text compare by pointer.
     if known.len() != now.len() || known.iter().zip(now.keys()).any(|(old, key)| old.key.as_ref() != key) {
         return false;
     }

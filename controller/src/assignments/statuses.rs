@@ -1,8 +1,7 @@
-//! The statuses of all Services: which is written next, what follows on success, failure and refusal, and which events
-//! can be published.
+//! The statuses of all Services: the queue of writes, retries after failures and refusals, and the events that are ready to publish.
 //!
-//! An address goes to its next holder when the status of the one before does not show it any more. Two statuses that
-//! show one address would have it announced for both, and a controller that starts then could not determine its owner.
+//! An address is written to its next holder only after it has left the status of the previous one. An address in two statuses
+//! would be announced for both Services, and a controller that starts then could not determine its owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -24,7 +23,7 @@ pub struct StatusWrite {
     pub key: Arc<ObjectKey>,
     /// The version of the Service that the status was chosen for.
     pub version: Version,
-    /// The status as it should be.
+    /// The desired status.
     pub status: Status,
 }
 
@@ -33,11 +32,11 @@ pub struct StatusWrite {
 #[derive(Debug, Default)]
 pub struct Statuses {
     entries: HashMap<Arc<ObjectKey>, Entry>,
-    /// Services that want an address, or one more.
+    /// Services that wait for an address, or for a second one.
     waiting: BTreeSet<ServiceRef>,
-    /// Services by [`Entry::write`], but for those that are settled or in flight.
+    /// Services by [`Entry::write`], except those that are settled or in flight.
     queue: BTreeMap<WriteState, BTreeSet<Arc<ObjectKey>>>,
-    /// Addresses that Services show and do not hold any more, and how many Services show each.
+    /// Addresses that are still in the status of a former holder, with the number of such Services.
     releasing: HashMap<IpAddr, usize>,
     refused: usize,
     events: Vec<(Arc<ObjectKey>, ServiceEvent)>,
@@ -46,8 +45,7 @@ pub struct Statuses {
 // === impl Statuses ===
 
 impl Statuses {
-    /// The next status to write. [`written`](Self::written), [`failed`](Self::failed) or [`refused`](Self::refused)
-    /// says how it went.
+    /// The next status to write. Report the result with [`written`](Self::written), [`failed`](Self::failed) or [`refused`](Self::refused).
     pub fn next_write(&mut self) -> Option<StatusWrite> {
         let due = [WriteState::Due, WriteState::Retry].into_iter().filter_map(|state| self.queue.get(&state));
         let writable = |key: &Arc<ObjectKey>| Some((Arc::clone(key), self.writable(self.entries.get(key)?)?));
@@ -59,8 +57,8 @@ impl Statuses {
         Some(StatusWrite { key, version, status })
     }
 
-    /// The part of a status that can be written now, if any. An address that another Service still shows comes later;
-    /// what this one has to give up for others comes first.
+    /// The part of the desired status that can be written now, if any. An address that is still in the status of another Service
+    /// has to wait; addresses that this Service gives up are removed first.
     fn writable(&self, entry: &Entry) -> Option<Status> {
         let outdated = entry.outdated();
         let is_new = |ip: &IpAddr| !outdated.contains(ip);
@@ -72,18 +70,17 @@ impl Statuses {
         (ips.len() < outdated.len()).then_some(Status { ips, pool, has_more: false })
     }
 
-    /// A status was written: until the source shows something else, this is what the Service shows.
+    /// Records a successful write. The written status counts as observed until the source reports another.
     pub fn written(&mut self, StatusWrite { key, version, status }: &StatusWrite) {
         self.change(key, |entry| {
             if entry.is_writing(version) {
                 entry.write = entry.write.written();
-                entry.show(status.clone());
+                entry.observe(status.clone());
             }
         });
     }
 
-    /// A status was not written. The Service waits for [`retry_failed`](Self::retry_failed), unless it has changed
-    /// since.
+    /// Records a failed write. The Service waits for [`retry_failed`](Self::retry_failed), unless it has changed since.
     pub fn failed(&mut self, StatusWrite { key, version, .. }: &StatusWrite) {
         self.change(key, |entry| {
             if entry.is_writing(version) {
@@ -92,9 +89,9 @@ impl Statuses {
         });
     }
 
-    /// The API server refused a status for a reason that only the Service's owner, or who made the rule, can do
-    /// something about. The Service backs off on its own, so that it delays no other, and gets an event for each new
-    /// reason. Returns `false` for a Service that has changed since: it is written as it is now.
+    /// Records a write that the API server refused for a reason that only the Service's owner or an administrator can fix. The
+    /// Service backs off on its own, so that it delays no other, and gets an event for each new reason. Returns `false` if the
+    /// Service has changed since; its new status is written without backoff.
     pub fn refused(&mut self, write: &StatusWrite, reason: &str, now: Instant) -> bool {
         let StatusWrite { key, version, status } = write;
         let is_new = self.change(key, |entry| {
@@ -114,7 +111,7 @@ impl Statuses {
         true
     }
 
-    /// Publishes that another program replaces the status of a Service again and again.
+    /// Queues an event that another program keeps overwriting the status of a Service.
     pub(super) fn report_overwrites(&mut self, key: &Arc<ObjectKey>) {
         let ObjectKey { namespace, name } = &**key;
         let message = format!(
@@ -127,12 +124,12 @@ impl Statuses {
         self.events.push((Arc::clone(key), event));
     }
 
-    /// Ends the pause of all Services whose status was not written for another reason than a refusal.
+    /// Ends the backoff of all Services whose write failed for a reason other than a refusal.
     pub fn retry_failed(&mut self) {
         self.retry(WriteState::Failed);
     }
 
-    /// Ends the pause of Services whose status was refused and whose time has come.
+    /// Queues the refused statuses whose backoff has expired.
     pub fn retry_refused(&mut self, now: Instant) {
         while let Some(until) = self.next_refused().filter(|until| *until <= now) {
             self.retry(WriteState::Refused(until));
@@ -158,7 +155,7 @@ impl Statuses {
         self.queue.contains_key(&WriteState::Failed)
     }
 
-    /// How many Services have a status that was refused and is not written since.
+    /// Number of Services whose status was refused and has not been written since.
     pub fn refused_count(&self) -> usize {
         self.refused
     }
@@ -174,7 +171,7 @@ impl Statuses {
         }
     }
 
-    /// Events that can be published now: those of Services whose status shows what the events speak of.
+    /// Takes the events that are ready to publish: those whose status has been written.
     pub fn take_events(&mut self) -> Vec<(Arc<ObjectKey>, ServiceEvent)> {
         std::mem::take(&mut self.events)
     }
@@ -191,8 +188,7 @@ impl Statuses {
         self.entries.iter().map(|(key, entry)| ServiceRef { key: Arc::clone(key), service: Arc::clone(&entry.service) })
     }
 
-    /// What Services lost to changes of the configuration: the last loss first, of several at one time that of the
-    /// oldest Service.
+    /// Addresses that Services lost to configuration changes: most recent first, then oldest Service first.
     pub(super) fn losses(&self) -> Vec<(Loss, ServiceRef)> {
         let of_entry = |(key, entry): (&Arc<ObjectKey>, &Entry)| {
             let service = ServiceRef { key: Arc::clone(key), service: Arc::clone(&entry.service) };
@@ -203,7 +199,7 @@ impl Statuses {
         losses
     }
 
-    /// Services that want an address, or one more, the oldest first.
+    /// Services that wait for an address, or for a second one, oldest first.
     pub(super) fn waiting(&self) -> impl Iterator<Item = &ServiceRef> {
         self.waiting.iter()
     }

@@ -1,4 +1,4 @@
-//! Addresses that would not work as those of Services: those of the nodes, and some in their networks.
+//! Addresses that would not work for a Service: those of the nodes, and special addresses of their subnets.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -21,26 +21,26 @@ pub(super) struct Nodes {
 // === impl Assignments ===
 
 impl Assignments {
-    /// Takes the unusable addresses out of the free ones, if there are other nodes, networks or pools than before.
+    /// Updates the unusable addresses of the allocator, if nodes, networks or pools have changed.
     pub(super) fn withhold_unusable(&mut self, cluster: &Cluster, pools_changed: bool, pass: &mut Pass) {
         let (nodes, networks) = (&cluster.nodes, &cluster.node_networks);
         if !pools_changed && is_same(&self.nodes.nodes, nodes) && is_same(&self.nodes.networks, networks) {
             return;
         }
-        let are_first = !self.nodes.has_networks() && !networks.is_empty();
+        let is_first_report = !self.nodes.has_networks() && !networks.is_empty();
         self.nodes = Nodes { nodes: nodes.clone(), networks: networks.clone() };
         pass.freed |= self.allocator.set_unusable(self.nodes.unusable());
-        if are_first {
-            self.take_back(pass);
+        if is_first_report {
+            self.revoke_unusable(pass);
         }
         let held = self.allocator.unusable().keys().flat_map(|ip| self.allocator.holders(*ip));
         let held: Vec<ServiceRef> = held.filter_map(|key| self.service_ref(key)).collect();
         pass.dirty.extend(held);
     }
 
-    /// Takes back unusable addresses that were given out when no speaker had reported its networks yet, as right after an
-    /// installation: none has announced them.
-    fn take_back(&mut self, pass: &mut Pass) {
+    /// Revokes unusable addresses that were assigned before any speaker had reported its networks, as right after an
+    /// installation. No speaker has announced them yet.
+    fn revoke_unusable(&mut self, pass: &mut Pass) {
         for key in std::mem::take(&mut self.unchecked) {
             let Some(assignment) = self.allocator.assignment(&key) else { continue };
             let Err(error) = self.allocator.check_usable(&assignment.ips) else { continue };
@@ -56,7 +56,7 @@ impl Assignments {
     }
 }
 
-/// Whether two maps share their values. Equal ones may count as different.
+/// Whether two maps have the same keys and share their values by pointer. Equal copies count as different.
 fn is_same<T>(before: &BTreeMap<String, Arc<T>>, now: &BTreeMap<String, Arc<T>>) -> bool {
     before.len() == now.len() && before.iter().zip(now).all(|(a, b)| a.0 == b.0 && Arc::ptr_eq(a.1, b.1))
 }
@@ -69,10 +69,10 @@ impl Nodes {
         !self.networks.is_empty()
     }
 
-    /// The unusable addresses. Of several reasons the worst counts: that an address is the one of a node.
+    /// The unusable addresses. If several reasons apply, the most harmful one wins: being the address of a node.
     fn unusable(&self) -> BTreeMap<IpAddr, Unusable> {
         let of_node = if self.nodes.len() == 1 { Unusable::OnlyNodeAddress } else { Unusable::NodeAddress };
-        // On a directory the networks of a node outlive it.
+        // With a directory as source, the networks of a deleted node remain.
         let known = |(name, _): &(&String, &Arc<NodeNetwork>)| self.nodes.is_empty() || self.nodes.contains_key(*name);
         let networks = || self.networks.iter().filter(known);
         let mut unusable: BTreeMap<IpAddr, Unusable> = BTreeMap::new();
@@ -90,7 +90,7 @@ impl Nodes {
     }
 }
 
-/// The addresses of a network that are no host's. Networks of two addresses have none (RFC 3021, RFC 6164).
+/// The addresses of a subnet that no host can have. Subnets of two addresses have none (RFC 3021, RFC 6164).
 fn of_network(net: &IpNet) -> Vec<(IpAddr, Unusable)> {
     let net = net.trunc();
     match net {

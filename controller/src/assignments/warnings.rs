@@ -1,4 +1,4 @@
-//! Events about Services that have their addresses.
+//! Warning events for Services that have addresses.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::event::Outcome;
 use super::request::sharing_key;
 use crate::allocator::Allocator;
 
-/// Unknown annotations of one Service that have an event.
+/// Maximum number of unknown annotations of one Service that get an event.
 const UNKNOWN_MAX: usize = 4;
 
 pub(super) fn add(
@@ -31,7 +31,7 @@ pub(super) fn add(
     }
 }
 
-/// A Service of another class shows the address, too.
+/// Warns if an assigned address is also in the status of a Service of another class.
 fn address_in_use(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
     for ip in &desired.ips {
         if let Some(other) = allocator.reserved_by(*ip).first() {
@@ -45,7 +45,7 @@ fn address_in_use(desired: &Status, allocator: &Allocator, outcome: &mut Outcome
     }
 }
 
-/// The Service had the address before that was known to be unusable, and keeps it.
+/// Warns if the Service keeps an address that was found to be unusable after its assignment.
 fn unusable_address(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
     if let Err(error) = allocator.check_usable(&desired.ips) {
         outcome.report(EventType::Warning, "UnusableAddress", &error, || {
@@ -54,14 +54,14 @@ fn unusable_address(desired: &Status, allocator: &Allocator, outcome: &mut Outco
     }
 }
 
-/// Speakers do not announce a shared address by an advertisement that selects Services: what one of them selects would
-/// be announced for all.
+/// Warns of a shared address whose advertisement selects Services. Speakers do not announce it: selecting one Service would
+/// announce all that share the address.
 fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: &mut Outcome<'_>) {
     let Some(pool) = desired.pool.as_deref() else { return };
     let mut selecting = config.l2_advertisements.iter().filter(|ad| {
         !ad.service_selectors.is_empty() && ad.pools.contains(pool) && ad.matches_service(&service.labels)
     });
-    // The cheap question first: few advertisements select Services.
+    // The cheap check first: few advertisements select Services.
     if let Some(ad) = selecting.next()
         && sharing_key(service).is_some()
     {
@@ -76,7 +76,7 @@ fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: 
     }
 }
 
-/// An annotation that does not exist, with the one that is probably meant; and one that stands among the labels.
+/// Warns of unknown annotations, with the probably intended name, and of annotations that are written as labels.
 fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
     for key in annotations::unknown(&service.annotations).take(UNKNOWN_MAX) {
         outcome.report(EventType::Warning, "unknownAnnotation", key, || {
@@ -90,7 +90,7 @@ fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
     }
 }
 
-/// MetalLB warns of deprecated annotations each time that it writes the Service.
+/// Warns of deprecated annotations on each write of the Service, as MetalLB does.
 fn deprecated_annotations(key: &Arc<ObjectKey>, service: &Service, desired: &Status, outcome: &mut Outcome<'_>) {
     let mut names = annotations::deprecated(&service.annotations).peekable();
     if names.peek().is_some() {

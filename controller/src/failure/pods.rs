@@ -20,20 +20,20 @@ use crate::call::timed;
 use crate::clock::now;
 use crate::lease::Tenure;
 
-/// Limit of each call of an attempt. The first one is short: the API server at the other end of an open connection may
-/// have been on the node that is down. The last one is less than what a Lease lasts beyond its holder's tenure.
+/// Timeout of the calls in each attempt. The first is short: an open connection may lead to an API server on the failed node. The
+/// last is shorter than the time by which a Lease outlasts its holder's tenure.
 const TIMEOUTS: [Duration; 3] = [Duration::from_millis(800), Duration::from_secs(2), Duration::from_secs(4)];
 /// Pause between attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Patches in flight at a time.
 const CONCURRENCY: usize = 16;
 /// The condition that EndpointSlices follow.
 const READY: &str = "Ready";
 
-/// Right of this controller to act.
+/// The reason why this controller may fail endpoints.
 #[derive(Debug, Clone)]
 pub(super) enum Authority {
-    /// It is the leader, as long as its tenure lasts.
+    /// This controller is the leader, as long as its tenure lasts.
     Leader(watch::Receiver<Tenure>),
     /// The leader is on a node that is down. No other controller can be the leader before this time.
     VacantUntil(Instant),
@@ -44,7 +44,7 @@ pub(super) enum Authority {
 pub(super) struct PodUpdate {
     /// Number of Pods that were made not ready.
     pub(super) updated: usize,
-    /// Why others were not, after all attempts.
+    /// The error that remained after all attempts, if some Pods could not be updated.
     pub(super) error: Option<String>,
 }
 
@@ -85,7 +85,7 @@ impl PodUpdater {
             if update.error.is_none() {
                 break;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         update
     }
@@ -105,8 +105,7 @@ impl PodUpdater {
         Ok(results)
     }
 
-    /// Patches a Pod as it was listed. One that has changed since is looked at again in the next attempt: its kubelet
-    /// may live.
+    /// Patches a Pod at its listed version. A Pod that has changed since is checked again in the next attempt: its kubelet may be alive.
     async fn patch(&self, pod: Pod, limit: Duration) -> Result<(), String> {
         let patch = json!({
             "metadata": { "uid": pod.metadata.uid, "resourceVersion": pod.metadata.resource_version },
@@ -162,7 +161,7 @@ mod tests {
         })
     }
 
-    /// An API server whose first answer never comes, and the paths of the Pods that were patched.
+    /// A client of a mock API server that never answers the first request, and records the paths of patched Pods in `patched`.
     fn client(patched: &Arc<Mutex<Vec<String>>>) -> Client {
         let (patched, calls) = (Arc::clone(patched), Arc::new(Mutex::new(0)));
         let service = tower::service_fn(move |request: Request<Body>| {

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 /// How long a report counts after it was written. Speakers write it again every 5 s while they report a node.
 const REPORT_TTL: Duration = Duration::from_secs(15);
-/// Nothing is decided for this long after the start: which nodes renew their Lease is not known before.
+/// Time after the start without decisions: until then it is not known which nodes renew their Lease.
 const STARTUP: Duration = Duration::from_secs(20);
-/// The endpoints of a node are failed once in this time.
+/// Minimum interval between two failures of the endpoints of one node.
 const COOLDOWN: Duration = Duration::from_secs(300);
-/// Kubelets renew a Lease four times in its duration. A node that has not for this part of it is unavailable.
-const LATE: u32 = 2;
+/// A node is unavailable if it has not renewed its Lease for the Lease's duration divided by this. Kubelets renew four times per duration.
+const LEASE_DURATION_DIVISOR: u32 = 2;
 
 /// A change that the API server reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Input {
     Lease {
         /// Name of the node.
         node: String,
-        /// `resourceVersion`: another one after every renewal.
+        /// `resourceVersion`, which changes with every renewal.
         version: String,
         /// `leaseDurationSeconds`; 40 s by default.
         duration: Duration,
@@ -49,7 +49,7 @@ pub struct NodeFailure {
     pub votes: usize,
     /// Number of all speakers, that of the node included.
     pub speakers: usize,
-    /// Reason not to fail its endpoints; `None`: they are to be failed.
+    /// Reason not to fail the node's endpoints; `None`: fail them.
     pub guard: Option<Guard>,
 }
 
@@ -70,7 +70,7 @@ pub enum Guard {
 #[derive(Debug)]
 pub struct Quorum {
     started: Instant,
-    /// Percent of the nodes that may be unavailable, the one to fail included; one always may.
+    /// Percent of the nodes that may be unavailable, including the node to fail. One node is always allowed.
     max_unavailable: usize,
     nodes: BTreeMap<String, Node>,
     reports: BTreeMap<String, Report>,
@@ -108,7 +108,7 @@ impl Quorum {
         Self { started: now, max_unavailable: max_unavailable.into(), nodes, reports, decided }
     }
 
-    /// Takes over a change. The same version twice changes nothing.
+    /// Applies a change. A repeated version is ignored.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::Lease { node, version, duration } => match self.nodes.get_mut(&node) {
@@ -153,7 +153,7 @@ impl Quorum {
                 (*votes, *first) = (*votes + 1, (*first).min(*since));
             }
         }
-        // More than half of all speakers, dead ones included: of the parts of a split cluster at most one has so many.
+        // More than half of all speakers, dead ones included: at most one side of a partition has such a majority.
         nodes.retain(|node, (votes, _)| *votes * 2 > speakers && self.nodes.contains_key(node));
         (nodes, speakers)
     }
@@ -170,7 +170,7 @@ impl Quorum {
         }
         let is_reported = |report: &Report| report.is_fresh(now) && report.unreachable.contains_key(node_of_leader);
         if reported.iter().any(fails) && !self.reports.values().any(is_reported) {
-            // The leader acts. Its successor has to know, for the guards hold for all controllers together.
+            // The leader acts. A standby records the decision too, because the guards apply across all controllers.
             drop(self.decide(now));
         }
         Vec::new()
@@ -201,7 +201,7 @@ impl Quorum {
         failures
     }
 
-    /// What keeps the endpoints of a node from being failed that is reported since then.
+    /// The guard that prevents failing the endpoints of a node, which has been reported as unreachable from `since` on.
     fn guard(&self, now: Instant, name: &str, since: Instant) -> Option<Guard> {
         let node = self.nodes.get(name)?;
         let unavailable = self.nodes.iter().filter(|(other, node)| *other != name && node.is_unavailable(now)).count();
@@ -221,10 +221,10 @@ impl Quorum {
 // === impl Node ===
 
 impl Node {
-    /// Whether the node does not renew its Lease, or has not since its endpoints were failed. Endpoints of a node that
-    /// has are back only when its kubelet has looked, so it counts for a while longer.
+    /// Whether the node is late with its Lease, or has not renewed it since its endpoints were failed. After a renewal the node
+    /// counts as unavailable a while longer: its endpoints return only when the kubelet has updated the Pods.
     fn is_unavailable(&self, now: Instant) -> bool {
-        let late = self.duration / LATE;
+        let late = self.duration / LEASE_DURATION_DIVISOR;
         let failed = |at| self.renewed <= at || now.duration_since(at) <= late;
         now.duration_since(self.renewed) > late || self.failed.is_some_and(failed)
     }

@@ -52,7 +52,7 @@ pub struct FailureArgs {
     pub fail_endpoints_max_unavailable: u8,
 }
 
-/// The cluster, and the part of this controller in it.
+/// The API client, cluster state and leadership that the failure controller works with.
 #[derive(Clone)]
 pub(crate) struct FailureContext {
     /// Client of the API server.
@@ -61,7 +61,7 @@ pub(crate) struct FailureContext {
     pub(crate) tenure: watch::Receiver<Tenure>,
     /// The leader's pod, by the Lease.
     pub(crate) leader: watch::Receiver<Option<String>>,
-    /// The Services, among others.
+    /// The state of the cluster, for its Services.
     pub(crate) cluster: watch::Receiver<Arc<Cluster>>,
     /// Publishes events.
     pub(crate) writer: Writer,
@@ -75,18 +75,18 @@ struct FailureController {
     quorum: Quorum,
     failures: IntCounter,
     prevented: IntCounterVec,
-    /// The node of the leader. Known before it fails: a call then would cost time, or fail itself.
+    /// The node of the leader. Looked up in advance: after a node failure the call would cost time, or fail too.
     node_of_leader: watch::Receiver<Option<String>>,
     /// Nodes whose Pods are being patched.
     updates: JoinSet<(NodeFailure, PodUpdate)>,
-    /// The same by name, to be aborted when a node is back.
+    /// The running updates by node name, to abort them when the node recovers.
     aborts: BTreeMap<String, (NodeFailure, AbortHandle)>,
 }
 
 /// Fails the endpoints of failed nodes until `shutdown`.
 ///
 /// # Errors
-/// A name of a metric is taken in this registry.
+/// A metric name is already registered.
 pub(crate) fn spawn(
     args: &FailureArgs,
     context: FailureContext,
@@ -134,7 +134,7 @@ impl FailureContext {
                 }
                 Err(error) => {
                     let error = ferrolb_daemon::sentence(&error);
-                    tracing::warn!(error, "cannot tell on which node the leader is; trying again");
+                    tracing::warn!(error, "cannot look up the node of the leader; retrying");
                     tokio::time::sleep(LOOKUP_RETRY).await;
                 }
             }
@@ -147,9 +147,9 @@ impl FailureContext {
 impl FailureController {
     async fn run(mut self) {
         let client = &self.context.client;
-        let leases = follow(Api::namespaced(client.clone(), NODE_LEASES), lease, Input::LeaseGone);
+        let leases = watch_kind(Api::namespaced(client.clone(), NODE_LEASES), lease, Input::LeaseGone);
         let reports = Api::namespaced(client.clone(), &self.context.namespace);
-        let mut changes = select(leases, follow(reports, report, Input::ReportGone));
+        let mut changes = select(leases, watch_kind(reports, report, Input::ReportGone));
         loop {
             tokio::select! {
                 Some(Ok((failure, update))) = self.updates.join_next() => self.finished(&failure, &update),
@@ -166,7 +166,7 @@ impl FailureController {
         }
     }
 
-    /// Leaves the other Pods of a node alone that is back while its Pods are being patched.
+    /// Stops patching the Pods of nodes that have recovered.
     fn abort_recovered(&mut self) {
         let running = std::mem::take(&mut self.aborts).into_iter().filter(|(_, (_, task))| !task.is_finished());
         let (down, recovered): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -178,13 +178,13 @@ impl FailureController {
             self.publish(
                 &failure,
                 "EndpointsFailed",
-                "it is back while its pods were made not ready: the others stay as they are",
+                "it recovered while its pods were being made not ready: the remaining pods are unchanged",
             );
         }
     }
 
-    /// Fails the endpoints of nodes as the leader, or because the leader is on a failed node and no other can lead before
-    /// its Lease has expired. Then every controller does the same, which does no harm.
+    /// Fails the endpoints of nodes: as the leader, or as a standby while the leader is on a failed node and its Lease has not
+    /// expired. In that case all standbys act, which does no harm.
     fn decide(&mut self) {
         let now = now();
         let (failures, authority) = if self.context.tenure.borrow().is_valid(now) {
@@ -235,14 +235,14 @@ impl FailureController {
         let object = ObjectRef::new("Node", "", node.as_str());
         let event = Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT };
         if let Err(error) = self.context.writer.event(&event) {
-            tracing::debug!(error = ferrolb_daemon::sentence(&error), "event lost");
+            tracing::debug!(error = ferrolb_daemon::sentence(&error), "Kubernetes event not published");
         }
     }
 }
 
-/// The changes of all objects of one kind. After a gap the kind is listed again; objects that are not on the list are
-/// gone.
-fn follow<K>(api: Api<K>, there: fn(K) -> Input, gone: fn(String) -> Input) -> BoxStream<'static, Vec<Input>>
+/// Watches all objects of one kind. After an interruption the kind is listed again; objects that are not in the list are reported
+/// as deleted.
+fn watch_kind<K>(api: Api<K>, applied: fn(K) -> Input, deleted: fn(String) -> Input) -> BoxStream<'static, Vec<Input>>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
@@ -255,19 +255,19 @@ where
         }
         watcher::Event::InitApply(object) => {
             listed.insert(name(&object));
-            vec![there(object)]
+            vec![applied(object)]
         }
         watcher::Event::InitDone => {
             let before = std::mem::replace(&mut known, std::mem::take(&mut listed));
-            before.difference(&known).cloned().map(gone).collect()
+            before.difference(&known).cloned().map(deleted).collect()
         }
         watcher::Event::Apply(object) => {
             known.insert(name(&object));
-            vec![there(object)]
+            vec![applied(object)]
         }
         watcher::Event::Delete(object) => {
             known.remove(&name(&object));
-            vec![gone(name(&object))]
+            vec![deleted(name(&object))]
         }
     });
     inputs.boxed()

@@ -38,7 +38,7 @@ pub struct Candidate {
     changed_at: Instant,
     /// End of the tenure; `None`: this candidate is not the leader.
     held_until: Option<Instant>,
-    /// Number of calls of [`rest`](Self::rest), for jitter.
+    /// Number of calls of [`retry_delay`](Self::retry_delay), for jitter.
     rounds: u64,
 }
 
@@ -140,17 +140,17 @@ impl Candidate {
 
     /// Delay before the next attempt: [`RETRY_PERIOD`], or less if the Lease of another holder expires sooner, plus a jitter of up to
     /// a fifth of `RETRY_PERIOD`, so that candidates do not all try at the same time.
-    pub fn rest(&mut self, now: Instant) -> Duration {
+    pub fn retry_delay(&mut self, now: Instant) -> Duration {
         self.rounds = self.rounds.wrapping_add(1);
         let mut hasher = DefaultHasher::new();
         (&self.identity, self.rounds).hash(&mut hasher);
         let sixteenth = u32::try_from(hasher.finish() % 16).unwrap_or(0);
         let jitter = RETRY_PERIOD / 80 * sixteenth;
-        let rest = match self.step(now) {
+        let delay = match self.step(now) {
             Step::Wait(left) => left.min(RETRY_PERIOD),
             Step::Create | Step::Renew | Step::TakeOver => RETRY_PERIOD,
         };
-        rest + jitter
+        delay + jitter
     }
 }
 
@@ -267,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn candidates_do_not_rest_in_step_nor_longer_than_a_lease_stands() {
+    fn retry_delays_have_jitter_and_end_when_the_lease_expires() {
         let start = start();
         let mut me = candidate(start);
-        let rests: std::collections::BTreeSet<Duration> = (0..32).map(|_| me.rest(start)).collect();
-        assert!(rests.len() > 4, "{rests:?}");
-        assert!(rests.iter().all(|rest| (2 * SECOND..=2 * SECOND * 6 / 5).contains(rest)), "{rests:?}");
+        let delays: std::collections::BTreeSet<Duration> = (0..32).map(|_| me.retry_delay(start)).collect();
+        assert!(delays.len() > 4, "{delays:?}");
+        assert!(delays.iter().all(|delay| (2 * SECOND..=2 * SECOND * 6 / 5).contains(delay)), "{delays:?}");
         me.observe(Some(lease("other", 0)), start);
-        assert!(me.rest(start + 14 * SECOND) < 2 * SECOND);
+        assert!(me.retry_delay(start + 14 * SECOND) < 2 * SECOND);
     }
 }

@@ -15,13 +15,13 @@ use super::{Candidate, Step, Tenure};
 use crate::call::{CallError, timed};
 use crate::clock::now;
 
-/// Limit of one call.
+/// Timeout of one call.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit of the release: a candidate that waits for it waits no longer than for a holder that crashed.
+/// Timeout of the release. If the release fails, other candidates wait no longer than after a crash of the holder.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A candidate for a Lease, over a client. A round that is dropped loses nothing: the next one reads the Lease again,
-/// and sees what a dropped write did.
+/// Runs a [`Candidate`] against the API server. A round can be cancelled safely: the next one reads the Lease again, and sees the
+/// effect of a cancelled write.
 #[derive(Debug)]
 pub struct Elector {
     leases: Api<Lease>,
@@ -57,7 +57,8 @@ impl Elector {
     /// Tries to get and to keep the Lease until `release` is cancelled, then releases it, so that no other candidate
     /// has to wait until it expires. Cancel it when no write is in flight any more.
     ///
-    /// The channel wakes on every renewal and as soon as the Lease is lost. Its value counts only while
+    /// The channel is notified of every renewal, and as soon as the Lease is lost. Check [`Tenure::is_valid`] before each use of
+    /// its value: the process may have been stopped meanwhile.
     /// [`Tenure::is_valid`]: a process that was stopped has to ask again.
     pub fn spawn(self, tasks: &TaskTracker, release: CancellationToken) -> watch::Receiver<Tenure> {
         let tenure = self.tenure.subscribe();
@@ -75,17 +76,17 @@ impl Elector {
                 },
             }
             self.publish();
-            let rest = self.candidate.rest(now());
+            let delay = self.candidate.retry_delay(now());
             tokio::select! {
                 biased;
                 () = release.cancelled() => break,
-                () = self.watching(tokio::time::sleep(rest)) => {}
+                () = self.watching(tokio::time::sleep(delay)) => {}
             }
         }
         self.release().await;
     }
 
-    /// Reads, decides, writes.
+    /// Reads the Lease, then creates, renews or takes it over if the candidate may.
     async fn round(&mut self) -> Result<(), CallError> {
         let renewing = self.candidate.step(now()) == Step::Renew;
         let mut lease = self.lease.take().filter(|_| renewing);
@@ -123,7 +124,7 @@ impl Elector {
         self.watching(timed(format!("{verb} Lease {}", self.name), TIMEOUT, request)).await
     }
 
-    /// Awaits something, and publishes the end of the tenure meanwhile.
+    /// Awaits `future`, and publishes the end of the tenure if it expires meanwhile.
     async fn watching<T>(&self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         loop {
@@ -161,11 +162,11 @@ impl Elector {
             return;
         }
         let release = async {
-            // A write that was dropped on the way may have changed it.
+            // A cancelled write may have changed the Lease.
             let Some(mut lease) = self.leases.get_opt(&self.name).await? else { return Ok(()) };
             let holder = lease.spec.as_mut().and_then(|spec| spec.holder_identity.as_mut());
             if let Some(holder) = holder.filter(|holder| *holder == self.candidate.identity()) {
-                // An empty name, not none: what other tools write when they release.
+                // An empty name rather than none, as other tools write on release.
                 holder.clear();
                 self.leases.replace(&self.name, &PostParams::default(), &lease).await?;
             }

@@ -4,15 +4,15 @@
 //! rules keep two controllers from acting at one instant, whatever happens to the network and however long a process is
 //! stopped:
 //!
-//! * A leader acts until [`RENEW_DEADLINE`] after the *beginning* of its last successful write, and looks at the clock
+//! * A leader acts until [`RENEW_DEADLINE`] after the *beginning* of its last successful write, and checks the clock
 //!   before it acts. No message has to reach it to end its tenure.
-//! * Others take over only when the Lease has stood unchanged for [`LEASE_DURATION`] by their own monotonic clock,
+//! * Others take over only when the Lease has been unchanged for [`LEASE_DURATION`] by their own monotonic clock,
 //!   which began no earlier than that write. No candidate compares the time in the Lease with a clock.
 //!   The write carries the `resourceVersion` that was read, so of several that try one succeeds.
 //!
-//! A Lease that is deleted by hand is the one exception: a candidate that never saw its holder takes it at once,
-//! up to one retry period before the holder notices. Clocks that stand still while a machine is suspended are the
-//! other; do not suspend machines of a control plane.
+//! There are two exceptions. If the Lease is deleted by hand, a candidate that never saw its holder takes it at once, up to one
+//! retry period before the holder notices. And monotonic clocks stop while a machine is suspended; do not suspend control plane
+//! machines.
 //!
 //! ```text
 //!   Create ──────┐                      ┌── Renew (every retry period)
@@ -27,12 +27,12 @@ use std::time::{Duration, Instant};
 pub use candidate::{Candidate, Step};
 pub use elector::Elector;
 
-/// How long others wait for a renewal before they take the Lease over. Kubernetes' own components take the same times.
+/// How long other candidates wait for a renewal before they take over the Lease. Kubernetes' own components use the same timings.
 pub const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// How long a leader acts after its last renewal. Shorter than [`LEASE_DURATION`]: the difference is what an action
-/// that was begun in time may take, and what the clocks of two machines may differ in speed.
+/// How long a leader acts after its last renewal. The margin to [`LEASE_DURATION`] covers actions in flight and clock drift
+/// between machines.
 pub const RENEW_DEADLINE: Duration = Duration::from_secs(10);
-/// How often the leader renews and others look, up to a fifth more by chance.
+/// Interval at which the leader renews the Lease and other candidates read it, plus up to 20 % of jitter.
 pub const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 /// Period of leadership of a process: its end, or none.
@@ -57,8 +57,7 @@ impl Tenure {
         self.0
     }
 
-    /// Whether acting as the leader is allowed now. To be asked before every action: a process may be stopped at any
-    /// point.
+    /// Whether this process may act as the leader at `now`. Check before every action: a process may be stopped at any point.
     pub fn is_valid(&self, now: Instant) -> bool {
         self.0.is_some_and(|deadline| now < deadline)
     }

@@ -15,19 +15,19 @@ use crate::webhook::{WebhookArgs, WebhookError};
 /// Flags of `ferrolb-controller`.
 #[derive(Debug, Clone, Args)]
 pub struct ControllerArgs {
-    /// Where resources come from and status goes: `kube`, or `dir=PATH`.
+    /// Source of resources and destination of statuses: `kube`, or `dir=PATH`.
     #[arg(long, env = "FERROLB_SOURCE", value_name = "kube|dir=PATH", default_value = "kube")]
     pub source: String,
     /// The API server's kubeconfig [default: KUBECONFIG, ~/.kube/config or the pod's service account].
     #[arg(long, env = "FERROLB_KUBECONFIG", value_name = "PATH")]
     pub kubeconfig: Option<PathBuf>,
-    /// Namespace of the configuration objects [default: METALLB_NAMESPACE, the own pod's, or the one that they name].
+    /// Namespace of the configuration objects [default: METALLB_NAMESPACE, this pod's, or the one in the manifests].
     #[arg(long, env = "FERROLB_NAMESPACE")]
     pub namespace: Option<String>,
-    /// Name of the own pod; the ConfigurationState goes with it, and a restart in the same pod goes on with its Lease.
+    /// Name of this pod. It owns the ConfigurationState, and a restart in the same pod keeps the Lease.
     #[arg(long, env = "METALLB_POD_NAME", default_value = "", hide_default_value = true)]
     pub pod_name: String,
-    /// Assign, write and exit: 0 done, 2 the configuration is refused. With dir=PATH only.
+    /// Assign addresses, write statuses and exit: 0 done, 2 the configuration is refused. With dir=PATH only.
     #[arg(long)]
     pub once: bool,
     /// Serve Services of this loadBalancerClass only [default: those without one].
@@ -63,13 +63,13 @@ pub struct ControllerArgs {
 /// Flags of MetalLB's controller that have no effect. Accepted, so that its arguments need not be changed.
 #[derive(Debug, Clone, Default, Args)]
 pub struct IgnoredArgs {
-    /// Owner of MetalLB's memberlist Secret; the one of ferrolb has none.
+    /// Owner of MetalLB's memberlist Secret. ferrolb's Secret has no owner.
     #[arg(long, env = "METALLB_DEPLOYMENT", default_value = "", hide = true)]
     pub deployment: String,
-    /// There is no pprof.
+    /// Address of MetalLB's profiler. ferrolb has no pprof.
     #[arg(long, default_value = "", hide = true)]
     pub pprof_bind_address: String,
-    /// One implementation of BGP has the features of all.
+    /// MetalLB's choice of BGP implementation. ferrolb has one, with the features of all.
     #[arg(long = "bgp-type", env = "METALLB_BGP_TYPE", default_value = "", hide = true)]
     pub bgp_type: String,
 }
@@ -93,7 +93,7 @@ pub enum RunError {
     #[error(transparent)]
     Source(#[from] SourceError),
     /// `--once` without a directory.
-    #[error("--once works on a directory; say --source dir=PATH")]
+    #[error("--once works on a directory; use --source dir=PATH")]
     OnceNeedsDirectory,
     /// `--once` with a configuration that is refused.
     #[error("the configuration is refused; nothing was written")]
@@ -127,8 +127,8 @@ impl ControllerArgs {
         Some(self.lb_class.clone()).filter(|class| !class.is_empty())
     }
 
-    /// `holderIdentity` of this process in the Lease: the name of its pod, so that a restart in the same pod goes on
-    /// with the Lease; else a random one.
+    /// `holderIdentity` of this process in the Lease: the name of its pod, so that a restart in the same pod keeps the Lease;
+    /// else a random name.
     pub(super) fn lease_identity(&self) -> String {
         if self.pod_name.is_empty() {
             format!("ferrolb-controller-{:016x}", rand::random::<u64>())

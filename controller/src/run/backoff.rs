@@ -1,19 +1,19 @@
-//! When writes that failed are tried again, and when nothing is written at all.
+//! Backoff of failed writes, and the pause of all writes that `Retry-After` demands.
 
 use std::time::{Duration, Instant};
 
-/// First pause after a failure; the next ones double up to [`LONGEST`].
-const FIRST: Duration = Duration::from_millis(250);
-const LONGEST: Duration = Duration::from_secs(30);
+/// Initial backoff after a failure; doubles up to [`MAX_BACKOFF`].
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Exponential backoff of all writes to one API server.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
-    /// When everything that failed is tried again.
+    /// Time at which all failed writes are retried.
     retry_at: Option<Instant>,
     failures: u32,
     /// End of the longest pause that the API server has asked for (`Retry-After`): until then nothing is written.
-    quiet_until: Option<Instant>,
+    throttled_until: Option<Instant>,
 }
 
 // === impl Backoff ===
@@ -21,14 +21,14 @@ pub(super) struct Backoff {
 impl Backoff {
     /// A write failed at `now`. `retry_after`: the pause that the API server asks for.
     pub(super) fn failed(&mut self, retry_after: Option<Duration>, now: Instant) {
-        let quiet_until = retry_after.map(|pause| now + pause);
-        self.quiet_until = self.quiet_until.max(quiet_until);
+        let throttled_until = retry_after.map(|pause| now + pause);
+        self.throttled_until = self.throttled_until.max(throttled_until);
         if self.retry_at.is_none() {
-            let pause = FIRST.saturating_mul(1 << self.failures.min(10)).min(LONGEST);
+            let pause = INITIAL_BACKOFF.saturating_mul(1 << self.failures.min(10)).min(MAX_BACKOFF);
             self.failures += 1;
             self.retry_at = Some(now + pause);
         }
-        self.retry_at = self.retry_at.max(quiet_until);
+        self.retry_at = self.retry_at.max(throttled_until);
     }
 
     /// A write succeeded, and none waits to be tried again.
@@ -36,18 +36,18 @@ impl Backoff {
         self.failures = 0;
     }
 
-    /// Whether nothing may be written.
-    pub(super) fn is_quiet(&self, now: Instant) -> bool {
-        self.quiet_until.is_some_and(|until| now < until)
+    /// Whether a `Retry-After` pause is in effect.
+    pub(super) fn is_throttled(&self, now: Instant) -> bool {
+        self.throttled_until.is_some_and(|until| now < until)
     }
 
-    /// When writes go on: those that failed, or all after a quiet time.
+    /// The time at which writes resume: the next retry, or the end of a `Retry-After` pause.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
-        let end = self.quiet_until.filter(|until| now < *until);
+        let end = self.throttled_until.filter(|until| now < *until);
         [self.retry_at, end].into_iter().flatten().min()
     }
 
-    /// Whether what failed is to be tried again; `true` once for every pause.
+    /// Whether the backoff has expired; `true` once for each backoff.
     pub(super) fn is_over(&mut self, now: Instant) -> bool {
         self.retry_at.take_if(|at| *at <= now).is_some()
     }
@@ -57,7 +57,7 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    const QUIET: Duration = Duration::from_secs(7);
+    const RETRY_AFTER: Duration = Duration::from_secs(7);
 
     fn start() -> Instant {
         tokio::time::Instant::now().into_std()
@@ -80,18 +80,18 @@ mod tests {
         assert_eq!(pauses[..8], [250, 500, 1000, 2000, 4000, 8000, 16_000, 30_000]);
         backoff.succeeded();
         backoff.failed(None, now);
-        assert_eq!(backoff.next_deadline(now), Some(now + FIRST));
+        assert_eq!(backoff.next_deadline(now), Some(now + INITIAL_BACKOFF));
     }
 
     #[test]
     fn nothing_is_written_before_the_longest_retry_after_has_passed() {
         let (mut backoff, now) = (Backoff::default(), start());
-        assert!(!backoff.is_quiet(now));
-        backoff.failed(Some(QUIET), now);
-        assert_eq!(backoff.next_deadline(now), Some(now + QUIET), "it is not tried again before");
-        backoff.failed(Some(QUIET / 7), now + Duration::from_secs(1));
-        assert!(backoff.is_quiet(now + QUIET / 7 * 6), "the longest pause counts");
-        assert!(!backoff.is_quiet(now + QUIET) && backoff.is_over(now + QUIET));
-        assert_eq!(backoff.next_deadline(now + QUIET), None);
+        assert!(!backoff.is_throttled(now));
+        backoff.failed(Some(RETRY_AFTER), now);
+        assert_eq!(backoff.next_deadline(now), Some(now + RETRY_AFTER), "it is not tried again before");
+        backoff.failed(Some(RETRY_AFTER / 7), now + Duration::from_secs(1));
+        assert!(backoff.is_throttled(now + RETRY_AFTER / 7 * 6), "the longest pause counts");
+        assert!(!backoff.is_throttled(now + RETRY_AFTER) && backoff.is_over(now + RETRY_AFTER));
+        assert_eq!(backoff.next_deadline(now + RETRY_AFTER), None);
     }
 }

@@ -8,9 +8,8 @@ use tokio::sync::watch;
 use crate::clock::now;
 use crate::lease::Tenure;
 
-/// Leadership of one process. On an API server it leads while it holds the Lease, and once it has read everything again
-/// since it got it: what the leader before wrote last must be seen before any address is assigned. On a directory it
-/// leads from start to end.
+/// Leadership of one process. With an API server, the process leads once it holds the Lease and has listed all objects again: it
+/// must see the last writes of the previous leader before it assigns an address. With a directory, it always leads.
 #[derive(Debug)]
 pub(super) struct Leadership {
     /// `None`: there is no other candidate.
@@ -40,7 +39,7 @@ pub(super) enum Transition {
 // === impl Leadership ===
 
 impl Leadership {
-    /// A process that holds the Lease already need not read again: everything is read after this.
+    /// Starts as a follower. A process that already holds the Lease needs no refresh: its first list is recent enough.
     pub(super) fn new(tenure: Option<watch::Receiver<Tenure>>, refresh: Refresh) -> Self {
         let mut leadership = Self { tenure, refresh, state: State::Following, until: None };
         if leadership.holds_lease(now()) {
@@ -58,7 +57,7 @@ impl Leadership {
         self.state == State::Leading
     }
 
-    /// Follows the Lease and what was read.
+    /// Updates the role from the Lease and the state of the cluster. Returns the transition, if any.
     pub(super) fn update(&mut self, cluster: &Cluster) -> Option<Transition> {
         let at = now();
         // The Lease may have been lost and won again since the last update, and another leader may have written in
@@ -80,7 +79,7 @@ impl Leadership {
                 self.state = State::Reading(self.refresh.request());
                 self.update(cluster)
             }
-            (true, State::Reading(wanted)) if cluster.reading || cluster.refreshed < wanted => None,
+            (true, State::Reading(required)) if cluster.reading || cluster.refreshed < required => None,
             (true, State::Reading(_)) => {
                 tracing::info!("this controller is the leader and assigns addresses");
                 self.state = State::Leading;
@@ -105,7 +104,7 @@ impl Leadership {
         };
         tokio::select! {
             changed = tenure.changed() => if changed.is_err() {
-                // The task behind it has ended, and so will this process.
+                // The elector has ended, so this process is shutting down.
                 std::future::pending::<()>().await;
             },
             () = expired => {}

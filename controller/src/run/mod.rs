@@ -40,20 +40,19 @@ use crate::{COMPONENT, gossip_key};
 
 /// Interval of [`Reconciler::tick`].
 const TICK: Duration = Duration::from_secs(5);
-/// Longest time between two turns of the main loop, which the watchdog expects.
-const TURN_WITHIN: Duration = Duration::from_secs(1);
-/// A free Lease is taken within this time.
-const FIRST_LEASE: Duration = Duration::from_secs(1);
+/// Longest time between two iterations of the main loop, which the watchdog counts.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// Time to wait for the Lease at startup; enough to acquire a free one.
+const INITIAL_LEASE_WAIT: Duration = Duration::from_secs(1);
 
-/// Assigns addresses once and ends. Returns what was left out, and what is wrong without preventing that, a sentence
-/// each.
+/// Assigns addresses once. Returns a sentence for each skipped object and each non-fatal problem.
 ///
 /// # Errors
-/// [`RunError::Refused`] when the configuration is; nothing is written then.
+/// [`RunError::Refused`] if the configuration is invalid; nothing is written then.
 pub async fn once(args: &ControllerArgs) -> Result<Vec<String>, RunError> {
     let Location::Directory(path) = args.source.parse()? else { return Err(RunError::OnceNeedsDirectory) };
     let writer = Writer::directory(&path);
-    // Before reading: what another controller writes after that would be missed.
+    // Lock before reading, or later writes of another controller would be missed.
     if path.is_dir() {
         writer.become_controller().map_err(RunError::Lock)?;
     }
@@ -83,7 +82,7 @@ pub async fn once(args: &ControllerArgs) -> Result<Vec<String>, RunError> {
 /// Runs until `shutdown`.
 ///
 /// # Errors
-/// A flag cannot be followed, a port is taken, or the source cannot be used.
+/// A flag is invalid, a port is in use, or the source cannot be used.
 pub async fn run(args: &ControllerArgs, tasks: &TaskTracker, shutdown: CancellationToken) -> Result<(), RunError> {
     for (name, value) in args.ignored.given() {
         tracing::info!(name, value, "accepted, but it has no meaning here");
@@ -181,8 +180,8 @@ async fn on_kubernetes(
     Ok(())
 }
 
-/// Competes for the Lease until `release`. Waits a moment for it: a leader that has not read anything yet need not read
-/// twice.
+/// Competes for the Lease until `release`. Waits briefly for the Lease: a process that acquires it before its first list need not
+/// list twice.
 async fn compete(
     elector: Elector,
     tasks: &TaskTracker,
@@ -194,13 +193,13 @@ async fn compete(
     tokio::select! {
         biased;
         () = shutdown.cancelled() => {}
-        _ = tokio::time::timeout(FIRST_LEASE, first) => {}
+        _ = tokio::time::timeout(INITIAL_LEASE_WAIT, first) => {}
     }
     tenure
 }
 
 /// A finished write and its result.
-type Written = (Write, Result<(), WriteError>);
+type WriteResult = (Write, Result<(), WriteError>);
 
 /// Connects the [`Reconciler`] to the source, the clock and the Lease.
 struct Controller {
@@ -209,7 +208,7 @@ struct Controller {
     leadership: Leadership,
     ready: Readiness,
     /// Writes in flight.
-    writes: FuturesUnordered<BoxFuture<'static, Written>>,
+    writes: FuturesUnordered<BoxFuture<'static, WriteResult>>,
 }
 
 // === impl Controller ===
@@ -220,13 +219,13 @@ impl Controller {
     }
 
     async fn run(&mut self, watchdog: &Watchdog, shutdown: &CancellationToken) {
-        let turns = Arc::new(AtomicU64::new(0));
-        watchdog.watch("main loop", Arc::downgrade(&turns), || {});
+        let iterations = Arc::new(AtomicU64::new(0));
+        watchdog.watch("main loop", Arc::downgrade(&iterations), || {});
         self.source_changed();
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            turns.fetch_add(1, Ordering::Relaxed);
+            iterations.fetch_add(1, Ordering::Relaxed);
             let cluster = Arc::clone(&self.source.cluster.borrow());
             if self.follow_lease(&cluster) {
                 self.reconcile(&cluster);
@@ -249,7 +248,7 @@ impl Controller {
                     self.reconciler.tick(now());
                     self.publish_events();
                 }
-                () = tokio::time::sleep(TURN_WITHIN) => {}
+                () = tokio::time::sleep(HEARTBEAT_INTERVAL) => {}
                 () = sleep_until(deadline), if deadline.is_some() => {
                     if self.reconciler.handle_deadline(now()) {
                         self.reconcile(&cluster);
@@ -259,7 +258,7 @@ impl Controller {
         }
     }
 
-    /// Waits for the writes in flight: the next leader must not meet one.
+    /// Waits for the writes in flight, which must end before the next leader starts.
     async fn finish_writes(&mut self) {
         while let Some((write, result)) = self.writes.next().await {
             self.reconciler.finish(&write, result.as_ref().copied(), now());
@@ -275,7 +274,7 @@ impl Controller {
         self.reconcile(&cluster);
     }
 
-    /// Returns whether this controller has become the leader.
+    /// Applies a change of the leadership. Returns whether this controller has become the leader.
     fn follow_lease(&mut self, cluster: &Cluster) -> bool {
         match self.leadership.update(cluster) {
             None => return false,
@@ -291,7 +290,7 @@ impl Controller {
     /// Assigns addresses and cleans up, as the leader.
     fn reconcile(&mut self, cluster: &Cluster) {
         if !self.leadership.is_leading() {
-            // The leader publishes them.
+            // Only the leader publishes events.
             self.reconciler.take_events();
             return;
         }
@@ -307,7 +306,7 @@ impl Controller {
     fn publish_events(&mut self) {
         for event in self.reconciler.take_events() {
             if let Err(error) = self.source.writer.event(&event) {
-                tracing::debug!(error = ferrolb_daemon::sentence(&error), "event lost");
+                tracing::debug!(error = ferrolb_daemon::sentence(&error), "Kubernetes event not published");
                 self.reconciler.metrics.update_errors.inc();
             }
         }
@@ -322,7 +321,7 @@ impl Controller {
     }
 }
 
-async fn perform(writer: &Writer, write: Write) -> Written {
+async fn perform(writer: &Writer, write: Write) -> WriteResult {
     let result = match &write {
         Write::Service(StatusWrite { key, version, status }) => {
             writer.service_status(key, version, &status.ips, status.pool.as_deref()).await
@@ -333,7 +332,7 @@ async fn perform(writer: &Writer, write: Write) -> Written {
     (write, result)
 }
 
-/// Removes the statuses of deleted objects, unless some objects cannot be read: those may exist.
+/// Removes the statuses of deleted objects, unless some objects cannot be read: those may still exist.
 fn clean_up(reconciler: &Reconciler, writer: &Writer, cluster: &Cluster) -> Result<(), WriteError> {
     if !cluster.is_complete_for_allocation() || !reconciler.is_configured() {
         return Ok(());

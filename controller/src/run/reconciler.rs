@@ -1,7 +1,7 @@
 //! The reconciler: the configuration in force, the assignments that follow from it, and what has to be written and
 //! published.
 //!
-//! It never waits. [`Reconciler::next_write`] says what is written next, [`Reconciler::finish`] takes the result.
+//! The reconciler never blocks. [`Reconciler::next_write`] returns the next write, and [`Reconciler::finish`] takes its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
@@ -30,7 +30,7 @@ pub(super) enum Write {
     Configuration(ConfigurationState),
 }
 
-/// The status of an object that is no Service.
+/// The desired status and write state of an object other than a Service.
 #[derive(Debug)]
 struct ObjectStatus<T> {
     desired: T,
@@ -49,15 +49,15 @@ pub(super) struct Reconciler {
     namespace: String,
     /// Pools that overlap with addresses of the cluster.
     overlaps: Vec<Problem>,
-    /// The configuration and the nodes that `overlaps` was made of.
+    /// The configuration and the nodes from which `overlaps` was computed.
     overlaps_of: Option<Arc<Config>>,
     nodes: BTreeMap<String, Arc<Node>>,
     /// Problems that were published.
     reported: Vec<Problem>,
     skipped: BTreeSet<SkippedObject>,
     pools: BTreeMap<ObjectKey, ObjectStatus<IPAddressPoolStatus>>,
-    /// Statuses of pools as the source showed them last.
-    shown_pools: BTreeMap<ObjectKey, IPAddressPoolStatus>,
+    /// Statuses of pools as last observed.
+    observed_pools: BTreeMap<ObjectKey, IPAddressPoolStatus>,
     state: Option<ObjectStatus<ConfigurationState>>,
     events: Vec<Event>,
 }
@@ -76,7 +76,7 @@ impl<T: PartialEq> ObjectStatus<T> {
         }
     }
 
-    /// The status, if it is to be written now.
+    /// Marks a due write as in flight, and returns the status to write.
     fn begin_write(&mut self) -> Option<&T> {
         self.write.is_due().then(|| {
             self.write = WriteState::InFlight { changed: false };
@@ -107,14 +107,14 @@ impl Reconciler {
             reported: Vec::new(),
             skipped: BTreeSet::new(),
             pools: BTreeMap::new(),
-            shown_pools: BTreeMap::new(),
+            observed_pools: BTreeMap::new(),
             state: None,
             events: Vec::new(),
         }
     }
 
-    /// Whether the process is ready: a configuration is in force, or one was read and refused. That one is mended
-    /// through the webhooks of this very process. Where a kind is not installed, nothing can be mended.
+    /// Whether the process is ready: a configuration is in force, or one was read and refused. Fixing a refused configuration
+    /// needs the webhooks of this process. With a missing CRD nothing can be fixed, so the process is not ready.
     pub(super) fn is_ready(&self) -> bool {
         let missing = |it: &Problem| it.class == Class::Invalid && &*it.object.kind == "CustomResourceDefinition";
         let installed = |problems: &[Problem]| !problems.iter().any(missing);
@@ -126,37 +126,37 @@ impl Reconciler {
         self.in_force.config().is_some()
     }
 
-    /// What keeps the last configuration from being in force.
+    /// The problems for which the latest configuration was refused.
     pub(super) fn errors(&self) -> &[Problem] {
         self.in_force.refused()
     }
 
-    /// Everything that is worth knowing for a person at a terminal, a sentence each.
+    /// Skipped objects and problems, a sentence each, for the output of `--once`.
     pub(super) fn remarks(&self) -> Vec<String> {
         let left_out = self.skipped.iter().map(|skipped| format!("left out: {skipped}"));
         left_out.chain(self.reported.iter().map(ToString::to_string)).collect()
     }
 
-    /// Starts to lead: problems are published as they are now.
+    /// Starts leading: publishes all current problems.
     pub(super) fn start_leading(&mut self) {
         self.events.clear();
         self.reported.clear();
         self.publish_problems();
     }
 
-    /// Stops to lead: drops all assignments, which are claimed again from what the source shows.
+    /// Stops leading: drops all assignments. They are later claimed again from the statuses in the source.
     pub(super) fn stop_leading(&mut self) {
         self.assignments = Assignments::new(self.class.clone());
         self.pools.clear();
         self.state = None;
         self.events.clear();
-        // The leader shows them.
+        // Only the leader exports pool metrics.
         self.metrics.pools(self.assignments.allocator());
         self.metrics.refused(0);
     }
 
-    /// To be called every few seconds. Writing the `ConfigurationState` again restores it where it was changed or removed, and
-    /// costs no request where it was not. Services that still wait for an address are reminded of why.
+    /// Periodic work, to call every few seconds. Restores a changed or deleted `ConfigurationState` (an intact one costs no
+    /// request), and repeats the warnings of Services that wait for an address.
     pub(super) fn tick(&mut self, now: Instant) {
         if let Some(state) = self.state.as_mut().filter(|state| state.write == WriteState::Settled) {
             state.write = WriteState::Due;
@@ -164,7 +164,7 @@ impl Reconciler {
         self.assignments.statuses.remind(now);
     }
 
-    /// Checks the configuration. It comes into force unless something is wrong; then the last good one stays.
+    /// Validates the configuration and puts it in force. If it is invalid, the last good one stays in force.
     pub(super) fn configure(&mut self, cluster: &Cluster) {
         if cluster.reading {
             return;
@@ -230,20 +230,19 @@ impl Reconciler {
             statuses.map(|(name, status)| (ObjectKey::new(self.namespace.clone(), name), status)).collect();
         self.pools.retain(|key, _| statuses.contains_key(key));
         for (key, status) in statuses {
-            let shown = cluster.pool_statuses.get(&key);
+            let observed = cluster.pool_statuses.get(&key);
             // The status is neither what was written here nor what it was before: another client has written it.
-            let is_foreign = shown != Some(&status) && shown != self.shown_pools.get(&key);
+            let is_foreign = observed != Some(&status) && observed != self.observed_pools.get(&key);
             let pool = self.pools.entry(key).or_insert_with(|| ObjectStatus::new(status));
             pool.set(status);
             if is_foreign {
                 pool.write = pool.write.changed();
             }
         }
-        self.shown_pools.clone_from(&cluster.pool_statuses);
+        self.observed_pools.clone_from(&cluster.pool_statuses);
     }
 
-    /// Looks for pools that overlap with addresses of the cluster. That takes a look at all Services, so it is done
-    /// when pools or nodes change.
+    /// Finds pools that overlap with addresses of the cluster. This visits all Services, so it runs only when pools or nodes change.
     fn find_overlaps(&mut self, cluster: &Cluster, config: &Arc<Config>) {
         let is_same = self.overlaps_of.as_ref().is_some_and(|before| Arc::ptr_eq(before, config));
         if is_same && self.nodes == cluster.nodes {
@@ -266,7 +265,7 @@ impl Reconciler {
     /// The next status to write. Services come first, since clients wait for their addresses; all others when no write
     /// is in flight, so that the counters of a pool are written once for many Services.
     pub(super) fn next_write(&mut self, in_flight: usize, now: Instant) -> Option<Write> {
-        if self.backoff.is_quiet(now) {
+        if self.backoff.is_throttled(now) {
             return None;
         }
         if let Some(status) = self.assignments.statuses.next_write() {
@@ -337,12 +336,12 @@ impl Reconciler {
         self.assignments.statuses.has_failed() || others.any(|write| write == WriteState::Failed)
     }
 
-    /// When [`handle_deadline`](Self::handle_deadline) is to be called.
+    /// The time at which to call [`handle_deadline`](Self::handle_deadline).
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         self.backoff.next_deadline(now).into_iter().chain(self.assignments.statuses.next_refused()).min()
     }
 
-    /// Ends the pauses that are over. Returns whether that of everything that failed is one of them.
+    /// Queues the writes whose backoff has expired. Returns whether the backoff that all failed writes share has expired.
     pub(super) fn handle_deadline(&mut self, now: Instant) -> bool {
         self.assignments.statuses.retry_refused(now);
         if !self.backoff.is_over(now) {

@@ -1,8 +1,8 @@
 //! `AdmissionReview`: admits a change of the configuration or denies it
 //! (<https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/>).
 //!
-//! A change is denied for what is wrong after it and was not before, and warned of for what it names that does not
-//! exist. What was wrong before hinders no change, so that a configuration can be mended step by step.
+//! A change is denied if it introduces an error, and gets a warning if it refers to a missing object. Existing errors block no
+//! change, so that a configuration can be fixed step by step.
 
 use ferrolb_config::{Class, Kind, ObjectRef, Problem, Resources, UnknownFields, check_deletion, new_problems};
 use ferrolb_source::Cluster;
@@ -16,9 +16,9 @@ use super::review::{Answer, ReviewError, read};
 const KIND: &str = "AdmissionReview";
 const VERSION: &str = "admission.k8s.io/v1";
 const DISABLE_MP: &str = "disable mp is deprecated and has no effect since it's the default behavior now";
-/// Entries that all lists of an object may have together. Any client can ask, and each wrong entry costs a sentence.
+/// Maximum number of entries in all lists of an object. Any client can send a review, and each invalid entry costs a message.
 const ENTRIES_MAX: usize = 4_000;
-/// Problems that an answer names.
+/// Maximum number of problems in a response.
 const PROBLEMS_MAX: usize = 50;
 
 /// Result of the admission of a change.
@@ -30,11 +30,11 @@ struct Verdict {
     warnings: Vec<String>,
 }
 
-/// Answers an `AdmissionReview` about an object of `kind`. Objects may be created in `namespace` only. `class`: of the Services that have
-/// addresses of the pools.
+/// Answers an `AdmissionReview` about an object of `kind`. Objects may be created in `namespace` only. `class` is the
+/// `loadBalancerClass` of the Services that use the pools.
 ///
 /// # Errors
-/// The body is no review that can be answered, or the cluster was not read yet.
+/// The body is not a valid review, or the cluster has not been read yet.
 pub fn admit(
     body: &[u8],
     kind: Kind,
@@ -93,7 +93,7 @@ fn decide(
         Operation::Create if is_elsewhere => {
             Verdict { denial: Some(format!("resource must be created in {namespace} namespace")), warnings: Vec::new() }
         }
-        // It is older than the webhook and has no effect, so it may be changed and deleted.
+        // The object predates the webhook and has no effect, so it may be changed and deleted.
         Operation::Update if is_elsewhere => {
             let warning = format!("resources outside of the {namespace} namespace have no effect");
             Verdict { denial: None, warnings: vec![warning] }
@@ -126,7 +126,7 @@ fn decide(
     Ok(decision)
 }
 
-/// The resources after a change of an object. `new`: what it becomes; `None`: it is deleted.
+/// The resources after a change of an object. `new` is its new content; `None`: it is deleted.
 fn changed(resources: &Resources, object: &ObjectRef, new: Option<&Value>) -> Resources {
     let mut after = resources.clone();
     after.remove(object);
@@ -136,8 +136,8 @@ fn changed(resources: &Resources, object: &ObjectRef, new: Option<&Value>) -> Re
     after
 }
 
-/// The problems that a change brings about. `old`: the object before as the API server has it, which may be newer than
-/// what was read of it.
+/// The problems that a change introduces. `old` is the previous object according to the API server, which may be newer than the
+/// one in `resources`.
 fn problems_of(resources: &Resources, object: &ObjectRef, old: Option<&Value>, new: &Value) -> Vec<Problem> {
     if entries(new) > ENTRIES_MAX {
         let message = format!("has lists of more than {ENTRIES_MAX} entries together; divide it into several objects");

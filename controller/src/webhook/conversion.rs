@@ -1,4 +1,4 @@
-//! `ConversionReview`: brings objects to another version of the API
+//! `ConversionReview`: converts objects to another version of the API
 //! (<https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definition-versioning/>).
 
 use ferrolb_api::conversion::convert_bgp_peer;
@@ -15,7 +15,7 @@ const VERSIONS: [&str; 2] = ["apiextensions.k8s.io/v1", "apiextensions.k8s.io/v1
 /// order, or none.
 ///
 /// # Errors
-/// The body is no review that can be answered. An object that cannot be converted is part of the answer.
+/// The body is not a valid review. An object that cannot be converted is reported in the response instead.
 pub fn convert(body: &[u8]) -> Result<Answer, ReviewError> {
     let review: ConversionReview = read(body, KIND, &VERSIONS)?;
     let mut request = ConversionRequest::from_review(review).map_err(|_none| ReviewError::NoRequest(KIND))?;

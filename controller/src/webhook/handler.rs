@@ -1,4 +1,4 @@
-//! The paths of the webhooks.
+//! The HTTP handler of the webhooks, and their paths.
 
 use std::sync::Arc;
 
@@ -23,8 +23,8 @@ pub const LARGEST_LIST: u64 = 8 * 1024 * 1024;
 /// `spec.conversion.webhook.clientConfig.service.path` of the CRD.
 pub const CONVERT: &str = "/convert";
 
-/// The paths in `ValidatingWebhookConfiguration`, each with the kind that it is for: `/validate-GROUP-VERSION-KIND`, as
-/// MetalLB and all projects of kubebuilder have it.
+/// The paths in `ValidatingWebhookConfiguration`, each with its kind: `/validate-GROUP-VERSION-KIND`, as in MetalLB and all
+/// kubebuilder projects.
 pub fn validation_paths() -> impl Iterator<Item = (String, Kind)> {
     let kinds = Kind::ALL.iter().copied().filter(|kind| kind.is_configuration());
     let kinds = kinds.filter(|kind| kind.info().origin == KindOrigin::Ferrolb);
@@ -48,7 +48,8 @@ pub struct Webhooks {
 // === impl Webhooks ===
 
 impl Webhooks {
-    /// Webhooks for the configuration in `namespace`. `class`: of the Services; `requests` counts reviews by kind and verdict.
+    /// Webhooks for the configuration in `namespace`. `class` is the served `loadBalancerClass`; `requests` counts reviews by
+    /// kind and verdict.
     pub fn new(
         namespace: impl Into<Arc<str>>,
         class: Option<String>,
@@ -58,7 +59,7 @@ impl Webhooks {
         Self { namespace: namespace.into(), class, cluster, requests, semaphore: Arc::new(Semaphore::new(1)) }
     }
 
-    /// Answers a review, and counts it. `kind`: of the objects to admit; `None`: a conversion.
+    /// Answers and counts a review. `kind` is the kind of the object to admit; `None`: a conversion.
     fn answer(&self, kind: Option<Kind>, body: &[u8]) -> Result<Answer, ReviewError> {
         let answer = if let Some(kind) = kind {
             let cluster = Arc::clone(&self.cluster.borrow());
@@ -97,8 +98,8 @@ impl Handle for Webhooks {
         if request.method() != Method::POST {
             return response(StatusCode::METHOD_NOT_ALLOWED, "only POST\n");
         }
-        // Any client can ask, and an object can be so large that the answer takes a while. Everything else goes on
-        // meanwhile. The permit is held until the answer is ready, also when its client is gone.
+        // Any client can send a review, and a large object takes a while, so the work runs on a blocking thread. The permit is
+        // held until the answer is ready, even if the client has disconnected.
         let permit = Arc::clone(&self.semaphore).acquire_owned().await;
         let webhooks = self.clone();
         let answer = tokio::task::spawn_blocking(move || {

@@ -1,4 +1,4 @@
-//! Warnings of changes after which no pool has the addresses of some Services any more.
+//! Warning for a change that leaves the addresses of some Services outside all pools.
 
 use std::net::IpAddr;
 

@@ -1,8 +1,8 @@
-//! Admission and conversion webhooks: what the API server asks before it stores a configuration object, and how it
-//! turns an object of an old version into one of the new.
+//! Admission and conversion webhooks. The API server calls them to validate a configuration object before storing it, and to
+//! convert an object between versions.
 //!
-//! [`admission`] and [`conversion`] answer reviews, bytes in and bytes out; [`Webhooks`] knows their paths;
-//! [`certificate`] keeps the certificate that the API server trusts.
+//! [`admission`] and [`conversion`] answer reviews, bytes in and bytes out; [`Webhooks`] routes requests by path; [`certificate`]
+//! maintains the certificate that the API server trusts.
 
 pub mod admission;
 pub mod certificate;

@@ -8,12 +8,12 @@ use thiserror::Error;
 /// A review that cannot be answered.
 #[derive(Debug, Error)]
 pub enum ReviewError {
-    /// The body is no JSON, or fields are missing or of a wrong type.
+    /// The body is not JSON, or fields are missing or of a wrong type.
     #[error("this is no {expected}: {source}")]
     Json {
         /// Kind of the review that the path is for.
         expected: &'static str,
-        /// What is wrong.
+        /// The parser's error.
         source: serde_json::Error,
     },
     /// Another kind, or an unknown version.
@@ -43,7 +43,7 @@ pub enum ReviewError {
         /// `operation` of the request.
         operation: Operation,
     },
-    /// The configuration has not been read yet. The webhook's failure policy decides what becomes of the change.
+    /// The configuration has not been read yet. The webhook's `failurePolicy` decides whether the change is admitted.
     #[error("the configuration has not been read yet; try again in a moment")]
     NotYet,
     /// The answer cannot be serialized: a bug.

@@ -55,7 +55,7 @@ pub struct WebhookArgs {
     /// Secret with the certificate and its CA.
     #[arg(long, value_name = "SECRET", default_value = "metallb-webhook-cert")]
     pub webhook_secret: String,
-    /// Accepted for compatibility: HTTP/1.1 is spoken, which every API server speaks.
+    /// Accepted for compatibility, without effect: webhooks use HTTP/1.1, which every API server supports.
     #[arg(long, num_args = 0..=1, require_equals = true, default_value_t = false, default_missing_value = "true")]
     pub webhook_http2: bool,
     /// Versions, suites and curves.
@@ -66,7 +66,7 @@ pub struct WebhookArgs {
 /// Reason why webhooks cannot be served.
 #[derive(Debug, Error)]
 pub enum WebhookError {
-    /// A flag cannot be followed.
+    /// A TLS flag is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The port is in use.
@@ -84,7 +84,7 @@ pub enum WebhookError {
 /// is open. Sets `ready` once there is a certificate and the cluster was read: before that no review can be answered.
 ///
 /// # Errors
-/// A flag cannot be followed, or the port is in use. Nothing was started then.
+/// A flag is invalid, or the port is in use. Nothing was started then.
 pub async fn serve_webhooks(
     args: &WebhookArgs,
     client: Client,
@@ -94,7 +94,7 @@ pub async fn serve_webhooks(
     shutdown: &CancellationToken,
 ) -> Result<SocketAddr, WebhookError> {
     if args.webhook_http2 {
-        tracing::info!("--webhook-http2 has no effect: HTTP/1.1 is spoken");
+        tracing::info!("--webhook-http2 has no effect: webhooks use HTTP/1.1");
     }
     let service = ServiceName::new(&args.cert_service_name, &*webhooks.namespace);
     let (rotator, rotated) = CertRotator::new(client, service, &args.webhook_secret);
@@ -122,7 +122,7 @@ pub async fn serve_webhooks(
     Ok(address)
 }
 
-/// Waits for a certificate and for the first state of the cluster. Returns `false` if they cannot come any more.
+/// Waits for a certificate and for the first state of the cluster. Returns `false` if either channel closes first.
 async fn can_answer(
     mut identity: watch::Receiver<Option<Identity>>,
     mut cluster: watch::Receiver<Arc<Cluster>>,
@@ -130,7 +130,7 @@ async fn can_answer(
     identity.wait_for(Option::is_some).await.is_ok() && cluster.wait_for(|cluster| !cluster.reading).await.is_ok()
 }
 
-/// All addresses of both families; of IPv4 only where the kernel has no IPv6.
+/// Listens on all addresses of both families, or of IPv4 only if the kernel has no IPv6.
 async fn listen(port: u16) -> Result<TcpListener, WebhookError> {
     let both = TcpListener::bind(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port))).await;
     let listener = match both {

@@ -93,13 +93,13 @@ fn pools_that_overlap_with_addresses_of_the_cluster_are_reported_and_used_all_th
     world.settle();
     assert_eq!(world.ips("web"), "10.0.0.0");
     let problems = world.assignments.overlaps(&world.cluster);
-    let said: Vec<String> = problems.iter().map(ToString::to_string).collect();
-    assert_eq!(said.len(), 3, "{said:?}");
-    assert!(said[0].contains("10.0.0.1 of Node a,"), "{said:?}");
-    assert!(said[1].contains("10.0.64.0/24 of Node b;"), "{said:?}");
+    let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();
+    assert_eq!(messages.len(), 3, "{messages:?}");
+    assert!(messages[0].contains("10.0.0.1 of Node a,"), "{messages:?}");
+    assert!(messages[1].contains("10.0.64.0/24 of Node b;"), "{messages:?}");
     let named =
         "10.0.9.0 of Service default/s0, 10.0.9.1 of Service default/s1, 10.0.9.2 of Service default/s2 and 2 more";
-    assert!(said[2].contains(named), "{said:?}");
+    assert!(messages[2].contains(named), "{messages:?}");
     assert!(problems.iter().all(|problem| &*problem.object.name == "default"));
     let invalid = |problem: &ferrolb_config::Problem| problem.class == ferrolb_config::Class::Invalid;
     assert!(!problems.iter().any(invalid), "the configuration stays in force");

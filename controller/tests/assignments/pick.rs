@@ -1,4 +1,4 @@
-//! Which address of which pool.
+//! The choice of pool and address.
 
 use crate::world::{V4, World, asks, key, shows};
 
@@ -34,7 +34,7 @@ fn an_address_that_is_left_out_cannot_be_requested_either() {
 }
 
 #[test]
-fn pools_set_apart_come_first_by_priority_and_the_rest_by_name() {
+fn pinned_pools_come_first_by_priority_and_the_rest_by_name() {
     let mut world = World::new(&[
         ("z-first", "{addresses: [10.0.1.0/32], serviceAllocation: {priority: 1}}"),
         ("b-second", "{addresses: [10.0.2.0/32], serviceAllocation: {priority: 2, namespaces: [default]}}"),

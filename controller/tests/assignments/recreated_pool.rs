@@ -1,4 +1,4 @@
-//! A pool is deleted and created anew, as GitOps tools replace an object: each Service gets back what it had.
+//! A pool is deleted and recreated, as GitOps tools replace an object: each Service gets back what it had.
 
 use std::collections::BTreeMap;
 
@@ -136,7 +136,7 @@ proptest! {
         let held_before = held(&world);
         world.pools(&[]);
         world.settle();
-        // A Service that is deleted and created anew is another one.
+        // A Service that is deleted and recreated is another one.
         let survivors = |steps: &[Step], name: &str| {
             !steps.iter().any(|step| matches!(step, Step::Delete(deleted) if format!("s{deleted}") == name))
         };

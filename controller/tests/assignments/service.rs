@@ -45,11 +45,11 @@ fn requests_come_out_as_the_service_says_or_with_the_reason_why_not() {
         world.put("web", &asks(annotations, spec));
         world.settle();
         assert_eq!(world.ips("web"), ips, "{annotations} {spec}");
-        let (reason, said) = world.events("web").remove(0);
-        assert!(said.contains(message), "{annotations} {spec}: {said}");
+        let (reason, actual) = world.events("web").remove(0);
+        assert!(actual.contains(message), "{annotations} {spec}: {actual}");
         let expected = if ips.is_empty() { "AllocationFailed" } else { "IPAllocated" };
         assert_eq!(reason, expected);
-        assert_eq!(said.starts_with(refused), ips.is_empty(), "{said}");
+        assert_eq!(actual.starts_with(refused), ips.is_empty(), "{actual}");
     }
 }
 

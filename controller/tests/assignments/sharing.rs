@@ -1,4 +1,4 @@
-//! Who may use an address together.
+//! Services that share an address.
 
 use crate::world::{World, asks, shows};
 
@@ -143,7 +143,7 @@ fn a_service_that_changes_its_key_beside_others_loses_the_address_however_old_it
         world.put(younger, &shared("k", &format!("ports: [{{port: {}}}]", 80 + u32::from(younger == "b"))));
         world.settle().events.clear();
         world.put("a", &shared("x", "ports: [{port: 80}]"));
-        // At the same moment the configuration changes, and everything is claimed anew.
+        // At the same moment the configuration changes, and everything is claimed again.
         world.pools(&[("default", "addresses: [10.0.0.0/24]"), ("more", "addresses: [10.0.1.0/24]")]);
         world.settle();
         assert_eq!((world.ips("a").as_str(), world.ips("b").as_str()), ("10.0.0.1", "10.0.0.0"));
@@ -191,5 +191,5 @@ fn a_shared_address_and_an_advertisement_that_selects_services_are_named_togethe
     assert_eq!(world.reasons("gold"), ["IPAllocated", "sharedIPWithServiceSelector"]);
     assert_eq!(world.reasons("plain"), ["IPAllocated"]);
     world.settle();
-    assert_eq!(world.events.len(), 0, "it is said once");
+    assert_eq!(world.events.len(), 0, "it is published once");
 }

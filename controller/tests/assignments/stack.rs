@@ -31,7 +31,7 @@ fn both_addresses_come_from_one_pool_in_the_order_of_their_families() {
             Some("b"),
         ),
         ("PreferDualStack", "ipFamilies: [IPv6, IPv4]", &[("a", "addresses: [10.0.1.0/24]")], "10.0.1.0", Some("a")),
-        // One address of a pool that is set apart is better than two of one that is for everybody.
+        // One address of a pinned pool is preferred to two of a general pool.
         (
             "PreferDualStack",
             "",
@@ -134,12 +134,12 @@ fn requested_addresses_are_of_all_families_of_the_service() {
         world.put("web", &requests(ips, policy));
         world.settle();
         assert_eq!(world.ips("web"), expected, "{ips} {policy}");
-        let (_, said) = world.events("web").pop().unwrap();
-        assert!(said.contains(message), "{said}");
+        let (_, actual) = world.events("web").pop().unwrap();
+        assert!(actual.contains(message), "{actual}");
         world.remove("web");
         world.settle();
     }
-    // Who already holds the one that it asks for goes on with it: nothing is added that would be taken away again.
+    // A Service that already holds the one address that it requests keeps it: no address is added that would be removed again.
     world.put("web", &shows(&requests("10.0.0.2", "PreferDualStack"), &["10.0.0.2"]));
     world.settle();
     assert_eq!(world.ips("web"), "10.0.0.2");

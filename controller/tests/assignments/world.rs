@@ -201,7 +201,7 @@ pub(crate) fn asks(annotations: &str, spec: &str) -> String {
     format!("metadata: {{annotations: {{{annotations}}}}}, spec: {{type: LoadBalancer, clusterIP: 10.96.0.1, {spec}}}")
 }
 
-/// The same with what it shows in its status.
+/// A Service manifest with `ips` in its status.
 pub(crate) fn shows(yaml: &str, ips: &[&str]) -> String {
     let ingress: Vec<String> = ips.iter().map(|ip| format!("{{ip: '{ip}'}}")).collect();
     format!("{yaml}, status: {{loadBalancer: {{ingress: [{}]}}}}", ingress.join(", "))

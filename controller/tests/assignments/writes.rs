@@ -220,7 +220,7 @@ fn a_service_that_keeps_failing_is_written_after_all_others() {
 }
 
 #[test]
-fn an_event_is_published_when_the_status_shows_what_it_speaks_of() {
+fn an_event_is_published_once_its_status_is_written() {
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
     world.put("web", V4);
     world.reconcile();
@@ -288,7 +288,7 @@ fn a_service_that_is_recreated_while_the_first_one_is_written_gets_its_status_to
 }
 
 #[test]
-fn a_second_load_balancer_controller_is_named_and_fought_less_and_less_often() {
+fn overwrites_by_a_second_controller_are_reported_and_cause_backoff() {
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
     world.put("web", V4);
     world.settle();

@@ -22,7 +22,7 @@ pub(crate) const WEBHOOKS: &str =
     "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/metallb-webhook-configuration";
 pub(crate) const CRD: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/bgppeers.metallb.io";
 
-/// Everything there is.
+/// All objects, and the log of their changes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct State {
     version: u64,
@@ -80,9 +80,9 @@ impl ApiServer {
         result.unwrap()
     }
 
-    /// Waits until something is so.
-    pub(crate) async fn until(&self, mut so: impl FnMut(&State) -> bool) -> State {
-        self.state.subscribe().wait_for(|state| so(state)).await.unwrap().clone()
+    /// Waits until the state satisfies `condition`.
+    pub(crate) async fn until(&self, mut condition: impl FnMut(&State) -> bool) -> State {
+        self.state.subscribe().wait_for(|state| condition(state)).await.unwrap().clone()
     }
 
     pub(crate) async fn end(self) {
@@ -131,11 +131,11 @@ impl Answers {
             return success(&json!({"metadata": {"resourceVersion": version}, "items": items}));
         }
         let from: u64 = value("resourceVersion").parse().unwrap_or(0);
-        let news = |state: &State| {
+        let updates = |state: &State| {
             let new = state.log.iter().filter(|(version, at, _)| *version > from && *at == path);
             new.map(|(_, _, event)| event.to_string()).collect::<Vec<_>>().join("\n")
         };
-        let lines = news(&state.wait_for(|state| !news(state).is_empty()).await.unwrap());
+        let lines = updates(&state.wait_for(|state| !updates(state).is_empty()).await.unwrap());
         response(StatusCode::OK, lines + "\n")
     }
 }

@@ -44,7 +44,7 @@ pub(crate) async fn ask(
     Ok((status, response.into_body().collect().await.unwrap().to_bytes()))
 }
 
-/// A question about an object as an API server puts it.
+/// An `AdmissionReview` of an object, as an API server sends it.
 pub(crate) fn review(operation: &str, namespace: &str, object: &Value, old: &Value) -> Vec<u8> {
     let subject = if object.is_null() { old } else { object };
     let (version, kind) = (subject["apiVersion"].as_str().unwrap(), subject["kind"].as_str().unwrap());

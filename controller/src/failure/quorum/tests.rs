@@ -6,7 +6,7 @@ use super::*;
 
 const SHARE: u8 = 34;
 const RENEWAL: Duration = Duration::from_secs(10);
-const REREPORT_TTL: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A cluster: every node has a speaker and a Lease.
 struct World {
@@ -31,22 +31,22 @@ impl World {
         world
     }
 
-    fn tell(&mut self, input: impl FnOnce(String) -> Input) {
+    fn send(&mut self, input: impl FnOnce(String) -> Input) {
         self.version += 1;
         self.quorum.handle(self.now, input(self.version.to_string()));
     }
 
     fn report(&mut self, speaker: &str, dead: &[&str]) {
         let unreachable = dead.iter().map(|node| (*node).to_owned()).collect();
-        self.tell(|version| Input::Report { speaker: speaker.to_owned(), version, unreachable });
+        self.send(|version| Input::Report { speaker: speaker.to_owned(), version, unreachable });
     }
 
     fn renew(&mut self, node: &str) {
         let duration = RENEWAL * 4;
-        self.tell(|version| Input::Lease { node: node.to_owned(), version, duration });
+        self.send(|version| Input::Lease { node: node.to_owned(), version, duration });
     }
 
-    /// Time passes; all nodes but these renew their Leases.
+    /// Advances the time; all nodes except `but` renew their Leases.
     fn pass(&mut self, time: Duration, but: &[&str]) {
         for _ in 0..time.as_secs().div_ceil(RENEWAL.as_secs()) {
             self.now += RENEWAL;
@@ -59,18 +59,18 @@ impl World {
         self.now += Duration::from_secs(1);
     }
 
-    /// The new decisions: nodes to fail, and guards that keep others from it.
+    /// The new decisions: each node with the guard that prevents failing it, if any.
     fn decisions(&mut self) -> Vec<(String, Option<Guard>)> {
         self.quorum.decide(self.now).into_iter().map(|failure| (failure.node, failure.guard)).collect()
     }
 
-    /// The same for a controller that is not the leader.
+    /// The new decisions of a controller that is not the leader.
     fn standby_decisions(&mut self, node_of_leader: &str) -> Vec<(String, Option<Guard>)> {
         let failures = self.quorum.decide_as_standby(self.now, node_of_leader);
         failures.into_iter().map(|failure| (failure.node, failure.guard)).collect()
     }
 
-    /// All speakers report these nodes, but for the speakers of these nodes.
+    /// Makes the speakers of all other nodes report the `dead` nodes.
     fn all_report(&mut self, dead: &[&str]) {
         for node in self.nodes.clone() {
             if !dead.contains(&node.as_str()) {
@@ -99,7 +99,7 @@ fn a_node_fails_once_when_more_than_half_of_all_speakers_say_so() {
     let failures = world.quorum.decide(world.now);
     assert_eq!(failures, [NodeFailure { node: "n4".to_owned(), votes: 3, speakers: 4, guard: None }]);
     for _ in 0..12 {
-        world.now += REREPORT_TTL;
+        world.now += REPORT_INTERVAL;
         world.all_report(&["n4"]);
         assert_eq!(world.decisions(), [], "once");
     }
@@ -128,7 +128,7 @@ fn a_standby_leaves_other_nodes_to_the_leader_and_does_not_repeat_that_as_its_su
     world.all_report(&["n3"]);
     assert_eq!(world.standby_decisions("n1"), []);
     assert_eq!(world.decisions(), []);
-    // Nobody has acted where the leader may be down itself.
+    // No controller has acted while the leader itself may be down.
     let mut world = World::new(5);
     world.all_report(&["n3"]);
     world.report("n2", &["n1", "n3"]);
@@ -181,11 +181,11 @@ fn a_node_whose_kubelet_renews_its_lease_is_not_failed() {
     world.renew("n3");
     world.report("n2", &["n3"]);
     assert_eq!(world.decisions(), refused("n3", Guard::Lease));
-    world.now += REREPORT_TTL;
+    world.now += REPORT_INTERVAL;
     world.all_report(&["n3"]);
     assert_eq!(world.decisions(), [], "the reports are as before");
     world.all_report(&[]);
-    world.now += REREPORT_TTL;
+    world.now += REPORT_INTERVAL;
     world.all_report(&["n3"]);
     assert_eq!(world.decisions(), fails("n3"), "it dies later");
 }
@@ -226,7 +226,7 @@ fn no_more_than_a_share_of_the_nodes_is_unavailable_at_once() {
     assert_eq!(failed.len(), 3);
     assert_eq!(refused, [("n9".to_owned(), Some(Guard::Share))]);
     // One of them is back, and some time later its pods are, too: then there is room for it.
-    world.now += REREPORT_TTL;
+    world.now += REPORT_INTERVAL;
     world.renew("n6");
     let dead = ["n7", "n8", "n9"];
     world.all_report(&dead);
@@ -292,9 +292,9 @@ fn nodes_that_another_leader_failed_count_as_unavailable() {
 #[test]
 fn the_report_of_one_speaker_decides_nothing() {
     let mut world = World::new(5);
-    world.report("n1", &["n1", "n2", "n3", "n4", "n5", "nobody"]);
+    world.report("n1", &["n1", "n2", "n3", "n4", "n5", "unknown"]);
     assert_eq!(world.decisions(), []);
-    world.all_report(&["nobody"]);
+    world.all_report(&["unknown"]);
     assert_eq!(world.decisions(), [], "there is no such node");
 }
 
@@ -319,7 +319,7 @@ proptest! {
     }
 
     #[test]
-    fn never_are_more_nodes_failed_than_may_be_unavailable(steps in prop::collection::vec((0_usize..7, any::<u8>(), 0_u64..8), 1..120)) {
+    fn failed_nodes_never_exceed_max_unavailable(steps in prop::collection::vec((0_usize..7, any::<u8>(), 0_u64..8), 1..120)) {
         let mut world = World::new(7);
         let mut failed: BTreeSet<String> = BTreeSet::new();
         for (who, dead, seconds) in steps {

@@ -1,4 +1,4 @@
-//! Makes and reads certificates: those of the CA, and those that it signs.
+//! Creates and parses the CA certificate and the serving certificates that the CA signs.
 
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
@@ -17,7 +17,7 @@ use super::secret::{SecretData, ServiceName};
 const CA_VALIDITY: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 /// Validity of a certificate: a year.
 const VALIDITY: SignedDuration = SignedDuration::from_hours(365 * 24);
-/// Certificates are valid from this long before they are made: clocks differ.
+/// Time by which certificates are backdated, to allow for clock skew.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(5);
 
 /// Reason why a certificate cannot be created.
@@ -26,7 +26,7 @@ pub enum CertificateError {
     /// The CA's key is missing or invalid.
     #[error("the key of the CA cannot be used")]
     CaKey(#[source] Option<rcgen::Error>),
-    /// The name of the Service is no DNS name, or there is no randomness.
+    /// The name of the Service is not a DNS name, or the random number generator failed.
     #[error("a certificate cannot be made")]
     Certificate(#[from] rcgen::Error),
 }
@@ -39,7 +39,7 @@ pub enum CertificateError {
 pub fn create(old: &SecretData, service: &ServiceName, now: Timestamp) -> Result<SecretData, CertificateError> {
     let mut params = CertificateParams::default();
     set_validity(&mut params, now, CA_VALIDITY);
-    // A name of its own: where two CAs have the same name, a client may try the wrong one only.
+    // A unique name: of two CAs with the same name, a client may try only the wrong one.
     params.distinguished_name.push(DnType::CommonName, format!("ferrolb-webhooks-ca-{}", now.as_second()));
     params.distinguished_name.push(DnType::OrganizationName, "ferrolb");
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

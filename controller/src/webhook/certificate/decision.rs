@@ -1,4 +1,4 @@
-//! Whether the certificate in the Secret is kept, renewed, or made anew with its CA.
+//! Decides whether to keep the certificate in the Secret, renew it, or replace it together with its CA.
 
 use ferrolb_daemon::tls::Identity;
 use jiff::{SignedDuration, Timestamp};
@@ -6,8 +6,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::ca::{CertificateInfo, is_signed_by, parse};
 use super::secret::{SecretData, ServiceName};
 
-/// A certificate is replaced in the last of this many parts of its validity.
-const PARTS: i32 = 3;
+/// A certificate is replaced when its remaining validity falls to the total divided by this.
+const RENEWAL_DIVISOR: i32 = 3;
 
 /// Decision about the certificate in the Secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,16 +21,16 @@ pub enum Decision {
     },
     /// The CA signs a new certificate.
     Renew(Reason),
-    /// CA and certificate are made anew.
+    /// A new CA and a new certificate are created.
     Create(Reason),
 }
 
 /// Reason to replace a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// The Secret has none.
+    /// The Secret has no certificate.
     Absent,
-    /// The Secret holds something that is no certificate or no CA, or a key that does not belong to it.
+    /// The certificate or the CA is invalid, or the key does not match.
     Unusable,
     /// The CA has less than a third of its validity left, or is not valid yet.
     CaAge,
@@ -49,30 +49,30 @@ pub fn decide(data: &SecretData, service: &ServiceName, now: Timestamp) -> Decis
         Some(ca) if ca.is_ca => ca,
         Some(_) | None => return Decision::Create(Reason::Unusable),
     };
-    let Some(ca_until) = good_until(&ca, now) else { return Decision::Create(Reason::CaAge) };
+    let Some(ca_until) = renewal_time(&ca, now) else { return Decision::Create(Reason::CaAge) };
     // Without its key the CA cannot sign; as long as the certificate is good, it need not.
-    let anew = if data.ca_key.is_some() { Decision::Renew } else { Decision::Create };
+    let replace = if data.ca_key.is_some() { Decision::Renew } else { Decision::Create };
     let (Some(certificate), Some(key)) = (data.certificate.as_deref(), data.key.as_deref()) else {
-        return anew(Reason::Absent);
+        return replace(Reason::Absent);
     };
     let (Some(info), Ok(identity)) = (parse(certificate), Identity::from_pem(certificate, key)) else {
-        return anew(Reason::Unusable);
+        return replace(Reason::Unusable);
     };
     if !is_signed_by(certificate, bundle) {
-        return anew(Reason::Foreign);
+        return replace(Reason::Foreign);
     }
     if !info.names.contains(&service.dns_name()) {
-        return anew(Reason::Name);
+        return replace(Reason::Name);
     }
-    match good_until(&info, now) {
+    match renewal_time(&info, now) {
         Some(until) => Decision::Keep { identity, until: until.min(ca_until) },
-        None => anew(Reason::Age),
+        None => replace(Reason::Age),
     }
 }
 
-/// When the last part of the validity begins; `None`: it has begun, or the certificate is not valid yet.
-fn good_until(info: &CertificateInfo, now: Timestamp) -> Option<Timestamp> {
+/// The time at which renewal is due; `None`: it is due already, or the certificate is not valid yet.
+fn renewal_time(info: &CertificateInfo, now: Timestamp) -> Option<Timestamp> {
     let validity = info.not_after.duration_since(info.not_before);
-    let until = info.not_after.checked_sub(validity / PARTS).ok()?;
+    let until = info.not_after.checked_sub(validity / RENEWAL_DIVISOR).ok()?;
     (info.not_before <= now && now < until && validity > SignedDuration::ZERO).then_some(until)
 }

@@ -1,6 +1,5 @@
-//! Puts the CA where the API server looks for it: into the `ValidatingWebhookConfiguration` and into the conversion of
-//! the CRD. Webhooks of other Services are left alone: another installation in the cluster may own objects of these
-//! names.
+//! Injects the CA into the `caBundle` of the `ValidatingWebhookConfiguration` and of the CRD's conversion webhook. Webhooks of
+//! other Services are left alone: another installation in the cluster may own objects of these names.
 
 use serde_json::Value;
 
@@ -18,11 +17,11 @@ pub enum Target {
 /// Result of the injection of the CA into an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Injection {
-    /// Nothing: every webhook has the CA.
+    /// Every webhook already has the CA.
     Unchanged,
-    /// A webhook got the CA: the object is to be written.
+    /// A webhook got the CA, so the object has to be written.
     Changed,
-    /// Nothing: no webhook is one of this Service.
+    /// No webhook calls this Service.
     NotOurs,
 }
 
@@ -48,7 +47,7 @@ pub fn inject(target: Target, object: &mut Value, service: &ServiceName, bundle:
     injection
 }
 
-/// Whether a webhook calls `service`. One with a URL instead is of this installation: others have none.
+/// Whether a webhook calls `service`. A webhook with a URL instead counts as ours: other installations use none.
 fn calls(client: &Value, service: &ServiceName) -> bool {
     if client.get("service").is_none_or(Value::is_null) {
         return true;

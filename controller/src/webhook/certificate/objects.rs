@@ -31,7 +31,7 @@ pub(super) fn describe(target: Target) -> String {
     }
 }
 
-/// The three objects, over one client.
+/// API handles of the Secret, the `ValidatingWebhookConfiguration` and the CRD.
 #[derive(Debug)]
 pub(super) struct Objects {
     secrets: Api<Secret>,

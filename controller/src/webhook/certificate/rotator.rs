@@ -1,5 +1,4 @@
-//! The task that keeps the certificate: reads the Secret, does what [`decide`] says, serves the certificate, injects
-//! the CA.
+//! The task that rotates the certificate: reads the Secret, acts on [`decide`], serves the certificate, and injects the CA.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +21,12 @@ use super::objects::{Objects, describe};
 use super::secret::{SecretData, ServiceName};
 use crate::call::CallError;
 
-/// Longest time between two rounds, whatever the watches say.
+/// Longest time between two rounds, even without watch events.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 /// Shortest time between two rounds: another client may write the same objects again and again.
 const SHORTEST_WAIT: Duration = Duration::from_millis(250);
 
-/// A round that failed; the next one tries again.
+/// Error of a round; the next round retries.
 #[derive(Debug, thiserror::Error)]
 enum RoundError {
     #[error(transparent)]
@@ -74,7 +73,10 @@ impl CertRotator {
                     wait
                 }
                 Err(RoundError::Call(error @ CallError::Conflict { .. })) => {
-                    tracing::debug!(error = ferrolb_daemon::sentence(&error), "reading again");
+                    tracing::debug!(
+                        error = ferrolb_daemon::sentence(&error),
+                        "write conflict; reading the webhook certificate again"
+                    );
                     backoff.next().unwrap_or(LONGEST_WAIT)
                 }
                 Err(error) => {
@@ -125,7 +127,7 @@ impl CertRotator {
             }
         };
         self.objects.write(secret, &after).await?;
-        // The Secret counts, not what was written: read it again at once.
+        // Serve what the Secret holds, not what was written: read it again at once.
         Ok(Duration::ZERO)
     }
 

@@ -11,7 +11,7 @@ use thiserror::Error;
 /// Path at which MetalLB's manifests mount the list.
 pub(crate) const DEFAULT_PATH: &str = "/etc/metallb/excludel2.yaml";
 
-/// The list for want of a file: interfaces of containers and tunnels, which never lead to a LAN. MetalLB's list and `vxlan`.
+/// Default where there is no file: interfaces of containers and tunnels, which never lead to a LAN. MetalLB's list plus `vxlan`.
 const DEFAULT: [&str; 15] = [
     "^docker.*",
     "^cbr.*",
@@ -44,7 +44,7 @@ pub enum ExclusionError {
     /// The file cannot be read.
     #[error("the list of interfaces to exclude, {path}, cannot be read", path = .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// The file has another content.
+    /// The file does not have the expected format.
     #[error("{path}: expected announcedInterfacesToExclude: [REGEX, ...]", path = .0.display())]
     Content(PathBuf, #[source] Box<dyn std::error::Error + Send + Sync>),
     /// An expression is invalid.
@@ -59,7 +59,7 @@ pub(crate) struct ExcludedInterfaces(RegexSet);
 // === impl ExcludedInterfaces ===
 
 impl ExcludedInterfaces {
-    /// The list in the file at `path`, and `more`. Without a `path`, a missing file means the default list.
+    /// Reads the list in the file at `path` and appends `more`. Without a `path`, a missing file means the default list.
     pub(crate) fn read(path: Option<&Path>, more: &[String]) -> Result<Self, ExclusionError> {
         let at = path.unwrap_or(Path::new(DEFAULT_PATH));
         let listed = match ferrolb_text::read(at) {
@@ -77,7 +77,7 @@ impl ExcludedInterfaces {
         RegexSet::new(listed.iter().chain(more)).map(Self).map_err(ExclusionError::Expression)
     }
 
-    /// Whether the interface of this name does not announce.
+    /// Whether the named interface is excluded.
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.0.is_match(name)
     }

@@ -3,7 +3,7 @@
 //! | Noun | What it is | From |
 //! |---|---|---|
 //! | [`Node`] | the state machine of this node: an [`Input`](node::Input) leads to [`Output`](node::Output)s | |
-//! | [`Observation`](node::Observation) | what the kernel and the drivers around the node say; inputs follow from it | |
+//! | [`Observation`](node::Observation) | state reported by the kernel and the drivers; inputs are derived from it | |
 //! | [`Report`](node::Report) | a status object or an event that the node writes | Kubernetes |
 //! | [`Snapshot`] | everything that the node knows at one moment, with [`LinkState`](plan::LinkState) and [`TimerState`](plan::TimerState) | |
 //! | [`NodePlan`] | what the node announces and claims, with a [`Reason`] for each address; made by [`plan::plan`] and nothing else | |

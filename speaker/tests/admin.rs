@@ -1,4 +1,4 @@
-//! The admin socket: access, and what may be in its place.
+//! The admin socket: permissions, stale sockets, and the limit on clients.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -49,7 +49,7 @@ async fn a_dead_speakers_socket_is_replaced_and_a_living_ones_is_not() {
 }
 
 #[tokio::test]
-async fn idle_clients_do_not_use_up_more_than_their_places() {
+async fn idle_clients_use_no_more_than_the_client_limit() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("speaker.sock");
     let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
@@ -62,12 +62,12 @@ async fn idle_clients_do_not_use_up_more_than_their_places() {
     while tasks.len() < 33 {
         tokio::task::yield_now().await;
     }
-    let mut asking = UnixStream::connect(&path).await.unwrap();
-    asking.write_all(b"{\"ask\":\"members\"}\n").await.unwrap();
+    let mut client = UnixStream::connect(&path).await.unwrap();
+    client.write_all(b"{\"ask\":\"members\"}\n").await.unwrap();
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
-    assert!(tasks.len() == 33 && requests.try_recv().is_err(), "it waits for a place");
+    assert!(tasks.len() == 33 && requests.try_recv().is_err(), "it waits for a free slot");
     drop(idle);
     let (request, _reply) = requests.recv().await.unwrap();
     assert_eq!(request, Request::Members);

@@ -1,4 +1,4 @@
-//! Arguments made for MetalLB's speaker are taken as they are.
+//! The arguments of MetalLB's speaker are accepted unchanged.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -57,7 +57,7 @@ fn the_last_of_a_repeated_flag_counts_and_exclusions_are_a_list() {
 }
 
 #[test]
-fn what_a_choice_may_be_is_said_where_it_is_none() {
+fn an_invalid_choice_lists_the_valid_ones() {
     for (flag, known) in [("--strategy=x", "balanced and metallb"), ("--partition-policy=x", "available and quorum")] {
         let error = try_parse::<Cli>(["speaker", "--node-name=a", flag]).unwrap_err().to_string();
         assert!(error.contains(known), "{error}");

@@ -1,5 +1,4 @@
-//! The admin socket: a request and a response, each a line of JSON; a dump of BGP goes on with a line for each message. Its mode is
-//! 0600.
+//! The admin socket (mode 0600): one request and one response, each a line of JSON. A BGP dump continues with one line for each message.
 
 mod bgp;
 
@@ -30,14 +29,14 @@ use crate::plan::Verdict;
 
 /// Path of the socket where `--admin-socket` is not set.
 pub const DEFAULT_PATH: &str = "/run/ferrolb/speaker.sock";
-/// Requests that wait for the speaker; clients with more wait at the socket.
-const PENDING: usize = 16;
-/// Clients at a time; more wait to be accepted.
-const CLIENTS: usize = 32;
-/// Time for a speaker that listens already to accept a connection.
-const PROBE_WITHIN: Duration = Duration::from_millis(500);
+/// Capacity of the request queue; further clients wait.
+const MAX_PENDING: usize = 16;
+/// Maximum number of concurrent clients; more wait to be accepted.
+const MAX_CLIENTS: usize = 32;
+/// Timeout of the connection that detects another speaker on the socket.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time for a client to send its request and receive the response.
-const RESPOND_WITHIN: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest request in octets.
 const MAX_REQUEST: u64 = 4096;
 
@@ -45,42 +44,41 @@ const MAX_REQUEST: u64 = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "camelCase")]
 pub enum Request {
-    /// For a [`Status`].
+    /// Requests a [`Status`].
     Status,
-    /// For a list of [`Member`].
+    /// Requests a list of [`Member`].
     Members,
-    /// For a [`Layer2`].
+    /// Requests a [`Layer2`].
     Layer2,
-    /// For a [`Bgp`].
+    /// Requests a [`Bgp`].
     Bgp,
-    /// For a list of [`BgpRoute`]: the Adj-RIB-Out or Adj-RIB-In of a BGP peer.
+    /// Requests a list of [`BgpRoute`]: the Adj-RIB-Out or Adj-RIB-In of a BGP peer.
     BgpRoutes {
         /// Name of the BGPPeer.
         peer: String,
-        /// Which of the two.
+        /// Adj-RIB-Out or Adj-RIB-In.
         direction: Direction,
     },
-    /// For the names of the recorded peers, and then a line with a [`BgpMessage`] for each of their messages until the client
-    /// disconnects.
+    /// Requests the names of the recorded peers, followed by one line with a [`BgpMessage`] for each message until the client disconnects.
     BgpDump {
         /// Name of the BGPPeer; `None`: all.
         peer: Option<String>,
     },
-    /// For a [`BgpTables`].
+    /// Requests a [`BgpTables`].
     BgpTables {
         /// Name of the BGPPeer; `None`: all with an Established session.
         peer: Option<String>,
         /// Adj-RIB-Out or Adj-RIB-In.
         direction: Direction,
     },
-    /// For a list of [`KernelRoute`]: the routes that the speaker installs.
+    /// Requests a list of [`KernelRoute`]: the routes that the speaker installs.
     KernelRoutes,
-    /// For a [`RouteExplanation`].
+    /// Requests a [`RouteExplanation`].
     ExplainRoute {
         /// An address or a prefix.
         destination: String,
     },
-    /// For the [`Explanation`](crate::plan::Explanation) of a Service.
+    /// Requests the [`Explanation`](crate::plan::Explanation) of a Service.
     Explain {
         /// `namespace/name`.
         service: String,
@@ -100,7 +98,7 @@ pub enum Response {
 /// A response, and the messages that follow it, if any.
 pub type Reply = (Response, Option<mpsc::Receiver<MessageRecord>>);
 
-/// A request, and where its reply goes.
+/// A request and the channel for its reply.
 pub type PendingRequest = (Request, oneshot::Sender<Reply>);
 
 /// The state of a speaker.
@@ -117,7 +115,7 @@ pub struct Status {
     pub config_stale: bool,
     /// Problems of the newest configuration.
     pub problems: Vec<Problem>,
-    /// The living members.
+    /// The members that are alive.
     pub members: Vec<Member>,
     /// Every address of every Service.
     pub services: Vec<Verdict>,
@@ -125,7 +123,7 @@ pub struct Status {
     pub interfaces: Vec<Interface>,
 }
 
-/// A living member of the gossip cluster.
+/// A live member of the gossip cluster.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
@@ -193,7 +191,7 @@ pub struct Address {
     pub interfaces: Vec<String>,
     /// ARP requests and neighbour solicitations for the address.
     pub requests_received: u64,
-    /// Responses to them.
+    /// ARP replies and neighbour advertisements sent in response.
     pub responses_sent: u64,
     /// Gratuitous ARP frames and unsolicited neighbour advertisements.
     pub gratuitous_sent: u64,
@@ -221,11 +219,11 @@ pub struct InUse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Interface {
-    /// Its name.
+    /// Name of the interface.
     pub name: String,
-    /// Its hardware address.
+    /// Hardware address.
     pub mac: String,
-    /// Whether it can announce.
+    /// Whether the interface can announce addresses.
     pub announces: bool,
     /// Reason why the interface cannot announce addresses; empty if it can.
     pub reason: String,
@@ -241,7 +239,7 @@ pub struct AdminError {
     source: io::Error,
 }
 
-/// Listens until `shutdown`. The socket of a dead process is replaced. The new one gets its mode before it gets its path.
+/// Listens until `shutdown`, replacing the socket of a dead process. The socket gets mode 0600 before it is renamed to `path`.
 ///
 /// # Errors
 /// Another speaker listens there, or the path cannot be written.
@@ -255,7 +253,7 @@ pub async fn listen(
         fs::create_dir_all(folder).map_err(failed("its folder cannot be created"))?;
     }
     // A speaker that is too busy to accept is alive, too.
-    let probe = tokio::time::timeout(PROBE_WITHIN, UnixStream::connect(path)).await;
+    let probe = tokio::time::timeout(PROBE_TIMEOUT, UnixStream::connect(path)).await;
     if !matches!(probe, Ok(Err(_))) {
         let source = io::Error::from(io::ErrorKind::AddrInUse);
         return Err(failed("another speaker listens there")(source));
@@ -266,13 +264,13 @@ pub async fn listen(
     let listener = UnixListener::bind(&new).map_err(failed("cannot be listened on"))?;
     fs::set_permissions(&new, fs::Permissions::from_mode(0o600)).map_err(failed("cannot be protected"))?;
     let inode = fs::symlink_metadata(&new).map_err(failed("cannot be listened on"))?.ino();
-    fs::rename(&new, path).map_err(failed("what stands there cannot be replaced"))?;
-    let (sender, receiver) = mpsc::channel(PENDING);
+    fs::rename(&new, path).map_err(failed("the existing file cannot be replaced"))?;
+    let (sender, receiver) = mpsc::channel(MAX_PENDING);
     let (path, clients) = (path.to_owned(), tasks.clone());
     tasks.spawn(async move {
         serve(&listener, &sender, &clients, &shutdown).await;
-        // Another speaker may have taken the place.
-        if fs::symlink_metadata(&path).is_ok_and(|there| there.ino() == inode) {
+        // Another speaker may have replaced the socket.
+        if fs::symlink_metadata(&path).is_ok_and(|metadata| metadata.ino() == inode) {
             drop(fs::remove_file(path));
         }
     });
@@ -285,14 +283,14 @@ async fn serve(
     clients: &TaskTracker,
     shutdown: &CancellationToken,
 ) {
-    let places = Arc::new(Semaphore::new(CLIENTS));
+    let slots = Arc::new(Semaphore::new(MAX_CLIENTS));
     loop {
         let accepted = tokio::select! {
             biased;
             () = shutdown.cancelled() => return,
-            accepted = async { (Arc::clone(&places).acquire_owned().await, listener.accept().await) } => accepted,
+            accepted = async { (Arc::clone(&slots).acquire_owned().await, listener.accept().await) } => accepted,
         };
-        let (Ok(place), Ok((stream, _))) = accepted else {
+        let (Ok(slot), Ok((stream, _))) = accepted else {
             // Most likely out of descriptors until other clients finish.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
@@ -304,18 +302,18 @@ async fn serve(
                 () = shutdown.cancelled() => {}
                 served = client(stream, sender) => {
                     if let Err(error) = served {
-                        tracing::debug!(error = ferrolb_daemon::sentence(&error), "client gone");
+                        tracing::debug!(error = ferrolb_daemon::sentence(&error), "admin client disconnected");
                     }
                 }
             }
-            drop(place);
+            drop(slot);
         });
     }
 }
 
 /// Serves one client. Only the request and the response have a time limit.
 async fn client(mut stream: UnixStream, sender: mpsc::Sender<PendingRequest>) -> io::Result<()> {
-    let responded = tokio::time::timeout(RESPOND_WITHIN, respond(&mut stream, sender)).await;
+    let responded = tokio::time::timeout(RESPONSE_TIMEOUT, respond(&mut stream, sender)).await;
     match responded.map_err(|_elapsed| io::Error::from(io::ErrorKind::TimedOut))?? {
         Some(messages) => dump(stream, messages).await,
         None => Ok(()),

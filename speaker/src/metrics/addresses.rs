@@ -1,5 +1,5 @@
-//! Metrics by address. There may be thousands, so they are made at each scrape from the last plan and the last observation, which are in
-//! memory anyway.
+//! Per-address metrics. There may be thousands, so each scrape computes them from the last plan and observation, which are in memory
+//! anyway.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricT
 
 use crate::plan::NodePlan;
 
-/// The value of a metric of [`COUNTERS`].
+/// Reads the value of one metric of [`COUNTERS`].
 type Count = fn(&Counters) -> u64;
 
 /// Counters by address: name, help and value.
@@ -24,7 +24,11 @@ const COUNTERS: [(&str, &str, Count); 3] = [
         "ARP requests and neighbour solicitations for an address announced from here",
         |counters| counters.requests_received,
     ),
-    ("metallb_layer2_responses_sent", "Answers to them", |counters| counters.responses_sent),
+    (
+        "metallb_layer2_responses_sent",
+        "ARP replies and neighbour advertisements sent for an address announced from here",
+        |counters| counters.responses_sent,
+    ),
     ("metallb_layer2_gratuitous_sent", "Gratuitous ARP frames and unsolicited neighbour advertisements", |counters| {
         counters.gratuitous_sent
     }),
@@ -78,7 +82,7 @@ impl Addresses {
         new
     }
 
-    /// Sets what the announcer did. Returns the number of new conflicts.
+    /// Sets the observed state of ARP and NDP. Returns the number of new conflicts.
     pub(super) fn observed(&self, observed: &Arc<ObservedState>) -> u64 {
         let mut latest = self.latest.lock();
         let conflicts =

@@ -17,11 +17,11 @@ use super::addresses::{family, label};
 use crate::node;
 
 /// A metric of a BGP session: name, help, type and value.
-type OfPeer = (&'static str, &'static str, MetricType, fn(&PeerStatus) -> u64);
-/// The same of a BFD session.
-type OfBfd = (&'static str, &'static str, MetricType, fn(&SessionStatus) -> u64);
+type BgpMetric = (&'static str, &'static str, MetricType, fn(&PeerStatus) -> u64);
+/// A metric of a BFD session: name, help, type and value.
+type BfdMetric = (&'static str, &'static str, MetricType, fn(&SessionStatus) -> u64);
 
-const OF_PEERS: [OfPeer; 19] = [
+const BGP_METRICS: [BgpMetric; 19] = [
     ("metallb_bgp_session_up", "1 if the session is up", MetricType::GAUGE, |peer| {
         u64::from(peer.session.state == State::Established)
     }),
@@ -104,7 +104,7 @@ const OF_PEERS: [OfPeer; 19] = [
     ),
 ];
 
-const OF_BFD: [OfBfd; 6] = [
+const BFD_METRICS: [BfdMetric; 6] = [
     ("metallb_bfd_session_up", "1 if the BFD session is up", MetricType::GAUGE, |session| {
         u64::from(session.status.state == ferrolb_bfd::State::Up)
     }),
@@ -126,7 +126,7 @@ const OF_BFD: [OfBfd; 6] = [
 ];
 
 const REALTIME: (&str, &str) = ("ferrolb_bfd_realtime", "1 if the thread of BFD has real-time priority");
-const UNKNOWN: (&str, &str) =
+const UNKNOWN_SOURCES: (&str, &str) =
     ("ferrolb_bgp_unknown_sources_total", "BGP connections from addresses that are no peer's; they were closed");
 
 /// A peer and its labels.
@@ -163,10 +163,11 @@ fn sum(counts: impl Iterator<Item = usize>) -> u64 {
 
 impl Sessions {
     pub(super) fn new() -> prometheus::Result<Self> {
-        let of_peers = OF_PEERS.iter().map(|(name, help, _, _)| (*name, *help));
-        let of_bfd = OF_BFD.iter().map(|(name, help, _, _)| (*name, *help));
+        let bgp_metrics = BGP_METRICS.iter().map(|(name, help, _, _)| (*name, *help));
+        let bfd_metrics = BFD_METRICS.iter().map(|(name, help, _, _)| (*name, *help));
         let desc = |(name, help): (&str, &str)| Desc::new(name.to_owned(), help.to_owned(), Vec::new(), HashMap::new());
-        let descs = of_peers.chain(of_bfd).chain([REALTIME, UNKNOWN]).map(desc).collect::<Result<_, _>>()?;
+        let descs =
+            bgp_metrics.chain(bfd_metrics).chain([REALTIME, UNKNOWN_SOURCES]).map(desc).collect::<Result<_, _>>()?;
         Ok(Self { latest: Arc::default(), descs })
     }
 
@@ -195,7 +196,7 @@ impl Collector for Sessions {
         let latest = self.latest.lock();
         let mut families = Vec::new();
         if let Some(status) = &latest.status {
-            for (name, help, kind, value) in OF_PEERS {
+            for (name, help, kind, value) in BGP_METRICS {
                 let of = |row: &Row| {
                     let peer = status.peers.get(&row.name)?;
                     Some(metric(labels(&row.peer, row), kind, value(peer)))
@@ -203,13 +204,13 @@ impl Collector for Sessions {
                 families.push(family((name, help), kind, latest.rows.iter().filter_map(of).collect()));
             }
             families.push(family(
-                UNKNOWN,
+                UNKNOWN_SOURCES,
                 MetricType::COUNTER,
                 vec![metric(Vec::new(), MetricType::COUNTER, status.unknown_sources)],
             ));
         }
         if let Some(observed) = &latest.observed {
-            for (name, help, kind, value) in OF_BFD {
+            for (name, help, kind, value) in BFD_METRICS {
                 let of = |row: &Row| {
                     let bfd = row.bfd.as_ref()?;
                     let session = observed.sessions.get(bfd)?;

@@ -29,10 +29,10 @@ pub struct Metrics {
     kernel_routes: IntGaugeVec,
     members: IntGauge,
     owned: IntGauge,
-    moves: IntCounter,
+    takeovers: IntCounter,
     conflicts: IntCounter,
     in_use: IntGauge,
-    standstills: IntCounter,
+    stalls: IntCounter,
     flapping: IntGauge,
     watch_failures: IntCounter,
     gossip_datagrams: IntCounterVec,
@@ -88,9 +88,9 @@ impl Metrics {
                 "ferrolb_kernel_routes",
                 "Routes that this speaker installs in the kernel, by state",
             )?,
-            members: gauge("ferrolb_members", "Living members, this node included")?,
+            members: gauge("ferrolb_members", "Live gossip members, this node included")?,
             owned: gauge("ferrolb_l2_addresses_owned", "Addresses announced by ARP or NDP from here")?,
-            moves: counter("ferrolb_l2_takeovers_total", "Addresses that this node began to announce")?,
+            takeovers: counter("ferrolb_l2_takeovers_total", "Addresses that this node began to announce")?,
             conflicts: counter(
                 "ferrolb_l2_conflicts_total",
                 "Frames of other hosts for addresses announced from here",
@@ -99,7 +99,7 @@ impl Metrics {
                 "ferrolb_l2_addresses_in_use",
                 "Addresses that are not announced because other hosts use them",
             )?,
-            standstills: counter(
+            stalls: counter(
                 "ferrolb_l2_standstills_total",
                 "Stalls of the process, after which nothing was announced until gossip confirmed the claims",
             )?,
@@ -124,7 +124,7 @@ impl Metrics {
     pub fn plan(&self, node: &str, plan: &Arc<NodePlan>, config_loaded: bool, config_stale: bool) {
         self.config_loaded.set(i64::from(config_loaded));
         self.config_stale.set(i64::from(config_stale));
-        self.moves.inc_by(u64::try_from(self.addresses.plan(node, plan)).unwrap_or_default());
+        self.takeovers.inc_by(u64::try_from(self.addresses.plan(node, plan)).unwrap_or_default());
         self.owned.set(i64::try_from(plan.l2.len()).unwrap_or(i64::MAX));
         for (phase, word) in [(DrainPhase::GracefulShutdown, "asking"), (DrainPhase::Withdrawn, "withdrawn")] {
             let count = plan.bgp.draining.values().filter(|known| **known == phase).count();
@@ -203,7 +203,7 @@ impl Metrics {
     /// Sets the metrics of ARP and NDP.
     pub fn observed(&self, observed: &Arc<ferrolb_l2::driver::ObservedState>) {
         self.in_use.set(i64::try_from(observed.in_use.len()).unwrap_or(i64::MAX));
-        self.standstills.inc_by(observed.stalls.saturating_sub(self.standstills.get()));
+        self.stalls.inc_by(observed.stalls.saturating_sub(self.stalls.get()));
         self.conflicts.inc_by(self.addresses.observed(observed));
     }
 }

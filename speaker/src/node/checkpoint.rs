@@ -1,4 +1,4 @@
-//! Checkpoints: a node can be restored from one and goes on as the original would.
+//! Checkpoints: a node that is restored from a checkpoint behaves like the original.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,7 +12,7 @@ use super::time::Time;
 use super::timers::Timers;
 use crate::plan::{LinkState, Options, Snapshot, TimerState, plan};
 
-/// The state of a [`Node`] without what follows from it, such as the plan. What is large is shared.
+/// The state of a [`Node`] without derived data such as the plan. Large parts are shared.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
     /// Name of the node.
@@ -38,7 +38,7 @@ pub struct Checkpoint {
 // === impl Node ===
 
 impl Node {
-    /// The state of this node.
+    /// Takes a checkpoint of this node.
     pub fn checkpoint(&self) -> Checkpoint {
         let Snapshot { me, options, cluster, view, links, config: _, timers: _ } = &self.snapshot;
         Checkpoint {
@@ -54,7 +54,7 @@ impl Node {
         }
     }
 
-    /// The node of a checkpoint, as if its first input had come at `origin`.
+    /// Restores a node from a checkpoint, as if its first input had arrived at `origin`.
     pub fn restore(checkpoint: Checkpoint, origin: Instant) -> Self {
         let Checkpoint { me, options, cluster, in_force, view, links, stale, timers, decided } = checkpoint;
         let state = match (&timers, decided) {

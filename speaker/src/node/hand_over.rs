@@ -1,4 +1,4 @@
-//! The end of a node: make before break. The other members are informed first, and each address is announced until another node does.
+//! Shutdown of a node: make before break. The node leaves gossip first, and announces each address until another node does.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,29 +18,29 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 /// Phase of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// It announces and claims.
+    /// The node announces and claims addresses.
     #[default]
     Working,
-    /// It announces what no other node has taken over.
+    /// The node announces only the addresses that no other node has taken over.
     HandingOver {
-        /// Time at which it ends all the same.
+        /// Deadline of the hand-over.
         until: Time,
     },
-    /// Other nodes announce everything, or the time for that is over.
+    /// Other nodes announce all addresses, or the deadline has passed.
     Finished,
 }
 
 // === impl Node ===
 
 impl Node {
-    /// Whether this node is drained, and others advertise over BGP all that it does. Routes of this node only are best kept by routers as
-    /// long as they do.
+    /// Whether this node is drained and other nodes advertise all of its Services over BGP. Routers should keep a route that only this node
+    /// advertises for as long as possible.
     pub fn is_drained(&self) -> bool {
         let routes = &self.plan.bgp;
         self.snapshot.is_drained() && routes.services.keys().all(|service| routes.draining.contains_key(service))
     }
 
-    /// Begins the end of this node.
+    /// Starts the shutdown of this node.
     pub(super) fn shut_down(&mut self, now: Time) {
         self.outputs.push_back(Output::Gossip(gossip::Input::Leave));
         let drained = self.is_drained();
@@ -55,7 +55,7 @@ impl Node {
         self.outputs.extend(self.sessions.take_outputs());
     }
 
-    /// Takes an input into account that comes after [`Input::Shutdown`].
+    /// Handles an input that arrives after [`Input::Shutdown`].
     pub(super) fn hand_over(&mut self, now: Time, input: Input) {
         let Phase::HandingOver { until } = self.phase else { return };
         match input {

@@ -16,9 +16,9 @@ use crate::plan::Snapshot;
 /// An interface of this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInterface {
-    /// Its name.
+    /// Name of the interface.
     pub name: String,
-    /// Its hardware address; empty: it has none of Ethernet's size.
+    /// Hardware address; empty if it is not an Ethernet address.
     pub mac: String,
     /// The interface for ARP and NDP, or why it cannot announce.
     pub usable: Result<Interface, String>,
@@ -42,12 +42,11 @@ pub(super) fn interfaces(links: &Links, excluded: &ExcludedInterfaces) -> Vec<No
     announcing(links, |name| excluded.contains(name)).into_iter().map(interface).collect()
 }
 
-/// Description of another host by its hardware address. Where it is or may be a node from which no gossip arrives, that says which
-/// port is to be opened.
+/// Describes another host by its hardware address. If the host may be a node from which no gossip arrives, the text names the port to open.
 pub(crate) fn host(mac: MacAddr, Snapshot { view, cluster, .. }: &Snapshot, port: u16) -> String {
-    let has_it = |lost: &LostMember| lost.facts.interfaces.values().any(|known| MacAddr::from(*known) == mac);
+    let has_address = |lost: &LostMember| lost.facts.interfaces.values().any(|known| MacAddr::from(*known) == mac);
     let remedy = format!("open UDP port {port} between the nodes");
-    match view.lost.iter().find(|(_, lost)| has_it(lost)) {
+    match view.lost.iter().find(|(_, lost)| has_address(lost)) {
         Some((node, _)) => format!("node {node} ({mac}; no gossip arrives from it: {remedy})"),
         None if view.members.len() <= 1 && cluster.nodes.len() > 1 => {
             format!("{mac} (perhaps another node: no gossip arrives from any; {remedy})")
@@ -56,8 +55,8 @@ pub(crate) fn host(mac: MacAddr, Snapshot { view, cluster, .. }: &Snapshot, port
     }
 }
 
-/// The networks in which this node can announce, and its default gateways. An address without a network may be one that another
-/// program moves between nodes.
+/// The networks in which this node can announce, and its default gateways. Host addresses (/32, /128) are left out: another program may
+/// move them between nodes.
 pub(super) fn network(links: &Links, interfaces: &[NodeInterface], gateways: &[Gateway]) -> NodeNetwork {
     let is_link_local = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -73,11 +72,11 @@ pub(super) fn network(links: &Links, interfaces: &[NodeInterface], gateways: &[G
 
 /// Whether an address is on no link of this node. False while the links are not known.
 pub(super) fn is_gone(links: &Links, address: IpAddr) -> bool {
-    let has_it = |link: &Link| {
+    let has_address = |link: &Link| {
         // The whole prefix of the loopback interface is local.
         link.addresses.iter().any(|net| net.addr() == address || (link.loopback && net.contains(&address)))
     };
-    !address.is_unspecified() && !links.is_empty() && !links.iter().any(has_it)
+    !address.is_unspecified() && !links.is_empty() && !links.iter().any(has_address)
 }
 
 #[cfg(test)]
@@ -93,7 +92,7 @@ mod tests {
 
     #[test]
     fn another_host_that_is_a_node_without_gossip_is_named_with_the_port() {
-        let [other, stranger] = [2, 3].map(|last| MacAddr::from([2, 0, 0, 0, 0, last]));
+        let [other, unknown] = [2, 3].map(|last| MacAddr::from([2, 0, 0, 0, 0, last]));
         let me = NodeName::from("node-1");
         let cluster = |nodes: &[&str]| {
             let nodes = nodes.iter().map(|node| ((*node).to_owned(), Arc::default())).collect();
@@ -104,7 +103,7 @@ mod tests {
         assert_eq!(host(other, &snapshot, 7946), "02:00:00:00:00:02");
         snapshot.cluster = cluster(&["node-1", "node-2"]);
         let expected = "02:00:00:00:00:03 (perhaps another node: no gossip arrives from any; open UDP port 7946 between the nodes)";
-        assert_eq!(host(stranger, &snapshot, 7946), expected);
+        assert_eq!(host(unknown, &snapshot, 7946), expected);
         let facts = Facts { interfaces: [("eth0".to_owned(), other.octets())].into(), ..Facts::default() };
         let lost = LostMember { boot: 1, facts: facts.into() };
         Arc::make_mut(&mut snapshot.view).lost.insert(NodeName::from("node-2"), lost);

@@ -15,7 +15,7 @@ use super::observation::Observation;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::plan::{ForeignOrigin, ForeignRoute, LinkState};
 
-/// All that is known of the links of a node.
+/// The observed state of the links of this node.
 #[derive(Debug)]
 pub struct LocalLinks {
     /// The interfaces that do not announce.
@@ -52,7 +52,7 @@ impl Default for LocalLinks {
 }
 
 impl LocalLinks {
-    /// Takes an observation into account. Returns whether it is one of links.
+    /// Applies an observation. Returns whether it concerns links.
     pub(super) fn observe(&mut self, observation: &Observation) -> bool {
         match observation {
             Observation::Links(links) => {
@@ -75,8 +75,8 @@ impl LocalLinks {
         true
     }
 
-    /// The state of the links after `before`. Interfaces are known once each that could announce was tried; none works while ARP and NDP
-    /// hang.
+    /// The link state that follows `before`. Interfaces are known once each usable one was tried; none works while the ARP and NDP thread
+    /// hangs.
     pub(super) fn state(&self, before: &LinkState) -> LinkState {
         let status = |interface: &Interface| self.layer2.interfaces.get(&interface.name);
         let tried = |interface| status(interface).is_some_and(|status| status.open || status.error.is_some());
@@ -94,7 +94,7 @@ impl LocalLinks {
         }
     }
 
-    /// The number of a stall of ARP and NDP that was not asked for yet.
+    /// The number of a new stall of ARP and NDP; each is returned once.
     pub(super) fn next_stall(&mut self) -> Option<u64> {
         let Layer2Status { stalled, stalls, .. } = *self.layer2;
         (stalled && std::mem::replace(&mut self.stall, stalls) != stalls).then_some(stalls)
@@ -105,7 +105,7 @@ impl LocalLinks {
         self.interfaces.iter().filter_map(|interface| interface.usable.as_ref().ok())
     }
 
-    /// Every interface of an Ethernet.
+    /// All Ethernet interfaces.
     pub fn interfaces(&self) -> &[NodeInterface] {
         &self.interfaces
     }
@@ -120,12 +120,12 @@ impl LocalLinks {
         interfaces::is_gone(&self.links, address)
     }
 
-    /// The networks of this node, from which the controller knows which addresses would not work.
+    /// The networks of this node, from which the controller detects addresses that would be unreachable.
     pub(super) fn network(&self) -> NodeNetwork {
         interfaces::network(&self.links, &self.interfaces, &self.gateways)
     }
 
-    /// The routes of the kernel that others made, on links that are known.
+    /// The kernel routes that ferrolb did not install, on known links.
     fn foreign_routes(&self) -> Vec<ForeignRoute> {
         let route = |route: &OtherRoute| {
             let OtherRoute { prefix, interface, metric, connected } = *route;

@@ -1,5 +1,5 @@
-//! The state machine of a node: takes what the node learns, decides at each change, and tells when time matters next. Pure: no
-//! clock and no sockets, so that it runs in virtual time in simulations and replays.
+//! The state machine of a node: handles inputs, plans after each change, and reports its next deadline. It uses no clock and no sockets, so
+//! that simulations and replays run it in virtual time.
 
 mod checkpoint;
 mod disputes;
@@ -39,14 +39,14 @@ pub use sessions::{BgpCommand, BgpConfig, OwnRoutes, Sessions, uptime};
 pub use time::Time;
 pub use timers::Timers;
 
-/// An event on which a node decides.
+/// An event that the node handles.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// The state of the source.
     Cluster(Arc<Cluster>),
     /// Members and claims, from gossip.
     View(Arc<View>),
-    /// The links of this node; before that, any interface may announce.
+    /// The links of this node. Until this input arrives, any interface may announce.
     Links(LinkState),
     /// Another host announces an address of this node.
     AddressSeen {
@@ -57,22 +57,22 @@ pub enum Input {
     },
     /// The BGP peers with an Established session, and the address families in which each receives routes.
     Established(BTreeMap<String, BgpFamilies>),
-    /// Whether the kernel lacks routes to the pods of other nodes, and will get them.
+    /// Whether the kernel still lacks the routes to the pods of other nodes.
     PodsUnreachable(bool),
-    /// ARP and NDP have fallen silent after a stall of the process, the one of this number.
+    /// ARP and NDP have stopped announcing after the process stall with this number.
     Stalled(u64),
-    /// The process is to end.
+    /// The process is shutting down.
     Shutdown,
 }
 
 /// An action for the drivers to carry out.
 #[derive(Debug, Clone)]
 pub enum Output {
-    /// Give gossip this input.
+    /// Send this input to gossip.
     Gossip(gossip::Input<'static>),
-    /// Announce what this plan says.
+    /// Announce the addresses of this plan.
     Plan(Arc<NodePlan>),
-    /// Let ARP and NDP announce again after the stall of this number: the claims stand.
+    /// Resume ARP and NDP after the stall with this number: the claims are confirmed.
     Confirmed(u64),
     /// Change BGP or BFD.
     Bgp(BgpCommand),
@@ -82,7 +82,7 @@ pub enum Output {
     Interfaces(Vec<Interface>),
     /// Write this status object or event.
     Report(Report),
-    /// Hand in this input, which follows from an [`Observation`]. Records have the inputs, not the observations.
+    /// Pass this input, derived from an [`Observation`], back to the node. Records contain inputs, not observations.
     Handle(Input),
 }
 
@@ -100,13 +100,13 @@ pub struct Node {
     decided: Option<Time>,
     configuration: InForce,
     phase: Phase,
-    /// The last inputs of gossip: whether this node is connected, and the facts about it.
+    /// The last values sent to gossip: whether this node is connected, and its facts.
     connected: Option<bool>,
     facts: Option<Facts>,
     established: BTreeMap<String, BgpFamilies>,
     /// Number of times that the other members were asked to confirm the claims of this node.
     requests: u64,
-    /// The last stall, while the claims are not confirmed, and the number of the request.
+    /// While the claims are unconfirmed after a stall: the number of the confirmation request, and that of the stall.
     stalled: Option<(u64, u64)>,
     /// The boot stamp of this node at the last decision.
     boot: Option<u64>,
@@ -133,28 +133,28 @@ impl Node {
         })
     }
 
-    /// The node with this uptime at the start of the process; `None`: not known.
+    /// Sets the host's uptime at the start of the process; `None`: unknown.
     #[must_use]
     pub fn with_uptime(mut self, uptime: Option<Duration>) -> Self {
         self.sessions.set_uptime(uptime);
         self
     }
 
-    /// The node with this gossip address.
+    /// Sets the gossip address.
     #[must_use]
     pub const fn with_address(mut self, address: SocketAddr) -> Self {
         self.links.address = address;
         self
     }
 
-    /// The node whose excluded interfaces do not announce.
+    /// Sets the interfaces that do not announce.
     #[must_use]
     pub(crate) fn with_excluded_interfaces(mut self, excluded: ExcludedInterfaces) -> Self {
         self.links.excluded = excluded;
         self
     }
 
-    /// The node on an API server, where others may change its status objects.
+    /// Marks the status objects as shared: on an API server other clients may change them.
     #[must_use]
     pub fn with_shared_statuses(mut self) -> Self {
         self.reports.share_statuses();
@@ -185,7 +185,7 @@ impl Node {
         }
     }
 
-    /// Takes an input into account, and decides anew.
+    /// Handles an input and plans again.
     pub fn handle(&mut self, now: Instant, input: Input) {
         let now = self.begin(now);
         if self.phase != Phase::Working {
@@ -203,11 +203,11 @@ impl Node {
             }
             Input::Links(links) => {
                 let number = self.requests.max(self.snapshot.view.confirmed) + 1;
-                let asks = timers.links(now, &self.snapshot, &links, number);
-                // Whether pods are unreachable is an input of its own, which may have come since.
+                let needs_confirmation = timers.links(now, &self.snapshot, &links, number);
+                // `pods_unreachable` is a separate input, which may be newer than `links`.
                 let pods_unreachable = self.snapshot.links.pods_unreachable;
                 self.snapshot.links = LinkState { pods_unreachable, ..links };
-                if asks {
+                if needs_confirmation {
                     self.request_confirmation();
                 }
             }
@@ -233,7 +233,7 @@ impl Node {
         self.decide(now);
     }
 
-    /// Decides anew because [`Node::next_deadline`] has come.
+    /// Handles the expiry of [`Node::next_deadline`] and plans again.
     pub fn handle_deadline(&mut self, now: Instant) {
         let now = self.begin(now);
         if self.sessions.next_deadline().is_some_and(|at| at <= now) {
@@ -260,7 +260,7 @@ impl Node {
         Some(self.origin? + next?.elapsed())
     }
 
-    /// The next deadline of a decision that records contain, in the time of this node.
+    /// The next planning deadline, in the time of this node. Records contain this deadline.
     pub fn next_time(&self) -> Option<Time> {
         match self.phase {
             Phase::Working => self.timers.as_ref()?.next_deadline(self.decided?),
@@ -269,7 +269,7 @@ impl Node {
         }
     }
 
-    /// Whether this node works, or how far its end is.
+    /// The phase of this node: working, handing over or finished.
     pub fn phase(&self) -> Phase {
         match (self.phase, self.sessions.ends_at()) {
             (Phase::Finished, Some(until)) => Phase::HandingOver { until },
@@ -301,12 +301,12 @@ impl Node {
         Time::of(now, *self.origin.get_or_insert(now))
     }
 
-    /// The next thing to carry out. Reports come last.
+    /// The next output to carry out. Reports come last.
     pub fn poll(&mut self) -> Option<Output> {
         self.outputs.pop_front().or_else(|| self.poll_report())
     }
 
-    /// Outputs but reports that [`Node::poll`] has yet to return, the next one first.
+    /// The queued outputs in the order of [`Node::poll`], without reports.
     pub fn outputs(&self) -> impl ExactSizeIterator<Item = &Output> {
         self.outputs.iter()
     }
@@ -336,7 +336,7 @@ impl Node {
         self.configuration.is_stale()
     }
 
-    /// Takes a new state of the source, whose configuration comes into force if it is valid and keeps the addresses in use.
+    /// Applies a new state of the source. Its configuration comes into force if it is valid and keeps the addresses in use.
     fn configure(&mut self, cluster: Arc<Cluster>) {
         self.snapshot.cluster = cluster;
         self.offer_configuration();
@@ -353,8 +353,8 @@ impl Node {
         self.configuration.offer(&cluster.resources, &cluster.problems, forbids);
     }
 
-    /// Whether a configuration has the pools of all addresses that this node announces and their Services still have. If not, the
-    /// controller will give the Services other addresses, and until then clients use these.
+    /// Whether a configuration has pools for all addresses that this node announces and that their Services still have. If not, the
+    /// controller will assign other addresses, and clients use the old ones until then.
     fn keeps_addresses(&self, config: &Config) -> bool {
         let Snapshot { cluster, config: before, .. } = &self.snapshot;
         let l2 = |announced: &Announcement| {
@@ -382,7 +382,7 @@ impl Node {
         let stalled = self.stalled.is_some() || self.boot.replace(boot).is_some_and(|before| before != boot);
         if timers.update(now, &self.snapshot, (&self.plan, &next), stalled) {
             self.snapshot.timers = timers.state(now);
-            // With thousands of Services a plan is a good part of all memory.
+            // Free the first plan: with thousands of Services it takes a large part of the memory.
             drop(next);
             next = replan(&self.snapshot, &mut self.ranks);
         }
@@ -417,7 +417,7 @@ impl Node {
         self.outputs.push_back(Output::Gossip(gossip::Input::Confirm(self.requests)));
     }
 
-    /// Tells gossip whether this node is connected, and the other members what they have to know about it.
+    /// Sends gossip the connectivity of this node and its facts for the other members, if they have changed.
     fn publish(&mut self) {
         let connected = self.snapshot.links.is_connected();
         if self.connected.replace(connected) != Some(connected) {

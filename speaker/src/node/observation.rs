@@ -1,4 +1,4 @@
-//! What is observed around a node: the state of its kernel and of the drivers that carry out its outputs.
+//! Observations: the state of a node's kernel and of the drivers that carry out its outputs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub enum Observation {
     Links(Arc<Links>),
     /// The default gateways of this node.
     Gateways(Arc<Vec<Gateway>>),
-    /// The routes of the kernel that others made.
+    /// The kernel routes that ferrolb did not install.
     OtherRoutes(Arc<BTreeSet<OtherRoute>>),
     /// Kernel settings that prevent or misdirect traffic.
     KernelSettings(Vec<KernelSetting>),
@@ -42,7 +42,7 @@ pub enum Observation {
     Bfd(Arc<BfdStatus>),
     /// The statuses of BGP sessions by name of the router, with the time of day.
     SessionStatuses(SessionStatuses),
-    /// The nodes whose machines do not answer.
+    /// The nodes whose machines do not answer probes.
     Unreachable(BTreeSet<NodeName>),
     /// Whether the kernel has routes from before this process was started.
     StaleRoutes(bool),
@@ -53,16 +53,16 @@ pub enum Observation {
 /// Changes that are not reported yet.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PendingChanges {
-    /// There is another state of the source.
+    /// The state of the source has changed.
     pub(super) cluster: bool,
-    /// There is another plan.
+    /// The plan has changed.
     pub(super) plan: bool,
 }
 
 // === impl Node ===
 
 impl Node {
-    /// Takes an observation into account.
+    /// Handles an observation.
     pub fn observe(&mut self, now: Instant, observation: Observation) {
         let now = self.begin(now);
         if self.links.observe(&observation) {
@@ -79,7 +79,7 @@ impl Node {
         }
     }
 
-    /// Derives the inputs of an observation of links.
+    /// Derives inputs from an observation of links.
     fn follow_links(&mut self, observation: &Observation) {
         if matches!(observation, Observation::Links(_)) {
             self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
@@ -126,25 +126,25 @@ impl Node {
         }
     }
 
-    /// The next report. Plans and configurations are reported when everything else is carried out.
+    /// The next report. Plans and configurations are reported after all other outputs.
     pub(super) fn poll_report(&mut self) -> Option<Output> {
         if self.phase == Phase::Working
             && let Some(now) = self.decided
         {
             let Self { snapshot, plan, links, reports, unreported, configuration, .. } = self;
-            let PendingChanges { cluster: other_cluster, plan: other_plan } = std::mem::take(unreported);
-            if other_cluster {
+            let PendingChanges { cluster: cluster_changed, plan: plan_changed } = std::mem::take(unreported);
+            if cluster_changed {
                 let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map(|node| node.labels.clone());
                 let labels = labels.unwrap_or_default();
                 reports.set_namespace(&snapshot.cluster.namespace);
                 let problems = configuration.problems().unwrap_or_default();
                 reports.problems(problems, |problem| any_or_none(&problem.nodes, &labels));
             }
-            if other_plan {
+            if plan_changed {
                 let interfaces: Vec<&str> = links.usable().map(|interface| interface.name.as_str()).collect();
                 reports.plan(now, plan, &interfaces);
             }
-            if other_cluster || other_plan {
+            if cluster_changed || plan_changed {
                 reports.flush(now);
             }
         }

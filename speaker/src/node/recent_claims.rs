@@ -1,6 +1,6 @@
-//! Recent claims: addresses without an owner that this node has claimed within the last minutes. When other nodes join after that,
-//! this one releases those above its share, so that all nodes own the same number soon after a power loss, an installation or an
-//! update, while few connections depend on the addresses. An address that was released once stays with its next owner.
+//! Recent claims: vacant addresses that this node has claimed in the last minutes. When other nodes join, this node releases those above
+//! its share. That balances the nodes soon after a power loss, an installation or an update, while few connections depend on the addresses.
+//! A released address stays with its next owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::time::Time;
 use crate::plan::{NodePlan, Snapshot};
 
-/// Time after which connections keep an address where it is.
+/// Age at which a claim is no longer recent: connections may depend on the address by then.
 const RECENT_FOR: Duration = Duration::from_secs(180);
 /// Time without a change of membership before addresses are released.
 const STABLE_FOR: Duration = Duration::from_secs(5);
-/// The same while Nodes are without a speaker: each of them may still start, and an address moves only once.
+/// Replaces [`STABLE_FOR`] while some Nodes have no speaker: those may still start, and an address moves only once.
 const INCOMPLETE_FOR: Duration = Duration::from_secs(60);
 
 /// The recent claims of this node.
@@ -24,7 +24,7 @@ const INCOMPLETE_FOR: Duration = Duration::from_secs(60);
 pub(super) struct RecentClaims {
     /// Time of each claim.
     claimed: BTreeMap<IpAddr, Time>,
-    /// Time at which a member joined last.
+    /// Time at which the last member joined.
     joined: Time,
     /// Time without a change of membership after which addresses are released; `None`: this node owns no more than its share.
     stable_for: Option<Duration>,
@@ -37,7 +37,7 @@ impl RecentClaims {
         self.claimed.is_empty()
     }
 
-    /// Takes new members into account.
+    /// Notes the time if a member has joined or restarted.
     pub(super) fn members(&mut self, now: Time, before: &View, after: &View) {
         let known = |name| before.members.get(name).map(|node| node.boot);
         if after.members.iter().any(|(name, node)| known(name) != Some(node.boot)) {
@@ -53,11 +53,11 @@ impl RecentClaims {
         }
     }
 
-    /// Removes old claims, and finds out whether this node owns more than its share.
+    /// Removes old claims, and determines whether this node owns more than its share.
     pub(super) fn update(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan) {
         let Snapshot { me, view, cluster, .. } = snapshot;
-        let stands = |vip: &IpAddr| view.owner(*vip) == Some(me) || plan.claims.binary_search(vip).is_ok();
-        self.claimed.retain(|vip, at| *at + RECENT_FOR > now && stands(vip));
+        let is_current = |vip: &IpAddr| view.owner(*vip) == Some(me) || plan.claims.binary_search(vip).is_ok();
+        self.claimed.retain(|vip, at| *at + RECENT_FOR > now && is_current(vip));
         let owned = plan.owners.values().filter(|owner| *owner == me).count();
         let above = !self.is_empty() && owned > plan.owners.len().div_ceil(view.members.len().max(1));
         let incomplete = cluster.nodes.len() > view.members.len();

@@ -1,5 +1,5 @@
-//! The timers of a node: when successors are passed over, when addresses move without need, and when this node stops to announce
-//! what others have taken over.
+//! The timers of a node: when successors are skipped, when addresses are preempted, and when this node stops announcing an address that
+//! another node has taken over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,26 +15,26 @@ use super::recent_claims::RecentClaims;
 use super::time::Time;
 use crate::plan::{Cause, LinkState, NodePlan, Snapshot, Strategy, TimerState};
 
-/// Time for the expected successor to claim a vacant address; then the next one is expected to.
+/// Time for the expected successor to claim a vacant address before the next one may.
 const CLAIM_WITHIN: Duration = Duration::from_millis(300);
-/// Time without a change of membership before addresses move without need.
+/// Time without a change of membership before addresses are preempted.
 const STABLE_FOR: Duration = Duration::from_secs(60);
 /// Time between two moves for balance.
 const REBALANCE_EVERY: Duration = Duration::from_secs(10);
-/// How long this node announces an address after another one has claimed it: until the first frames of that one, which may probe first.
+/// How long this node keeps announcing an address that another node has claimed: until the first frames of the new owner, which may probe
+/// first.
 pub(super) const HAND_OVER_CLAIMED: Duration = Duration::from_millis(300);
-/// The same without claims, where the other node may still have to notice.
+/// Replaces [`HAND_OVER_CLAIMED`] in a strategy without claims, where the new owner may not have noticed the change yet.
 const HAND_OVER_UNCLAIMED: Duration = Duration::from_secs(1);
-/// How long a node that is connected again waits for other members before it considers itself alone: as long as one that was just
-/// started.
+/// How long a reconnected node waits for other members before it considers itself alone; the same as after a start.
 const REJOIN_WITHIN: Duration = Duration::from_secs(3);
-/// How long a draining node advertises a route with GRACEFUL_SHUTDOWN before it withdraws it: what routers need to choose another.
+/// How long a draining node advertises a route with GRACEFUL_SHUTDOWN before it withdraws it, so that routers can choose another path.
 const GRACEFUL_SHUTDOWN_FOR: Duration = Duration::from_secs(10);
 
 /// An address without an owner.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Vacancy {
-    /// The nodes that may claim it, in order of name.
+    /// The nodes that may claim the address, sorted by name.
     successors: Arc<[NodeName]>,
     skipped: usize,
     deadline: Time,
@@ -47,7 +47,7 @@ struct PreferredNode {
     since: Time,
 }
 
-/// An address that another node has taken over in order.
+/// An orderly move of an address to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct HandOver {
     to: NodeName,
@@ -69,17 +69,17 @@ pub struct Timers {
     /// The last change of an owner.
     #[serde(rename = "moved")]
     owner_changed: Time,
-    /// Whether an address is to move for balance.
+    /// Whether a move for balance is pending.
     #[serde(rename = "awaitsCalm")]
     rebalancing: bool,
     /// Number of members that have joined.
     #[serde(rename = "arrivals")]
     joins: u32,
-    /// This node is connected again, and there was no contact with another member yet: nothing is announced before this time.
+    /// Set after a reconnect until another member is in contact: nothing is announced before this time.
     #[serde(rename = "settling")]
     rejoin_deadline: Option<Time>,
-    /// This node is connected again, and had not lost all members: nothing is announced until they have confirmed its claims, which is
-    /// when [`View::confirmed`] is this number.
+    /// Set after a reconnect with members left: nothing is announced until they confirm the claims of this node, that is, until
+    /// [`View::confirmed`] reaches this number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unconfirmed: Option<u64>,
     /// Time at which this node withdraws the Services that it advertises with GRACEFUL_SHUTDOWN.
@@ -111,7 +111,7 @@ impl Timers {
         }
     }
 
-    /// Takes a change of membership into account.
+    /// Handles a change of membership.
     pub(super) fn members(&mut self, now: Time, before: &View, after: &View) {
         let boots = |view: &View| view.members.iter().map(|(name, node)| (name.clone(), node.boot)).collect::<Vec<_>>();
         if boots(before) != boots(after) {
@@ -126,9 +126,9 @@ impl Timers {
         self.joins = self.joins.wrapping_add(u32::try_from(new).unwrap_or(u32::MAX));
     }
 
-    /// Takes a change of links into account. While a node had no link, or no gossip address, others may have taken over unheard: it
-    /// listens before it announces anything again. Returns whether there are members left that can confirm its claims; `number` is that
-    /// of the request.
+    /// Handles a change of links. While this node had no link or no gossip address, other nodes may have taken over unnoticed, so it waits
+    /// for gossip before it announces again. Returns whether members are left that can confirm its claims; `number` identifies that
+    /// request.
     pub(super) fn links(&mut self, now: Time, before: &Snapshot, after: &LinkState, number: u64) -> bool {
         if !after.is_connected() {
             self.rejoin_deadline = None;
@@ -172,7 +172,7 @@ impl Timers {
         }
     }
 
-    /// Passes over successors that are late, and ends hand-overs.
+    /// Skips successors that are late, and ends expired hand-overs.
     pub(super) fn expire(&mut self, now: Time) {
         for vacancy in self.vacancies.values_mut().filter(|vacancy| vacancy.deadline <= now) {
             vacancy.skipped += 1;
@@ -182,11 +182,11 @@ impl Timers {
         self.rejoin_deadline = self.rejoin_deadline.filter(|deadline| *deadline > now);
     }
 
-    /// The next time at which something is due.
+    /// The earliest deadline.
     pub(super) fn next_deadline(&self, now: Time) -> Option<Time> {
         let vacancies = self.vacancies.values().map(|vacancy| vacancy.deadline);
         let hand_overs = self.hand_overs.values().map(|hand_over| hand_over.deadline);
-        // What was due before waits for other nodes.
+        // These deadlines count only while in the future: once due, they wait for other nodes.
         let later = self.preferred.values().map(|preferred| self.preference_due(preferred));
         let later = later.chain(self.rebalancing.then(|| self.rebalance_due()));
         let later = later.chain(self.recent_claims.deadline(self.membership_changed));
@@ -203,8 +203,8 @@ impl Timers {
         ends
     }
 
-    /// Sets the timers for a new plan. Returns whether that changes the state that the plan was made with. `stalled`: others may have taken
-    /// over while this node stood still.
+    /// Sets the timers for a new plan. Returns whether the timer state now differs from the one that the plan used. `stalled`: other nodes
+    /// may have taken over during a stall.
     pub(super) fn update(
         &mut self,
         now: Time,
@@ -225,7 +225,7 @@ impl Timers {
         if before.owners != plan.owners {
             self.owner_changed = now;
         }
-        // Routers that never received a Service need no time. Those of a speaker that has just started may know it.
+        // A Service that was never advertised is withdrawn at once. After a restart of the speaker, routers may still have its route.
         let known = |service: &ObjectKey| before.bgp.services.contains_key(service) || !snapshot.is_ready();
         let first = |service: &ObjectKey| if known(service) { now + GRACEFUL_SHUTDOWN_FOR } else { now };
         let due = |service: &ObjectKey| self.withdrawals.get(service).copied().unwrap_or_else(|| first(service));
@@ -240,7 +240,7 @@ impl Timers {
         self.state(now) != state
     }
 
-    /// Notes what the final plan claims.
+    /// Records the claims of the final plan.
     pub(super) fn claimed(&mut self, now: Time, view: &View, plan: &NodePlan) {
         self.recent_claims.add(now, view, plan);
     }

@@ -17,12 +17,12 @@ use super::succession::{Ranks, Succession};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Strategy {
-    /// The owner keeps an address while it lives and may announce. Vacant addresses go to the best ranked node that does not own
-    /// more than its share. A node that returns gets nothing back, a draining node hands over, and nodes of a higher preference
-    /// take over after 60 s without a change of membership.
+    /// The owner keeps an address while it is alive and eligible. Vacant addresses go to the best ranked node that does not own more than
+    /// its share. A node that returns gets nothing back, a draining node hands over, and nodes of a higher preference take over after 60 s
+    /// without a change of membership.
     #[default]
     Balanced,
-    /// The best ranked living node, as in MetalLB: a node that returns takes its addresses back.
+    /// The best ranked live node, as in MetalLB: a node that returns takes its addresses back.
     Metallb,
 }
 
@@ -55,8 +55,8 @@ pub(super) type Eligible = BTreeMap<IpAddr, Arc<EligibleNodes>>;
 pub(super) struct Election {
     /// The owner, eligible and alive.
     pub(super) owner: Option<NodeName>,
-    /// Without an owner: a living node that announces the address until another one claims it. It still holds the claim, though it
-    /// should not, or has released the address for balance.
+    /// Without an owner: a live node that announces the address until another node claims it. It holds a claim that it should give up, or
+    /// has released the address for balance.
     pub(super) outgoing: Option<NodeName>,
     /// Without an owner: the first nodes that may claim, the expected one first.
     pub(super) successors: Vec<NodeName>,
@@ -66,7 +66,7 @@ pub(super) struct Election {
     pub(super) preemption: Option<Box<Preemption>>,
 }
 
-/// The replacement of an owner that could go on.
+/// The planned replacement of an owner that is still eligible.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preemption {
     /// The new owner.
@@ -75,7 +75,7 @@ pub struct Preemption {
     pub cause: Cause,
 }
 
-/// Reason why an address moves although its owner could go on.
+/// Reason why an address moves although its owner is still eligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
@@ -92,7 +92,7 @@ impl Election {
     }
 }
 
-/// Elects the owners of all addresses together, since the load of a node counts.
+/// Elects the owners of all addresses together, since each election depends on the load of the nodes.
 pub(super) fn elect(snapshot: &Snapshot, addresses: &Eligible, ranks: &mut Ranks) -> BTreeMap<IpAddr, Election> {
     let mut succession = Succession::new(ranks, addresses.len());
     match snapshot.options.strategy {
@@ -113,11 +113,11 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
     for (vip, eligible) in addresses {
         let claimant = snapshot.view.owner(*vip);
         // A draining node keeps what no other node can take.
-        let stands = claimant.filter(|claimant| {
+        let incumbent = claimant.filter(|claimant| {
             let mut best = || succession.candidates(eligible, true).best();
             eligible.get(*claimant).is_some_and(|own| !own.draining || best().is_some_and(|best| best.draining))
         });
-        if let Some(owner) = stands {
+        if let Some(owner) = incumbent {
             succession.add(owner);
             elected.push((*vip, Election { owner: Some(owner.clone()), ..Election::default() }));
         } else {
@@ -143,7 +143,7 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
         let candidates = Arc::clone(&candidates.all);
         elected.push((vip, Election { outgoing, successors, candidates, ..Election::default() }));
     }
-    // Collected at once, since a map that grows in order is half empty.
+    // Collected at once: sorted insertion would leave the nodes of the map half empty.
     let mut elected = elected.into_iter().collect();
     prefer(addresses, succession, &mut elected);
     release(snapshot, addresses, succession, &mut elected);

@@ -61,7 +61,7 @@ fn of_many_nodes_the_first_successors_are_those_that_a_full_order_begins_with() 
     for vip in (1..=50).map(|number| IpAddr::from([10, 0, 0, number])) {
         let mut order = names.clone();
         order.sort_by_key(|node| rank(node, vip));
-        // The best ranked ones own more than their share: first none of them, then those that are kept and more.
+        // The best ranked nodes own more than their share: none of them at first, finally more than the ranking caches.
         for full in [0, 3, 40, 100] {
             let mut succession = Succession::new(&mut ranks, 100);
             order[..full].iter().for_each(|node| (0..2).for_each(|_| succession.add(node)));

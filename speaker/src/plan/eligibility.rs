@@ -42,7 +42,7 @@ pub(super) struct Eligibility {
 
 impl Eligibility {
     /// Reason that prevents a node from announcing.
-    pub(super) fn hindrance(&self, node: &NodeName) -> Option<Reason> {
+    pub(super) fn blocker(&self, node: &NodeName) -> Option<Reason> {
         match self.nodes.get(node) {
             Some(verdict) => verdict.as_ref().err().cloned(),
             None => Some(Reason::NotAMember),
@@ -50,30 +50,30 @@ impl Eligibility {
     }
 }
 
-/// Finds out where Services may be announced. Most of thousands of Services share what that depends on, and so the result.
+/// Determines which nodes may announce each Service. Caches the result, which most of thousands of Services share.
 #[derive(Debug)]
-pub(super) struct Assessor<'a> {
+pub(super) struct EligibilityCache<'a> {
     snapshot: &'a Snapshot,
     config: &'a Config,
-    known: BTreeMap<Basis<'a>, Arc<Eligibility>>,
+    cache: BTreeMap<CacheKey<'a>, Arc<Eligibility>>,
 }
 
 /// Properties of a Service on which the eligibility of nodes depends.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Basis<'a> {
+struct CacheKey<'a> {
     /// Names of the Service's advertisements.
     advertisements: Vec<&'a str>,
     /// The partition policy of the pool, or else of the speaker.
     policy: PartitionPolicy,
-    /// The nodes of the endpoints, and whether one there is ready; `None`: `externalTrafficPolicy` is Cluster, and any node will do.
+    /// The nodes with endpoints, and whether each has a ready one; `None`: `externalTrafficPolicy` is Cluster, so any node qualifies.
     local: Option<BTreeMap<&'a str, bool>>,
 }
 
-// === impl Assessor ===
+// === impl EligibilityCache ===
 
-impl<'a> Assessor<'a> {
+impl<'a> EligibilityCache<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
-        Self { snapshot, config, known: BTreeMap::new() }
+        Self { snapshot, config, cache: BTreeMap::new() }
     }
 
     pub(super) fn assess(&mut self, key: &ObjectKey, service: &Service) -> Arc<Eligibility> {
@@ -97,18 +97,19 @@ impl<'a> Assessor<'a> {
             nodes
         });
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
-        let basis = Basis { advertisements: advertisements.iter().map(|ad| ad.name.as_str()).collect(), policy, local };
-        if let Some(known) = self.known.get(&basis) {
-            return Arc::clone(known);
+        let cache_key =
+            CacheKey { advertisements: advertisements.iter().map(|ad| ad.name.as_str()).collect(), policy, local };
+        if let Some(cached) = self.cache.get(&cache_key) {
+            return Arc::clone(cached);
         }
-        let eligibility = Arc::new(look(self.snapshot, &advertisements, &basis));
-        self.known.insert(basis, Arc::clone(&eligibility));
+        let eligibility = Arc::new(evaluate(self.snapshot, &advertisements, &cache_key));
+        self.cache.insert(cache_key, Arc::clone(&eligibility));
         eligibility
     }
 }
 
-fn look(snapshot: &Snapshot, advertisements: &[&L2Advertisement], basis: &Basis<'_>) -> Eligibility {
-    let judge = |name: &NodeName| -> Result<Priority, Reason> {
+fn evaluate(snapshot: &Snapshot, advertisements: &[&L2Advertisement], cache_key: &CacheKey<'_>) -> Eligibility {
+    let priority = |name: &NodeName| -> Result<Priority, Reason> {
         let node = snapshot.node(name).ok_or(Reason::NodeUnknown)?;
         if node.network_unavailable {
             return Err(Reason::NodeNetworkUnavailable);
@@ -120,11 +121,11 @@ fn look(snapshot: &Snapshot, advertisements: &[&L2Advertisement], basis: &Basis<
         if covering.is_empty() {
             return Err(Reason::NodeNotSelected);
         }
-        let ready = match &basis.local {
+        let ready = match &cache_key.local {
             Some(nodes) => *nodes.get(name.as_str()).ok_or(Reason::NoLocalEndpoints)?,
             None => true,
         };
-        if basis.local.is_none() && *name == snapshot.me && snapshot.links.pods_unreachable {
+        if cache_key.local.is_none() && *name == snapshot.me && snapshot.links.pods_unreachable {
             return Err(Reason::PodsUnreachable);
         }
         let allowed = union(covering.iter().map(|ad| &ad.interfaces));
@@ -139,23 +140,22 @@ fn look(snapshot: &Snapshot, advertisements: &[&L2Advertisement], basis: &Basis<
             preference: Reverse(covering.iter().map(|ad| ad.weight(&node.labels)).sum()),
         })
     };
-    let nodes: BTreeMap<_, _> = snapshot.view.members.keys().map(|name| (name.clone(), judge(name))).collect();
+    let nodes: BTreeMap<_, _> = snapshot.view.members.keys().map(|name| (name.clone(), priority(name))).collect();
     let eligible = nodes.iter().filter_map(|(node, verdict)| Some((node.clone(), *verdict.as_ref().ok()?)));
     Eligibility {
         nowhere: None,
         eligible: Arc::new(eligible.collect()),
         nodes,
-        no_quorum: no_quorum(snapshot, advertisements, basis.policy),
+        no_quorum: no_quorum(snapshot, advertisements, cache_key.policy),
     }
 }
 
 /// Whether this partition of the cluster lacks a quorum for the addresses of some advertisements, see [`PartitionPolicy`].
 ///
-/// A partition has a quorum if its members are more than half of the nodes that labels and selectors allow to announce, as the
-/// source knows them. Conditions and endpoints do not count: they change while a cluster is partitioned, and two partitions that
-/// count differently could both come to a majority. Of two halves, the one with the first node by name has the quorum. So with two
-/// nodes the first survives the loss of the second but not the other way round: a cluster that shall survive the loss of any node
-/// needs three.
+/// A partition has a quorum if its members are more than half of the nodes that labels and selectors allow to announce, as the source knows
+/// them. Conditions and endpoints do not count: they change during a partition, and two partitions that count differently could both reach
+/// a majority. Of two halves, the one with the first node by name has the quorum. So with two nodes the first survives the loss of the
+/// second but not the other way round: surviving the loss of any node takes three.
 fn no_quorum(snapshot: &Snapshot, advertisements: &[&L2Advertisement], policy: PartitionPolicy) -> Option<Reason> {
     if policy == PartitionPolicy::Available {
         return None;
@@ -195,7 +195,7 @@ pub(super) fn interfaces(snapshot: &Snapshot, config: &Config, service: &Service
     let advertisements = advertisements(config, service).map(|(_, found)| found).unwrap_or_default();
     let covers = |ad: &&L2Advertisement| labels.is_none_or(|labels| ad.covers_node(labels));
     let interfaces = union(advertisements.iter().copied().filter(covers).map(|ad| &ad.interfaces));
-    // A node that is handing over may be selected by none any more: it uses the interfaces of its successors.
+    // A node that is handing over may no longer be selected by any advertisement: it uses the interfaces of its successors.
     let none = matches!(&interfaces, Interfaces::Named(names) if names.is_empty());
     if none { union(advertisements.iter().map(|ad| &ad.interfaces)) } else { interfaces }
 }

@@ -7,17 +7,17 @@ use ferrolb_source::{ObjectKey, Protocol};
 use serde::{Deserialize, Serialize};
 
 use super::bgp::{self, BgpExplanation};
-use super::eligibility::{Assessor, Eligibility};
+use super::eligibility::{Eligibility, EligibilityCache};
 use super::{Cause, NodePlan, Preemption, Reason, Snapshot, Strategy, plan};
 
-/// The part of one node in announcing a Service by L2.
+/// The role of one node in announcing a Service by L2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeVerdict {
     /// The node.
     pub node: String,
     /// Whether the node may announce.
     pub eligible: bool,
-    /// Its part, as a sentence.
+    /// The role of the node, as a sentence.
     pub reason: String,
 }
 
@@ -26,19 +26,19 @@ pub struct NodeVerdict {
 pub struct Explanation {
     /// `namespace/name`.
     pub service: String,
-    /// Its addresses.
+    /// The addresses of the Service.
     pub addresses: Vec<IpAddr>,
     /// The pool of the addresses.
     pub pool: Option<String>,
     /// The L2Advertisements of the Service.
     pub advertisements: Vec<String>,
-    /// Endpoints that can serve, and all endpoints.
+    /// Number of endpoints that can serve, and of all endpoints.
     pub endpoints: (usize, usize),
     /// The node that announces the Service by L2.
     pub owner: Option<String>,
     /// Epoch of the claim: how often the address has changed hands; 0: never claimed.
     pub epoch: u64,
-    /// The answer in one sentence.
+    /// The result in one sentence.
     pub summary: String,
     /// Every node, in order of name.
     pub nodes: Vec<NodeVerdict>,
@@ -81,7 +81,7 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
             match &explanation.bgp {
                 Some(over_bgp) if explanation.advertisements.is_empty() => over_bgp.summary.clone(),
                 _ => {
-                    let eligibility = Assessor::new(snapshot, config).assess(key, service);
+                    let eligibility = EligibilityCache::new(snapshot, config).assess(key, service);
                     over_l2(snapshot, &plan, key, &eligibility, &mut explanation)
                 }
             }
@@ -90,7 +90,7 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
     Some(explanation)
 }
 
-/// Fills in what concerns L2; returns the summary.
+/// Fills in the L2 fields of the explanation; returns the summary.
 fn over_l2(
     snapshot: &Snapshot,
     plan: &NodePlan,
@@ -125,7 +125,7 @@ fn over_l2(
                     format!("it moves to {to}, which is preferred, once nothing has changed for a minute")
                 }
                 (Some(Preemption { to, cause: Cause::Balance }), _) => {
-                    format!("it moves to {to}, which owns less, when nothing happens")
+                    format!("it moves to {to}, which owns fewer addresses, once the cluster is stable")
                 }
                 (None, Strategy::Balanced) => {
                     "it stays there until the node fails, leaves, is drained or may no longer".to_owned()
@@ -150,5 +150,5 @@ fn verdict(node: &NodeName, eligibility: &Eligibility, owner: Option<&NodeName>)
         Some(Ok(priority)) if priority.draining => "stands by, last of all: it is draining".to_owned(),
         Some(Ok(_)) => "stands by".to_owned(),
     };
-    NodeVerdict { node: node.to_string(), eligible: eligibility.hindrance(node).is_none(), reason }
+    NodeVerdict { node: node.to_string(), eligible: eligibility.blocker(node).is_none(), reason }
 }

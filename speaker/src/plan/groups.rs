@@ -20,7 +20,7 @@ pub(super) struct Groups<'a> {
     /// Groups by the address that is claimed in gossip for all of their addresses: the first address of the Service, as MetalLB
     /// elects; of several Services the smallest of those.
     pub(super) by_claim: BTreeMap<IpAddr, Group<'a>>,
-    /// Leads from an address to the claimed one, in one or more steps. Addresses that are claimed themselves may be missing.
+    /// Union-find links from an address to the claimed address of its group. A claimed address may have no entry.
     parents: BTreeMap<IpAddr, IpAddr>,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Groups<'a> {
 
 impl<'a> Groups<'a> {
     pub(super) fn of(candidates: &'a [Candidate<'a>]) -> Self {
-        // Services with several addresses first: of thousands with one address, most then need no entry.
+        // Services with several addresses first, so that most of those with one address need no entry.
         let mut parents: BTreeMap<IpAddr, IpAddr> = BTreeMap::new();
         let (several, one): (Vec<_>, Vec<_>) =
             candidates.iter().partition(|candidate| candidate.service.ingress.len() > 1);
@@ -53,7 +53,7 @@ impl<'a> Groups<'a> {
             let (claim, _) = members.first()?;
             Some((*claim, Group(members.iter().map(|(_, candidate)| *candidate).collect())))
         };
-        // Collected at once, since a map that grows in order is half empty.
+        // Collected at once: sorted insertion would leave the nodes of the map half empty.
         let by_claim = members.chunk_by(|(a, _), (b, _)| a == b).filter_map(group).collect();
         Self { by_claim, parents }
     }
@@ -75,8 +75,7 @@ fn root(parents: &BTreeMap<IpAddr, IpAddr>, address: IpAddr) -> IpAddr {
 // === impl Group ===
 
 impl Group<'_> {
-    /// The nodes that may announce every Service of the group that can be announced at all; where Services have no node in common,
-    /// those of the first.
+    /// The nodes that are eligible for every announceable Service of the group; if there are none, those of the first such Service.
     pub(super) fn eligible(&self) -> Arc<EligibleNodes> {
         let lists = self.0.iter().map(|candidate| &candidate.eligibility.eligible);
         let mut lists = lists.filter(|list| !list.is_empty());

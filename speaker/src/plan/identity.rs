@@ -10,13 +10,13 @@ use super::{BgpPlan, Snapshot, calico};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Identity {
-    /// AS number; `None`: it has no session, or several numbers.
+    /// AS number; `None`: the node has no session, or several AS numbers.
     pub asn: Option<u32>,
     /// BGP Identifier.
     pub router_id: Ipv4Addr,
-    /// The address that it listens on; `None`: all.
+    /// Listen address; `None`: all addresses.
     pub listen_address: Option<IpAddr>,
-    /// The TCP port that it listens on; `None`: it does not.
+    /// TCP listen port; `None`: the node does not listen.
     pub listen_port: Option<u16>,
 }
 

@@ -47,7 +47,7 @@ pub use trial::Trial;
 use bgp::Advertiser;
 use calico::InstallRules;
 use election::{Election, Eligible, elect};
-use eligibility::{Assessor, Eligibility};
+use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
 
 /// Whether this node announces one address of one Service over one protocol.
@@ -78,7 +78,7 @@ pub struct Announcement {
     pub interfaces: Interfaces,
     /// A number that changes when neighbours have to be updated again.
     pub reasserted: u32,
-    /// No node has owned the address before, so that another host may use it.
+    /// Whether no node has owned the address before, so that another host may be using it.
     pub fresh: bool,
     /// Another node is about to announce the address in place of this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -94,13 +94,12 @@ pub struct NodePlan {
     pub verdicts: Vec<Verdict>,
     /// The addresses to announce by L2, in order.
     pub l2: Vec<Announcement>,
-    /// The addresses to announce by L2 as soon as their claim, which is being made, stands; in order. No node has owned them
-    /// before, so conflicts with other hosts can be detected meanwhile.
+    /// The addresses to announce by L2 once their pending claim succeeds; sorted. No node has owned them before, so conflicts with other
+    /// hosts can be detected meanwhile.
     pub expected: Vec<Announcement>,
     /// The addresses to claim now, in order.
     pub claims: Vec<IpAddr>,
-    /// The addresses to release: no Service has them any more, this node has lost its interfaces, or another node shall own them
-    /// for balance.
+    /// The addresses to release: no Service has them any more, this node has lost its interfaces, or they move for balance.
     pub releases: Vec<IpAddr>,
     /// Addresses without an owner, and the first nodes that may claim them, best first.
     pub vacant: BTreeMap<IpAddr, Vec<NodeName>>,
@@ -108,20 +107,20 @@ pub struct NodePlan {
     pub candidates: BTreeMap<IpAddr, Arc<[NodeName]>>,
     /// The node that announces each claimed address.
     pub owners: BTreeMap<IpAddr, NodeName>,
-    /// Addresses that will move although their owner could go on.
+    /// Addresses that will move although their owner is still eligible.
     pub preemptions: BTreeMap<IpAddr, Preemption>,
     /// The addresses that this node announces or may have to announce.
     pub watched: Arc<BTreeSet<IpAddr>>,
-    /// Services that no node can announce for want of an interface, with the interfaces that their advertisements allow: those
-    /// that this node has to report.
+    /// Services that no node can announce because no interface is usable, with the interfaces that their advertisements allow. Lists only
+    /// those that this node reports.
     pub failed: BTreeMap<ObjectKey, Interfaces>,
-    /// Services that no node announces for other lasting reasons, with these as a sentence: those that this node has to report.
+    /// Services that no node announces for another lasting reason, with that reason as a sentence. Lists only those that this node reports.
     pub unannounced: BTreeMap<ObjectKey, String>,
     /// BGP sessions and routes.
     pub bgp: BgpPlan,
-    /// Routes to install in the kernel whatever others advertise; `None`: another program distributes routes to pods.
+    /// Static routes to install in the kernel; `None`: another program distributes routes to pods.
     pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    /// Whether BIRD installs routes here by Calico's resources: it gets those that this node has.
+    /// Whether BIRD installs the routes of Calico's resources on this node, and so inherits those that ferrolb has installed.
     pub routes_of_bird: bool,
     /// The rules by which learned routes are installed; `None`: all are, with [`ROUTE_METRIC`].
     pub install_rules: Option<Arc<InstallRules>>,
@@ -140,7 +139,7 @@ pub fn plan(snapshot: &Snapshot) -> NodePlan {
     replan(snapshot, &mut Ranks::default())
 }
 
-/// Makes the plan with the ranks that the last one needed.
+/// Makes the plan, reusing the ranks that the last plan cached.
 pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     let Some(config) = &snapshot.config else { return NodePlan::default() };
     let candidates = candidates(snapshot, config);
@@ -152,7 +151,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     let mut plan = NodePlan {
         releases,
         owners: elections.iter().filter_map(|(vip, election)| Some((*vip, election.announcer()?.clone()))).collect(),
-        // One for each, as a rule.
+        // Usually one verdict for each Service.
         verdicts: Vec::with_capacity(candidates.len()),
         ..NodePlan::default()
     };
@@ -166,8 +165,8 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     for candidate in &candidates {
         let Some(claim) = candidate.service.ingress.first().map(|first| groups.claim_of(*first)) else { continue };
         let election = elections.get(&claim);
-        let reason = judge(snapshot, candidate, claim, election);
-        let over_bgp = advertiser.judge(candidate.key, candidate.service);
+        let reason = l2_reason(snapshot, candidate, claim, election);
+        let over_bgp = advertiser.evaluate(candidate.key, candidate.service);
         let over_l2 = over_bgp.is_none() || has_l2(config, candidate);
         for address in &candidate.service.ingress {
             let verdict = |protocol, reason: &Reason, owner| Verdict {
@@ -203,18 +202,18 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
             plan.unannounced.insert(candidate.key.clone(), reason);
         }
     }
-    unite(&mut plan.l2);
-    unite(&mut plan.expected);
+    merge_by_address(&mut plan.l2);
+    merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
     plan.bgp = advertiser.finish();
     let by_calico = config.calico.as_ref().and_then(|calico| calico::static_routes(snapshot, calico));
     plan.routes_of_bird = config.calico.is_some() && calico::has_bird(snapshot);
-    let by_values = config
+    let by_distribution = config
         .route_distribution
         .as_ref()
         .filter(|_| config.calico.is_none())
         .map(|_| pod_routes::static_routes(snapshot, config));
-    plan.static_routes = by_calico.or(by_values).map(Arc::new);
+    plan.static_routes = by_calico.or(by_distribution).map(Arc::new);
     let rules = config.calico.as_ref().and_then(|calico| calico::install_rules(snapshot, calico));
     plan.install_rules = rules.map(Arc::new);
     plan
@@ -233,7 +232,7 @@ pub fn first_election(mut snapshot: Snapshot) -> (Snapshot, NodePlan) {
     (snapshot, plan)
 }
 
-/// Whether a Service of which BGP has a verdict has one of L2 too.
+/// Whether a Service with a BGP verdict also has an L2 verdict.
 fn has_l2(config: &Config, candidate: &Candidate<'_>) -> bool {
     match candidate.eligibility.nowhere {
         Some(Reason::NotAdvertised { .. }) => false,
@@ -244,7 +243,7 @@ fn has_l2(config: &Config, candidate: &Candidate<'_>) -> bool {
 
 fn candidates<'a>(snapshot: &'a Snapshot, config: &Arc<Config>) -> Vec<Candidate<'a>> {
     let class = snapshot.options.class.as_deref();
-    let mut assessor = Assessor::new(snapshot, config);
+    let mut assessor = EligibilityCache::new(snapshot, config);
     let ours = snapshot.cluster.services.iter().filter(|(_, service)| service.is_ours(class));
     ours.filter(|(_, service)| !service.ingress.is_empty())
         .map(|(key, service)| Candidate { key, service, eligibility: assessor.assess(key, service) })
@@ -308,7 +307,7 @@ impl NodePlan {
             if may_claim && due && preemption.to == snapshot.me {
                 self.claims.push(vip);
             }
-            // The other nodes elect the next owner. This one announces the address until that one has claimed it.
+            // The other nodes elect the next owner. This node announces the address until the new owner has claimed it.
             let releases = preemption.cause == Cause::Balance && snapshot.timers.releasable.contains(&vip);
             if may_claim && releases && owner.as_ref() == me {
                 self.releases.push(vip);
@@ -319,15 +318,15 @@ impl NodePlan {
 }
 
 /// Whether this node announces a Service by L2, and why.
-fn judge(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, election: Option<&Election>) -> Reason {
+fn l2_reason(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, election: Option<&Election>) -> Reason {
     if let Some(reason) = &candidate.eligibility.nowhere {
         return reason.clone();
     }
     if snapshot.links.gossip_address_gone {
         return Reason::GossipAddressGone;
     }
-    let hindrance = candidate.eligibility.hindrance(&snapshot.me);
-    let Some(election) = election else { return hindrance.unwrap_or(Reason::NotAMember) };
+    let blocker = candidate.eligibility.blocker(&snapshot.me);
+    let Some(election) = election else { return blocker.unwrap_or(Reason::NotAMember) };
     if !snapshot.is_ready() {
         return Reason::NotReady;
     }
@@ -340,9 +339,9 @@ fn judge(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, election
         Some(owner) if snapshot.timers.handing_over.get(&claim) == Some(owner) => {
             Reason::HandingOver { to: owner.clone() }
         }
-        Some(owner) => hindrance.unwrap_or(Reason::OwnedBy { owner: owner.clone() }),
-        None => match (&election.outgoing, successor, hindrance) {
-            // Better the old owner than none, until a successor has claimed.
+        Some(owner) => blocker.unwrap_or(Reason::OwnedBy { owner: owner.clone() }),
+        None => match (&election.outgoing, successor, blocker) {
+            // The old owner keeps announcing until a successor has claimed.
             (Some(outgoing), Some(to), _) if *outgoing == snapshot.me => Reason::HandingOver { to: to.clone() },
             (_, _, Some(reason)) => reason,
             (Some(owner), _, None) if snapshot.timers.disputed.contains(&claim) => {
@@ -378,9 +377,9 @@ fn announcement(
     }
 }
 
-/// Sorts announcements by address, and unites those of Services that share an address.
-fn unite(announcements: &mut Vec<Announcement>) {
-    // In place: a stable sort takes as much memory again.
+/// Sorts announcements by address, and merges those of Services that share an address.
+fn merge_by_address(announcements: &mut Vec<Announcement>) {
+    // Unstable, since a stable sort doubles the memory.
     announcements.sort_unstable_by(|a, b| (a.vip, &a.services).cmp(&(b.vip, &b.services)));
     announcements.dedup_by(|next, first| {
         if next.vip != first.vip {
@@ -399,9 +398,9 @@ fn unite(announcements: &mut Vec<Announcement>) {
     announcements.shrink_to_fit();
 }
 
-/// The allowed interfaces of a Service that this node has to report as failed: no node can announce the Service, at least one only
-/// for want of an interface, and of those this node is ranked best. A node that is not ready, or alone among several Nodes, does not
-/// know whether others can.
+/// The allowed interfaces of a Service that this node must report as failed: no node can announce the Service, at least one only because it
+/// has no usable interface, and this node is the best ranked of those. A node that is not ready, or alone among several Nodes, does not
+/// know whether others can announce.
 fn failed(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr) -> Option<Interfaces> {
     let alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
     let nodes = &candidate.eligibility.nodes;

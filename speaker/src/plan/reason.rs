@@ -15,8 +15,8 @@ pub struct UndefinedCommunity {
     pub communities: Vec<String>,
 }
 
-/// Reason why an address is announced from this node or is not. Prints as a sentence; [`Reason::code`] is for programs. There are
-/// thousands, so what is large and rare is boxed.
+/// Reason why this node announces an address or does not. Prints as a sentence; [`Reason::code`] is for programs. There are thousands of
+/// values, so large and rare variants are boxed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
     /// This node owns the address.
@@ -41,14 +41,14 @@ pub enum Reason {
         /// The node that is expected to claim it.
         expected: NodeName,
     },
-    /// Another node has taken the address, which by all that this node knows may not announce it.
+    /// A node that this node considers ineligible has taken the address.
     Disputed {
         /// The other node.
         owner: NodeName,
     },
     /// This speaker has not learned yet which node owns what.
     NotReady,
-    /// The node is not among the living members.
+    /// The node is not a live member.
     NotAMember,
     /// The node has no Node object.
     NodeUnknown,
@@ -82,9 +82,9 @@ pub enum Reason {
     },
     /// This partition of the cluster has no quorum.
     NoQuorum {
-        /// Living nodes that could announce.
+        /// Number of live nodes that could announce.
         seen: usize,
-        /// All nodes that could announce.
+        /// Number of all nodes that could announce.
         of: usize,
     },
     /// The gossip address of this node is on none of its links any more.
@@ -93,7 +93,7 @@ pub enum Reason {
     NoEligibleNode,
     /// BGP: this node advertises the address, as others may.
     Eligible,
-    /// BGP: this node has no endpoint, and advertises because no router receives a route from the nodes that have.
+    /// BGP: this node has no endpoint, and advertises as a fallback because no router receives a route from the nodes that have one.
     StandingIn,
     /// BGP: this node is draining, and advertises with GRACEFUL_SHUTDOWN.
     Draining,
@@ -109,7 +109,7 @@ pub enum Reason {
     ConflictingAdvertisements {
         /// The attribute.
         conflict: Conflict,
-        /// Names of the two.
+        /// Names of the two BGPAdvertisements.
         advertisements: Box<[String; 2]>,
     },
 }
@@ -120,7 +120,7 @@ impl Reason {
         matches!(self, Self::Owner | Self::HandingOver { .. } | Self::Eligible | Self::StandingIn | Self::Draining)
     }
 
-    /// The reason as one word; where MetalLB logs the same reason, its word.
+    /// The reason as one word; MetalLB's word where MetalLB logs the same reason.
     pub fn code(&self) -> &'static str {
         self.code_and_subject().0
     }
@@ -183,7 +183,7 @@ impl fmt::Display for Reason {
             Self::Vacant { expected } => write!(f, "no node owns the address yet; {expected} is expected to claim it"),
             Self::Disputed { owner } => write!(
                 f,
-                "{owner} has taken the address, though by what this node knows it may not announce it; one of the two has an old \
+                "{owner} has taken the address, although this node considers it ineligible; one of the two has a stale \
                  state of the cluster, and this node waits before it claims the address again"
             ),
             Self::NotReady => f.write_str("this speaker is still learning from the others which node owns what"),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ferrolb_bgp::rib::{Policy, RouteSet};
 use ferrolb_config::Peer;
 
-/// Reason why a peer is one, in Calico's words.
+/// The type of a BGP peer, in Calico's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerType {
     /// All nodes are peers of each other.
@@ -25,18 +25,18 @@ pub struct Session {
     /// All routes to advertise. The peers of an update group share one set, and a plan shares with the one before it what has not
     /// changed.
     pub routes: Arc<RouteSet>,
-    /// The node that the peer is; `None`: it is a router.
+    /// Name of the peer's node; `None`: the peer is a router.
     pub node: Option<Arc<str>>,
-    /// Reason why it is a peer.
+    /// The type of the peer.
     pub peer_type: PeerType,
-    /// Which of its routes are used, and whether it is sent those of others.
+    /// Import and export policy: which received routes are used, and whether learned routes are re-advertised to the peer.
     pub policy: Policy,
 }
 
 // === impl PeerType ===
 
 impl fmt::Display for PeerType {
-    /// As `calicoctl node status` has it.
+    /// Formats the type as `calicoctl node status` does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NodeMesh => "node-to-node mesh",

@@ -1,4 +1,4 @@
-//! Everything that a decision is made from.
+//! The inputs of a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -28,7 +28,7 @@ pub struct Options {
     /// Under [`Strategy::Balanced`]: while the cluster is stable, move addresses one at a time from nodes that own more than
     /// their share to nodes that own less.
     pub rebalance: bool,
-    /// With Calico's resources: only nodes with the label `ferrolb.io/bgp-daemon: ferrolb` speak BGP by them, and BIRD has the others.
+    /// With Calico's resources: ferrolb speaks BGP only on nodes labelled `ferrolb.io/bgp-daemon: ferrolb`, and BIRD on the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub labelled_nodes_only: bool,
 }
@@ -64,15 +64,15 @@ pub struct LinkState {
     /// Hardware addresses of all interfaces.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub macs: BTreeMap<String, [u8; 6]>,
-    /// The kernel has no routes to the pods of other nodes yet, and will get them.
+    /// Whether the kernel still lacks the routes to the pods of other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pods_unreachable: bool,
-    /// Routes that others made, in order of prefix; only where Calico's resources are in force.
+    /// Routes that ferrolb did not install, sorted by prefix; only where Calico's resources are in force.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_routes: Vec<ForeignRoute>,
 }
 
-/// A route in the kernel that another program made, or the kernel itself.
+/// A kernel route that another program or the kernel itself installed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ForeignRoute {
@@ -80,15 +80,15 @@ pub struct ForeignRoute {
     pub prefix: IpNet,
     /// The outgoing interface.
     pub interface: String,
-    /// Who made it.
+    /// The source of the route.
     pub origin: ForeignOrigin,
 }
 
-/// The maker of a route.
+/// The source of a foreign route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ForeignOrigin {
-    /// The interface has an address in that network.
+    /// A connected route: the interface has an address in the network.
     Connected,
     /// Another program, such as the network plugin for a Pod.
     Kernel {
@@ -121,33 +121,32 @@ impl LinkState {
 pub struct TimerState {
     /// Vacant addresses, and how many successors of each did not claim in time.
     pub skipped: BTreeMap<IpAddr, usize>,
-    /// Addresses whose preferred node was there for long enough to take over.
+    /// Addresses whose preferred node has been eligible for long enough to take over.
     pub preference_due: BTreeSet<IpAddr>,
-    /// Addresses of this node that may move for balance at once, since it claimed them lately.
+    /// Addresses of this node that may move for balance at once, since it claimed them recently.
     pub releasable: BTreeSet<IpAddr>,
     /// The cluster was stable for long enough to move an address for balance.
     pub rebalance_due: bool,
-    /// Addresses that another node has claimed, and that this node announces until that one does.
+    /// Addresses that another node has claimed, and that this node announces until the new owner does.
     pub handing_over: BTreeMap<IpAddr, NodeName>,
-    /// Addresses that a living node has taken although it may not announce them by all that this node knows: not to be claimed
-    /// yet.
+    /// Addresses in backoff: a live node that this node considers ineligible has taken them.
     pub disputed: BTreeSet<IpAddr>,
     /// Number of members that have joined. Under [`Strategy::Metallb`], which has no claims, any of them may have announced any address:
     /// all are announced again.
     pub joins: u32,
-    /// This node is connected again, and there was no contact with another member yet.
+    /// Whether this node has reconnected and still waits for other members.
     pub rejoining: bool,
     /// Services that a draining node has advertised with GRACEFUL_SHUTDOWN for long enough.
     pub withdrawn: BTreeSet<ObjectKey>,
 }
 
 impl Snapshot {
-    /// Whether this node knows who owns what.
+    /// Whether this node knows the owners of all addresses.
     pub fn is_ready(&self) -> bool {
         self.view.ready && !self.timers.rejoining
     }
 
-    /// Whether this node is drained, by its Node object.
+    /// Whether the Node object marks this node as drained.
     pub(crate) fn is_drained(&self) -> bool {
         self.cluster.nodes.get(self.me.as_str()).is_some_and(|node| node.drained)
     }
@@ -189,29 +188,29 @@ impl Snapshot {
         !self.options.ignore_exclude_label && node.labels.contains_key(EXCLUDE_LABEL)
     }
 
-    /// Whether a node is draining, by its Node object or by its own report.
+    /// Whether a node is draining, according to its Node object or its gossip facts.
     pub(super) fn is_draining(&self, name: &NodeName, node: &Node) -> bool {
         node.drained || self.view.facts.get(name).is_some_and(|facts| facts.draining)
     }
 
     /// Whether a node has one of the interfaces to announce on. A node that does not report all interfaces counts as having one.
     pub(super) fn can_announce_on(&self, node: &NodeName, allowed: &Interfaces) -> bool {
-        let suits = |name: &String| match allowed {
+        let is_allowed = |name: &String| match allowed {
             Interfaces::All => true,
             Interfaces::Named(names) => names.contains(name),
         };
         if *node == self.me {
-            self.links.interfaces.as_ref().is_none_or(|usable| usable.iter().any(suits))
+            self.links.interfaces.as_ref().is_none_or(|usable| usable.iter().any(is_allowed))
         } else {
             let facts = self.view.facts.get(node);
-            facts.is_none_or(|facts| !facts.lists_all_interfaces() || facts.interfaces.keys().any(suits))
+            facts.is_none_or(|facts| !facts.lists_all_interfaces() || facts.interfaces.keys().any(is_allowed))
         }
     }
 
     /// Whether a hardware address may be one of a node's. A node that does not report all interfaces may have any.
     pub(crate) fn may_have_mac(&self, node: &NodeName, mac: [u8; 6]) -> bool {
         let facts = self.view.facts.get(node);
-        let is_it = |address: &[u8; 6]| *address == mac;
-        facts.is_none_or(|facts| !facts.lists_all_interfaces() || facts.interfaces.values().any(is_it))
+        let is_mac = |address: &[u8; 6]| *address == mac;
+        facts.is_none_or(|facts| !facts.lists_all_interfaces() || facts.interfaces.values().any(is_mac))
     }
 }

@@ -13,20 +13,20 @@ use super::eligibility::{EligibleNodes, Priority};
 const LOAD_BOUND_PERCENT: usize = 110;
 
 /// Number of successors that are listed for an address. The others follow when these do not claim in time.
-const LISTED: usize = 8;
+const MAX_SUCCESSORS: usize = 8;
 
-/// Number of best ranked nodes that are kept for each address. One of them almost always owns less than its share.
-const KEPT: usize = 16;
+/// Number of best ranked nodes that are cached for each address. One of them almost always owns less than its share.
+const CACHED_NODES: usize = 16;
 
-/// The best ranked nodes of addresses, kept from one plan to the next: with 1,000 nodes, ranking costs more than all the rest.
+/// The best ranked nodes of each address, cached between plans: with 1,000 nodes, ranking costs more than the rest of a plan.
 #[derive(Debug, Default)]
 pub struct Ranks(BTreeMap<IpAddr, Ranking>);
 
-/// The best ranked of some nodes for one address.
+/// The ranking of a set of nodes for one address.
 #[derive(Debug)]
 struct Ranking {
     nodes: Arc<[NodeName]>,
-    /// The first [`KEPT`] of the nodes by rank.
+    /// The first [`CACHED_NODES`] of the nodes by rank.
     best: Vec<NodeName>,
     /// Whether the last plan needed the ranking.
     used: bool,
@@ -35,7 +35,7 @@ struct Ranking {
 /// The nodes that may claim an address.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// All of them, in order of name.
+    /// All candidates, sorted by name.
     pub(super) all: Arc<[NodeName]>,
     /// The nodes of each priority, in order of name; never empty.
     by_priority: BTreeMap<Priority, Arc<[NodeName]>>,
@@ -48,20 +48,21 @@ pub(super) struct Succession<'a> {
     /// Number of all addresses.
     addresses: usize,
     load: BTreeMap<NodeName, usize>,
-    /// Candidates by the location of the eligible nodes, which most addresses share, with and without draining nodes.
+    /// Cache of candidates, keyed by the pointer to the eligible nodes (which most addresses share) and by whether draining nodes are
+    /// included.
     candidates: BTreeMap<(usize, bool), Arc<Candidates>>,
 }
 
 // === impl Ranks ===
 
 impl Ranks {
-    /// The first [`KEPT`] of `nodes` by their rank for an address.
+    /// The first [`CACHED_NODES`] of `nodes` by their rank for an address.
     fn best(&mut self, vip: IpAddr, nodes: &Arc<[NodeName]>) -> Cow<'_, [NodeName]> {
         // Few nodes are ranked quickly, and thousands of rankings take megabytes.
-        if nodes.len() <= KEPT {
-            return ranked(vip, nodes, KEPT).into();
+        if nodes.len() <= CACHED_NODES {
+            return ranked(vip, nodes, CACHED_NODES).into();
         }
-        let new = || Ranking { nodes: Arc::clone(nodes), best: ranked(vip, nodes, KEPT), used: true };
+        let new = || Ranking { nodes: Arc::clone(nodes), best: ranked(vip, nodes, CACHED_NODES), used: true };
         let ranking = self.0.entry(vip).or_insert_with(new);
         if ranking.nodes != *nodes {
             *ranking = new();
@@ -71,13 +72,13 @@ impl Ranks {
     }
 }
 
-/// The first `most` of `nodes` by their rank for an address.
-fn ranked(vip: IpAddr, nodes: &[NodeName], most: usize) -> Vec<NodeName> {
+/// The first `limit` of `nodes` by their rank for an address.
+fn ranked(vip: IpAddr, nodes: &[NodeName], limit: usize) -> Vec<NodeName> {
     let rank = ranks(vip);
     let mut ranked: Vec<([u8; 32], &NodeName)> = nodes.iter().map(|node| (rank(node), node)).collect();
-    if most < ranked.len() {
-        ranked.select_nth_unstable(most);
-        ranked.truncate(most);
+    if limit < ranked.len() {
+        ranked.select_nth_unstable(limit);
+        ranked.truncate(limit);
     }
     ranked.sort_unstable();
     ranked.into_iter().map(|(_, node)| node.clone()).collect()
@@ -126,7 +127,7 @@ impl<'a> Succession<'a> {
         self.load.get(node).copied().unwrap_or(0)
     }
 
-    /// Adds an address to those of a node.
+    /// Increments the load of a node.
     pub(super) fn add(&mut self, node: &NodeName) {
         match self.load.get_mut(node) {
             Some(load) => *load += 1,
@@ -134,14 +135,14 @@ impl<'a> Succession<'a> {
         }
     }
 
-    /// Takes an address from those of a node.
+    /// Decrements the load of a node.
     pub(super) fn remove(&mut self, node: &NodeName) {
         if let Some(load) = self.load.get_mut(node) {
             *load = load.saturating_sub(1);
         }
     }
 
-    /// Number of addresses that each of `nodes` nodes owns if all own the same, rounded up.
+    /// The number of addresses per node in an even distribution over `nodes` nodes, rounded up.
     pub(super) fn share(&self, nodes: usize) -> usize {
         self.addresses.div_ceil(nodes.max(1))
     }
@@ -174,7 +175,7 @@ impl<'a> Succession<'a> {
         };
         let mut successors = Vec::new();
         for nodes in candidates.by_priority.values() {
-            if count > LISTED && successors.len() > skipped {
+            if count > MAX_SUCCESSORS && successors.len() > skipped {
                 break;
             }
             let best = ranks.best(vip, nodes);
@@ -191,13 +192,13 @@ impl<'a> Succession<'a> {
             successors.append(&mut others);
         }
         successors.rotate_left(skipped);
-        successors.truncate(LISTED);
+        successors.truncate(MAX_SUCCESSORS);
         successors
     }
 }
 
 impl Drop for Succession<'_> {
-    /// Forgets the ranks that the election did not need.
+    /// Evicts the rankings that the election did not use.
     fn drop(&mut self) {
         self.ranks.0.retain(|_, ranking| std::mem::take(&mut ranking.used));
     }

@@ -1,4 +1,4 @@
-//! A trial of a plan: a RIB in which all BGP sessions are up, to see what becomes of routes before any router has them.
+//! A dry run of a plan: a RIB in which all BGP sessions are up, which shows how routes would be imported and exported.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -45,7 +45,7 @@ impl Trial {
         Self { rib, peers }
     }
 
-    /// Has a peer advertise a route.
+    /// Receives a route from a peer.
     ///
     /// # Errors
     /// The attributes do not fit into a message.
@@ -57,13 +57,13 @@ impl Trial {
         packer.push(prefix, 0);
         packer.finish();
         if let Ok(Some((Message::Update(update), _))) = decode(&octets, parameters) {
-            // No limit closes a session that does not exist.
+            // Ignore the prefix limit: there is no real session to close.
             self.rib.receive(*id, &update).unwrap_or_default();
         }
         Ok(())
     }
 
-    /// Has every peer complete its routes, and advertises those of a plan and those that are passed on.
+    /// Receives End-of-RIB from every peer, then advertises the routes of a plan and the re-advertised ones.
     pub fn advertise(&mut self, plan: &BgpPlan) {
         for (name, (id, parameters)) in &self.peers {
             let mut octets = BytesMut::new();
@@ -103,7 +103,7 @@ impl Trial {
         self.rib.best_path(prefix)
     }
 
-    /// The reason why the best of the learned routes to a prefix is not passed on to a peer.
+    /// The reason why the best path to a prefix is not advertised to a peer.
     pub fn rejection(&self, prefix: &IpNet, peer: &str) -> Option<ExportRejection> {
         self.rib.export(prefix, self.peers.get(peer)?.0).err()
     }
@@ -124,7 +124,7 @@ fn parameters(peer: &Peer) -> Parameters {
     }
 }
 
-/// The session with a peer. Addresses that follow from the connection alone are unspecified.
+/// A simulated session with a peer. Addresses that only a real connection would provide are unspecified.
 fn established(
     snapshot: &Snapshot,
     peer: &Peer,

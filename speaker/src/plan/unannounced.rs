@@ -1,4 +1,4 @@
-//! Services that no node announces over any protocol, for a reason that does not pass by itself.
+//! Services that no node announces over any protocol, for a reason that does not resolve by itself.
 
 use ferrolb_config::{BgpAdvertisement, Config};
 use ferrolb_source::Node;
@@ -6,10 +6,10 @@ use ferrolb_source::Node;
 use super::eligibility::Eligibility;
 use super::{Candidate, Reason, Snapshot};
 
-/// Nodes that a sentence names.
-const NAMED: usize = 3;
+/// Maximum number of nodes that a message names.
+const MAX_NAMED: usize = 3;
 
-/// What keeps every node from announcing a Service, as a sentence; `None`: a node may, or another event says why not. The first
+/// The reason why no node announces a Service, as a sentence; `None`: a node may announce it, or another event gives the reason. The first
 /// member by name reports for all.
 pub(super) fn unannounced(snapshot: &Snapshot, config: &Config, candidate: &Candidate<'_>) -> Option<String> {
     let members = &snapshot.view.members;
@@ -44,19 +44,19 @@ pub(super) fn unannounced(snapshot: &Snapshot, config: &Config, candidate: &Cand
         // Without endpoints there is nothing to reach, and the controller reports the other two.
         Some(Reason::NoEndpoints | Reason::IpNotAllowed | Reason::SharedIpWithServiceSelector) => None,
         Some(reason) => Some(reason.to_string()),
-        None => of_nodes(&candidate.eligibility),
+        None => node_reasons(&candidate.eligibility),
     }
 }
 
-/// The reasons of the nodes; `None`: one of them passes, or is an event of its own.
-fn of_nodes(eligibility: &Eligibility) -> Option<String> {
+/// The reasons of the individual nodes; `None`: one of them is temporary, or has an event of its own.
+fn node_reasons(eligibility: &Eligibility) -> Option<String> {
     let errors = || eligibility.nodes.iter().filter_map(|(node, verdict)| Some((node, verdict.as_ref().err()?)));
-    let is_else = |reason: &Reason| matches!(reason, Reason::PodsUnreachable | Reason::NoUsableInterface { .. });
-    if errors().any(|(_, reason)| is_else(reason)) {
+    let is_exempt = |reason: &Reason| matches!(reason, Reason::PodsUnreachable | Reason::NoUsableInterface { .. });
+    if errors().any(|(_, reason)| is_exempt(reason)) {
         return None;
     }
-    let named: Vec<String> = errors().take(NAMED).map(|(node, reason)| format!("{node}: {reason}")).collect();
-    let more = errors().count().saturating_sub(NAMED);
+    let named: Vec<String> = errors().take(MAX_NAMED).map(|(node, reason)| format!("{node}: {reason}")).collect();
+    let more = errors().count().saturating_sub(MAX_NAMED);
     let more = if more > 0 { format!("; and {more} more nodes") } else { String::new() };
     (!named.is_empty()).then(|| format!("{}{more}", named.join("; ")))
 }

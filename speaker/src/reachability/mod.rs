@@ -1,8 +1,8 @@
 //! Finds nodes whose machine is down, and not only their speaker: for `--fail-endpoints`.
 //!
-//! A member that is gone from gossip has no speaker. Whether its machine is down shows a connection to one of its ports: a living
-//! kernel accepts or refuses it at once, with or without a listener. Silence counts only for a node that has answered while it was a
-//! member; elsewhere a firewall may drop the connection.
+//! A member that has left gossip has no speaker. A TCP connection to one of its ports shows whether its machine is down too: a running
+//! kernel accepts or refuses it at once, with or without a listener. A timeout counts only for a node that answered while it was a member;
+//! for other nodes a firewall may be dropping the connection.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,12 +12,12 @@ use ferrolb_gossip::{NodeName, View};
 
 /// Interval of probes to a member, which show whether it answers at all.
 const MEMBER_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval of probes to a node that is gone.
+/// Interval of probes to a node that has left gossip.
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
-/// Time for which an unreachable node is probed; by then Kubernetes has noticed by itself.
-const FORGET: Duration = Duration::from_secs(60);
-/// Probes at a time; each takes up to three sockets.
-const CONCURRENT: usize = 16;
+/// How long a node that has left gossip is probed; by then Kubernetes has noticed a failure by itself.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
+/// Maximum number of concurrent probes; each takes up to three sockets.
+const MAX_CONCURRENT: usize = 16;
 
 /// The result of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Unreachable {
     pub checked: Instant,
 }
 
-/// Tells which node to probe, and draws conclusions from the results. Pure: no clock and no sockets.
+/// Schedules probes and evaluates their results. Uses no clock and no sockets.
 #[derive(Debug, Default)]
 pub struct Prober {
     nodes: BTreeMap<NodeName, Target>,
@@ -52,12 +52,12 @@ struct Target {
     ip: IpAddr,
     /// Whether the last probe as a member was answered.
     answers: bool,
-    /// Since when the node is no member.
+    /// Time at which the node left gossip.
     gone: Option<Instant>,
     unreachable: Option<Unreachable>,
     /// Time of the next probe; `None`: one is running.
     next: Option<Instant>,
-    /// Rises when the node goes or comes; results of earlier probes do not count.
+    /// Incremented when the node leaves or joins, so that results of earlier probes are ignored.
     generation: u32,
 }
 
@@ -74,7 +74,7 @@ pub struct Probe {
 // === impl Prober ===
 
 impl Prober {
-    /// Takes the members of gossip into account.
+    /// Updates the targets from the members of gossip.
     pub fn members(&mut self, now: Instant, view: &View) {
         for (name, identity) in view.members.iter().filter(|(name, _)| **name != view.me.name) {
             let ip = identity.addr.ip();
@@ -96,10 +96,10 @@ impl Prober {
         }
     }
 
-    /// The next node to probe now, those that are gone first. The result goes to [`result`](Self::result).
+    /// The next due probe; nodes that have left come first. Pass its result to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
-        self.nodes.retain(|_, node| node.gone.is_none_or(|gone| now.duration_since(gone) < FORGET));
-        if self.running >= CONCURRENT {
+        self.nodes.retain(|_, node| node.gone.is_none_or(|gone| now.duration_since(gone) < FORGET_AFTER));
+        if self.running >= MAX_CONCURRENT {
             return None;
         }
         let due = self.nodes.iter_mut().filter(|(_, node)| node.next.is_some_and(|next| next <= now));
@@ -109,7 +109,7 @@ impl Prober {
         Some(Probe { node: name.clone(), ip: node.ip, generation: node.generation })
     }
 
-    /// Takes the result of a probe into account.
+    /// Handles the result of a probe.
     pub fn result(&mut self, now: Instant, probe: &Probe, result: ProbeResult) {
         self.running = self.running.saturating_sub(1);
         let Some(node) = self.nodes.get_mut(&probe.node).filter(|node| node.generation == probe.generation) else {
@@ -134,8 +134,8 @@ impl Prober {
     /// Time at which to call [`poll`](Self::poll) again if nothing happens before; `None`: never.
     pub fn next_deadline(&self) -> Option<Instant> {
         let due = self.nodes.values().filter_map(|node| node.next);
-        let due = due.filter(|_| self.running < CONCURRENT);
-        due.chain(self.nodes.values().filter_map(|node| Some(node.gone? + FORGET))).min()
+        let due = due.filter(|_| self.running < MAX_CONCURRENT);
+        due.chain(self.nodes.values().filter_map(|node| Some(node.gone? + FORGET_AFTER))).min()
     }
 
     /// The nodes that are gone and do not answer.

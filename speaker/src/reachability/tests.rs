@@ -48,7 +48,7 @@ fn a_node_that_is_gone_and_silent_is_unreachable_until_kubernetes_has_noticed() 
     assert_eq!(unreachable(&prober), [] as [&str; 0]);
     assert_eq!(prober.next_deadline(), Some(begin), "probed at once");
     let mut now = begin;
-    while now < begin + FORGET {
+    while now < begin + FORGET_AFTER {
         assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
         assert_eq!(prober.unreachable()["a"], Unreachable { since: begin, checked: now });
         assert_eq!(prober.next_deadline(), Some(now + GONE_INTERVAL));
@@ -121,7 +121,7 @@ fn nodes_that_are_gone_are_probed_first_and_few_at_a_time() {
     let many: Vec<String> = (0..40).map(|number| format!("b{number}")).collect();
     prober.members(now, &view(&many.iter().map(String::as_str).collect::<Vec<_>>()));
     let probes: Vec<Probe> = std::iter::from_fn(|| prober.poll(now)).collect();
-    assert_eq!(probes.len(), CONCURRENT);
+    assert_eq!(probes.len(), MAX_CONCURRENT);
     assert!(probes[..2].iter().all(|probe| ["a", "b"].contains(&probe.node.as_ref())), "{probes:?}");
     assert!(prober.next_deadline().is_some_and(|deadline| deadline > now), "the others wait for these");
     prober.result(now, &probes[0], ProbeResult::Silent);

@@ -40,7 +40,7 @@ impl<K: Ord + Clone, V: Clone> MapDelta<K, V> {
         self.set.is_empty() && self.gone.is_empty()
     }
 
-    /// For people: `+new`, `~changed`, `-gone`; `known` tells new keys from changed ones.
+    /// A summary for display: `+new`, `~changed`, `-gone`; `known` distinguishes changed keys from new ones.
     pub(super) fn summary(&self, known: impl Fn(&K) -> bool, name: impl Fn(&K) -> String) -> Vec<String> {
         let set = self.set.keys().map(|key| (if known(key) { '~' } else { '+' }, key));
         let gone = self.gone.iter().map(|key| ('-', key));

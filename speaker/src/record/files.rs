@@ -1,5 +1,5 @@
-//! The files of a record: `record-00000001.jsonl` and so on. A new file begins when one is large enough, and the oldest are removed
-//! to keep all together below a limit.
+//! The files of a record: `record-00000001.jsonl` and so on. A full file is rotated, and the oldest files are removed to keep the total
+//! size below a limit.
 
 use std::collections::VecDeque;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -7,10 +7,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// A file is large enough at this fraction of the limit.
-const PART: u64 = 8;
-/// Steps have at least this fraction of the limit in each file, however large the state is that the file begins with.
-const LEAST_PART: u64 = 16;
+/// A file is full at the limit divided by this.
+const FILE_DIVISOR: u64 = 8;
+/// Each file has room for steps of at least the limit divided by this, however large its initial state is.
+const STEPS_DIVISOR: u64 = 16;
 
 /// Number and size of each file in a folder, in order.
 ///
@@ -39,24 +39,24 @@ pub(super) fn path(folder: &Path, number: u64) -> PathBuf {
 pub(super) struct Files {
     folder: PathBuf,
     limit: u64,
-    /// Number and size of each.
+    /// Number and size of each file.
     all: VecDeque<(u64, u64)>,
     open: Option<File>,
-    /// The size at which the open file is large enough.
-    enough: u64,
+    /// The size at which the open file is full.
+    full_at: u64,
 }
 
 // === impl Files ===
 
 impl Files {
     pub(super) fn new(folder: &Path, limit: u64) -> Self {
-        Self { folder: folder.to_owned(), limit, all: VecDeque::new(), open: None, enough: 0 }
+        Self { folder: folder.to_owned(), limit, all: VecDeque::new(), open: None, full_at: 0 }
     }
 
-    /// Begins the next file with `text`. Mode 0600: it describes a cluster.
+    /// Starts the next file with `text`. Its mode is 0600, since it describes a cluster.
     ///
     /// # Errors
-    /// It cannot be written; then none is open.
+    /// The file cannot be written; then no file is open.
     pub(super) fn begin(&mut self, text: &[u8]) -> io::Result<()> {
         self.open = None;
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
@@ -66,7 +66,7 @@ impl Files {
         self.open = Some(options.open(path(&self.folder, number))?);
         self.all.push_back((number, 0));
         let begin = u64::try_from(text.len()).unwrap_or(u64::MAX);
-        self.enough = (self.limit / PART).max(begin.saturating_add(self.limit / LEAST_PART));
+        self.full_at = (self.limit / FILE_DIVISOR).max(begin.saturating_add(self.limit / STEPS_DIVISOR));
         let written = self.append(text);
         if written.is_err() {
             // A file without its beginning cannot be replayed.
@@ -78,7 +78,7 @@ impl Files {
     /// Writes a line at the end of the open file.
     ///
     /// # Errors
-    /// It cannot be written; then none is open any more, and the file ends with the line before.
+    /// The line cannot be written; then the file is closed and ends with the previous line.
     pub(super) fn append(&mut self, line: &[u8]) -> io::Result<()> {
         let written = self.make_room(line).and_then(|()| self.write(line));
         if written.is_err() {
@@ -87,9 +87,9 @@ impl Files {
         written
     }
 
-    /// Whether the open file is large enough.
-    pub(super) fn is_enough(&self) -> bool {
-        self.all.back().is_some_and(|(_, size)| *size >= self.enough)
+    /// Whether the open file is full.
+    pub(super) fn is_full(&self) -> bool {
+        self.all.back().is_some_and(|(_, size)| *size >= self.full_at)
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -141,7 +141,7 @@ mod tests {
         let mut files = Files::new(folder.path(), 1000);
         for number in 1..20 {
             files.begin(&[b'x'; 60]).unwrap();
-            while !files.is_enough() {
+            while !files.is_full() {
                 files.append(&[b'y'; 10]).unwrap();
                 assert!(size(folder.path()) <= 1000);
             }

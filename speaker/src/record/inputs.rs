@@ -13,7 +13,7 @@ use super::delta::MapDelta;
 use crate::node::Input;
 use crate::plan::LinkState;
 
-/// An [`Input`], or a deadline that has come.
+/// An [`Input`], or an expired deadline.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum RecordedInput {
@@ -34,7 +34,7 @@ pub(super) enum RecordedInput {
     Deadline,
 }
 
-/// The difference between two states of the cluster, without what only status writers use.
+/// The difference between two states of the cluster, without the fields that only status writers use.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct ClusterDelta {
@@ -97,14 +97,14 @@ pub(super) struct Baseline {
 
 impl Default for Baseline {
     fn default() -> Self {
-        let nobody = Identity::new("", SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), 0);
-        let view = View { members: [].into(), ..View::new(nobody) };
+        let unnamed = Identity::new("", SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), 0);
+        let view = View { members: [].into(), ..View::new(unnamed) };
         Self { cluster: Arc::default(), view: Arc::new(view) }
     }
 }
 
 impl Baseline {
-    /// The recorded form of an input; `None`: a deadline has come.
+    /// Encodes an input; `None` stands for an expired deadline.
     pub(super) fn encode(&mut self, input: Option<Input>) -> RecordedInput {
         match input {
             None => RecordedInput::Deadline,
@@ -127,7 +127,7 @@ impl Baseline {
         }
     }
 
-    /// The input of a recorded form; `None`: a deadline has come.
+    /// Decodes an input; `None` stands for an expired deadline.
     pub(super) fn decode(&mut self, recorded: RecordedInput) -> Option<Input> {
         Some(match recorded {
             RecordedInput::Deadline => return None,
@@ -155,7 +155,7 @@ fn changed<T: PartialEq + Clone>(before: &T, after: &T) -> Option<T> {
     (before != after).then(|| after.clone())
 }
 
-/// Compares by address first: successive states share most of their objects.
+/// Compares pointers first: successive states share most of their objects.
 fn same<T: PartialEq>(before: &Arc<T>, after: &Arc<T>) -> bool {
     Arc::ptr_eq(before, after) || before == after
 }
@@ -193,7 +193,7 @@ impl ClusterDelta {
         }
     }
 
-    /// The difference for people.
+    /// A summary of the difference for display.
     pub(super) fn summary(&self, before: &Cluster) -> Vec<String> {
         let services = self.services.summary(|key| before.services.contains_key(key), ToString::to_string);
         let endpoints = self.endpoints.summary(|key| before.endpoints.contains_key(key), ToString::to_string);
@@ -240,7 +240,7 @@ impl ViewDelta {
         }
     }
 
-    /// The difference for people.
+    /// A summary of the difference for display.
     pub(super) fn summary(&self, before: &View) -> Vec<String> {
         let members = self.members.summary(|node| before.members.contains_key(node), ToString::to_string);
         let facts = self.facts.summary(|node| before.facts.contains_key(node), ToString::to_string);
@@ -257,12 +257,12 @@ impl ViewDelta {
     }
 }
 
-/// Each list that is not empty as one sentence, cut after a few names.
+/// Formats each non-empty list as one sentence, truncated after a few names.
 fn listed(lists: &[(&str, Vec<String>)]) -> impl Iterator<Item = String> {
-    const MOST: usize = 8;
+    const MAX_NAMES: usize = 8;
     lists.iter().filter(|(_, names)| !names.is_empty()).map(|(what, names)| {
-        let shown: Vec<&str> = names.iter().take(MOST).map(String::as_str).collect();
-        let more = names.len().saturating_sub(MOST);
+        let shown: Vec<&str> = names.iter().take(MAX_NAMES).map(String::as_str).collect();
+        let more = names.len().saturating_sub(MAX_NAMES);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         format!("{what} {}{more}", shown.join(", "))
     })

@@ -14,7 +14,7 @@ use super::outputs::{PlanDelta, RecordedOutputs, RecordedPlan};
 use crate::node::{Checkpoint, Node, Time, Timers};
 use crate::plan::{LinkState, NodePlan, Options};
 
-/// The version of the format. It rises with every change that an older program would read wrongly.
+/// The version of the format. Incremented with every change that an older program would misread.
 pub const FORMAT: u32 = 3;
 /// The oldest version that this build reads, that of the first release.
 pub(super) const OLDEST_FORMAT: u32 = 2;
@@ -31,7 +31,7 @@ pub struct Header {
     pub version: String,
     /// The node.
     pub node: NodeName,
-    /// The start of the program in milliseconds since the Unix epoch, which tells one run of it from another.
+    /// The start of the program in milliseconds since the Unix epoch, which identifies the run.
     pub run: u64,
     /// Time at which the file begins, by the clock of the node.
     pub time: Timestamp,
@@ -55,14 +55,14 @@ pub struct Gap {
     pub why: String,
 }
 
-/// Any other line.
+/// Any line after the header.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Line {
     /// The second line of a file.
     Start(Box<Start>),
     Step(Box<Step>),
-    /// The program was stopped in order.
+    /// The program shut down cleanly.
     End,
 }
 
@@ -106,15 +106,15 @@ pub(super) struct Start {
 impl Start {
     pub(super) fn new(checkpoint: &Checkpoint, plan: &NodePlan, next: Option<Time>) -> Self {
         let Checkpoint { me: _, options: _, cluster, in_force, view, links, stale, timers, decided } = checkpoint;
-        let nothing = Baseline::default();
+        let empty = Baseline::default();
         Self {
-            cluster: ClusterDelta::between(&nothing.cluster, cluster),
+            cluster: ClusterDelta::between(&empty.cluster, cluster),
             in_force: match in_force {
                 None => InForce::Nothing,
                 Some(resources) if *resources == cluster.resources => InForce::Newest,
                 Some(resources) => InForce::Older(resources.clone()),
             },
-            view: ViewDelta::between(&nothing.view, view),
+            view: ViewDelta::between(&empty.view, view),
             links: links.clone(),
             stale: *stale,
             timers: timers.clone(),
@@ -124,11 +124,11 @@ impl Start {
         }
     }
 
-    /// The node in this state, as if its first input had come at `origin`.
+    /// Restores the node, as if its first input had arrived at `origin`.
     pub(super) fn restore(self, header: &Header, origin: Instant) -> (Node, Baseline) {
-        let nothing = Baseline::default();
-        let cluster = Arc::new(self.cluster.apply((*nothing.cluster).clone()));
-        let view = Arc::new(self.view.apply((*nothing.view).clone()));
+        let empty = Baseline::default();
+        let cluster = Arc::new(self.cluster.apply((*empty.cluster).clone()));
+        let view = Arc::new(self.view.apply((*empty.view).clone()));
         let in_force = match self.in_force {
             InForce::Nothing => None,
             InForce::Newest => Some(cluster.resources.clone()),
@@ -150,7 +150,7 @@ impl Start {
     }
 }
 
-/// A line with its end.
+/// Encodes a line, with its line break.
 pub(super) fn encode(line: &impl Serialize) -> serde_json::Result<Vec<u8>> {
     let mut text = serde_json::to_vec(line)?;
     text.push(b'\n');

@@ -7,15 +7,15 @@
 //! {"start":{"cluster":...,"view":...,"timers":...}}       state of the node
 //! {"step":{"at":1200345,"told":{"view":{...}},"decided":{"claims":[...],"plan":{...},"next":...}}}
 //! ...                                                     `at`: nanoseconds since the first input
-//! "end"                                                   the program was stopped in order
+//! "end"                                                   the program shut down cleanly
 //! ```
 //!
 //! States of the cluster, views and plans are written as deltas. Every type of an input derives `Serialize` and `Deserialize`;
 //! passwords are left out where configuration is written. A new field gets a default; any other change of the lines raises
 //! [`FORMAT`], and files of other formats are refused.
 //!
-//! [`Recorder`] never blocks the node. What cannot be written, because the disk is slow or full, is counted, and the next file
-//! says how much is missing.
+//! [`Recorder`] never blocks the node. Steps that cannot be written, because the disk is slow or full, are counted, and the header of the
+//! next file has their number.
 
 mod delta;
 mod files;

@@ -21,7 +21,7 @@ pub(super) struct RecordedOutputs {
     pub(super) claims: Vec<IpAddr>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) releases: Vec<IpAddr>,
-    /// `None`: the plan stays.
+    /// `None`: the plan is unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) plan: Option<Box<PlanDelta>>,
     /// The next deadline.
@@ -82,14 +82,14 @@ recorded_plan! {
     failed: ObjectKey => Interfaces,
     /// Each BGP peer, and the first peer with the same routes.
     sessions: String => String,
-    /// By the first of the peers with the same routes, and prefix.
+    /// Keyed by the first peer of each route set and the prefix.
     routes: String => Arc<RouteAttributes>,
 }
 
 // === impl RecordedOutputs ===
 
 impl RecordedOutputs {
-    /// The recorded form of `outputs`. `plan` is the last plan, and then the new one.
+    /// Converts `outputs` to their recorded form, and updates `plan` from the last plan to the new one.
     pub(super) fn new<'a>(
         outputs: impl Iterator<Item = &'a Output>,
         next: Option<Time>,

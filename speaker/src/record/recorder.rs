@@ -1,4 +1,4 @@
-//! The node's side of a record, which never blocks: steps that find the queue full are lost and counted.
+//! The recorder, which never blocks the node: when the queue is full, steps are dropped and counted.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::node::{Input, Node, Output, Phase};
 
 /// Capacity of the queue: the steps of a minute at a hundred a second.
 const CAPACITY: usize = 6000;
-/// Limit for the memory of the queue in entries of maps, as if none were shared: about 32 MiB.
+/// Memory limit of the queue in map entries, as if none were shared: about 32 MiB.
 const MAX_WEIGHT: usize = 1 << 18;
 
 /// Records the inputs and outputs of a [`Node`].
@@ -34,10 +34,10 @@ pub struct Recorder {
 // === impl Recorder ===
 
 impl Recorder {
-    /// Begins a record, and a thread that writes it. A folder that cannot be written is logged and tried again.
+    /// Starts a record and its writer thread. If the folder cannot be written, the thread logs that and retries.
     ///
     /// # Errors
-    /// The kernel grants no thread.
+    /// The thread cannot be spawned.
     pub fn new(settings: Settings, time: Timestamp) -> io::Result<Self> {
         let run = u64::try_from(time.as_millisecond()).unwrap_or_default();
         let (shared, lost) = (Arc::<SharedState>::default(), settings.lost.clone());
@@ -51,8 +51,7 @@ impl Recorder {
         Ok(Self { entries, shared, lost, ended, missing: Some(0) })
     }
 
-    /// Gives `node` an input (`None`: a deadline has come), and records both the input and the outputs. `time` tells the time of
-    /// day.
+    /// Passes an input to `node` (`None`: an expired deadline), and records the input and the outputs. `time` returns the time of day.
     pub fn handle(&mut self, node: &mut Node, now: Instant, input: Option<Input>, time: impl FnOnce() -> Timestamp) {
         self.begin_file(node, now, time);
         let before = node.outputs().len();
@@ -66,22 +65,22 @@ impl Recorder {
             return;
         }
         if self.missing.is_none_or(|missing| missing == 0) {
-            tracing::warn!("the record has a gap: more happens than can be written");
+            tracing::warn!("the record has a gap: its write queue is full");
         }
         *self.missing.get_or_insert(0) += 1;
         self.lost.inc();
     }
 
-    /// Begins a new file with the state of the node, where the writer asks for one or steps are missing.
+    /// Starts a new file with the state of the node, if the writer requests one or steps are missing.
     fn begin_file(&mut self, node: &Node, now: Instant, time: impl FnOnce() -> Timestamp) {
-        // The state of a node that hands over does not follow from a checkpoint.
+        // A checkpoint does not capture a hand-over in progress.
         if node.phase() != Phase::Working {
             return;
         }
-        let asked = self.shared.begin_file.load(Ordering::Relaxed);
-        // Half of the room has to be free, lest the next steps are lost at once.
+        let requested = self.shared.begin_file.load(Ordering::Relaxed);
+        // Half of the queue must be free, or the next steps would be dropped at once.
         let room = self.shared.queued.load(Ordering::Relaxed) < MAX_WEIGHT / 2;
-        if !(asked || self.missing.is_some() && room) {
+        if !(requested || self.missing.is_some() && room) {
             return;
         }
         let steps = self.missing.unwrap_or_default();
@@ -100,13 +99,13 @@ impl Recorder {
         }
     }
 
-    /// Ends the record. Returns when everything is written, or after `within`.
-    pub async fn end(self, within: Duration) {
+    /// Ends the record. Returns when everything is written, or after `timeout`.
+    pub async fn end(self, timeout: Duration) {
         let Self { entries, ended, .. } = self;
-        // Where there is no room, the record ends like that of a crash.
+        // If the queue is full, the record ends as after a crash.
         drop(entries.try_send(Entry::End));
         drop(entries);
-        if tokio::time::timeout(within, ended).await.is_err() {
+        if tokio::time::timeout(timeout, ended).await.is_err() {
             tracing::warn!("the end of the record could not be written; is its disk stuck?");
         }
     }
@@ -114,7 +113,7 @@ impl Recorder {
     fn offer(&self, entry: Entry) -> bool {
         let weight = entry.weight();
         let queued = self.shared.queued.fetch_add(weight, Ordering::Relaxed);
-        // An entry of any weight may wait alone.
+        // An empty queue accepts an entry of any weight.
         let sent = (queued == 0 || queued + weight <= MAX_WEIGHT) && self.entries.try_send(entry).is_ok();
         if !sent {
             self.shared.queued.fetch_sub(weight, Ordering::Relaxed);
@@ -163,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_that_find_no_room_are_lost_without_waiting_and_the_next_file_says_how_many() {
+    fn a_full_queue_drops_steps_without_blocking_and_the_next_file_has_their_number() {
         let folder = tempfile::tempdir().unwrap();
         let (mut recorder, queue) = stuck();
         let me = NodeName::from("n1");
@@ -193,8 +192,8 @@ mod tests {
         });
         let replay = replay(folder.path(), start).unwrap();
         assert_eq!((replay.steps, replay.identical, replay.lost), (4, 4, 7), "{replay:#?}");
-        let says = |what: &str| replay.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
-        assert!(says("7 steps before are missing: more happened than could be written"), "{replay:#?}");
+        let has_input = |what: &str| replay.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
+        assert!(has_input("7 steps before are missing: more happened than could be written"), "{replay:#?}");
     }
 
     #[test]

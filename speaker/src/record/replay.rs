@@ -102,9 +102,9 @@ pub struct Replay {
     pub lost: u64,
 }
 
-/// A node of this build beside the recorded one.
+/// A node of this build, with the recorded plan that it is compared to.
 #[derive(Debug)]
-struct Pair {
+struct Comparison {
     header: Header,
     node: Node,
     baseline: Baseline,
@@ -115,7 +115,7 @@ struct Pair {
     ended: bool,
 }
 
-/// Replays all files of `folder`, as if the first input of every node had come at `origin`; any time will do.
+/// Replays all files of `folder`, as if the first input of every node had arrived at `origin`, which may be any time.
 ///
 /// # Errors
 /// The folder has no record that this build can read.
@@ -125,7 +125,7 @@ pub fn replay(folder: &Path, origin: Instant) -> Result<Replay, ReplayError> {
     if files.is_empty() {
         return Err(ReplayError::Empty(folder.to_owned()));
     }
-    let mut player = Player { origin, replay: Replay::default(), pair: None, path: PathBuf::new(), line: 0 };
+    let mut player = Player { origin, replay: Replay::default(), comparison: None, path: PathBuf::new(), line: 0 };
     for (number, _) in files {
         player.path = files::path(folder, number);
         player.file()?;
@@ -137,7 +137,7 @@ pub fn replay(folder: &Path, origin: Instant) -> Result<Replay, ReplayError> {
 struct Player {
     origin: Instant,
     replay: Replay,
-    pair: Option<Pair>,
+    comparison: Option<Comparison>,
     path: PathBuf,
     line: usize,
 }
@@ -150,7 +150,7 @@ impl Player {
         let failed = |source| ReplayError::Unreadable { path: path.clone(), source };
         let mut reader: Box<dyn BufRead> = match ferrolb_text::read(&path) {
             Ok(text) => Box::new(io::Cursor::new(text)),
-            // Too large for the memory, or damaged: the lines before that count.
+            // The file is too large for memory, or damaged: replay the lines before the damage.
             Err(_) => Box::new(BufReader::new(File::open(&path).map_err(failed)?)),
         };
         let (mut text, mut header, mut begun) = (Vec::new(), None, false);
@@ -176,7 +176,7 @@ impl Player {
             match header.take() {
                 None if !mem::replace(&mut begun, true) => header = Some(self.header(&text)?),
                 Some(header) => self.start(header, &text)?,
-                None => match (self.parse(&text)?, self.pair.is_some()) {
+                None => match (self.parse(&text)?, self.comparison.is_some()) {
                     (Line::Step(step), true) => self.step(*step, &text)?,
                     (Line::End, true) => self.end(),
                     (Line::Start(_), _) | (_, false) => return Err(self.headless()),
@@ -212,25 +212,25 @@ impl Player {
 
     fn start(&mut self, header: Header, text: &[u8]) -> Result<(), ReplayError> {
         let Line::Start(start) = self.parse(text)? else { return Err(self.headless()) };
-        let before = self.pair.take();
-        let continued = before.as_ref().filter(|pair| {
-            let same = pair.header.run == header.run && pair.header.node == header.node;
-            same && !pair.ended && header.gap.is_none()
+        let before = self.comparison.take();
+        let continued = before.as_ref().filter(|comparison| {
+            let same = comparison.header.run == header.run && comparison.header.node == header.node;
+            same && !comparison.ended && header.gap.is_none()
         });
-        let mut told = match (&before, continued) {
-            (_, Some(_)) => vec!["the record goes on in another file".to_owned()],
-            (Some(pair), None) if pair.header.run != header.run && !pair.ended => {
+        let mut inputs = match (&before, continued) {
+            (_, Some(_)) => vec!["the record continues in another file".to_owned()],
+            (Some(comparison), None) if comparison.header.run != header.run && !comparison.ended => {
                 vec!["the program before ended without a word".to_owned(), flags(&header)]
             }
             (_, None) => vec![flags(&header)],
         };
         if let Some(gap) = &header.gap {
             self.replay.lost += gap.steps;
-            told.push(format!("{} steps before are missing: {}", gap.steps, gap.why));
+            inputs.push(format!("{} steps before are missing: {}", gap.steps, gap.why));
         }
         let mut differences = Vec::new();
-        if let Some(pair) = continued.filter(|pair| pair.differences.is_empty()) {
-            let ours = Start::new(&pair.node.checkpoint(), pair.node.plan(), pair.node.next_time());
+        if let Some(comparison) = continued.filter(|comparison| comparison.differences.is_empty()) {
+            let ours = Start::new(&comparison.node.checkpoint(), comparison.node.plan(), comparison.node.next_time());
             if encode(&Line::Start(Box::new(ours))).map_err(|source| self.invalid(source))? != text {
                 differences.push("the state here is not the one that the file before leads to".to_owned());
             }
@@ -239,41 +239,42 @@ impl Player {
         start.plan.clone().apply(&mut recorded);
         let (node, baseline) = start.restore(&header, self.origin);
         let ours = RecordedPlan::from(&**node.plan());
-        let lasting = recorded.differences(&ours);
-        differences.extend(lasting.iter().cloned());
+        let plan_differences = recorded.differences(&ours);
+        differences.extend(plan_differences.iter().cloned());
         let decided = changes(&NodePlan::default(), node.plan());
         self.replay.differing += u64::from(!differences.is_empty());
-        self.add(header.time, told, decided, differences);
-        self.pair = Some(Pair { header, node, baseline, ours, recorded, differences: lasting, ended: false });
+        self.add(header.time, inputs, decided, differences);
+        self.comparison =
+            Some(Comparison { header, node, baseline, ours, recorded, differences: plan_differences, ended: false });
         Ok(())
     }
 
     fn step(&mut self, step: Step, text: &[u8]) -> Result<(), ReplayError> {
-        let Some(mut pair) = self.pair.take() else { return Err(self.headless()) };
+        let Some(mut comparison) = self.comparison.take() else { return Err(self.headless()) };
         let Step { at, input, outputs: recorded } = step;
-        let told = pair.describe(&input);
-        let before = Arc::clone(pair.node.plan());
-        let outputs = pair.handle(self.origin, at, input.clone());
+        let inputs = comparison.describe(&input);
+        let before = Arc::clone(comparison.node.plan());
+        let outputs = comparison.handle(self.origin, at, input.clone());
         if let Some(delta) = &recorded.plan {
-            PlanDelta::clone(delta).apply(&mut pair.recorded);
+            PlanDelta::clone(delta).apply(&mut comparison.recorded);
         }
-        let differences = pair.differences(&recorded, &outputs);
+        let differences = comparison.differences(&recorded, &outputs);
         let claims = outputs.claims.iter().map(|vip| format!("claim {vip}"));
         let releases = outputs.releases.iter().map(|vip| format!("release {vip}"));
-        let decided = claims.chain(releases).chain(changes(&before, pair.node.plan())).collect();
+        let decided = claims.chain(releases).chain(changes(&before, comparison.node.plan())).collect();
         let line = Line::Step(Box::new(Step { at, input, outputs }));
         let identical = encode(&line).map_err(|source| self.invalid(source))? == text;
         self.replay.steps += 1;
         self.replay.identical += u64::from(identical);
         self.replay.differing += u64::from(!differences.is_empty());
-        self.add(pair.time(at), told, decided, differences);
-        self.pair = Some(pair);
+        self.add(comparison.time(at), inputs, decided, differences);
+        self.comparison = Some(comparison);
         Ok(())
     }
 
     fn end(&mut self) {
-        if let Some(pair) = &mut self.pair {
-            pair.ended = true;
+        if let Some(comparison) = &mut self.comparison {
+            comparison.ended = true;
         }
         self.remark("the program ended on purpose");
     }
@@ -283,16 +284,16 @@ impl Player {
         self.add(time, vec![what.to_owned()], Vec::new(), Vec::new());
     }
 
-    fn add(&mut self, time: Timestamp, told: Vec<String>, decided: Vec<String>, differences: Vec<String>) {
+    fn add(&mut self, time: Timestamp, inputs: Vec<String>, decided: Vec<String>, differences: Vec<String>) {
         let file = self.path.file_name().unwrap_or_default().to_string_lossy();
         let place = format!("{file}:{}", self.line);
-        self.replay.acts.push(ReplayStep { time, place, told, decided, differences });
+        self.replay.acts.push(ReplayStep { time, place, told: inputs, decided, differences });
     }
 }
 
-// === impl Pair ===
+// === impl Comparison ===
 
-impl Pair {
+impl Comparison {
     fn describe(&self, input: &RecordedInput) -> Vec<String> {
         match input {
             RecordedInput::Cluster(delta) => delta.summary(&self.baseline.cluster),
@@ -317,7 +318,7 @@ impl Pair {
             RecordedInput::PodsUnreachable(true) => vec!["routes to the pods of other nodes are missing".to_owned()],
             RecordedInput::PodsUnreachable(false) => vec!["the pods of other nodes are reachable".to_owned()],
             RecordedInput::Stalled(_) => vec!["ARP and NDP are silent after a stall".to_owned()],
-            RecordedInput::Shutdown => vec!["the program is to end".to_owned()],
+            RecordedInput::Shutdown => vec!["shutdown requested".to_owned()],
             RecordedInput::Deadline => vec!["a deadline has come".to_owned()],
         }
     }
@@ -346,9 +347,9 @@ impl Pair {
             found.push(format!("next deadline: recorded {recorded}, this build {ours}"));
         }
         if recorded.plan.is_some() || ours.plan.is_some() {
-            let lasting = self.recorded.differences(&self.ours);
-            found.extend(lasting.iter().filter(|line| !self.differences.contains(line)).cloned());
-            self.differences = lasting;
+            let plan_differences = self.recorded.differences(&self.ours);
+            found.extend(plan_differences.iter().filter(|line| !self.differences.contains(line)).cloned());
+            self.differences = plan_differences;
         }
         found
     }
@@ -373,7 +374,7 @@ fn flags(header: &Header) -> String {
     own.into_iter().flatten().chain(flags).collect::<Vec<_>>().join(", ")
 }
 
-/// The difference between two plans for people.
+/// A summary of the difference between two plans for display.
 fn changes(before: &NodePlan, after: &NodePlan) -> Vec<String> {
     fn by_key(plan: &NodePlan) -> BTreeMap<(&ObjectKey, IpAddr, Protocol), &Verdict> {
         plan.verdicts.iter().map(|v| ((&v.service, v.address, v.protocol), v)).collect()

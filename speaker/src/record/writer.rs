@@ -1,4 +1,4 @@
-//! The thread that writes a record. Steps that it cannot write are counted and logged, and the next file says how many are missing.
+//! The thread that writes a record. Steps that it cannot write are counted and logged, and the header of the next file has their number.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,7 +37,7 @@ pub struct Settings {
     pub flags: BTreeMap<String, String>,
     /// Counts steps that were written.
     pub written: IntCounter,
-    /// Counts steps that were not.
+    /// Counts steps that were lost.
     pub lost: IntCounter,
 }
 
@@ -60,7 +60,7 @@ pub(super) struct NodeState {
     pub(super) gap: Option<Gap>,
 }
 
-/// An input (`None`: a deadline has come) and the outputs that followed.
+/// An input (`None`: an expired deadline) and the outputs that followed.
 #[derive(Debug)]
 pub(super) struct NodeStep {
     pub(super) at: Time,
@@ -96,7 +96,7 @@ pub(super) struct Writer {
 // === impl Entry ===
 
 impl Entry {
-    /// The memory that the entry takes, in entries of maps.
+    /// The memory that the entry takes, counted in map entries.
     pub(super) fn weight(&self) -> usize {
         match self {
             Self::Start(state) => 1 + state.checkpoint.cluster.services.len() + state.checkpoint.view.claims.len(),
@@ -210,7 +210,7 @@ impl Writer {
             match line.map_err(io::Error::from).and_then(|line| self.files.append(&line)) {
                 Ok(()) => {
                     self.settings.written.inc();
-                    if self.files.is_enough() {
+                    if self.files.is_full() {
                         self.shared.begin_file.store(true, Ordering::Relaxed);
                     }
                     return;

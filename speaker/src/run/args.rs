@@ -1,4 +1,4 @@
-//! The flags of `ferrolb-speaker`, and the errors that end it.
+//! The flags of `ferrolb-speaker`, and its fatal errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -142,7 +142,7 @@ pub struct SpeakerArgs {
     pub daemon: DaemonArgs,
 }
 
-/// The errors that end the speaker.
+/// A fatal error of the speaker.
 #[derive(Debug, Error)]
 pub enum RunError {
     /// The source is invalid or unreachable.
@@ -173,7 +173,7 @@ pub enum RunError {
     Renumbered {
         /// The gossip address of the speaker.
         before: IpAddr,
-        /// The present address of the node.
+        /// The current address of the node.
         now: IpAddr,
     },
     /// Gossip cannot start or has failed.
@@ -191,19 +191,19 @@ pub enum RunError {
     /// Two metrics have the same name, which is a bug.
     #[error("metrics cannot be registered")]
     Metrics(#[from] prometheus::Error),
-    /// The kernel grants no thread for the record.
+    /// The recorder thread cannot be spawned.
     #[error("--record")]
     Record(#[source] std::io::Error),
-    /// The kernel grants no threads.
+    /// The threads of the runtime cannot be spawned.
     #[error(transparent)]
     Runtime(#[from] ferrolb_daemon::RuntimeError),
-    /// The kernel grants no thread for BGP.
+    /// The BGP thread cannot be spawned.
     #[error(transparent)]
     Bgp(ferrolb_bgp::driver::SpawnError),
-    /// The kernel grants no thread for routes.
+    /// The thread that installs routes cannot be spawned.
     #[error("routes cannot be installed")]
     Routes(#[source] std::io::Error),
-    /// A task has ended by itself, which is a bug; a restart helps.
+    /// A task has exited unexpectedly, which is a bug; a restart helps.
     #[error("{0} has ended unexpectedly")]
     Ended(&'static str),
 }
@@ -230,7 +230,7 @@ impl SpeakerArgs {
         }
     }
 
-    /// The flags in a record beside the [`Options`]; none is a secret.
+    /// The flags that a record contains besides the [`Options`]; none is a secret.
     fn recorded(&self) -> BTreeMap<String, String> {
         let flag = |name: &str, value: String| (name.to_owned(), value);
         BTreeMap::from([
@@ -268,9 +268,9 @@ impl SpeakerArgs {
         self.profile_name().parse()
     }
 
-    /// The gossip address of this node: its first InternalIP in the cluster's first family. That is the one of most Nodes' first podCIDR,
-    /// which never changes, or without podCIDRs the one that most Nodes list first, and IPv4 where as many list IPv6. So nodes that list
-    /// their families in another order meet the others, and Nodes that change move no other.
+    /// The gossip address of this node: its first InternalIP in the primary address family of the cluster. That is the family of most
+    /// Nodes' first podCIDR, which never changes; without podCIDRs, the family that most Nodes list first; IPv4 in a tie. So nodes that
+    /// list their families in another order still reach the others, and a change of one Node changes no other node's address.
     pub(super) fn gossip_address(&self, cluster: &Cluster) -> Result<SocketAddr, RunError> {
         let pods =
             cluster.nodes.values().filter_map(|node| node.pod_cidrs.first()).map(|network| network.addr().is_ipv4());
@@ -281,7 +281,7 @@ impl SpeakerArgs {
             let ips = &cluster.nodes.get(&self.node_name)?.internal_ips;
             ips.iter().find(|ip| ip.is_ipv4() == ipv4).or(ips.first()).copied()
         };
-        // An unspecified address is all that one flag can give to every node.
+        // An unspecified address counts as unset: it is the only value that fits every node.
         let flag = self.ml_bindaddr.filter(|ip| !ip.is_unspecified());
         let ip = flag.or_else(own).ok_or_else(|| RunError::NoAddress(self.node_name.clone()))?;
         Ok(SocketAddr::new(ip, self.ml_bindport))
@@ -340,8 +340,8 @@ mod tests {
         Cluster { nodes, ..Cluster::default() }
     }
 
-    /// The gossip address of each node, all of which meet.
-    fn meeting(nodes: &[(&str, &[&str])]) -> Vec<String> {
+    /// The gossip address of each node; asserts that each node has all others as seeds.
+    fn gossip_addresses(nodes: &[(&str, &[&str])]) -> Vec<String> {
         let cluster = cluster(nodes);
         let address = |node: &str| args(node).gossip_address(&cluster).unwrap();
         let all: BTreeSet<SocketAddr> = nodes.iter().map(|(node, _)| address(node)).collect();
@@ -356,18 +356,27 @@ mod tests {
     #[test]
     fn nodes_that_list_their_families_in_another_order_meet() {
         let (four, six): (&[&str], &[&str]) = (&["192.0.2.1", "fd00::1"], &["fd00::2", "192.0.2.2"]);
-        assert_eq!(meeting(&[("a", four), ("b", six)]), ["192.0.2.1", "192.0.2.2"]);
-        assert_eq!(meeting(&[("a", four), ("b", six), ("c", &["192.0.2.3"])]), ["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
-        assert_eq!(meeting(&[("a", four), ("b", six), ("c", &["fd00::3"])]), ["fd00::1", "fd00::2", "fd00::3"]);
+        assert_eq!(gossip_addresses(&[("a", four), ("b", six)]), ["192.0.2.1", "192.0.2.2"]);
+        assert_eq!(
+            gossip_addresses(&[("a", four), ("b", six), ("c", &["192.0.2.3"])]),
+            ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
+        );
+        assert_eq!(
+            gossip_addresses(&[("a", four), ("b", six), ("c", &["fd00::3"])]),
+            ["fd00::1", "fd00::2", "fd00::3"]
+        );
     }
 
     #[test]
     fn nodes_that_agree_gossip_where_released_speakers_do() {
         assert_eq!(
-            meeting(&[("a", &["fd00::1", "192.0.2.1"]), ("b", &["fd00::2", "192.0.2.2"])]),
+            gossip_addresses(&[("a", &["fd00::1", "192.0.2.1"]), ("b", &["fd00::2", "192.0.2.2"])]),
             ["fd00::1", "fd00::2"]
         );
-        assert_eq!(meeting(&[("a", &["192.0.2.1", "192.0.2.9"]), ("b", &["192.0.2.2"])]), ["192.0.2.1", "192.0.2.2"]);
+        assert_eq!(
+            gossip_addresses(&[("a", &["192.0.2.1", "192.0.2.9"]), ("b", &["192.0.2.2"])]),
+            ["192.0.2.1", "192.0.2.2"]
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Answers to `CalicoNodeStatus` objects: the state of BGP on this node, as Calico's agent reports that of BIRD.
+//! The status of `CalicoNodeStatus` objects: the state of BGP on this node, in the form in which Calico's agent reports that of BIRD.
 
 use ferrolb_source::StatusRequest;
 use ipnet::IpNet;
@@ -12,7 +12,7 @@ use crate::admin::{Bgp, BgpPeer, KernelRoute};
 // === impl Speaker ===
 
 impl Speaker {
-    /// Answers the requests that are due.
+    /// Updates the `CalicoNodeStatus` objects that are due.
     pub(super) async fn answer_status_requests(&mut self) {
         // Calico's agent answers for BIRD.
         if self.node.plan().routes_of_bird {
@@ -34,14 +34,17 @@ impl Speaker {
             let writer = self.source.writer.clone();
             self.io.spawn(async move {
                 if let Err(error) = writer.calico_node_status(&name, &status).await {
-                    tracing::warn!(error = ferrolb_daemon::sentence(&error), "the CalicoNodeStatus is not answered");
+                    tracing::warn!(
+                        error = ferrolb_daemon::sentence(&error),
+                        "the CalicoNodeStatus could not be updated"
+                    );
                 }
             });
         }
     }
 }
 
-/// The status of an object that asks for these classes.
+/// The status of an object that requests these classes.
 fn status(classes: &[String], bgp: &Bgp, routes: &[KernelRoute]) -> Value {
     let has = |class: &str| classes.iter().any(|known| known == class);
     let mut status = Map::new();
@@ -123,7 +126,7 @@ mod tests {
     use crate::admin::KernelNextHop;
 
     #[test]
-    fn the_status_has_the_parts_that_were_asked_for_in_calicos_words() {
+    fn the_status_has_the_requested_classes_in_calicos_format() {
         let peer = |remote: &str, state: &str, peer_type: &str| BgpPeer {
             remote: remote.to_owned(),
             state: state.to_owned(),

@@ -1,4 +1,4 @@
-//! The encryption keys of gossip: read from a file, and again when it changes.
+//! The gossip encryption keys: read from a file, and reloaded when it changes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Interval in which the file is read again. It is not watched, since a mounted Secret changes by a symbolic link up the path.
-const READ_EVERY: Duration = Duration::from_secs(2);
+/// Interval at which the file is polled. It is not watched, since a mounted Secret changes through a symbolic link higher up the path.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Error of reading the gossip encryption keys.
 #[derive(Debug, Error)]
@@ -25,7 +25,7 @@ pub enum KeysError {
     Secret(PathBuf, #[source] KeyError),
     /// No file was specified.
     #[error(
-        "there is no key for gossip; say with --gossip-key-file where the file with the group key is, for example from \
+        "there is no key for gossip; set --gossip-key-file to a file with the encryption key, for example from \
          `head -c 32 /dev/urandom | base64`"
     )]
     None,
@@ -80,7 +80,7 @@ impl KeySource {
                 tokio::select! {
                     biased;
                     () = shutdown.cancelled() => return,
-                    () = tokio::time::sleep(READ_EVERY) => {}
+                    () = tokio::time::sleep(POLL_INTERVAL) => {}
                 }
                 let found = tokio::fs::read(self.path()).await.ok();
                 if found.is_none() || found == known {

@@ -1,4 +1,4 @@
-//! The links of this node: what its kernel and the driver of ARP and NDP say.
+//! Passes the state of links, gateways, and ARP and NDP to the node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ impl Speaker {
         self.node.observe(now(), Observation::Layer2(status));
     }
 
-    /// Checks for kernel settings that prevent or misdirect traffic, if there are other interfaces or address families than at the last
+    /// Checks for kernel settings that prevent or misdirect traffic, if the interfaces or address families have changed since the last
     /// check.
     pub(super) fn check_kernel(&mut self) {
         let interfaces: Vec<Interface> = self.node.links().usable().cloned().collect();
@@ -51,7 +51,7 @@ impl Speaker {
     }
 }
 
-/// A default gateway, which is informed of addresses in person: routers keep ARP entries for hours.
+/// A default gateway for ARP and NDP, which update it directly: routers keep ARP entries for hours.
 fn gateway(gateway: &Gateway) -> ferrolb_l2::Gateway {
     ferrolb_l2::Gateway { index: gateway.index, address: gateway.address, mac: gateway.mac.map(MacAddr::from) }
 }

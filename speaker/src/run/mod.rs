@@ -49,15 +49,15 @@ const LAST_WRITES_TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs a speaker until `shutdown`, then hands its addresses over and returns.
 ///
 /// # Errors
-/// The speaker cannot start, or a part of it has failed for good.
+/// The speaker cannot start, or a part of it has failed permanently.
 pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: CancellationToken) -> Result<(), RunError> {
     for (name, value) in args.ignored.given() {
-        tracing::info!(name, value, "accepted and ignored");
+        tracing::info!(name, value, "MetalLB flag accepted and ignored");
     }
     let keys = KeySource::new(args.gossip_key_file.as_ref(), args.ml_secret_key_path.as_ref())?;
     let (ring, profile) = (keys.read()?, args.profile()?);
     let excluded = ExcludedInterfaces::read(args.interface_exclude_file.as_deref(), &args.interface_exclude)?;
-    // Tasks for I/O, which run on after `shutdown` until the addresses are handed over.
+    // I/O tasks, which keep running after `shutdown` until the addresses are handed over.
     let (end, io) = (CancellationToken::new(), TaskTracker::new());
     let registry = Registry::new();
     let (metrics, probes) = (Metrics::new(&registry)?, Probes { watchdog: Watchdog::start()?, ..Probes::default() });

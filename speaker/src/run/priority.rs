@@ -7,11 +7,11 @@ use thread_priority::{
     thread_native_id,
 };
 
-/// Calls `start`, whose threads inherit the lowest real-time priority if the kernel grants it (`CAP_SYS_NICE`); otherwise that is
-/// logged. `start` runs on a thread of its own, so that the caller keeps its priority.
+/// Calls `start`, whose threads inherit the lowest real-time priority if the process may use it (`CAP_SYS_NICE`); otherwise that is logged.
+/// `start` runs on a thread of its own, so that the caller keeps its priority.
 ///
 /// # Errors
-/// The kernel grants no thread; `start` was not called.
+/// The thread cannot be spawned; `start` was not called.
 pub(super) fn in_real_time<T: Send>(start: impl FnOnce() -> T + Send) -> io::Result<T> {
     let raised = || {
         let lowest = ThreadPriority::from_posix(ScheduleParams { sched_priority: 1 });

@@ -1,5 +1,5 @@
-//! Probes nodes that are gone from gossip. Routes to the pods of unreachable ones go at once; with `--fail-endpoints` they are reported to
-//! the controller as well.
+//! Probes nodes that have left gossip. Routes to the pods of unreachable nodes are removed at once; with `--fail-endpoints` the nodes are
+//! also reported to the controller.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 use super::{now, sleep_until};
 use crate::reachability::{ProbeResult, Prober, Unreachable};
 
-/// The port of the kubelet, which firewalls let through if any. Nothing is sent, and no listener is needed.
+/// The kubelet's port, which firewalls are the most likely to allow. Nothing is sent, and no listener is needed.
 const PORT: u16 = 10250;
 /// Connections per probe, since a packet may be lost.
 const ATTEMPTS: u32 = 3;
@@ -33,7 +33,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// The unreachable nodes.
 pub(super) type UnreachableNodes = BTreeMap<NodeName, Unreachable>;
 
-/// Probes the members of gossip as long as there is any.
+/// Probes the members of gossip until gossip stops.
 pub(super) fn watch(view: watch::Receiver<Arc<View>>, tasks: &TaskTracker) -> watch::Receiver<UnreachableNodes> {
     let (publish, unreachable) = watch::channel(BTreeMap::new());
     tasks.spawn(probe_all(view, publish));
@@ -92,13 +92,13 @@ async fn probe(ip: IpAddr) -> ProbeResult {
     for _ in 0..ATTEMPTS {
         connections.spawn(TcpStream::connect(address));
         if let Ok(Some(Ok(result))) = tokio::time::timeout(TIMEOUT, connections.join_next()).await {
-            return result.map_or_else(|error| refused(error.kind()), |_connected| ProbeResult::Answered);
+            return result.map_or_else(|error| classify_error(error.kind()), |_connected| ProbeResult::Answered);
         }
     }
     ProbeResult::Silent
 }
 
-fn refused(error: ErrorKind) -> ProbeResult {
+fn classify_error(error: ErrorKind) -> ProbeResult {
     if matches!(error, ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset) {
         ProbeResult::Answered
     } else if matches!(error, ErrorKind::HostUnreachable | ErrorKind::TimedOut) {
@@ -159,9 +159,9 @@ mod tests {
 
     #[test]
     fn a_local_error_says_nothing_about_the_other_node() {
-        assert_eq!(refused(ErrorKind::HostUnreachable), ProbeResult::Silent);
+        assert_eq!(classify_error(ErrorKind::HostUnreachable), ProbeResult::Silent);
         for here in [ErrorKind::NetworkUnreachable, ErrorKind::PermissionDenied, ErrorKind::AddrNotAvailable] {
-            assert_eq!(refused(here), ProbeResult::Failed, "{here}");
+            assert_eq!(classify_error(here), ProbeResult::Failed, "{here}");
         }
     }
 

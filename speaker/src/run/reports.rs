@@ -1,4 +1,4 @@
-//! Queue of reports to write to the API server or directory. A thread of its own writes them, so that a slow disk or API server delays no
+//! Queue of reports to write to the API server or directory. A dedicated thread writes them, so that a slow disk or API server delays no
 //! announcement.
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ struct Results {
     overflowed: AtomicBool,
     /// Number of reports that could not be written or found the queue full.
     lost: AtomicU64,
-    /// Statuses that could not be written; events are not repeated. The main loop takes them at its next turn.
+    /// Statuses that could not be written; events are not retried. The main loop collects them in its next iteration.
     unwritten: Mutex<Vec<Report>>,
     failure: Notify,
 }
@@ -96,8 +96,8 @@ impl Queue {
 fn write(runtime: &Handle, writer: &Writer, node: &str, report: &Report) -> Result<(), WriteError> {
     match report {
         Report::Event(event) => writer.event(event),
-        Report::Announced { namespace, key: (service, protocol), places } => {
-            runtime.block_on(writer.announcement(*protocol, namespace, service, node, places))
+        Report::Announced { namespace, key: (service, protocol), via } => {
+            runtime.block_on(writer.announcement(*protocol, namespace, service, node, via))
         }
         Report::Withdrawn { namespace, key: (service, protocol) } => {
             runtime.block_on(writer.remove_announcement(*protocol, namespace, service, node))
@@ -122,7 +122,7 @@ mod tests {
         let (folder, tasks) = (tempfile::tempdir().unwrap(), TaskTracker::new());
         let queue = Queue::new("node-a", Writer::directory(folder.path()), &tasks);
         let key = (ObjectKey::new("default", "web"), Protocol::Layer2);
-        let report = || Report::Announced { namespace: "lb".into(), key: key.clone(), places: Arc::default() };
+        let report = || Report::Announced { namespace: "lb".into(), key: key.clone(), via: Arc::default() };
         let obstacle = folder.path().join("status");
         fs::write(&obstacle, "no folder").unwrap();
         queue.push(report());

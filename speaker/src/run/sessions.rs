@@ -1,4 +1,4 @@
-//! BGP sessions between the node and what is reported about them.
+//! Connects the node to the BGP and BFD drivers, and reports the state of the sessions.
 
 use super::bgp;
 use super::routes::{RouteSpec, Routes};
@@ -9,7 +9,7 @@ use crate::node::{BgpCommand, Observation, Phase};
 // === impl Speaker ===
 
 impl Speaker {
-    /// The status of BGP or BFD has changed.
+    /// Handles a new status of BGP or BFD.
     pub(super) fn sessions_changed(&mut self, observed: Observation) {
         self.node.observe(now(), observed);
         let sessions = self.node.sessions();
@@ -26,21 +26,21 @@ impl Speaker {
 
     /// Sets the routes to install: those of the node, and those that BGP has learned.
     pub(super) fn set_routes(&mut self) -> Result<(), RunError> {
-        // A speaker that ends leaves the kernel as it is: the end of its sessions would remove the learned routes.
+        // A speaker that shuts down leaves the kernel's routes alone: closing its sessions would otherwise remove the learned ones.
         if self.node.phase() != Phase::Working {
             return Ok(());
         }
-        let wanted = RouteSpec { own: self.last.routes.clone(), learned: self.bgp.learned() };
+        let desired = RouteSpec { own: self.last.routes.clone(), learned: self.bgp.learned() };
         if let Some(routes) = &self.routes {
-            routes.set(wanted);
-        } else if wanted.own.static_routes.is_some() || wanted.own.of_bird {
-            self.routes = Some(Routes::spawn(self.links.clone(), wanted).map_err(RunError::Routes)?);
+            routes.set(desired);
+        } else if desired.own.static_routes.is_some() || desired.own.of_bird {
+            self.routes = Some(Routes::spawn(self.links.clone(), desired).map_err(RunError::Routes)?);
             self.unreachable.get_or_insert_with(|| reachability::watch(self.gossip.view.clone(), &self.io));
         }
         Ok(())
     }
 
-    /// Changes BGP or BFD. The end of the sessions takes its time, while addresses are handed over.
+    /// Carries out a command for BGP or BFD. Sessions close in the background while addresses are handed over.
     pub(super) fn change_bgp(&mut self, command: BgpCommand) -> Result<(), RunError> {
         match command {
             BgpCommand::Configure(config) => {

@@ -1,4 +1,4 @@
-//! The end of a speaker: the node hands over its addresses while the BGP sessions end.
+//! Shutdown of a speaker: the node hands over its addresses while the BGP sessions close.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use super::speaker::Speaker;
 use super::{RunError, now, sleep_until};
 use crate::node::{Input, Observation, Phase};
 
-/// Time for the disk to take the end of the record.
-const RECORD_ENDS_WITHIN: Duration = Duration::from_millis(500);
-/// Time for BGP peers to receive the end of their sessions once the addresses are handed over. A peer that does not read must not delay the
-/// end beyond the 5 s of the chart.
-const BGP_ENDS_WITHIN: Duration = Duration::from_millis(2500);
+/// Timeout for writing the end of the record.
+const RECORD_END_TIMEOUT: Duration = Duration::from_millis(500);
+/// Timeout for closing the BGP sessions once the addresses are handed over. A peer that does not read must not delay the exit beyond the
+/// chart's grace period of 5 s.
+const BGP_END_TIMEOUT: Duration = Duration::from_millis(2500);
 
 // === impl Speaker ===
 
@@ -20,7 +20,7 @@ impl Speaker {
     /// Hands over all addresses and routes. Returns `false` if a second signal interrupted that.
     pub(super) async fn hand_over(&mut self) -> bool {
         self.ready.set(false);
-        let again = async {
+        let second_signal = async {
             match signal(SignalKind::terminate()) {
                 Ok(mut signal) => drop(signal.recv().await),
                 Err(_) => std::future::pending().await,
@@ -28,7 +28,7 @@ impl Speaker {
         };
         tokio::select! {
             biased;
-            () = again => {
+            () = second_signal => {
                 tracing::warn!("second signal to stop: the remaining addresses are not handed over");
                 false
             }
@@ -37,7 +37,7 @@ impl Speaker {
     }
 
     async fn hand_over_both(&mut self) {
-        // Before BGP: the end of its sessions would remove what was learned from the kernel.
+        // Before BGP: closing its sessions would remove the learned routes from the kernel.
         if let Some(routes) = self.routes.take() {
             routes.end().await;
         }
@@ -45,13 +45,13 @@ impl Speaker {
             tracing::error!(error = ferrolb_daemon::sentence(&error), "the remaining addresses are not handed over");
         }
         if let Some(end) = self.bgp_end.take()
-            && tokio::time::timeout(BGP_ENDS_WITHIN, end).await.is_err()
+            && tokio::time::timeout(BGP_END_TIMEOUT, end).await.is_err()
         {
             tracing::warn!("a BGP peer did not receive the end of its session in time");
         }
     }
 
-    /// Waits until the node has handed over. If gossip ends meanwhile, nobody reports successors; BGP peers still get their time.
+    /// Waits until the node has handed over. If gossip stops meanwhile, successors are no longer seen; BGP peers still get their time.
     async fn hand_over_addresses(&mut self) -> Result<(), RunError> {
         tracing::info!(addresses = self.node.plan().l2.len(), "handing over");
         self.handle(Some(Input::Shutdown));
@@ -81,7 +81,7 @@ impl Speaker {
         Ok(())
     }
 
-    /// Ends all threads.
+    /// Stops all threads.
     pub(super) async fn end(self) {
         let Self { gossip, l2, reports, recorder, routes, .. } = self;
         // Before BGP, also after an error.
@@ -92,7 +92,7 @@ impl Speaker {
         }
         drop(reports);
         if let Some(recorder) = recorder {
-            recorder.end(RECORD_ENDS_WITHIN).await;
+            recorder.end(RECORD_END_TIMEOUT).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The main task: hands what happens to the [`Node`](crate::Node), and carries out its outputs.
+//! The main loop: passes events to the [`Node`](crate::Node), and carries out its outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -31,7 +31,7 @@ use crate::node::{Input, Node, Observation, Output, OwnRoutes, Phase};
 use crate::plan::{NodePlan, l2_peers};
 use crate::record::Recorder;
 
-/// Interval in which the metrics of gossip are updated, and longest time between two turns of the main loop, which the watchdog expects.
+/// Update interval of the gossip metrics. Also the longest time between two iterations of the main loop, on which the watchdog relies.
 const GOSSIP_METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval in which free memory is returned, and kernel settings are checked, since the kernel does not report their changes.
 const KERNEL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -56,11 +56,11 @@ pub(super) struct Speaker {
     /// Announcements of other hosts for addresses of this node.
     pub(super) addresses_seen: mpsc::Receiver<AddressClaim>,
     pub(super) bgp: BgpSpeaker,
-    /// Ends the BGP sessions; `None` before the node does.
+    /// The task that closes the BGP sessions; `None` before the node orders that.
     pub(super) bgp_end: Option<JoinHandle<()>>,
     /// `None` while routes are not distributed.
     pub(super) routes: Option<Routes>,
-    /// Routes of the kernel that others made; `None` without `--compat`.
+    /// Kernel routes that ferrolb did not install; `None` without `--compat`.
     pub(super) other_routes: Option<watch::Receiver<Arc<BTreeSet<OtherRoute>>>>,
     pub(super) requests: mpsc::Receiver<PendingRequest>,
     pub(super) reports: Queue,
@@ -79,16 +79,16 @@ pub(super) struct LastValues {
     seeds: Vec<SocketAddr>,
     /// Interfaces and address families whose kernel settings were checked last.
     pub(super) checked: (Vec<Interface>, BTreeSet<Family>),
-    /// The routes of this node in its kernel.
+    /// The routes that this node installs besides the learned ones.
     pub(super) routes: OwnRoutes,
-    /// Time at which each `CalicoNodeStatus` is answered again, by its name.
+    /// Time of the next update of each `CalicoNodeStatus`, by name.
     pub(super) answers: BTreeMap<String, Instant>,
 }
 
 // === impl Speaker ===
 
 impl Speaker {
-    /// Works until `shutdown`.
+    /// Runs the main loop until `shutdown`.
     pub(super) async fn run(&mut self, shutdown: &CancellationToken) -> Result<(), RunError> {
         let [mut gossip_metrics, mut kernel_checks] = [GOSSIP_METRICS_INTERVAL, KERNEL_CHECK_INTERVAL].map(interval);
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2);
@@ -166,7 +166,7 @@ impl Speaker {
         }
     }
 
-    /// Hands an input to the node (`None`: its deadline has come), by way of the recorder if there is one.
+    /// Passes an input to the node (`None`: its deadline has expired), through the recorder if there is one.
     pub(super) fn handle(&mut self, input: Option<Input>) {
         match (&mut self.recorder, input) {
             (Some(recorder), input) => recorder.handle(&mut self.node, now(), input, Timestamp::now),
@@ -179,7 +179,7 @@ impl Speaker {
         self.gossip.send(input).await.map_err(|_stopped| RunError::Ended("gossip"))
     }
 
-    /// Carries out the outputs of the node, those for BGP even if gossip has ended. Status comes last.
+    /// Carries out the outputs of the node; those for BGP even if gossip has stopped. Status comes last.
     pub(super) async fn carry_out(&mut self) -> Result<(), RunError> {
         let (mut latest, mut gossip) = (None, Ok(()));
         while let Some(output) = self.node.poll() {
@@ -222,8 +222,8 @@ impl Speaker {
         self.check_address()
     }
 
-    /// Fails if the node was renumbered. A speaker keeps its gossip address. If it is alone there and the node has another address, at
-    /// which other members look for it, only a restart helps. If the node has none, the old one may come back.
+    /// Fails if the node was renumbered. A speaker cannot change its gossip address: if it is isolated there and other members look for it
+    /// at the node's new address, only a restart helps. If the node has no new address, the old one may come back.
     fn check_address(&self) -> Result<(), RunError> {
         let snapshot = self.node.snapshot();
         let alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;

@@ -1,5 +1,5 @@
-//! The event loops of a speaker, for the watchdog. While one hangs, ARP and NDP are silent, as after any stall of the process, until the
-//! other members have confirmed the claims of this node.
+//! Registers the event loops of a speaker with the watchdog. While one hangs, ARP and NDP stop announcing, as after any stall of the
+//! process, until the other members have confirmed the claims of this node.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -13,8 +13,8 @@ const MAIN: &str = "main loop";
 const GOSSIP: &str = "gossip";
 pub(super) const L2_ANNOUNCER: &str = "ARP and NDP";
 
-/// Watches the event loops of a speaker. Returns the counter of turns of the main loop. While that hangs, other nodes take over the addresses
-/// of this one; while gossip hangs, they do so by themselves. The main loop looks after ARP and NDP.
+/// Watches the event loops of a speaker, and returns the iteration counter of the main loop. If the main loop hangs, this node releases its
+/// addresses; if gossip hangs, other nodes take over by themselves. The main loop handles a hang of ARP and NDP.
 pub(super) fn watch(watchdog: &Watchdog, gossip: &Gossip, l2: &L2) -> Arc<AtomicU64> {
     let turns = Arc::default();
     let (silence, release) = (l2.silencer(), gossip.releaser());

@@ -120,10 +120,10 @@ fn every_exclusion_has_its_reason() {
     bare.edit("externalTrafficPolicy: Local");
     assert_eq!((code(&bare, "node-a"), code(&bare, "node-c")), ("noLocalEndpoints", "eligible"));
     bare.cluster.endpoints.insert(web(), Arc::new(endpoints("[{addresses: [], nodeName: node-c}]")));
-    assert_eq!(code(&bare, "node-c"), "noLocalEndpoints", "an endpoint without an address serves nobody");
+    assert_eq!(code(&bare, "node-c"), "noLocalEndpoints", "an endpoint without an address cannot serve");
     bare.edit("externalTrafficPolicy: Cluster");
     for node in ["node-a", "node-b", "node-c"] {
-        assert_eq!(code(&bare, node), "noEndpoints", "nobody announces what nobody serves");
+        assert_eq!(code(&bare, node), "noEndpoints", "no node announces a Service without endpoints");
         let plan = bare.plan(node);
         assert_eq!((routes(&plan).len(), plan.bgp.services.len(), plan.bgp.sessions.len()), (0, 0, 1), "sessions stay");
     }
@@ -193,7 +193,7 @@ fn prefixes_are_merged_per_peer() {
         |peer: &str, prefix: &str| Arc::clone(plan.bgp.sessions[peer].routes.get(&prefix.parse().unwrap()).unwrap());
     assert!(Arc::ptr_eq(&route("a", "10.0.0.0/24"), &route("b", "10.0.0.0/24")), "equal routes are kept once");
     assert!(Arc::ptr_eq(&route("b", "10.0.0.1/32"), &route("b", "10.0.0.2/32")));
-    // The aggregate goes with the last Service that needs it.
+    // The aggregate is withdrawn with the last Service that needs it.
     world.cluster.endpoints.insert(web(), Arc::default());
     assert!(routes(&world.plan("node-a")).contains(&"a 10.0.0.0/24 [64512:1] 50 0".to_owned()));
     world.cluster.services.remove(&ObjectKey::new("default", "db"));
@@ -201,7 +201,7 @@ fn prefixes_are_merged_per_peer() {
 }
 
 #[test]
-fn of_two_services_that_want_different_things_of_a_route_the_most_preferred_goes_and_is_reported() {
+fn of_two_conflicting_attributes_the_most_preferred_is_advertised_and_the_conflict_reported() {
     let selects = |app: &str| format!("serviceSelectors: [{{matchLabels: {{app: {app}}}}}]");
     let low = format!("{{{}, localPref: 100, asPathPrepend: 3, communities: ['1:1']}}", selects("web"));
     let high = format!("{{{}, localPref: 200, asPathPrepend: 5, communities: ['1:2']}}", selects("other"));
@@ -269,7 +269,7 @@ fn a_node_has_sessions_with_the_peers_that_select_it_and_are_complete() {
 }
 
 #[test]
-fn what_does_not_change_is_shared_with_the_plan_before() {
+fn unchanged_routes_are_shared_with_the_previous_plan() {
     let peers = [("a", TOR), ("b", "{myASN: 64512, peerASN: 64514, peerAddress: '2001:db8::2'}")];
     let world = world(&peers, &[("all", "{}")]);
     let now = start();

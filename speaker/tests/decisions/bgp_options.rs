@@ -10,7 +10,7 @@ use ferrolb_speaker::plan::RouteAttributes;
 use crate::bgp::{TOR, code, resource, world};
 use crate::world::{World, endpoints, name, service, web};
 
-/// Gives these advertisements options.
+/// Sets the options of these advertisements.
 fn set_options(world: &mut World, options: &[(&str, &str)]) {
     let options = options.iter().map(|(name, spec)| {
         resource("BGPAdvertisementOptions", name, &format!("{{advertisements: [{name}], {spec}}}"))
@@ -22,7 +22,7 @@ fn set_options(world: &mut World, options: &[(&str, &str)]) {
 }
 
 #[test]
-fn routes_carry_what_the_options_of_their_advertisements_say() {
+fn routes_carry_the_options_of_their_advertisements() {
     let mut world = world(&[("tor", TOR)], &[("all", "{}")]);
     assert_eq!(*only_route(&world, "node-a"), RouteAttributes::default());
     set_options(&mut world, &[("all", "med: 50, extendedCommunities: ['rt:64512:7', 'soo:192.0.2.1:1']")]);
@@ -41,7 +41,7 @@ fn only_route(world: &World, me: &str) -> Arc<RouteAttributes> {
 }
 
 #[test]
-fn of_two_meds_the_lower_one_goes() {
+fn of_two_meds_the_lower_one_is_advertised() {
     let selects = |app: &str| format!("{{serviceSelectors: [{{matchLabels: {{app: {app}}}}}]}}");
     let mut world = world(&[("tor", TOR)], &[("a", &selects("web")), ("b", &selects("other"))]);
     let mut other = service("", "10.0.0.1");
@@ -86,29 +86,29 @@ fn routes_carry_the_number_of_endpoints_of_the_node() {
 }
 
 #[test]
-fn other_nodes_stand_in_on_request_while_no_router_hears_those_with_endpoints() {
+fn other_nodes_advertise_as_a_fallback_while_no_node_with_endpoints_has_a_session() {
     let mut world = world(&[("tor", TOR)], &[("all", "{}")]);
     world.edit("externalTrafficPolicy: Local");
     let two = "[{addresses: [10.244.0.1], nodeName: node-b}, {addresses: [10.244.1.1], nodeName: node-c}]";
     world.cluster.endpoints.insert(web(), Arc::new(endpoints(two)));
     let codes = |world: &World| ["node-a", "node-b"].map(|node| code(world, node));
-    let says = |world: &mut World, node: &str, ipv4| {
-        let heard = [("tor".to_owned(), BgpFamilies { ipv4, ipv6: true })].into();
-        world.view.facts.insert(name(node), Arc::new(Facts { heard, ..Facts::default() }));
+    let set_session = |world: &mut World, node: &str, ipv4| {
+        let established = [("tor".to_owned(), BgpFamilies { ipv4, ipv6: true })].into();
+        world.view.facts.insert(name(node), Arc::new(Facts { heard: established, ..Facts::default() }));
     };
-    says(&mut world, "node-b", false);
-    says(&mut world, "node-c", false);
-    assert_eq!(codes(&world), ["noLocalEndpoints", "eligible"], "nobody has asked for more");
+    set_session(&mut world, "node-b", false);
+    set_session(&mut world, "node-c", false);
+    assert_eq!(codes(&world), ["noLocalEndpoints", "eligible"], "no fallback is configured");
     set_options(&mut world, &[("all", "fallbackToAllNodes: true")]);
     assert_eq!(codes(&world), ["standingIn", "eligible"]);
     assert_eq!(*only_route(&world, "node-a"), RouteAttributes::default());
-    says(&mut world, "node-c", true);
+    set_session(&mut world, "node-c", true);
     assert_eq!(codes(&world), ["noLocalEndpoints", "eligible"], "one of them is enough");
     world.view.members.remove(&name("node-c"));
-    assert_eq!(codes(&world), ["standingIn", "eligible"], "what a dead node said last does not count");
+    assert_eq!(codes(&world), ["standingIn", "eligible"], "the last facts of a dead node do not count");
     world.node("node-a", |node| node.drained = true);
-    assert_eq!(codes(&world), ["noLocalEndpoints", "eligible"], "a draining node does not stand in");
+    assert_eq!(codes(&world), ["noLocalEndpoints", "eligible"], "a draining node is no fallback");
     world.node("node-a", |node| node.drained = false);
     world.cluster.endpoints.insert(web(), Arc::default());
-    assert_eq!(codes(&world), ["noLocalEndpoints", "noLocalEndpoints"], "nobody could serve");
+    assert_eq!(codes(&world), ["noLocalEndpoints", "noLocalEndpoints"], "no node has an endpoint");
 }

@@ -94,7 +94,7 @@ prop_compose! {
 }
 
 /// Attributes of a route: communities, LOCAL_PREF, prepends.
-type Said = (BTreeSet<String>, u32, u8);
+type ModelAttributes = (BTreeSet<String>, u32, u8);
 
 /// Advertisements of a Service on a node that announces it.
 fn announced_by<'a>(world: &'a World, me: &str, key: &ObjectKey) -> Vec<&'a BgpAdvertisement> {
@@ -110,8 +110,8 @@ fn announced_by<'a>(world: &'a World, me: &str, key: &ObjectKey) -> Vec<&'a BgpA
 }
 
 /// All routes of a node, by peer and prefix.
-fn model(world: &World, me: &str) -> BTreeMap<(String, IpNet), Said> {
-    let mut routes: BTreeMap<(String, IpNet), Said> = BTreeMap::new();
+fn model(world: &World, me: &str) -> BTreeMap<(String, IpNet), ModelAttributes> {
+    let mut routes: BTreeMap<(String, IpNet), ModelAttributes> = BTreeMap::new();
     for peer in world.config.peers.values().filter(|peer| peer.covers_node(&world.cluster.nodes[me].labels)) {
         for (key, service) in world.cluster.services.iter() {
             for ad in announced_by(world, me, key).iter().filter(|ad| ad.peers.contains(&peer.name)) {
@@ -121,8 +121,8 @@ fn model(world: &World, me: &str) -> BTreeMap<(String, IpNet), Said> {
                         IpAddr::V6(_) => ["six", "both", "link"],
                     };
                     if own.contains(&peer.name.as_str()) {
-                        let said = (BTreeSet::new(), 0, u8::MAX);
-                        let entry = routes.entry((peer.name.clone(), ad.route(*address))).or_insert(said);
+                        let initial = (BTreeSet::new(), 0, u8::MAX);
+                        let entry = routes.entry((peer.name.clone(), ad.route(*address))).or_insert(initial);
                         entry.0.extend(ad.communities.iter().map(ToString::to_string));
                         entry.1 = entry.1.max(ad.local_pref.unwrap_or(0));
                         entry.2 = entry.2.min(ad.as_path_prepend.unwrap_or(0));
@@ -134,7 +134,7 @@ fn model(world: &World, me: &str) -> BTreeMap<(String, IpNet), Said> {
     routes
 }
 
-/// 64 cases each; `PROPTEST_CASES` says otherwise.
+/// 64 cases each, unless `PROPTEST_CASES` is set.
 fn cases() -> ProptestConfig {
     let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };
     if std::env::var_os("PROPTEST_CASES").is_some() { config } else { ProptestConfig { cases: 64, ..config } }
@@ -144,10 +144,10 @@ proptest! {
     #![proptest_config(cases())]
 
     #[test]
-    fn routes_are_what_asking_for_each_of_them_gives(world in worlds()) {
+    fn routes_match_the_model(world in worlds()) {
         for me in NODES {
             let plan = world.plan(me);
-            let routes: BTreeMap<(String, IpNet), Said> = plan.bgp.advertised().map(|(peer, prefix, route)| {
+            let routes: BTreeMap<(String, IpNet), ModelAttributes> = plan.bgp.advertised().map(|(peer, prefix, route)| {
                 let communities = route.communities.iter().map(ToString::to_string).collect();
                 ((peer.to_owned(), prefix), (communities, route.local_pref.unwrap_or(0), route.as_path_prepend))
             }).collect();
@@ -166,8 +166,8 @@ proptest! {
                 prop_assert_eq!(verdicts.len(), service.ingress.len());
                 let announced = !announced_by(&world, me, key).is_empty();
                 for verdict in verdicts {
-                    let said = (verdict.protocol, verdict.announce, verdict.reason.announces());
-                    prop_assert_eq!(said, if world.config.bgp_advertisements.is_empty() {
+                    let actual = (verdict.protocol, verdict.announce, verdict.reason.announces());
+                    prop_assert_eq!(actual, if world.config.bgp_advertisements.is_empty() {
                         (Protocol::Layer2, false, false)
                     } else {
                         (Protocol::Bgp, announced, announced)

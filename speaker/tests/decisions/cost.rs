@@ -8,7 +8,7 @@ use ferrolb_speaker::plan::{Ranks, replan};
 
 use crate::world::{World, name};
 
-/// A successor has 300 ms to claim an address, and gossip needs some of them.
+/// A successor has 300 ms to claim an address, part of which gossip needs.
 #[test]
 #[ignore = "measures; run it with --config profile.dev.package.NAME.opt-level=3 for ferrolb-speaker, ferrolb-gossip and ring"]
 #[expect(clippy::disallowed_methods, reason = "real time is what is measured")]

@@ -1,4 +1,4 @@
-//! Speakers that know different states of the cluster, and want the same address.
+//! Speakers with different views of the cluster that claim the same address.
 
 use std::time::{Duration, Instant};
 
@@ -25,12 +25,12 @@ struct Pair {
 }
 
 impl Pair {
-    /// Lets them claim until both are content, and says how often that was.
+    /// Lets both nodes claim until neither does; returns the number of claims.
     fn settle(&mut self, now: Instant) -> u32 {
         let mut claims = 0;
         while let Some(owner) = self.nodes.iter_mut().find_map(|(name, node)| {
-            let wants = !claimed(&take_outputs(node)).is_empty();
-            wants.then_some(*name)
+            let has_claim = !claimed(&take_outputs(node)).is_empty();
+            has_claim.then_some(*name)
         }) {
             claims += 1;
             assert!(claims < 10, "they take it from each other without end");
@@ -86,14 +86,14 @@ fn a_node_that_learns_later_why_it_lost_an_address_may_claim_it_again_at_once() 
     world.claim("node-a", 1);
     let (mut node, _) = world.machine("node-a", now);
     world.claim("node-b", 2);
-    world.show(&mut node, now);
+    world.send_view(&mut node, now);
     assert_eq!(node.plan().verdicts[0].reason.code(), "disputed");
-    let mut tell = |world: World| {
+    let mut apply_cluster = |world: World| {
         node.handle(now, Input::Cluster(world.cluster.into()));
         claimed(&take_outputs(&mut node))
     };
-    assert!(tell(served_on("node-b")).is_empty());
-    assert_eq!(tell(served_on("node-a")), [vip()]);
+    assert!(apply_cluster(served_on("node-b")).is_empty());
+    assert_eq!(apply_cluster(served_on("node-a")), [vip()]);
 }
 
 #[test]
@@ -103,10 +103,10 @@ fn a_node_that_dies_is_replaced_at_once_even_after_a_dispute() {
     let (mut node, outputs) = world.machine("node-a", now);
     assert_eq!(claimed(&outputs), [vip()]);
     world.claim("node-a", 1);
-    world.show(&mut node, now);
+    world.send_view(&mut node, now);
     world.claim("node-b", 2);
-    assert!(claimed(&world.show(&mut node, now)).is_empty(), "it waits");
+    assert!(claimed(&world.send_view(&mut node, now)).is_empty(), "it waits");
     assert_eq!(node.plan().verdicts[0].reason.code(), "disputed");
     world.view.members.remove(&name("node-b"));
-    assert_eq!(claimed(&world.show(&mut node, now)), [vip()]);
+    assert_eq!(claimed(&world.send_view(&mut node, now)), [vip()]);
 }

@@ -32,16 +32,16 @@ fn cordon(world: &mut World, nodes: &[&str], drained: bool) {
     }
 }
 
-fn show(world: &World, node: &mut Node, now: Instant) {
+fn send_cluster(world: &World, node: &mut Node, now: Instant) {
     node.handle(now, Input::Cluster(Arc::new(world.cluster.clone())));
 }
 
-/// A node that announced before it was drained, and the time of that.
+/// A node that announced before it was drained, and the time of the drain.
 fn drained(world: &mut World) -> (Node, Instant) {
     let now = start();
     let (mut node, _) = world.machine("node-a", now);
     cordon(world, &["node-a"], true);
-    show(world, &mut node, now);
+    send_cluster(world, &mut node, now);
     (node, now)
 }
 
@@ -72,7 +72,7 @@ fn a_draining_node_sends_graceful_shutdown_and_withdraws_ten_seconds_later() {
     let (mut node, _) = world.machine("node-a", now);
     assert_eq!(flags(node.plan()), [route("10.0.0.1/32", false), route("10.0.0.2/32", false)]);
     cordon(&mut world, &["node-a"], true);
-    show(&world, &mut node, now);
+    send_cluster(&world, &mut node, now);
     assert_eq!(flags(node.plan()), [route("10.0.0.1/32", true), route("10.0.0.2/32", false)], "db runs nowhere else");
     assert_eq!(over_bgp(node.plan()), ["eligible", "draining"]);
     assert_eq!(until_withdrawn(&mut node, &web()), now + Duration::from_secs(10));
@@ -82,7 +82,7 @@ fn a_draining_node_sends_graceful_shutdown_and_withdraws_ten_seconds_later() {
 
     let later = now + Duration::from_secs(60);
     cordon(&mut world, &["node-a"], false);
-    show(&world, &mut node, later);
+    send_cluster(&world, &mut node, later);
     assert_eq!(flags(node.plan()), [route("10.0.0.1/32", false), route("10.0.0.2/32", false)], "back at once");
     assert!(node.plan().bgp.draining.is_empty());
 }
@@ -95,26 +95,26 @@ fn each_service_has_its_own_time_and_one_that_another_node_serves_later_begins_l
     until_withdrawn(&mut node, &web());
     let moved = now + Duration::from_secs(30);
     local(&mut world, &["node-a", "node-b"]);
-    show(&world, &mut node, moved);
-    assert_eq!(flags(node.plan()), [route("10.0.0.2/32", true)], "routers are asked first");
+    send_cluster(&world, &mut node, moved);
+    assert_eq!(flags(node.plan()), [route("10.0.0.2/32", true)], "GRACEFUL_SHUTDOWN comes first");
     assert_eq!(until_withdrawn(&mut node, &db()), moved + Duration::from_secs(10));
     assert!(flags(node.plan()).is_empty());
     // Without another node for the Service, this node advertises it again, and no operator has to act.
     local(&mut world, &["node-a"]);
-    show(&world, &mut node, moved + Duration::from_secs(20));
+    send_cluster(&world, &mut node, moved + Duration::from_secs(20));
     assert_eq!(flags(node.plan()), [route("10.0.0.2/32", false)]);
 }
 
 #[test]
-fn what_comes_while_a_node_is_drained_is_left_to_others_without_being_announced() {
+fn a_drained_node_never_advertises_a_new_service_that_others_advertise() {
     let mut world = world(&[("tor", TOR)], &[("all", "{}")]);
     let (mut node, now) = drained(&mut world);
     until_withdrawn(&mut node, &web());
     world.serve("db", "10.0.0.2");
-    show(&world, &mut node, now + Duration::from_secs(60));
+    send_cluster(&world, &mut node, now + Duration::from_secs(60));
     assert!(flags(node.plan()).is_empty());
     assert_eq!(node.plan().bgp.draining.get(&db()), Some(&DrainPhase::Withdrawn));
-    // A speaker that starts there cannot know what routers still have of the one before it.
+    // A speaker that starts on a drained node cannot know which routes of its predecessor the routers still have.
     world.view.ready = false;
     assert_eq!(flags(world.machine("node-a", now).0.plan()), [route("10.0.0.1/32", true), route("10.0.0.2/32", true)]);
 }
@@ -127,7 +127,7 @@ fn the_last_path_stays() {
         cordon(&mut world, &["node-a"], true);
         world
     };
-    assert_eq!(code(&two(), "node-a"), "draining", "node-b goes on with it");
+    assert_eq!(code(&two(), "node-a"), "draining", "node-b still advertises it");
     for (why, edit) in [
         ("has no network", (|world| world.node("node-b", |node| node.network_unavailable = true)) as fn(&mut World)),
         ("carries the exclude label", |world| {
@@ -147,7 +147,7 @@ fn the_last_path_stays() {
 }
 
 #[test]
-fn only_a_node_that_tells_peers_of_the_same_families_counts_as_another_path() {
+fn only_a_node_that_advertises_the_same_families_counts_as_another_path() {
     let rack = "nodeSelectors: [{matchLabels: {rack: a}}]";
     let drained = |peers: &[(&str, &str)], ads: &[(&str, &str)]| {
         let mut world = world(peers, ads);
@@ -176,26 +176,30 @@ fn only_a_node_that_tells_peers_of_the_same_families_counts_as_another_path() {
 }
 
 #[test]
-fn only_a_node_that_a_router_hears_of_the_service_counts_as_another_path() {
+fn only_a_node_whose_session_carries_the_service_counts_as_another_path() {
     let other = "{myASN: 64512, peerASN: 64513, peerAddress: 198.51.100.2}";
     let mut world = world(&[("tor", TOR), ("other", other)], &[("all", "{peers: [tor]}")]);
     world.view.members.retain(|node, _| node.as_str() != "node-c");
     let (mut node, now) = drained(&mut world);
     until_withdrawn(&mut node, &web());
-    let mut reports = |heard: &[(&str, BgpFamilies)]| {
-        let heard = heard.iter().map(|(peer, heard)| ((*peer).to_owned(), *heard)).collect();
-        world.view.facts.insert(name("node-b"), Arc::new(Facts { heard, ..Facts::default() }));
+    let mut reports = |sessions: &[(&str, BgpFamilies)]| {
+        let established = sessions.iter().map(|(peer, families)| ((*peer).to_owned(), *families)).collect();
+        world.view.facts.insert(name("node-b"), Arc::new(Facts { heard: established, ..Facts::default() }));
         world.view.version += 1;
-        world.show(&mut node, now + Duration::from_secs(60));
+        world.send_view(&mut node, now + Duration::from_secs(60));
         flags(node.plan())
     };
     let (four, six) = (BgpFamilies { ipv4: true, ipv6: false }, BgpFamilies { ipv4: false, ipv6: true });
-    assert_eq!(reports(&[("tor", four)]), [], "it goes on with it");
+    assert_eq!(reports(&[("tor", four)]), [], "node-b still advertises it");
     let path = [route("10.0.0.1/32", false)];
     assert_eq!(reports(&[]), path, "its sessions are down: back at once");
     assert_eq!(reports(&[("tor", six)]), path, "its session does not carry the family");
     assert_eq!(reports(&[("other", four)]), path, "the router that it has a session with does not receive the service");
-    assert_eq!(reports(&[("other", four), ("tor", four)]), [route("10.0.0.1/32", true)], "another leave, with notice");
+    assert_eq!(
+        reports(&[("other", four), ("tor", four)]),
+        [route("10.0.0.1/32", true)],
+        "another drain, with GRACEFUL_SHUTDOWN"
+    );
 }
 
 #[test]
@@ -208,7 +212,7 @@ fn an_aggregate_that_one_service_needs_here_is_not_left_to_others() {
 }
 
 #[test]
-fn under_the_strategy_metallb_nobody_looks_at_it() {
+fn the_strategy_metallb_ignores_a_drain() {
     let mut world = world(&[("tor", TOR)], &[("all", "{}")]);
     cordon(&mut world, &["node-a"], true);
     world.options.strategy = Strategy::Metallb;

@@ -14,7 +14,10 @@ fn the_best_ranked_claims_and_announces_only_then() {
     assert_eq!(world.plan("node-b").claims, [vip()]);
     assert!(world.plan("node-b").l2.is_empty(), "a claim comes first");
     let expected = world.plan("node-b").expected;
-    assert!(expected.len() == 1 && expected[0].vip == vip() && expected[0].fresh, "a stranger can be asked meanwhile");
+    assert!(
+        expected.len() == 1 && expected[0].vip == vip() && expected[0].fresh,
+        "the address can be probed meanwhile"
+    );
     assert!(world.plan("node-a").expected.is_empty());
     assert!(world.plan("node-a").claims.is_empty());
     assert_eq!(world.code("node-a"), "vacant");
@@ -25,7 +28,7 @@ fn the_best_ranked_claims_and_announces_only_then() {
 }
 
 #[test]
-fn a_claim_stands_against_a_better_rank() {
+fn a_claim_wins_over_a_better_rank() {
     let mut world = World::new();
     world.claim("node-c", 7);
     assert_eq!((world.code("node-c"), world.code("node-b")), ("owner", "notOwner"));
@@ -49,7 +52,7 @@ fn a_claim_of_a_dead_or_restarted_node_is_void() {
 }
 
 #[test]
-fn a_node_that_does_not_know_enough_claims_and_announces_nothing() {
+fn a_node_that_is_not_ready_claims_and_announces_nothing() {
     let mut world = World::new();
     world.view.ready = false;
     assert!(world.plan("node-b").claims.is_empty());
@@ -92,7 +95,7 @@ fn metallb_knows_no_drain_and_no_claims() {
 }
 
 #[test]
-fn metallb_elects_as_the_published_vectors_say() {
+fn metallb_elects_according_to_the_published_vectors() {
     for (nodes, ip, owner) in [
         (vec!["node-a", "node-b", "node-c"], "10.0.0.1", "node-b"),
         (vec!["node-a", "node-c"], "10.0.0.1", "node-a"),

@@ -36,8 +36,8 @@ fn every_exclusion_has_its_reason() {
     assert_eq!(world.code("node-a"), "ipNotAllowed");
 
     let mut world = World::new();
-    let gossip_address_gone = Node { network_unavailable: true, ..Node::default() };
-    world.cluster.nodes.insert("node-a".to_owned(), Arc::new(gossip_address_gone));
+    let unavailable = Node { network_unavailable: true, ..Node::default() };
+    world.cluster.nodes.insert("node-a".to_owned(), Arc::new(unavailable));
     assert_eq!(world.code("node-a"), "nodeNetworkUnavailable");
     world.cluster.nodes.remove("node-a");
     assert_eq!(world.code("node-a"), "nodeUnknown");
@@ -66,7 +66,7 @@ fn a_node_whose_endpoints_are_all_terminating_keeps_an_address_and_gets_no_new_o
 }
 
 #[test]
-fn an_owner_that_may_no_longer_announces_until_its_successor_does() {
+fn an_owner_that_is_no_longer_eligible_announces_until_its_successor_does() {
     let mut world = World::new();
     world.claim("node-b", 1);
     let excluded = [(ferrolb_api::EXCLUDE_LABEL.to_owned(), String::new())].into();
@@ -85,7 +85,7 @@ fn an_owner_that_may_no_longer_announces_until_its_successor_does() {
 }
 
 #[test]
-fn an_explanation_names_owner_hindrances_and_the_way_there() {
+fn an_explanation_names_the_owner_and_the_reason_of_each_node() {
     let mut world = World::new();
     world.claim("node-b", 2);
     world.view.members.remove(&name("node-c"));
@@ -153,32 +153,32 @@ fn where_no_node_has_the_interface_one_of_them_reports_it() {
 #[test]
 fn one_node_reports_a_service_that_the_configuration_lets_no_node_announce() {
     let mut world = World::new();
-    let said = |world: &World| {
+    let reported = |world: &World| {
         let plans = ["node-a", "node-b", "node-c"].map(|node| world.plan(node).unannounced);
         assert!(plans[1].is_empty() && plans[2].is_empty());
         plans[0].get(&web()).cloned()
     };
-    assert_eq!(said(&world), None);
+    assert_eq!(reported(&world), None);
     world.l2("nodeSelectors: [{matchLabels: {rack: none}}]");
     let expected = "node-a: no L2Advertisement of the service selects this node; node-b: ";
-    assert!(said(&world).unwrap().starts_with(expected), "{:?}", said(&world));
+    assert!(reported(&world).unwrap().starts_with(expected), "{:?}", reported(&world));
     world.l2("serviceSelectors: [{matchLabels: {app: none}}]");
-    assert_eq!(said(&world).unwrap(), "no L2Advertisement of the pool selects this service");
+    assert_eq!(reported(&world).unwrap(), "no L2Advertisement of the pool selects this service");
     world.l2("ipAddressPools: [none]");
-    assert_eq!(said(&world).unwrap(), "no L2Advertisement and no BGPAdvertisement is for pool \"default\"");
+    assert_eq!(reported(&world).unwrap(), "no L2Advertisement and no BGPAdvertisement is for pool \"default\"");
     world.cluster.awaits_bgp = true;
-    assert_eq!(said(&world), None);
+    assert_eq!(reported(&world), None);
     world.cluster.awaits_bgp = false;
     world.l2("{}");
     for node in ["node-a", "node-b", "node-c"] {
-        assert_eq!(said(&world), None);
+        assert_eq!(reported(&world), None);
         world.node(node, |node| node.labels = [(ferrolb_api::EXCLUDE_LABEL.to_owned(), String::new())].into());
     }
-    assert!(said(&world).unwrap().starts_with("node-a: the node carries the label node.kubernetes.io/exclude"));
+    assert!(reported(&world).unwrap().starts_with("node-a: the node carries the label node.kubernetes.io/exclude"));
     world.options.ignore_exclude_label = true;
-    assert_eq!(said(&world), None);
+    assert_eq!(reported(&world), None);
     world.cluster.endpoints = ferrolb_config::CopyOnWrite::default();
-    assert_eq!(said(&world), None, "without endpoints there is nothing to reach");
+    assert_eq!(reported(&world), None, "without endpoints there is nothing to reach");
 }
 
 #[test]

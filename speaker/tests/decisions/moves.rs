@@ -20,12 +20,12 @@ fn a_drained_owner_hands_over_and_announces_until_its_successor_does() {
     world.node("node-b", |node| node.drained = true);
     old.handle(now, Input::Cluster(world.cluster.clone().into()));
     take_outputs(&mut old);
-    assert_eq!(announced(&old), [vip()], "nobody has claimed yet");
+    assert_eq!(announced(&old), [vip()], "no node has claimed yet");
     assert_eq!(world.code("node-b"), "handingOver");
     let (_, outputs) = world.machine("node-a", now);
     assert_eq!(claimed(&outputs), [vip()]);
     world.claim("node-a", 2);
-    world.show(&mut old, now);
+    world.send_view(&mut old, now);
     assert_eq!(announced(&old), [vip()], "claimed, but not yet announced");
     old.handle(now, Input::AddressSeen { vip: vip(), mac: MAC });
     assert!(announced(&old).is_empty());
@@ -40,7 +40,7 @@ fn a_successor_that_stays_silent_is_not_waited_for_long() {
     let now = start();
     let (mut old, _) = world.machine("node-b", now);
     world.claim("node-a", 2);
-    world.show(&mut old, now);
+    world.send_view(&mut old, now);
     assert_eq!(announced(&old), [vip()]);
     let due = old.next_deadline().unwrap();
     assert_eq!(due, now + Duration::from_millis(300));
@@ -62,13 +62,13 @@ fn after_a_stall_an_address_that_another_node_has_taken_over_is_left_to_it_at_on
         // The task has not seen the view in between, which was not ready.
         world.claim("node-a", 2);
         world.view.me.boot += u64::from(fresh_start);
-        world.show(&mut old, now);
+        world.send_view(&mut old, now);
         assert!(announced(&old).is_empty(), "fresh start {fresh_start}, stalled {stalled}");
     }
 }
 
 #[test]
-fn a_drained_node_keeps_what_nobody_else_can_take_and_gets_nothing_back() {
+fn a_drained_node_keeps_what_no_other_node_can_take_and_gets_nothing_back() {
     let mut world = World::new();
     world.claim("node-b", 1);
     for node in ["node-a", "node-b", "node-c"] {
@@ -98,28 +98,28 @@ fn a_node_that_is_connected_again_waits_for_the_others_before_it_takes_their_add
         vec![links(false, false), links(true, false)],
         vec![links(false, false), links(false, true)],
     ];
-    for apart in cases {
+    for disconnected in cases {
         let mut world = World::new();
         world.claim("node-b", 1);
         let now = start();
         let later = now + Duration::from_secs(4);
         let (mut node, _) = world.machine("node-a", now);
         node.handle(now, Input::Links(connected.clone()));
-        node.handle(now, Input::Links(apart[0].clone()));
+        node.handle(now, Input::Links(disconnected[0].clone()));
         let others: Vec<_> =
             ["node-b", "node-c"].map(|node| world.view.members.remove_entry(&name(node)).unwrap()).into();
-        assert!(claimed(&world.show(&mut node, now)).is_empty(), "it cannot announce");
-        for state in apart.iter().chain([&connected]) {
+        assert!(claimed(&world.send_view(&mut node, now)).is_empty(), "it cannot announce");
+        for state in disconnected.iter().chain([&connected]) {
             node.handle(later, Input::Links(state.clone()));
         }
-        assert!(claimed(&take_outputs(&mut node)).is_empty(), "the others may well live");
-        assert_eq!(node.plan().verdicts[0].reason.code(), "notReady", "{apart:?}");
+        assert!(claimed(&take_outputs(&mut node)).is_empty(), "the others may be alive");
+        assert_eq!(node.plan().verdicts[0].reason.code(), "notReady", "{disconnected:?}");
         let mut alone = world.machine("node-a", now).0;
-        alone.handle(now, Input::Links(apart[0].clone()));
+        alone.handle(now, Input::Links(disconnected[0].clone()));
         alone.handle(later, Input::Links(connected.clone()));
         take_outputs(&mut alone);
         world.view.members.extend(others);
-        world.show(&mut node, later);
+        world.send_view(&mut node, later);
         assert_eq!(node.plan().verdicts[0].reason.code(), "notOwner");
         let after = std::iter::from_fn(|| {
             let due = alone.next_deadline().unwrap();
@@ -127,18 +127,18 @@ fn a_node_that_is_connected_again_waits_for_the_others_before_it_takes_their_add
             claimed(&take_outputs(&mut alone)).is_empty().then_some(due)
         });
         assert!(after.last().unwrap() < later + Duration::from_secs(3));
-        assert_eq!(alone.plan().claims, [vip()], "nobody else is there");
+        assert_eq!(alone.plan().claims, [vip()], "there is no other member");
     }
 }
 
 #[test]
-fn an_owner_that_lost_a_conflict_stops_as_soon_as_it_hears_the_winner() {
+fn an_owner_that_lost_a_conflict_stops_as_soon_as_the_winner_announces() {
     let mut world = World::new();
     world.claim("node-b", 1);
     let now = start();
     let (mut loser, _) = world.machine("node-b", now);
     world.claim("node-c", 2);
-    world.show(&mut loser, now);
+    world.send_view(&mut loser, now);
     assert_eq!(announced(&loser), [vip()], "the winner may probe the address first");
     loser.handle(now, Input::AddressSeen { vip: vip(), mac: MAC });
     assert!(announced(&loser).is_empty());
@@ -155,12 +155,12 @@ fn a_preferred_node_takes_over_after_a_minute_without_change() {
     assert!(claimed(&outputs).is_empty());
     assert_eq!(preferred.plan().preemptions[&vip()].cause, Cause::Preference(10));
     assert_eq!(preferred.next_deadline(), Some(now + Duration::from_secs(60)));
-    // A member that comes starts the minute anew.
+    // A member that joins restarts the minute.
     let later = now + Duration::from_secs(50);
     let gone = world.view.members.remove(&name("node-a")).unwrap();
-    world.show(&mut preferred, later);
+    world.send_view(&mut preferred, later);
     world.view.members.insert(name("node-a"), gone);
-    world.show(&mut preferred, later);
+    world.send_view(&mut preferred, later);
     let due = later + Duration::from_secs(60);
     assert_eq!(preferred.next_deadline(), Some(due));
     preferred.handle_deadline(due);
@@ -168,7 +168,7 @@ fn a_preferred_node_takes_over_after_a_minute_without_change() {
     // The old owner knows that it is a move and not a conflict.
     let (mut old, _) = world.machine("node-b", due);
     world.claim("node-c", 2);
-    world.show(&mut old, due);
+    world.send_view(&mut old, due);
     assert_eq!(announced(&old), [vip()]);
     old.handle(due, Input::AddressSeen { vip: vip(), mac: MAC });
     assert!(announced(&old).is_empty());
@@ -184,16 +184,16 @@ fn under_metallb_a_node_that_returns_is_waited_for() {
     assert_eq!(announced(&old), [vip()]);
     let before = old.plan().l2[0].reasserted;
     world.view.members.insert(name("node-b"), returning);
-    world.show(&mut old, now);
+    world.send_view(&mut old, now);
     assert_eq!(announced(&old), [vip()], "it has not begun yet");
     assert_eq!(old.next_deadline(), Some(now + Duration::from_secs(1)));
-    assert_ne!(old.plan().l2[0].reasserted, before, "whoever comes may have announced");
+    assert_ne!(old.plan().l2[0].reasserted, before, "a node that joins may have announced it");
     old.handle(now, Input::AddressSeen { vip: vip(), mac: MAC });
     assert!(announced(&old).is_empty());
 }
 
 #[test]
-fn balance_is_restored_one_address_at_a_time_and_only_in_calm() {
+fn balance_is_restored_one_address_at_a_time_and_only_in_a_stable_cluster() {
     let mut world = World::new();
     world.options.rebalance = true;
     world.cluster.services.clear();
@@ -213,7 +213,7 @@ fn balance_is_restored_one_address_at_a_time_and_only_in_calm() {
         let outputs = take_outputs(&mut idle);
         let [vip] = claimed(&outputs)[..] else { panic!("{outputs:?}") };
         world.claim_for(vip, "node-c", 2);
-        world.show(&mut idle, now);
+        world.send_view(&mut idle, now);
         moves.push(pause.as_secs());
     }
     assert_eq!(moves[0], 60);

@@ -8,7 +8,7 @@ use ferrolb_speaker::node::Input;
 use crate::world::{World, claimed, service, start, take_outputs, vip, web};
 
 #[test]
-fn a_successor_that_does_not_claim_is_passed_over() {
+fn a_successor_that_does_not_claim_is_skipped() {
     let world = World::new();
     let now = start();
     let (mut node, outputs) = world.machine("node-a", now);

@@ -15,13 +15,13 @@ fn seeing(policy: PartitionPolicy, members: &[&str]) -> World {
 }
 
 #[test]
-fn by_default_every_part_announces() {
+fn by_default_every_partition_announces() {
     assert_eq!(seeing(PartitionPolicy::Available, &["node-b"]).code("node-b"), "owner");
     assert_eq!(seeing(PartitionPolicy::Available, &["node-a", "node-c"]).plan("node-a").claims, [vip()]);
 }
 
 #[test]
-fn with_a_quorum_only_the_larger_part_announces() {
+fn with_a_quorum_only_the_larger_partition_announces() {
     let minority = seeing(PartitionPolicy::Quorum, &["node-b"]);
     assert_eq!(minority.code("node-b"), "noQuorum");
     let plan = minority.plan("node-b");
@@ -33,7 +33,7 @@ fn with_a_quorum_only_the_larger_part_announces() {
 }
 
 #[test]
-fn a_pool_may_say_otherwise_than_the_speaker() {
+fn a_pool_may_override_the_policy_of_the_speaker() {
     for (speaker, pool, expected) in
         [(PartitionPolicy::Available, "quorum", "noQuorum"), (PartitionPolicy::Quorum, "available", "owner")]
     {

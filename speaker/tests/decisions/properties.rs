@@ -16,7 +16,7 @@ const NODES: [&str; 4] = ["node-a", "node-b", "node-c", "node-d"];
 
 /// A Service: its addresses, its policy, and where its endpoints run.
 #[derive(Debug, Clone)]
-struct Served {
+struct RandomService {
     ips: (u8, Option<u8>),
     local: bool,
     endpoints: Vec<bool>,
@@ -25,7 +25,7 @@ struct Served {
 /// Random properties of a node.
 #[derive(Debug, Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts, each drawn for itself")]
-struct Drawn {
+struct RandomNode {
     alive: bool,
     drained: bool,
     excluded: bool,
@@ -33,7 +33,7 @@ struct Drawn {
     near: bool,
 }
 
-fn drawn() -> impl Strategy<Value = Drawn> {
+fn random_node() -> impl Strategy<Value = RandomNode> {
     (
         prop::bool::weighted(0.8),
         prop::bool::weighted(0.2),
@@ -41,7 +41,7 @@ fn drawn() -> impl Strategy<Value = Drawn> {
         prop::bool::weighted(0.1),
         any::<bool>(),
     )
-        .prop_map(|(alive, drained, excluded, unavailable, near)| Drawn {
+        .prop_map(|(alive, drained, excluded, unavailable, near)| RandomNode {
             alive,
             drained,
             excluded,
@@ -50,15 +50,15 @@ fn drawn() -> impl Strategy<Value = Drawn> {
         })
 }
 
-fn served() -> impl Strategy<Value = Served> {
+fn random_service() -> impl Strategy<Value = RandomService> {
     ((1..12_u8, prop::option::of(1..4_u8)), any::<bool>(), prop::collection::vec(any::<bool>(), NODES.len()))
-        .prop_map(|(ips, local, endpoints)| Served { ips, local, endpoints })
+        .prop_map(|(ips, local, endpoints)| RandomService { ips, local, endpoints })
 }
 
 prop_compose! {
     fn worlds()(
-        nodes in prop::collection::vec(drawn(), NODES.len()),
-        services in prop::collection::vec(served(), 1..12),
+        nodes in prop::collection::vec(random_node(), NODES.len()),
+        services in prop::collection::vec(random_service(), 1..12),
         claims in prop::collection::vec((1..12_u8, 0..NODES.len()), 0..10),
         metallb in any::<bool>(),
         rebalance in any::<bool>(),
@@ -69,7 +69,7 @@ prop_compose! {
         world.l2("preferredNodeSelectors: [{weight: 5, preference: {matchLabels: {zone: near}}}]");
         world.cluster.nodes.clear();
         world.cluster.services.clear();
-        let life = world.view.me.clone();
+        let identity = world.view.me.clone();
         world.view.members.clear();
         for (node, drawn) in NODES.iter().zip(&nodes) {
             world.cluster.nodes.insert((*node).to_owned(), Arc::default());
@@ -84,7 +84,7 @@ prop_compose! {
                 }
             });
             if drawn.alive {
-                world.view.members.insert(name(node), ferrolb_gossip::Identity { name: name(node), ..life.clone() });
+                world.view.members.insert(name(node), ferrolb_gossip::Identity { name: name(node), ..identity.clone() });
             }
         }
         for (number, served) in services.iter().enumerate() {
@@ -113,7 +113,7 @@ fn plans(world: &World) -> BTreeMap<&'static str, NodePlan> {
     alive.map(|node| (*node, plan(&world.snapshot(node)))).collect()
 }
 
-/// Lets all nodes claim until no node wants to; every move that is waiting for its time gets it.
+/// Lets all nodes claim until none does, with every pending preemption due.
 fn settle(world: &mut World) -> BTreeMap<&'static str, NodePlan> {
     world.timers.rebalance_due = true;
     world.timers.preference_due = (1..12).map(|ip| IpAddr::from([10, 0, 0, ip])).collect();
@@ -134,7 +134,7 @@ fn settle(world: &mut World) -> BTreeMap<&'static str, NodePlan> {
     panic!("addresses move for ever");
 }
 
-/// 48 cases each; `PROPTEST_CASES` says otherwise.
+/// 48 cases each, unless `PROPTEST_CASES` is set.
 fn cases() -> ProptestConfig {
     let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };
     if std::env::var_os("PROPTEST_CASES").is_some() { config } else { ProptestConfig { cases: 48, ..config } }
@@ -144,7 +144,7 @@ proptest! {
     #![proptest_config(cases())]
 
     #[test]
-    fn at_rest_every_address_has_exactly_one_owner_if_anybody_may_announce_it(mut world in worlds()) {
+    fn at_rest_every_address_has_exactly_one_owner_if_any_node_is_eligible(mut world in worlds()) {
         let plans = settle(&mut world);
         let mut owners: BTreeMap<IpAddr, Vec<&str>> = BTreeMap::new();
         for (node, plan) in &plans {
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn of_any_two_parts_at_most_one_announces_with_a_quorum(world in worlds(), split in prop::collection::vec(any::<bool>(), NODES.len())) {
+    fn of_any_two_partitions_at_most_one_announces_with_a_quorum(world in worlds(), split in prop::collection::vec(any::<bool>(), NODES.len())) {
         let part = |side: bool| {
             let mut world = World { view: world.view.clone(), cluster: world.cluster.clone(), config: Arc::clone(&world.config),
                 options: world.options.clone(), ..World::new() };

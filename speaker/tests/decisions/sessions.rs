@@ -22,7 +22,7 @@ fn links() -> Observation {
     Observation::Links(Arc::new(links))
 }
 
-/// The status of a peer that had so many sessions, and has none now.
+/// The status of a peer that had this number of sessions, and has none now.
 fn had_sessions(established: u64) -> Observation {
     let peer = PeerStatus {
         remote: Remote::Address("198.51.100.1".parse().unwrap()),
@@ -85,7 +85,7 @@ fn forwarding_outlives_a_session_even_if_the_node_was_just_started() {
 }
 
 #[test]
-fn routes_are_given_up_before_the_sessions_that_taught_them_end() {
+fn kernel_routes_are_updated_before_the_sessions_close() {
     let mut world = World::new();
     let set = |world: &mut World, enabled: bool| {
         let values = serde_json::json!({ "routeDistribution": { "enabled": enabled } });
@@ -104,9 +104,9 @@ fn routes_are_given_up_before_the_sessions_that_taught_them_end() {
     set(&mut world, false);
     node.handle(now, Input::Cluster(Arc::new(world.cluster.clone())));
     let outputs = take_outputs(&mut node);
-    let place = |wanted: fn(&Output) -> bool| outputs.iter().position(wanted).unwrap();
-    let routes = place(|output| matches!(output, Output::KernelRoutes(_)));
-    assert!(routes < place(|output| matches!(output, Output::Bgp(BgpCommand::Configure(_)))), "{outputs:?}");
+    let position = |matches: fn(&Output) -> bool| outputs.iter().position(matches).unwrap();
+    let routes = position(|output| matches!(output, Output::KernelRoutes(_)));
+    assert!(routes < position(|output| matches!(output, Output::Bgp(BgpCommand::Configure(_)))), "{outputs:?}");
 }
 
 #[test]

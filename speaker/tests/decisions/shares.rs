@@ -1,4 +1,4 @@
-//! All nodes own the same number of addresses soon after a start, an update or a crash, and each address moves for that once.
+//! All nodes own the same number of addresses soon after a start, an update or a crash, and no address moves more than once for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use ferrolb_speaker::{Node, Strategy};
 use crate::world::{World, announced, name, start, take_outputs};
 
 /// Whether an output claims or releases addresses.
-fn is_order(output: &Output) -> bool {
+fn is_claim_or_release(output: &Output) -> bool {
     matches!(output, Output::Gossip(gossip::Input::Claim { .. } | gossip::Input::Release(_)))
 }
 
@@ -22,7 +22,7 @@ struct Group {
     world: World,
     nodes: BTreeMap<&'static str, Node>,
     now: Instant,
-    /// The addresses that have changed their owner since the last look.
+    /// The addresses that have changed their owner since the last [`Group::sample`].
     moved: Vec<IpAddr>,
 }
 
@@ -58,7 +58,7 @@ impl Group {
         self.settle();
     }
 
-    /// Tells all nodes of all claims until there are no new ones. An address that was announced is announced all the time.
+    /// Delivers all claims to all nodes until there are no new ones. Asserts that no announced address is interrupted.
     fn settle(&mut self) {
         loop {
             let before = self.announced();
@@ -67,7 +67,7 @@ impl Group {
                 .iter_mut()
                 .flat_map(|(node, machine)| take_outputs(machine).into_iter().map(|output| (*node, output)))
                 .collect();
-            let orders = outputs.into_iter().filter_map(|(node, output)| match output {
+            let changes = outputs.into_iter().filter_map(|(node, output)| match output {
                 Output::Gossip(gossip::Input::Claim { vips, .. }) => Some((node, vips, false)),
                 Output::Gossip(gossip::Input::Release(vips)) => Some((node, vips, true)),
                 Output::Gossip(_)
@@ -79,7 +79,7 @@ impl Group {
                 | Output::Report(_)
                 | Output::Handle(_) => None,
             });
-            for (node, vips, released) in orders {
+            for (node, vips, released) in changes {
                 for vip in vips {
                     let held = self.world.view.claims.get(&vip).map(|held| held.claim.clone());
                     let epoch = held.as_ref().map_or(1, |claim| claim.epoch + 1);
@@ -96,7 +96,7 @@ impl Group {
                 machine.handle(self.now, Input::View(Arc::new(View { me, ..self.world.view.clone() })));
             }
             assert!(before.is_subset(&self.announced()), "{:?}", before.difference(&self.announced()));
-            if self.nodes.values().all(|machine| !machine.outputs().any(is_order)) {
+            if self.nodes.values().all(|machine| !machine.outputs().any(is_claim_or_release)) {
                 return;
             }
         }
@@ -106,7 +106,7 @@ impl Group {
         self.nodes.values().flat_map(announced).collect()
     }
 
-    fn forward(&mut self, seconds: u64) {
+    fn advance(&mut self, seconds: u64) {
         let end = self.now + Duration::from_secs(seconds);
         while let Some(due) = self.nodes.values().filter_map(Node::next_deadline).min().filter(|due| *due <= end) {
             self.now = self.now.max(due);
@@ -118,8 +118,8 @@ impl Group {
         self.now = end;
     }
 
-    /// The number of addresses that each node announces, and those that have changed their owner since the last look.
-    fn look(&mut self) -> (Vec<usize>, Vec<IpAddr>) {
+    /// The number of addresses that each node announces, and the addresses that have changed their owner since the last call.
+    fn sample(&mut self) -> (Vec<usize>, Vec<IpAddr>) {
         (self.nodes.values().map(|machine| announced(machine).len()).collect(), std::mem::take(&mut self.moved))
     }
 }
@@ -128,35 +128,35 @@ impl Group {
 fn what_the_first_node_has_claimed_alone_is_shared_out_once() {
     let mut group = Group::new();
     group.start(&["node-a"]);
-    group.forward(4);
-    assert_eq!(group.look().0, [12]);
+    group.advance(4);
+    assert_eq!(group.sample().0, [12]);
     group.start(&["node-b"]);
-    group.forward(20);
-    assert_eq!(group.look(), (vec![12, 0], vec![]), "node-c is expected");
+    group.advance(20);
+    assert_eq!(group.sample(), (vec![12, 0], vec![]), "node-c is expected");
     group.start(&["node-c"]);
-    group.forward(4);
-    assert_eq!(group.look(), (vec![12, 0, 0], vec![]), "more may come");
-    group.forward(2);
-    let (owned, moved) = group.look();
+    group.advance(4);
+    assert_eq!(group.sample(), (vec![12, 0, 0], vec![]), "more may come");
+    group.advance(2);
+    let (owned, moved) = group.sample();
     assert_eq!((owned, moved.iter().collect::<BTreeSet<_>>().len(), moved.len()), (vec![4, 4, 4], 8, 8));
-    // A fourth one finds only addresses that have moved, or that are kept for long.
-    group.forward(180);
+    // A fourth node gets nothing: all addresses have moved already, or are no longer recent.
+    group.advance(180);
     group.world.cluster.nodes.insert("node-d".to_owned(), Arc::default());
     group.start(&["node-d"]);
-    group.forward(600);
-    assert_eq!(group.look(), (vec![4, 4, 4, 0], vec![]));
+    group.advance(600);
+    assert_eq!(group.sample(), (vec![4, 4, 4, 0], vec![]));
 }
 
 #[test]
 fn nodes_without_a_speaker_are_waited_for_no_longer_than_a_minute() {
     let mut group = Group::new();
     group.start(&["node-a"]);
-    group.forward(4);
+    group.advance(4);
     group.start(&["node-b"]);
-    group.forward(59);
-    assert_eq!(group.look().0, [12, 0]);
-    group.forward(2);
-    assert_eq!(group.look().0, [6, 6]);
+    group.advance(59);
+    assert_eq!(group.sample().0, [12, 0]);
+    group.advance(2);
+    assert_eq!(group.sample().0, [6, 6]);
 }
 
 #[test]
@@ -164,13 +164,13 @@ fn a_node_that_returns_soon_gets_its_share_and_later_nothing() {
     for (away, share) in [(10, 3), (170, 3), (180, 0)] {
         let mut group = Group::new();
         group.start(&["node-a", "node-b", "node-c"]);
-        group.forward(600);
+        group.advance(600);
         group.stop("node-c");
-        group.forward(away);
-        assert_eq!(group.look().0.iter().sum::<usize>(), 12);
+        group.advance(away);
+        assert_eq!(group.sample().0.iter().sum::<usize>(), 12);
         group.start(&["node-c"]);
-        group.forward(600);
-        assert_eq!(group.look().0[2], share, "after {away} s");
+        group.advance(600);
+        assert_eq!(group.sample().0[2], share, "after {away} s");
     }
 }
 
@@ -179,32 +179,32 @@ fn a_rolling_update_leaves_equal_shares() {
     let mut group = Group::new();
     let nodes = ["node-a", "node-b", "node-c"];
     group.start(&nodes);
-    group.forward(600);
+    group.advance(600);
     for node in nodes {
         group.stop(node);
-        group.forward(8);
+        group.advance(8);
         group.start(&[node]);
-        group.forward(2);
+        group.advance(2);
     }
-    group.forward(10);
-    assert_eq!(group.look().0, [4, 4, 4]);
+    group.advance(10);
+    assert_eq!(group.sample().0, [4, 4, 4]);
 }
 
 #[test]
 fn new_services_stay_where_they_are() {
     let mut group = Group::new();
     group.start(&["node-a", "node-b", "node-c"]);
-    group.forward(60);
-    group.look();
+    group.advance(60);
+    group.sample();
     for number in 13..=30 {
         group.world.serve(&format!("s{number}"), &format!("10.0.0.{number}"));
         let cluster = Arc::new(group.world.cluster.clone());
         group.nodes.values_mut().for_each(|machine| machine.handle(group.now, Input::Cluster(Arc::clone(&cluster))));
         group.settle();
-        group.forward(1);
+        group.advance(1);
     }
-    group.forward(600);
-    let (owned, moved) = group.look();
+    group.advance(600);
+    let (owned, moved) = group.sample();
     assert_eq!((owned.iter().sum::<usize>(), moved), (30, vec![]));
 }
 
@@ -213,11 +213,11 @@ fn under_metallb_the_rank_alone_decides() {
     let mut group = Group::new();
     group.world.options.strategy = Strategy::Metallb;
     group.start(&["node-a"]);
-    group.forward(4);
+    group.advance(4);
     group.start(&["node-b", "node-c"]);
-    group.forward(2);
-    let ranked = group.look().0;
-    group.forward(600);
-    assert_eq!(group.look().0, ranked);
+    group.advance(2);
+    let ranked = group.sample().0;
+    group.advance(600);
+    assert_eq!(group.sample().0, ranked);
     assert!(group.world.view.claims.is_empty());
 }

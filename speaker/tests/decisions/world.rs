@@ -112,14 +112,14 @@ impl World {
         edit(Arc::make_mut(self.cluster.nodes.get_mut(name).unwrap()));
     }
 
-    /// A Service of its own address, announced from everywhere.
+    /// Adds a Service with its own address, which any node may announce.
     pub(crate) fn serve(&mut self, name: &str, ip: &str) {
         let key = ObjectKey::new("default", name);
         self.cluster.services.insert(key.clone(), Arc::new(service("", ip)));
         self.cluster.endpoints.insert(key, Arc::new(endpoints("[{addresses: [10.244.0.1]}]")));
     }
 
-    /// The state machine of `me` after it has learned all of this, and its outputs.
+    /// The state machine of `me` after it has received this cluster, and its outputs.
     pub(crate) fn machine(&self, me: &str, now: Instant) -> (Node, Vec<Output>) {
         let mut node = Node::new(name(me), self.options.clone(), Arc::new(self.view.clone()));
         node.handle(now, Input::Cluster(Arc::new(self.cluster.clone())));
@@ -127,8 +127,8 @@ impl World {
         (node, outputs)
     }
 
-    /// Gives a state machine the present members and claims.
-    pub(crate) fn show(&self, node: &mut Node, now: Instant) -> Vec<Output> {
+    /// Passes the current members and claims to a state machine.
+    pub(crate) fn send_view(&self, node: &mut Node, now: Instant) -> Vec<Output> {
         node.handle(now, Input::View(Arc::new(self.view.clone())));
         take_outputs(node)
     }

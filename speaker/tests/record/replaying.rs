@@ -22,7 +22,7 @@ fn a_replayed_scenario_leads_to_the_same_decisions_octet_for_octet() {
     let replayed = replayed(folder.path());
     assert!(replayed.steps > 12, "{replayed:#?}");
     assert_eq!((replayed.identical, replayed.differing, replayed.lost), (replayed.steps, 0, 0), "{replayed:#?}");
-    let says = |what: &str| replayed.acts.iter().any(|act| act.told.iter().any(|line| line.contains(what)));
+    let has_input = |what: &str| replayed.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
     for what in [
         "node-a: --strategy balanced",
         "-node-b",
@@ -30,9 +30,9 @@ fn a_replayed_scenario_leads_to_the_same_decisions_octet_for_octet() {
         "a deadline has come",
         "ended on purpose",
     ] {
-        assert!(says(what), "{what}: {replayed:#?}");
+        assert!(has_input(what), "{what}: {replayed:#?}");
     }
-    let decided = |what: &str| replayed.acts.iter().any(|act| act.decided.iter().any(|line| line.contains(what)));
+    let decided = |what: &str| replayed.acts.iter().any(|step| step.decided.iter().any(|line| line.contains(what)));
     for what in
         ["claim 10.0.0.1", "default/web 10.0.0.1: announced: this node owns the address", "announced from here until"]
     {
@@ -61,7 +61,7 @@ fn records_of_a_release_lead_to_the_same_decisions_octet_for_octet() {
         let replayed = replayed(&folder);
         assert!(replayed.steps > 10, "{replayed:#?}");
         assert_eq!((replayed.identical, replayed.differing), (replayed.steps - differing, differing), "{replayed:#?}");
-        let mut differences = replayed.acts.iter().flat_map(|act| &act.differences);
+        let mut differences = replayed.acts.iter().flat_map(|step| &step.differences);
         assert!(
             differences.all(|difference| difference.starts_with("next deadline: recorded nothing")),
             "{replayed:#?}"
@@ -81,11 +81,11 @@ fn a_decision_that_is_not_the_recorded_one_is_named_once_with_its_place() {
     assert_ne!(text, changed);
     fs::write(&file, changed).unwrap();
     let replayed = replayed(folder.path());
-    let differences: Vec<&String> = replayed.acts.iter().flat_map(|act| &act.differences).collect();
+    let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
     assert_eq!(differences, ["owners 10.0.0.1: recorded \"x\", this build \"node-b\""], "{replayed:#?}");
     assert_eq!(replayed.differing, 1);
-    let act = replayed.acts.iter().find(|act| !act.differences.is_empty()).unwrap();
-    assert!(act.place.starts_with("record-00000001.jsonl:"), "{act:?}");
+    let step = replayed.acts.iter().find(|step| !step.differences.is_empty()).unwrap();
+    assert!(step.place.starts_with("record-00000001.jsonl:"), "{step:?}");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_deadline_that_another_build_would_set_is_a_difference() {
     fs::write(&file, changed).unwrap();
     let replayed = replayed(folder.path());
     assert_eq!(replayed.differing, 1);
-    let differences: Vec<&String> = replayed.acts.iter().flat_map(|act| &act.differences).collect();
+    let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
     assert!(differences[0].starts_with("next deadline: recorded 2026-11-21T18:00:08"), "{differences:?}");
 }
 
@@ -121,12 +121,12 @@ fn a_missing_step_shows_where_the_next_file_begins() {
     let (before, _last) = text.trim_end().rsplit_once('\n').unwrap();
     fs::write(&files[0], before.to_owned() + "\n").unwrap();
     let replayed = replayed(folder.path());
-    let differences: Vec<&String> = replayed.acts.iter().flat_map(|act| &act.differences).collect();
+    let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
     assert_eq!(differences, ["the state here is not the one that the file before leads to"]);
 }
 
 #[test]
-fn a_record_holds_no_password_and_says_that_there_is_one() {
+fn a_record_has_a_placeholder_instead_of_a_password() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(resources("10.0.0.0/24").bgp_peers[0].spec.password.as_deref(), Some(PASSWORD));
     recorded(folder.path());
@@ -182,7 +182,7 @@ fn a_record_that_an_editor_has_saved_is_replayed_whole() {
 }
 
 #[test]
-fn a_program_that_ended_without_a_word_is_reported() {
+fn a_program_that_ended_without_a_clean_shutdown_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     recorded(folder.path());
     let file = files(folder.path()).remove(0);
@@ -197,7 +197,7 @@ fn a_program_that_ended_without_a_word_is_reported() {
     let text = fs::read_to_string(&second).unwrap();
     fs::write(&second, text.replacen("\"run\":", "\"run\":9", 1)).unwrap();
     let replayed = replayed(folder.path());
-    let says = |what: &str| replayed.acts.iter().any(|act| act.told.iter().any(|line| line.contains(what)));
-    assert!(says("the program before ended without a word"), "{replayed:#?}");
+    let has_input = |what: &str| replayed.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
+    assert!(has_input("the program before ended without a word"), "{replayed:#?}");
     assert_eq!(replayed.differing, 0);
 }

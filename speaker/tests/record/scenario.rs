@@ -23,7 +23,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// The password of a peer, which no record may hold.
 pub(crate) const PASSWORD: &str = "correct-horse-battery";
 
-/// A node, what it learns, and its record.
+/// A node, its inputs, and its record.
 pub(crate) struct Scenario {
     node: Node,
     pub(crate) recorder: Option<Recorder>,
@@ -82,7 +82,7 @@ pub(crate) fn wall() -> Timestamp {
 }
 
 impl Scenario {
-    /// A node of `node-a` among three nodes, with a Service.
+    /// The node `node-a` among three nodes, with a Service.
     pub(crate) fn new(folder: &Path, limit: u64) -> Self {
         let mut cluster = Cluster { resources: resources("10.0.0.0/16").into(), ..Cluster::default() };
         for node in ["node-a", "node-b", "node-c"] {
@@ -115,7 +115,7 @@ impl Scenario {
         scenario
     }
 
-    /// A Service of its own address.
+    /// Adds a Service with its own address.
     pub(crate) fn serve(&mut self, name: &str, ip: &str) {
         let yaml = format!(
             "{{metadata: {{name: {name}, creationTimestamp: 2026-01-01T00:00:00Z}}, spec: {{type: LoadBalancer, \
@@ -150,7 +150,7 @@ impl Scenario {
         std::iter::from_fn(|| self.node.poll()).collect()
     }
 
-    /// Hands in an observation, which no record has.
+    /// Passes in an observation, which records do not contain.
     pub(crate) fn observe(&mut self, observation: Observation) {
         self.node.observe(self.now, observation);
     }

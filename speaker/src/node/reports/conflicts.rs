@@ -9,7 +9,7 @@ use ferrolb_l2::{AddressInUse, MacAddr};
 use super::rate_limit::RateLimit;
 use crate::node::Time;
 
-/// Limit for reported conflicts, against hosts that make up hardware addresses.
+/// Limit for reported conflicts, against hosts that forge hardware addresses.
 const MAX_REPORTED: usize = 1024;
 
 /// The reported conflicts.
@@ -23,7 +23,7 @@ pub(super) struct Conflicts {
 // === impl Conflicts ===
 
 impl Conflicts {
-    /// Sets the addresses that other hosts use. Returns the new ones; they are too rare for a limit.
+    /// Sets the addresses that other hosts use. Returns the new ones, which are too rare to need a rate limit.
     pub(super) fn in_use(&mut self, in_use: &[AddressInUse]) -> Vec<AddressInUse> {
         let new = in_use.iter().filter(|other| !self.in_use.contains(other)).cloned().collect();
         self.in_use = in_use.iter().cloned().collect();

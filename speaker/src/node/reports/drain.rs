@@ -1,4 +1,4 @@
-//! Reports by events of the Node how far a draining node has withdrawn its Services over BGP.
+//! Node events for the progress of a draining node that withdraws its Services from BGP.
 
 use ferrolb_config::ObjectRef;
 use ferrolb_source::{Event, EventType};
@@ -10,7 +10,7 @@ use crate::plan::{BgpPlan, DrainPhase};
 
 impl Reports {
     pub(super) fn drain(&mut self, plan: &BgpPlan) {
-        // The node is as far as the last of its Services.
+        // The phase of the node is that of its slowest Service.
         let phase = plan.draining.values().min().copied();
         if phase == self.draining {
             return;

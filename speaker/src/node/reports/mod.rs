@@ -1,5 +1,5 @@
-//! Reports of a node: status objects, events, the log. The desired state is compared with the written one, so that nothing is written
-//! twice, and what could not be written is written later.
+//! Reports of a node: status objects, events and log lines. The desired state is compared with the written one, so that nothing is written
+//! twice and failed writes are retried.
 
 mod conflicts;
 mod drain;
@@ -31,19 +31,19 @@ use crate::plan::{DrainPhase, NodePlan, RouteConflict};
 
 /// Name of the program in Kubernetes events and in records.
 pub(crate) const COMPONENT: &str = "ferrolb-speaker";
-/// Time until failed writes are tried again.
+/// Delay before failed writes are retried.
 const RETRY: Duration = Duration::from_secs(5);
-/// Interval in which status objects on an API server are written again, since others may change or delete them. The writer watches them
-/// and calls the API server for those that differ.
+/// Interval at which status objects on an API server are written again, since other clients may change or delete them. The writer watches
+/// the objects and calls the API server only for those that differ.
 const REASSERT: Duration = Duration::from_secs(30);
 /// Number of status objects that are written again at a time.
-const REASSERTED: usize = 1000;
+const REASSERT_BATCH: usize = 1000;
 
 /// The status of a Service that this node announces over one protocol.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ServiceStatus {
     details: Arc<Details>,
-    /// In order.
+    /// Sorted.
     addresses: SmallVec<[IpAddr; 1]>,
 }
 
@@ -52,8 +52,8 @@ struct ServiceStatus {
 struct Details {
     /// The namespace of status objects.
     namespace: Arc<str>,
-    /// The interfaces, or the BGP peers.
-    places: Arc<[String]>,
+    /// Names of the interfaces (L2) or of the peers (BGP).
+    via: Arc<[String]>,
 }
 
 /// The desired and the written status of a Service. There may be thousands.
@@ -61,7 +61,7 @@ struct Details {
 struct Entry {
     /// `None`: the Service is not announced from here.
     desired: Option<Arc<ServiceStatus>>,
-    /// Content of the status object; `None`: it does not exist, or is to be written again.
+    /// Content of the status object; `None`: the object does not exist, or must be written again.
     written: Option<Arc<ServiceStatus>>,
     /// The status at the last event `nodeAssigned`.
     assigned: Option<Arc<ServiceStatus>>,
@@ -75,7 +75,7 @@ pub(super) struct Reports {
     /// The namespace of status objects; empty before the first state of the source.
     namespace: Arc<str>,
     services: BTreeMap<Key, Entry>,
-    /// Services that no node can announce for want of an interface.
+    /// Services that no node can announce because no interface is usable.
     failed: BTreeMap<ObjectKey, Interfaces>,
     unannounced: UnannouncedServices,
     route_conflicts: Vec<RouteConflict>,
@@ -86,7 +86,7 @@ pub(super) struct Reports {
     problems: Vec<Problem>,
     /// Kernel settings to change.
     kernel: Vec<KernelSetting>,
-    /// Kernel settings with an event.
+    /// Kernel settings for which an event was sent.
     reported: BTreeSet<KernelSetting>,
     state: Option<ConfigurationState>,
     state_written: bool,
@@ -97,12 +97,12 @@ pub(super) struct Reports {
     /// Reports that could not be written, until `retry_at`.
     unwritten: Vec<Report>,
     retry_at: Option<Time>,
-    /// `None`: only ferrolb changes status objects.
+    /// Time at which status objects are written again; `None`: only ferrolb changes them.
     reassert_at: Option<Time>,
     /// The last Service whose status was written again.
     reasserted: Option<Key>,
     outputs: VecDeque<Report>,
-    /// The next Service whose status may differ from the written one. Thousands may, so each report is made when it is polled.
+    /// The next Service whose status may differ from the written one. There may be thousands, so each report is built when it is polled.
     next_status: Option<Key>,
     /// Services whose event `nodeAssigned` is due.
     assigned: VecDeque<Key>,
@@ -111,17 +111,17 @@ pub(super) struct Reports {
 // === impl Entry ===
 
 impl Entry {
-    /// The report that makes the desired status the written one; `None`: both are equal.
+    /// The report that writes the desired status; `None`: it equals the written one.
     fn write(&mut self, key: &Key) -> Option<Report> {
         let report = match (&self.desired, &self.written) {
             (None, Some(written)) => {
                 tracing::info!(service = %key.0, protocol = key.1.name(), "no longer announced from this node");
-                // By L2 the status of another node may have replaced this one already.
+                // With L2, the status of another node may have replaced this one already.
                 Report::Withdrawn { namespace: Arc::clone(&written.details.namespace), key: key.clone() }
             }
             (Some(desired), written) if written.as_ref() != Some(desired) => {
-                let Details { namespace, places } = Details::clone(&desired.details);
-                Report::Announced { namespace, key: key.clone(), places }
+                let Details { namespace, via } = Details::clone(&desired.details);
+                Report::Announced { namespace, key: key.clone(), via }
             }
             (Some(_) | None, _) => return None,
         };
@@ -133,7 +133,7 @@ impl Entry {
 // === impl Reports ===
 
 impl Reports {
-    /// No reports yet, of the node of this name.
+    /// Creates the empty reports of the named node.
     pub(super) fn new(node: &str) -> Self {
         Self {
             node: node.to_owned(),
@@ -163,12 +163,12 @@ impl Reports {
         }
     }
 
-    /// Others may change status objects, too: each is written again from time to time.
+    /// Enables the periodic rewrite of status objects, which other clients may change.
     pub(super) fn share_statuses(&mut self) {
         self.reassert_at = Some(Time::default() + REASSERT);
     }
 
-    /// The next thing to write. Statuses and events of announced Services come last, since they may fill the writer's queue.
+    /// The next report to write. Statuses and events of announced Services come last, since they may fill the writer's queue.
     pub(super) fn poll(&mut self) -> Option<Report> {
         let report = self.outputs.pop_front().or_else(|| self.poll_status()).or_else(|| self.poll_assigned());
         if report.is_none() {
@@ -203,7 +203,7 @@ impl Reports {
         self.retry_at.into_iter().chain(self.reassert_at).chain(self.unannounced.next_deadline()).min()
     }
 
-    /// Writes what has failed or was held back, and some statuses again.
+    /// Retries failed and rate-limited writes, and rewrites the next batch of statuses.
     pub(super) fn expire(&mut self, now: Time) {
         if self.retry_at.is_some_and(|at| at <= now) {
             self.retry_at = None;
@@ -219,22 +219,22 @@ impl Reports {
             let start = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
             let rest = self.services.range_mut((start, Bound::Unbounded)).filter(|(_, entry)| entry.desired.is_some());
             let (mut count, mut last) = (0, None);
-            for (key, entry) in rest.take(REASSERTED) {
+            for (key, entry) in rest.take(REASSERT_BATCH) {
                 entry.written = None;
                 (count, last) = (count + 1, Some(key));
             }
-            self.reasserted = last.filter(|_| count == REASSERTED).cloned();
+            self.reasserted = last.filter(|_| count == REASSERT_BATCH).cloned();
         }
         self.flush(now);
     }
 
-    /// Keeps reports that could not be written for another time.
+    /// Queues failed reports for a retry.
     pub(super) fn unwritten(&mut self, now: Time, reports: Vec<Report>) {
         self.unwritten.extend(reports);
-        self.call_at(Some(now + RETRY));
+        self.schedule_retry(Some(now + RETRY));
     }
 
-    /// Has the object of a report written or removed again, as it is desired by now. An event is not repeated.
+    /// Marks the object of a report for another write or removal, according to the current desired state. Events are not retried.
     fn repeat(&mut self, report: Report) {
         match report {
             Report::Event(_) => {}
@@ -251,7 +251,7 @@ impl Reports {
         }
     }
 
-    fn call_at(&mut self, at: Option<Time>) {
+    fn schedule_retry(&mut self, at: Option<Time>) {
         self.retry_at = self.retry_at.into_iter().chain(at).min();
     }
 
@@ -265,11 +265,11 @@ impl Reports {
     fn flush_sessions(&mut self, now: Time) {
         if !self.namespace.is_empty() {
             let later = self.sessions.flush(now, &self.namespace, &mut self.outputs);
-            self.call_at(later);
+            self.schedule_retry(later);
         }
     }
 
-    /// Sets the problems of the configuration; `concerns` tells which are this node's. The controller publishes events of them.
+    /// Sets the problems of the configuration; `concerns` selects those of this node. The controller publishes their events.
     pub(super) fn problems(&mut self, problems: &[Problem], concerns: impl Fn(&Problem) -> bool) {
         for problem in problems.iter().filter(|problem| !self.problems.contains(problem)) {
             tracing::warn!(object = %problem.object, field = problem.field, value = problem.value, "{}", problem.message);
@@ -283,13 +283,13 @@ impl Reports {
         self.set_state(ConfigurationState { node: Some(self.node.clone()), errors, remarks, kernel });
     }
 
-    /// Sets the kernel settings to change: for the ConfigurationState, and for an event of the Node when one is new.
+    /// Sets the kernel settings to change. They appear in the ConfigurationState, and each new one in an event of the Node.
     pub(super) fn kernel(&mut self, now: Time, settings: Vec<KernelSetting>) {
         let before = std::mem::take(&mut self.kernel);
         for setting in settings.iter().filter(|setting| !before.contains(setting)) {
             let KernelSetting { interface, kind, message } = setting;
             tracing::warn!(interface, kind, "{message}");
-            // A setting may come again, for example with its interface.
+            // A setting may reappear, for example together with its interface.
             if self.reported.insert(setting.clone()) {
                 let object = ObjectRef::new("Node", "", &*self.node);
                 let message = format!("{kind}: {setting}");
@@ -367,7 +367,7 @@ impl Reports {
         }
     }
 
-    /// Takes over a new plan, of a node with these interfaces.
+    /// Applies a new plan; `interfaces` are the usable interfaces of this node.
     pub(super) fn plan(&mut self, now: Time, plan: &NodePlan, interfaces: &[&str]) {
         let mut statuses = statuses(plan, &self.namespace);
         for (key, entry) in &mut self.services {
@@ -428,12 +428,11 @@ impl Reports {
             self.outputs.push_back(Report::Network { namespace: Arc::clone(&self.namespace), network });
             self.network_written = true;
         }
-        self.call_at(later);
+        self.schedule_retry(later);
         self.flush_sessions(now);
     }
 
-    /// Reports new conflicts between Services about a route: in the ConfigurationState, and by an event of the Service whose value is
-    /// not used.
+    /// Reports new route conflicts between Services: in the ConfigurationState, and in an event of the Service whose value is overruled.
     fn route_conflicts(&mut self, conflicts: &[RouteConflict]) {
         if self.route_conflicts == conflicts {
             return;
@@ -455,7 +454,7 @@ impl Reports {
         }
     }
 
-    /// A conflict for the ConfigurationState.
+    /// A route conflict as a remark of the ConfigurationState.
     fn remark(&self, conflict: &RouteConflict) -> Problem {
         let RouteConflict { attribute, overruled, .. } = conflict;
         let object = ObjectRef::new("BGPAdvertisement", &*self.namespace, &*overruled.advertisement);
@@ -502,8 +501,8 @@ impl Reports {
 fn statuses(plan: &NodePlan, namespace: &Arc<str>) -> BTreeMap<Key, ServiceStatus> {
     let mut statuses: BTreeMap<Key, ServiceStatus> = BTreeMap::new();
     let mut known: BTreeSet<Arc<Details>> = BTreeSet::new();
-    let mut details = |places: Vec<String>| {
-        let details = Details { namespace: Arc::clone(namespace), places: places.into() };
+    let mut details = |via: Vec<String>| {
+        let details = Details { namespace: Arc::clone(namespace), via: via.into() };
         known.get(&details).cloned().unwrap_or_else(|| {
             let new = Arc::new(details);
             known.insert(Arc::clone(&new));

@@ -1,4 +1,4 @@
-//! Rate limits: a few reports at once, then one in a while.
+//! A rate limit for reports: a small burst, then one report per interval.
 
 use std::time::Duration;
 

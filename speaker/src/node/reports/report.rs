@@ -1,4 +1,4 @@
-//! What a node writes to the API server or directory.
+//! The objects that a node writes to the API server or directory.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ pub enum Report {
         namespace: Arc<str>,
         /// The Service and the protocol.
         key: Key,
-        /// The interfaces, or the BGP peers.
-        places: Arc<[String]>,
+        /// Names of the interfaces (L2) or of the peers (BGP).
+        via: Arc<[String]>,
     },
     /// Removes the status of a Service that this node no longer announces.
     Withdrawn {

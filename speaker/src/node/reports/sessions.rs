@@ -1,4 +1,4 @@
-//! The statuses of BGP sessions: each is written when it changes, with a rate limit for those that change all the time.
+//! The statuses of BGP sessions: each is written when it changes, with a rate limit for flapping sessions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use crate::node::Time;
 /// Statuses of BGP sessions by name of the peer.
 pub type SessionStatuses = BTreeMap<String, Arc<BGPSessionStatusStatus>>;
 
-/// Interval for changes of the number of routes alone, which changes with every Service and on every node at once.
+/// Minimum interval between writes that change only route counts. The counts change with every Service, on all nodes at once.
 const COUNTS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The desired and the written statuses.
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     desired: SessionStatuses,
-    /// Each with its namespace; `None`: to be written again.
+    /// The written status of each peer, with its namespace; `None`: must be written again.
     written: BTreeMap<String, (Arc<str>, Option<Arc<BGPSessionStatusStatus>>)>,
     limits: BTreeMap<String, RateLimit>,
     /// Time from which a change of counts alone may be written again.
@@ -39,12 +39,12 @@ impl Sessions {
         changed
     }
 
-    /// Has the status of this peer written or removed again.
+    /// Marks the status of this peer for another write or removal.
     pub(super) fn repeat(&mut self, namespace: &Arc<str>, peer: String) {
         self.written.insert(peer, (Arc::clone(namespace), None));
     }
 
-    /// Has the status of the next peer written again.
+    /// Marks the status of the next peer for another write.
     pub(super) fn reassert(&mut self) {
         let after = self.reasserted.take();
         let next = self.desired.keys().find(|peer| after.as_ref().is_none_or(|after| *peer > after)).cloned();
@@ -54,7 +54,7 @@ impl Sessions {
         self.reasserted = next;
     }
 
-    /// Reports every difference. Returns when a limited change may be written.
+    /// Reports every difference. Returns the time at which a rate-limited change may be written.
     pub(super) fn flush(&mut self, now: Time, namespace: &Arc<str>, reports: &mut VecDeque<Report>) -> Option<Time> {
         self.written.retain(|peer, (written, _)| {
             let stays = self.desired.contains_key(peer) && **written == **namespace;

@@ -15,7 +15,7 @@ struct Fixture {
     services: BTreeMap<Key, Vec<String>>,
     sessions: SessionStatuses,
     state: Option<ConfigurationState>,
-    /// Whether nothing can be written.
+    /// Whether all writes fail.
     broken: bool,
 }
 
@@ -29,7 +29,7 @@ impl Fixture {
         Self { reports, now, events, messages, services, sessions, state: None, broken: false }
     }
 
-    /// Writes what is reported.
+    /// Writes all pending reports.
     fn write(&mut self) {
         let mut unwritten = Vec::new();
         while let Some(report) = self.reports.poll() {
@@ -39,7 +39,7 @@ impl Fixture {
                     self.events.push(event.reason);
                     self.messages.push(event.message);
                 }
-                Report::Announced { key, places, .. } => drop(self.services.insert(key, places.to_vec())),
+                Report::Announced { key, via, .. } => drop(self.services.insert(key, via.to_vec())),
                 Report::Withdrawn { key, .. } => drop(self.services.remove(&key).expect("it has a status")),
                 Report::Session { session, .. } => drop(self.sessions.insert(session.peer.clone(), session)),
                 Report::SessionGone { peer, .. } => drop(self.sessions.remove(&peer).expect("it has a status")),
@@ -140,7 +140,7 @@ fn an_address_that_comes_and_goes_has_few_events_and_the_status_of_its_last_stat
 }
 
 #[test]
-fn what_could_not_be_written_or_removed_is_later() {
+fn failed_writes_and_removals_are_retried() {
     let mut fixture = Fixture::new();
     let peer = || [session("tor", "Active", 0)];
     for announced in [true, false] {

@@ -1,4 +1,4 @@
-//! Events of Services that no node announces. Objects are often created one after the other, so each has to last for a moment.
+//! Events for Services that no node announces. Related objects are often created one after the other, so the events are delayed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use ferrolb_source::ObjectKey;
 
 use crate::node::Time;
 
-/// Time that a reason has to last before its event.
-const LASTS: Duration = Duration::from_secs(3);
-/// Interval of the events of one Service: API servers forget events after an hour.
-const REMIND_AFTER: Duration = Duration::from_secs(30 * 60);
+/// Time that a reason must persist before its event is sent.
+const EVENT_DELAY: Duration = Duration::from_secs(3);
+/// Interval at which the event of a Service is repeated: API servers delete events after an hour.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Services that no node announces, each with the reason and the time of its next event.
 #[derive(Debug, Default)]
@@ -19,12 +19,12 @@ pub(super) struct UnannouncedServices(BTreeMap<ObjectKey, (String, Time)>);
 // === impl UnannouncedServices ===
 
 impl UnannouncedServices {
-    /// Takes over the Services of a new plan.
+    /// Sets the unannounced Services of a new plan.
     pub(super) fn set(&mut self, now: Time, services: &BTreeMap<ObjectKey, String>) {
         let before = std::mem::take(&mut self.0);
         let entry = |(service, reason): (&ObjectKey, &String)| {
             let known = before.get(service).filter(|(known, _)| known == reason);
-            (service.clone(), (reason.clone(), known.map_or(now + LASTS, |(_, at)| *at)))
+            (service.clone(), (reason.clone(), known.map_or(now + EVENT_DELAY, |(_, at)| *at)))
         };
         self.0 = services.iter().map(entry).collect();
     }
@@ -38,7 +38,7 @@ impl UnannouncedServices {
     pub(super) fn take_due(&mut self, now: Time) -> Vec<(ObjectKey, String)> {
         let due = self.0.iter_mut().filter(|(_, (_, at))| *at <= now);
         due.map(|(service, (reason, at))| {
-            *at = now + REMIND_AFTER;
+            *at = now + REPEAT_INTERVAL;
             (service.clone(), reason.clone())
         })
         .collect()

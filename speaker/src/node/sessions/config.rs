@@ -1,4 +1,4 @@
-//! The configuration of each BGP peer for the driver: a checked `BGPPeer` with what follows from the node.
+//! The driver's configuration of each BGP peer: a validated `BGPPeer` plus the properties of this node.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -13,11 +13,11 @@ use ferrolb_fib::links::Links;
 
 use crate::plan::hashed_router_id;
 
-/// Time until a new session with a peer that has exceeded its prefix limit.
+/// Delay before a session restarts after the peer has exceeded its prefix limit.
 const PREFIX_LIMIT_RESTART: Duration = Duration::from_secs(300);
 
-/// Prefix limit of an address family where a peer's routes are used and its options name none: more than the blocks of 5,000 nodes, less than
-/// the IPv4 table of the Internet.
+/// Default prefix limit per address family for a peer whose routes are imported: more than the blocks of 5,000 nodes, less than the IPv4
+/// table of the Internet.
 const DEFAULT_PREFIX_LIMIT: u32 = 250_000;
 
 /// Percentage of the prefix limit at which a warning is logged.
@@ -32,7 +32,7 @@ pub(super) struct LocalNode {
     pub(super) internal_ips: Vec<IpAddr>,
     /// Uptime of the node at the start of this speaker; `None`: not known.
     pub(super) uptime: Option<Duration>,
-    /// The BGP Identifier for peers without `routerID`, once one was needed. It stays when addresses change, since another one ends
+    /// The BGP Identifier for peers without `routerID`, chosen on first use. It stays when addresses change, since a new one would reset
     /// every session.
     pub(super) router_id: Option<Ipv4Addr>,
 }
@@ -45,8 +45,8 @@ pub fn uptime(text: &str) -> Option<Duration> {
 // === impl LocalNode ===
 
 impl LocalNode {
-    /// Whether the forwarding state survived the restart of the speaker (F bit, RFC 4724 section 3). It did not survive a restart of
-    /// the node, until the routes from before that are gone at a peer that keeps them for `restart_time`.
+    /// Whether the forwarding state survived the restart of the speaker (F bit, RFC 4724 section 3). False if the speaker started within
+    /// `restart_time` of a reboot of the node, when a peer may still keep the routes from before the reboot.
     fn preserves_forwarding(&self, restart_time: Duration) -> bool {
         self.uptime.is_none_or(|uptime| uptime > restart_time)
     }
@@ -64,15 +64,16 @@ impl LocalNode {
         found.unwrap_or_else(|| hashed_router_id(&self.name))
     }
 
-    /// The source address of a session; `None`: the kernel chooses, as for routers on a link of this node. For others it is the
-    /// InternalIP, unless the `BGPPeer` has a sourceAddress.
+    /// The source address of a session: the sourceAddress of the `BGPPeer`, else the InternalIP for a peer that is not directly connected.
+    /// `None`: the kernel chooses.
     pub(super) fn source(&self, peer: &Peer, links: &Links) -> Option<IpAddr> {
         let PeerEndpoint::Address(remote) = peer.endpoint else { return peer.source_address };
         if peer.source_address.is_some() || is_on_link(links, remote) || is_link_local(remote) {
             return peer.source_address;
         }
-        let here = |address: &&IpAddr| links.iter().flat_map(|link| &link.addresses).any(|net| net.addr() == **address);
-        self.internal_ips.iter().filter(|address| address.is_ipv4() == remote.is_ipv4()).find(here).copied()
+        let is_local =
+            |address: &&IpAddr| links.iter().flat_map(|link| &link.addresses).any(|net| net.addr() == **address);
+        self.internal_ips.iter().filter(|address| address.is_ipv4() == remote.is_ipv4()).find(is_local).copied()
     }
 }
 
@@ -85,8 +86,8 @@ fn is_on_link(links: &Links, address: IpAddr) -> bool {
     links.iter().filter(|link| !link.loopback).flat_map(|link| &link.addresses).any(|net| net.contains(&address))
 }
 
-/// Whether the router is on no link of this node, and packets of the session end at the first router all the same. A router next
-/// to the node can be reached at such an address, as that of its loopback interface.
+/// Whether a single-hop session has a peer address that is not directly connected. Such a session may still work, for example with the
+/// loopback address of an adjacent router.
 pub(super) fn needs_multi_hop(peer: &PeerConfig, links: &Links) -> bool {
     let Remote::Address(remote) = peer.transport.remote else { return false };
     peer.transport.ttl == Ttl::Adjacent && !is_on_link(links, remote) && !is_link_local(remote)
@@ -120,7 +121,7 @@ fn transport(peer: &Peer, node: &LocalNode, links: &Links) -> Transport {
     };
     let ttl = match peer.options.ttl_security_hops {
         Some(hops) => Ttl::Security(hops),
-        // Without `ebgpMultiHop` external peers have to be on the link.
+        // Without `ebgpMultiHop`, external peers must be directly connected.
         None if peer.ebgp_multi_hop || peer.is_internal() => Ttl::Multihop(u8::MAX),
         None => Ttl::Adjacent,
     };
@@ -182,7 +183,7 @@ fn session(peer: &Peer, node: &LocalNode, links: &Links) -> Config {
     }
 }
 
-/// Graceful restart for the address families of a peer that asks for it.
+/// The graceful restart parameters of a session, for the address families of a peer that has it enabled.
 fn graceful_restart(peer: &Peer, families: PerFamily<FamilyConfig>, node: &LocalNode) -> GracefulRestart {
     let default = GracefulRestart::default();
     let configured = peer.options.graceful_restart_time.filter(|_| peer.graceful_restart);

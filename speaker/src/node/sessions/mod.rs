@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! NodePlan, Links ──> configuration of BGP and BFD
-//! status of BGP ──> BFD sessions to begin, routers that receive routes
-//! status of BFD, nodes whose machines do not answer ──> failures for BGP
+//! status of BGP ──> BFD sessions to start, routers that receive routes
+//! status of BFD, unreachable nodes ──> failures for BGP
 //! ```
 
 mod bfd;
@@ -31,10 +31,10 @@ use super::{Input, Output};
 use crate::plan::calico::{InstallRules, listen_addresses, next_hop_interfaces};
 use crate::plan::{NodePlan, PeerType, Session, Snapshot, StaticRoute, identity};
 
-/// Time for BGP to come up before BFD begins all the same: a router in BFD strict mode waits for BFD.
+/// Longest time that BFD waits for BGP to come up: a router in BFD strict mode waits for BFD first.
 const BFD_START_DELAY: Duration = Duration::from_secs(5);
-/// Time for the other nodes to advertise the networks of their pods, before this one announces Services whose pods may be there.
-const ROUTES_WITHIN: Duration = Duration::from_secs(10);
+/// Longest wait for the other nodes to advertise their pod networks before this node announces Services whose pods may run there.
+const POD_ROUTES_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which routes are advertised with GRACEFUL_SHUTDOWN before the sessions end.
 const SHUTDOWN_NOTICE: Duration = Duration::from_millis(500);
 
@@ -45,7 +45,7 @@ pub enum BgpCommand {
     Configure(Arc<BgpConfig>),
     /// Set the BFD sessions.
     SetBfd(BTreeMap<BfdPeer, Parameters>),
-    /// Inform BGP of the state of a peer's BFD session, or of its machine.
+    /// Inform BGP of the state of a peer's BFD session, or of the reachability of its machine.
     Bfd(PeerName, Bfd),
     /// End all BGP sessions for this reason, and the BFD sessions after them.
     End(Stop),
@@ -66,20 +66,20 @@ pub struct BgpConfig {
     pub peers: Vec<PeerConfig>,
     /// The routes to advertise to each peer.
     pub routes: BTreeMap<PeerName, Arc<RouteSet>>,
-    /// What becomes of the routes at removed peers.
+    /// How the sessions with removed peers end, which decides whether those peers keep the routes.
     pub removal: Removal,
 }
 
-/// The routes that this node installs in its kernel, beside those that BGP has learned.
+/// The routes that this node installs in its kernel besides those learned over BGP.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OwnRoutes {
     /// `None`: routes are not distributed, and all are removed.
     pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    /// Without `static_routes`: BIRD gets the routes, in place of a removal.
+    /// Without `static_routes`: the routes are left to BIRD instead of being removed.
     pub of_bird: bool,
     /// The rules by which learned routes are installed; `None`: all are.
     pub install_rules: Option<Arc<InstallRules>>,
-    /// All that is to be learned was learned: what is left of an earlier process is stale.
+    /// All peers have sent their initial routes, so any route left by an earlier process is stale.
     pub complete: bool,
 }
 
@@ -87,9 +87,9 @@ pub struct OwnRoutes {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct BfdSession {
     peer: BfdPeer,
-    /// The last state that BGP was informed of.
+    /// The last state reported to BGP.
     up: bool,
-    /// Number of failures that BGP was informed of.
+    /// Number of failures reported to BGP.
     failures: u64,
 }
 
@@ -109,20 +109,20 @@ pub struct Sessions {
     bfd_status: Option<Arc<BfdStatus>>,
     bfd: BTreeMap<PeerName, BfdSession>,
     bfd_parameters: BTreeMap<BfdPeer, Parameters>,
-    /// Peers whose BFD waits for BGP, and the time at which it begins all the same.
+    /// Peers whose BFD session waits for BGP, with the time at which it starts regardless.
     bfd_due: BTreeMap<PeerName, Time>,
-    /// Peers that are nodes whose machines do not answer.
+    /// Peers that are unreachable nodes.
     unreachable: BTreeSet<PeerName>,
-    /// Of the plan.
+    /// The static routes of the plan.
     static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
     install_rules: Option<Arc<InstallRules>>,
     routes_of_bird: bool,
     routes: OwnRoutes,
     /// The kernel has routes from before this process was started.
     stale_routes: bool,
-    /// Time until which this node waits for the routes to the pods of others; `None`: it does not distribute routes.
+    /// Deadline for the routes to the pods of other nodes; `None`: this node does not distribute routes.
     routes_due: Option<Time>,
-    /// The kernel has routes to the pods of other nodes, or this node waits for them no longer.
+    /// The kernel has the routes to the pods of other nodes, or their deadline has passed.
     reaches_pods: bool,
     /// Time at which the sessions end, and the reason.
     ends: Option<(Time, Stop)>,
@@ -132,7 +132,7 @@ pub struct Sessions {
 // === impl Sessions ===
 
 impl Sessions {
-    /// No sessions, on the node of this name.
+    /// Creates the state of the named node, without sessions.
     pub(super) fn new(node: &str) -> Self {
         Self {
             node: LocalNode { name: node.to_owned(), internal_ips: Vec::new(), uptime: None, router_id: None },
@@ -165,7 +165,7 @@ impl Sessions {
         self.node.uptime = uptime;
     }
 
-    /// What is to be carried out.
+    /// Takes the pending outputs.
     pub(super) fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
@@ -185,7 +185,7 @@ impl Sessions {
         self.install(now, snapshot);
     }
 
-    /// Takes a new plan into account, or another state of the Node object.
+    /// Applies a new plan or a change of the Node object.
     pub(super) fn plan(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan) {
         let node = snapshot.cluster.nodes.get(snapshot.me.as_str());
         let internal_ips = node.map(|node| node.internal_ips.clone()).unwrap_or_default();
@@ -201,7 +201,7 @@ impl Sessions {
             && (self.listen_port, &self.listen_addresses) == (port, &addresses)
             && self.next_hop_interfaces == interfaces;
         (self.listen_port, self.listen_addresses, self.next_hop_interfaces) = (port, addresses, interfaces);
-        let changed = !same || !self.has(&plan.bgp.sessions);
+        let changed = !same || !self.is_planned(&plan.bgp.sessions);
         self.routes_of_bird = plan.routes_of_bird;
         (self.node.internal_ips, self.node.router_id) = (internal_ips, router_id);
         if changed {
@@ -209,7 +209,7 @@ impl Sessions {
         }
         self.static_routes.clone_from(&plan.static_routes);
         self.install_rules.clone_from(&plan.install_rules);
-        // Before the sessions change: what they had learned is to stay in the kernel where another program goes on with it.
+        // Install before the sessions change: their learned routes must stay in the kernel if another program takes over.
         self.install(now, snapshot);
         if changed {
             self.configure(now);
@@ -217,7 +217,7 @@ impl Sessions {
     }
 
     /// Whether these are the sessions of the last plan. Successive plans share what has not changed.
-    fn has(&self, sessions: &BTreeMap<Arc<str>, Session>) -> bool {
+    fn is_planned(&self, sessions: &BTreeMap<Arc<str>, Session>) -> bool {
         let same = |(before, after): (&Session, &Session)| {
             let Session { peer, routes, node, peer_type, policy } = before;
             Arc::ptr_eq(routes, &after.routes)
@@ -229,7 +229,7 @@ impl Sessions {
         self.planned.keys().eq(sessions.keys()) && self.planned.values().zip(sessions.values()).all(same)
     }
 
-    /// Takes an observation into account.
+    /// Handles an observation.
     pub(super) fn observe(&mut self, now: Time, snapshot: &Snapshot, observation: &Observation) {
         match observation {
             Observation::Links(links) => {
@@ -256,11 +256,11 @@ impl Sessions {
     }
 
     fn bgp(&mut self, now: Time, status: Arc<Status>) {
-        let served = |status: &Status| {
-            let served = status.peers.iter().filter(|(_, peer)| peer.session.established > 0);
-            served.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>()
+        let was_established = |status: &Status| {
+            let was_established = status.peers.iter().filter(|(_, peer)| peer.session.established > 0);
+            was_established.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>()
         };
-        let first = served(&self.status) != served(&status);
+        let first = was_established(&self.status) != was_established(&status);
         let before = self.established();
         self.status = status;
         if first {
@@ -287,9 +287,9 @@ impl Sessions {
         let peer = |session: &Session| {
             let mut peer = config::peer(&session.peer, &self.node, &self.links);
             peer.policy = config::policy(&session.peer, &session.policy);
-            // RFC 4724 section 4.2: once there was a session, forwarding outlives its end, whenever the node was started.
-            let served = self.status.peers.get(&peer.name).is_some_and(|peer| peer.session.established > 0);
-            if served && let Some(graceful) = &mut Arc::make_mut(&mut peer.session).graceful_restart {
+            // RFC 4724 section 4.2: after the first session the forwarding state is preserved, whatever the uptime of the node.
+            let was_established = self.status.peers.get(&peer.name).is_some_and(|peer| peer.session.established > 0);
+            if was_established && let Some(graceful) = &mut Arc::make_mut(&mut peer.session).graceful_restart {
                 graceful.forwarding = true;
             }
             peer
@@ -318,8 +318,8 @@ impl Sessions {
         let (mut parameters, mut sessions, mut due) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for session in self.planned.values().filter(|session| session.peer.bfd != BfdOption::Off) {
             let name = PeerName::from(session.peer.name.as_str());
-            // BFD begins when BGP has come up for the first time: FRR makes its BFD session anew at that moment, and may take the
-            // end of one that was up already for a failure.
+            // BFD starts when BGP first comes up: FRR recreates its BFD session at that moment, and may treat the end of a session that was
+            // already up as a failure.
             let up = self.status.peers.get(&name).is_some_and(|peer| peer.session.session.is_some());
             let known = self.bfd.remove(&name);
             let begins = self.bfd_due.get(&name).copied().unwrap_or(now + BFD_START_DELAY);
@@ -329,8 +329,8 @@ impl Sessions {
             }
             let Some((address, interface)) = address(&session.peer.endpoint, &self.status) else { continue };
             let bfd = bfd::session(&session.peer, address, interface.as_deref(), &self.node, &self.links);
-            let Some((mut peer, wanted)) = bfd else { continue };
-            // A BGP session survives a change of the source address for new ones, and so does its BFD session.
+            let Some((mut peer, desired)) = bfd else { continue };
+            // A new source address applies only to new BGP sessions, so the BFD session of a running one keeps its source too.
             if let Some(before) = known.as_ref().filter(|_| up && session.peer.source_address.is_none())
                 && before.peer == (BfdPeer { source: before.peer.source, ..peer.clone() })
             {
@@ -344,7 +344,7 @@ impl Sessions {
                 peer: peer.clone(),
             });
             sessions.insert(name, session);
-            parameters.insert(peer, wanted);
+            parameters.insert(peer, desired);
         }
         self.bfd_due = due;
         self.bfd = sessions;
@@ -375,8 +375,8 @@ impl Sessions {
         }
     }
 
-    /// Sets the nodes whose machines do not answer. Their routes go at once: a speaker that has only ended leaves a kernel that forwards, and
-    /// its machine answers.
+    /// Sets the unreachable nodes and drops their routes at once. A node that has only lost its speaker still forwards, and still answers
+    /// probes.
     fn set_unreachable(&mut self, nodes: &BTreeSet<NodeName>) {
         let unreachable = |session: &&Session| session.node.as_deref().is_some_and(|node| nodes.contains(node));
         let now: BTreeSet<PeerName> = self
@@ -386,7 +386,7 @@ impl Sessions {
             .map(|session| PeerName::from(session.peer.name.as_str()))
             .collect();
         for peer in now.difference(&self.unreachable) {
-            tracing::info!(%peer, "the machine of the node does not answer: the routes to its pods go");
+            tracing::info!(%peer, "node unreachable; removing the routes to its pods");
             let failure = Bfd::Down(BfdFailure { control_plane_independent: true });
             self.outputs.push(Output::Bgp(BgpCommand::Bfd(peer.clone(), failure)));
         }
@@ -412,12 +412,12 @@ impl Sessions {
             self.outputs.push(Output::KernelRoutes(self.routes.clone()));
         }
         if self.routes.static_routes.is_some() && !self.reaches_pods {
-            self.look_for_pods(now, snapshot);
+            self.check_pod_routes(now, snapshot);
         }
     }
 
-    /// Whether every peer whose routes are used has advertised all of them: routers, and the nodes for which `counts` holds. While links
-    /// are unknown there are no sessions yet.
+    /// Whether every peer whose routes are imported has sent all of them. Considers routers, and the nodes for which `counts` holds. There
+    /// are no sessions while the links are unknown.
     fn is_complete(&self, counts: impl Fn(&str) -> bool) -> bool {
         let complete = |name: &Arc<str>| {
             let peer = self.status.peers.get(&PeerName::from(name.as_ref()));
@@ -429,24 +429,24 @@ impl Sessions {
         sessions.all(|(name, _)| complete(name))
     }
 
-    /// Informs the node whether its kernel has the routes to the pods of other members. Nodes that cannot advertise theirs are not waited for
-    /// longer than [`ROUTES_WITHIN`]. What an earlier process has left in the kernel will do.
-    fn look_for_pods(&mut self, now: Time, snapshot: &Snapshot) {
+    /// Reports to the node whether the kernel has the routes to the pods of other members. Waits at most [`POD_ROUTES_TIMEOUT`] for them.
+    /// Routes left by an earlier process suffice.
+    fn check_pod_routes(&mut self, now: Time, snapshot: &Snapshot) {
         let view = &snapshot.view;
         let is_member = |node: &str| view.members.keys().any(|member| member.as_str() == node);
         let learned = view.ready && self.is_complete(is_member);
-        let late = now >= *self.routes_due.get_or_insert(now + ROUTES_WITHIN);
+        let late = now >= *self.routes_due.get_or_insert(now + POD_ROUTES_TIMEOUT);
         self.reaches_pods = learned || self.stale_routes || late;
         if late && !learned && !self.stale_routes {
-            tracing::warn!("some nodes have not advertised their pods yet; Services are announced all the same");
+            tracing::warn!("some nodes have not advertised their pods yet; announcing Services anyway");
         }
         if self.reaches_pods == snapshot.links.pods_unreachable {
             self.outputs.push(Output::Handle(Input::PodsUnreachable(!self.reaches_pods)));
         }
     }
 
-    /// Begins the end of all sessions. Peers that keep routes during a restart lose the connection without a NOTIFICATION. Others receive the
-    /// routes with GRACEFUL_SHUTDOWN (RFC 8326) and then a NOTIFICATION (Cease 6/2); so do all peers of a drained node.
+    /// Starts to close all sessions. Graceful restart helpers lose the connection without a NOTIFICATION. Other peers, and all peers of a
+    /// drained node, receive the routes with GRACEFUL_SHUTDOWN (RFC 8326) and then a NOTIFICATION (Cease 6/2).
     pub(super) fn shut_down(&mut self, now: Time, drained: bool) {
         if self.peers.is_empty() {
             return;
@@ -455,8 +455,8 @@ impl Sessions {
         let drained = drained && self.planned.values().all(|session| session.node.is_none());
         let mut notice = false;
         for peer in &mut self.peers {
-            let loses = |peer: &PeerStatus| peer.session.session.is_some() && (drained || !keeps_routes(peer));
-            peer.policy.graceful_shutdown = self.status.peers.get(&peer.name).is_some_and(loses);
+            let loses_routes = |peer: &PeerStatus| peer.session.session.is_some() && (drained || !keeps_routes(peer));
+            peer.policy.graceful_shutdown = self.status.peers.get(&peer.name).is_some_and(loses_routes);
             notice |= peer.policy.graceful_shutdown;
         }
         let node = &self.node.name;
@@ -473,7 +473,7 @@ impl Sessions {
         }
     }
 
-    /// Time at which the sessions end; `None`: they do not, or have ended.
+    /// Time at which the sessions close; `None`: no shutdown is pending.
     pub(super) fn ends_at(&self) -> Option<Time> {
         self.ends.as_ref().map(|(at, _)| *at)
     }
@@ -491,17 +491,17 @@ impl Sessions {
         self.status.peers.iter().filter(|(name, _)| self.is_router(name)).filter_map(families).collect()
     }
 
-    /// The name of the node that a peer is; `None`: it is a router.
+    /// The name of the node behind a peer; `None`: the peer is a router.
     pub fn node_of(&self, peer: &PeerName) -> Option<&Arc<str>> {
         self.planned.get(peer.as_str())?.node.as_ref()
     }
 
-    /// Reason why a peer is one.
+    /// The type of a peer: mesh, node-specific or global.
     pub fn type_of(&self, peer: &PeerName) -> Option<PeerType> {
         self.planned.get(peer.as_str()).map(|session| session.peer_type)
     }
 
-    /// Whether a peer is a router, and no other node of the cluster.
+    /// Whether a peer is a router rather than a node of the cluster.
     fn is_router(&self, peer: &PeerName) -> bool {
         self.planned.get(peer.as_str()).is_some_and(|session| session.node.is_none())
     }
@@ -516,7 +516,7 @@ impl Sessions {
         self.peers.iter().filter(|peer| self.is_router(&peer.name))
     }
 
-    /// Why the session with a peer ended or did not begin, with the probable cause where the system's error does not tell.
+    /// The last error of a peer's session, with the probable cause if the system's error does not name it.
     pub fn last_error(&self, peer: &PeerConfig) -> Option<String> {
         let reason = &self.status.peers.get(&peer.name)?.session.last_error.as_ref()?.reason;
         if matches!(reason, DownReason::ConnectFailed(_)) && config::needs_multi_hop(peer, &self.links) {
@@ -560,7 +560,7 @@ fn keeps_routes(peer: &PeerStatus) -> bool {
     session.is_some_and(|session| session.peer_helps.iter().any(|(_, helps)| *helps))
 }
 
-/// A link as BGP takes it.
+/// Converts a link to an interface of the BGP driver.
 fn interface(link: &Link) -> Interface {
     let addresses = link.addresses.iter().map(IpNet::addr).collect();
     Interface { name: link.name.clone(), index: link.index, up: link.up, addresses }

@@ -21,9 +21,9 @@ pub struct BgpExplanation {
     pub announce: bool,
     /// The code of [`reason`](Self::reason), see [`Reason::code`].
     pub code: String,
-    /// Reason, as a sentence.
+    /// The reason as a sentence.
     pub reason: String,
-    /// The answer in one sentence.
+    /// The result in one sentence.
     pub summary: String,
     /// The BGPAdvertisements of the Service on this node.
     pub advertisements: Vec<String>,
@@ -41,7 +41,7 @@ pub struct PeerVerdict {
     pub announced: bool,
     /// The code of [`reason`](Self::reason): a [`Reason::code`], or one of the constants here.
     pub code: String,
-    /// Reason, as a sentence.
+    /// The reason as a sentence.
     pub reason: String,
     /// The advertised prefixes.
     pub prefixes: Vec<IpNet>,
@@ -107,7 +107,7 @@ pub(crate) fn explain(
     service: &Service,
 ) -> Option<BgpExplanation> {
     let mut advertiser = Advertiser::new(snapshot, config);
-    let reason = advertiser.judge(key, service)?;
+    let reason = advertiser.evaluate(key, service)?;
     let used: BTreeSet<usize> = advertiser.contributions.iter().map(|each| each.advertisement).collect();
     let ads: Vec<_> = used.into_iter().filter_map(|ad| config.bgp_advertisements.get(ad)).collect();
     let verdict = |peer: &Peer| {
@@ -116,12 +116,12 @@ pub(crate) fn explain(
             let why = "no BGPAdvertisement of the service is for this peer";
             own().next().is_none().then(|| (PeerVerdict::NOT_ADVERTISED, why.to_owned()))
         };
-        let hindrance = no_session(snapshot, peer)
+        let blocker = no_session(snapshot, peer)
             .or_else(|| (!reason.announces()).then(|| (reason.code(), reason.to_string())))
             .or_else(not_advertised)
             .or_else(|| other_family(peer, service));
-        let announced = hindrance.is_none();
-        let (code, why) = hindrance.unwrap_or_else(|| {
+        let announced = blocker.is_none();
+        let (code, why) = blocker.unwrap_or_else(|| {
             if reason == Reason::Eligible {
                 (PeerVerdict::ANNOUNCED, "advertised".to_owned())
             } else {

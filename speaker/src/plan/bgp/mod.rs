@@ -1,8 +1,8 @@
 //! Adj-RIB-Out of this node: the prefixes that it advertises to each BGP peer, with their attributes, and reasons for the others.
 //!
-//! There is no election: every node that may advertise does, and routers spread traffic over all of them (ECMP). So membership and
-//! gossip do not count, with two exceptions: a draining node withdraws what other nodes advertise too, and with
-//! `fallbackToAllNodes` a node stands in for others whose routes no router receives.
+//! There is no election: every eligible node advertises, and routers spread traffic over all of them (ECMP). So membership and gossip
+//! matter in only two cases: a draining node withdraws the routes that other nodes advertise too, and with `fallbackToAllNodes` a node
+//! advertises as a fallback for nodes whose routes reach no router.
 
 mod explain;
 mod other_nodes;
@@ -36,9 +36,9 @@ pub struct BgpPlan {
     pub sessions: BTreeMap<Arc<str>, Session>,
     /// The Services that this node advertises.
     pub services: BTreeMap<ObjectKey, AdvertisedService>,
-    /// Routes that Services want with different attributes, in order.
+    /// Routes for which Services have conflicting attributes, sorted.
     pub conflicts: Vec<RouteConflict>,
-    /// The Services that other nodes advertise too while this one is draining, and how far it has withdrawn each.
+    /// While this node is draining: the Services that other nodes advertise too, with the phase of their withdrawal.
     pub draining: BTreeMap<ObjectKey, DrainPhase>,
     /// Attributes of the routes, for output.
     pub(crate) attributes: AttributesByRoute,
@@ -47,9 +47,9 @@ pub struct BgpPlan {
 /// A Service that this node advertises.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdvertisedService {
-    /// Its addresses.
+    /// The addresses of the Service.
     pub addresses: Addresses,
-    /// Names of the peers that receive it, in order, as `ServiceBGPStatus` shows them; empty where no session carries it.
+    /// Sorted names of the peers that receive the Service, as in `ServiceBGPStatus`; empty if no session carries it.
     pub peers: Arc<[Arc<str>]>,
 }
 
@@ -62,7 +62,7 @@ pub enum DrainPhase {
     Withdrawn,
 }
 
-/// Decides about one Service after the other, and makes the [`BgpPlan`] at the end.
+/// Evaluates one Service after the other, then builds the [`BgpPlan`].
 #[derive(Debug)]
 pub(super) struct Advertiser<'a> {
     snapshot: &'a Snapshot,
@@ -71,8 +71,8 @@ pub(super) struct Advertiser<'a> {
     excluded: Option<Reason>,
     /// The nodes that can replace this one; `None`: it is not draining.
     replacements: Option<OtherNodes<'a>>,
-    /// The nodes that this one stands in for; `None`: no advertisement has `fallbackToAllNodes`, or this node may not.
-    stood_in_for: Option<OtherNodes<'a>>,
+    /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
+    fallback_for: Option<OtherNodes<'a>>,
     groups: UpdateGroups,
     /// The advertisements on this node, by pool. Pools that are advertised from other nodes only have none.
     pools: BTreeMap<&'a str, Advertisements>,
@@ -104,7 +104,7 @@ impl<'a> Advertiser<'a> {
         Self {
             excluded: exclusion(snapshot, me),
             replacements: draining.then(replacements),
-            stood_in_for: stands_in(snapshot, config).then(|| OtherNodes::new(snapshot, config, |_, _| true)),
+            fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config, |_, _| true)),
             groups: UpdateGroups::new(snapshot, config),
             snapshot,
             config,
@@ -117,26 +117,26 @@ impl<'a> Advertiser<'a> {
         }
     }
 
-    /// Reason why this node advertises a Service with addresses or does not; `None`: its pool has no BGPAdvertisement.
-    pub(super) fn judge(&mut self, key: &'a ObjectKey, service: &'a Service) -> Option<Reason> {
+    /// Evaluates a Service with addresses. Returns why this node advertises it or not; `None`: its pool has no BGPAdvertisement.
+    pub(super) fn evaluate(&mut self, key: &'a ObjectKey, service: &'a Service) -> Option<Reason> {
         if self.config.bgp_advertisements.is_empty() {
             return None;
         }
         let Some(pool) = self.config.pool_of(&service.ingress) else { return Some(Reason::IpNotAllowed) };
-        let Some(here) = self.pools.get(pool.name.as_str()) else {
-            // The verdict of L2 says that the pool is not advertised, where there is any L2Advertisement.
+        let Some(local) = self.pools.get(pool.name.as_str()) else {
+            // If there is any L2Advertisement, the L2 verdict reports that the pool is not advertised.
             return self.config.l2_advertisements.is_empty().then_some(Reason::NotOnThisNode);
         };
         let usable = |ad: &&usize| {
             let ad = self.config.bgp_advertisements.get(**ad);
             ad.is_some_and(|ad| ad.is_complete() && ad.matches_service(&service.labels))
         };
-        let advertisements: Advertisements = here.iter().filter(usable).copied().collect();
-        let hindrance = self.hindrance(&pool.name, &advertisements, key, service);
-        let standing_in = hindrance == Some(Reason::NoLocalEndpoints)
-            && self.must_stand_in(&pool.name, &advertisements, key, service);
-        if hindrance.is_some() && !standing_in {
-            return hindrance;
+        let advertisements: Advertisements = local.iter().filter(usable).copied().collect();
+        let blocker = self.blocker(&pool.name, &advertisements, key, service);
+        let is_fallback =
+            blocker == Some(Reason::NoLocalEndpoints) && self.needs_fallback(&pool.name, &advertisements, key, service);
+        if blocker.is_some() && !is_fallback {
+            return blocker;
         }
         let families = AddressFamilies::of(&service.ingress);
         let phase = self.drain(&pool.name, key, service, self.groups.families(&advertisements).intersection(families));
@@ -144,7 +144,7 @@ impl<'a> Advertiser<'a> {
             return Some(Reason::Drained);
         }
         self.advertise(key, service, &advertisements, phase.is_some());
-        Some(match (phase, standing_in) {
+        Some(match (phase, is_fallback) {
             (Some(_), _) => Reason::Draining,
             (None, true) => Reason::StandingIn,
             (None, false) => Reason::Eligible,
@@ -170,8 +170,7 @@ impl<'a> Advertiser<'a> {
         self.services.push((key, advertised));
     }
 
-    /// Progress of the withdrawal of a Service in these address families; `None`: it goes on, because it is not draining or no
-    /// other node advertises the Service.
+    /// The drain phase of a Service in these address families; `None`: this node is not draining, or no other node advertises the Service.
     fn drain(
         &mut self,
         pool: &'a str,
@@ -189,8 +188,8 @@ impl<'a> Advertiser<'a> {
         Some(phase)
     }
 
-    /// Whether this node has to advertise a Service without having an endpoint, because routers receive it from no node that has.
-    fn must_stand_in(
+    /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.
+    fn needs_fallback(
         &mut self,
         pool: &'a str,
         advertisements: &Advertisements,
@@ -198,8 +197,8 @@ impl<'a> Advertiser<'a> {
         service: &Service,
     ) -> bool {
         let mut all = advertisements.iter().filter_map(|ad| self.config.bgp_advertisements.get(*ad));
-        let asked = all.any(|ad| ad.options.fallback_to_all_nodes);
-        let Some(others) = self.stood_in_for.as_mut().filter(|_| asked) else { return false };
+        let enabled = all.any(|ad| ad.options.fallback_to_all_nodes);
+        let Some(others) = self.fallback_for.as_mut().filter(|_| enabled) else { return false };
         let served = usable(self.snapshot.cluster.endpoints_of(key)).next().is_some();
         served && !others.advertised(pool, key, service).intersects(AddressFamilies::of(&service.ingress))
     }
@@ -221,7 +220,7 @@ impl<'a> Advertiser<'a> {
     }
 
     /// Reason why this node does not advertise a Service of a pool, checked in MetalLB's order.
-    fn hindrance(
+    fn blocker(
         &mut self,
         pool: &'a str,
         advertisements: &Advertisements,
@@ -231,10 +230,10 @@ impl<'a> Advertiser<'a> {
         if let Some(reason @ (Reason::NotAMember | Reason::NodeUnknown)) = &self.excluded {
             return Some(reason.clone());
         }
-        let here = self.pools.get(pool).filter(|here| !here.is_empty());
-        let Some(here) = here else { return Some(Reason::NotOnThisNode) };
+        let local = self.pools.get(pool).filter(|local| !local.is_empty());
+        let Some(local) = local else { return Some(Reason::NotOnThisNode) };
         if advertisements.is_empty() {
-            return Some(unmatched(self.config, here, service));
+            return Some(unmatched(self.config, local, service));
         }
         if advertisements.len() > 1 {
             let known = self.conflicts.entry((pool, advertisements.clone()));
@@ -247,14 +246,14 @@ impl<'a> Advertiser<'a> {
             match service.traffic_policy {
                 TrafficPolicy::Cluster => usable.next().is_none().then_some(Reason::NoEndpoints),
                 TrafficPolicy::Local => {
-                    let here = usable.any(|endpoint| endpoint.node.as_deref() == Some(self.snapshot.me.as_str()));
-                    (!here).then_some(Reason::NoLocalEndpoints)
+                    let local = usable.any(|endpoint| endpoint.node.as_deref() == Some(self.snapshot.me.as_str()));
+                    (!local).then_some(Reason::NoLocalEndpoints)
                 }
             }
         })
     }
 
-    /// The plan for all Services that were judged.
+    /// Builds the plan for all evaluated Services.
     pub(super) fn finish(self) -> BgpPlan {
         let Self { snapshot, config, contributions, services, draining, groups, .. } = self;
         let networks = pod_routes::own_networks(snapshot, config);
@@ -289,17 +288,17 @@ impl<'a> Advertiser<'a> {
     }
 }
 
-/// Whether this node is one that stands in for others (`fallbackToAllNodes`).
-fn stands_in(snapshot: &Snapshot, config: &Config) -> bool {
-    let asked = config.bgp_advertisements.iter().any(|ad| ad.options.fallback_to_all_nodes);
+/// Whether this node may advertise as a fallback for other nodes (`fallbackToAllNodes`).
+fn may_be_fallback(snapshot: &Snapshot, config: &Config) -> bool {
+    let enabled = config.bgp_advertisements.iter().any(|ad| ad.options.fallback_to_all_nodes);
     // Before gossip is ready, nothing is known of the other nodes' sessions.
-    let knows = snapshot.is_ready() && !snapshot.links.gossip_address_gone;
-    asked && knows && snapshot.node(&snapshot.me).is_some_and(|me| !snapshot.is_draining(&snapshot.me, me))
+    let has_gossip = snapshot.is_ready() && !snapshot.links.gossip_address_gone;
+    enabled && has_gossip && snapshot.node(&snapshot.me).is_some_and(|me| !snapshot.is_draining(&snapshot.me, me))
 }
 
 /// Reason why a node advertises no Service at all.
 fn exclusion(snapshot: &Snapshot, me: Option<&Node>) -> Option<Reason> {
-    // A running speaker is always a member of its own view; `ferrolb plan` also asks for nodes that are down.
+    // A running speaker is always a member of its own view, but `ferrolb plan` also plans for nodes that are down.
     if !snapshot.view.members.contains_key(&snapshot.me) {
         return Some(Reason::NotAMember);
     }
@@ -311,9 +310,9 @@ fn exclusion(snapshot: &Snapshot, me: Option<&Node>) -> Option<Reason> {
 }
 
 /// Reason why none of the advertisements of a pool on this node can be used for a Service.
-fn unmatched(config: &Config, here: &Advertisements, service: &Service) -> Reason {
-    let mut here = here.iter().filter_map(|ad| config.bgp_advertisements.get(*ad));
-    let incomplete = here.find(|ad| !ad.is_complete() && ad.matches_service(&service.labels));
+fn unmatched(config: &Config, local: &Advertisements, service: &Service) -> Reason {
+    let mut local = local.iter().filter_map(|ad| config.bgp_advertisements.get(*ad));
+    let incomplete = local.find(|ad| !ad.is_complete() && ad.matches_service(&service.labels));
     incomplete.map_or(Reason::NoMatchingBgpAdvertisement, |ad| {
         let (advertisement, communities) = (ad.name.clone(), ad.undefined.iter().cloned().collect());
         Reason::UndefinedCommunity(Box::new(UndefinedCommunity { advertisement, communities }))
@@ -341,7 +340,7 @@ fn usable(endpoints: &[Endpoint]) -> impl Iterator<Item = &Endpoint> {
 // === impl BgpPlan ===
 
 impl BgpPlan {
-    /// Replaces every set of routes that equals the one in `before` by that one.
+    /// Shares each route set that is unchanged since `before`, instead of keeping a copy.
     pub(crate) fn share(&mut self, before: &Self) {
         let mut seen: Vec<(Arc<RouteSet>, Arc<RouteSet>)> = Vec::new();
         for (name, session) in &mut self.sessions {
@@ -356,7 +355,7 @@ impl BgpPlan {
         }
     }
 
-    /// Each set of routes once, with the first of its peers.
+    /// Each distinct route set, with the first of its peers.
     pub(crate) fn distinct(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<RouteSet>)> {
         let mut seen: Vec<&Arc<RouteSet>> = Vec::new();
         self.sessions.iter().filter_map(move |(peer, Session { routes, .. })| {

@@ -1,4 +1,4 @@
-//! Routes that other nodes advertise to their routers, derived from gossip by the rules that those nodes follow too.
+//! The routes that other nodes advertise to their routers, derived from gossip by the same rules that those nodes apply.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use super::super::Snapshot;
 use super::update_groups::{AddressFamilies, Advertisements};
 use super::{conflict, usable};
 
-/// Other living nodes that may advertise, and what each of them does.
+/// The other live nodes that may advertise, with their advertised address families.
 #[derive(Debug)]
 pub(super) struct OtherNodes<'a> {
     snapshot: &'a Snapshot,
     config: &'a Config,
     nodes: Vec<(&'a NodeName, &'a Node)>,
-    /// By pool and advertisements.
-    known: BTreeMap<(&'a str, Advertisements), Advertising<'a>>,
+    /// Cache by pool and advertisements.
+    cache: BTreeMap<(&'a str, Advertisements), Advertising<'a>>,
 }
 
 /// Nodes that advertise a Service, and the address families in which routers receive it.
@@ -33,7 +33,7 @@ impl<'a> OtherNodes<'a> {
         let nodes = members.filter_map(|name| Some((name, snapshot.node(name)?)));
         let eligible =
             nodes.filter(|(name, node)| !node.network_unavailable && !snapshot.is_excluded(node) && counts(name, node));
-        Self { snapshot, config, nodes: eligible.collect(), known: BTreeMap::new() }
+        Self { snapshot, config, nodes: eligible.collect(), cache: BTreeMap::new() }
     }
 
     /// The address families in which routers receive a Service of a pool from these nodes. With
@@ -54,13 +54,13 @@ impl<'a> OtherNodes<'a> {
         let matching =
             all.filter(|(_, ad)| ad.is_complete() && ad.pools.contains(pool) && ad.matches_service(&service.labels));
         let key = (pool, matching.map(|(index, _)| index).collect());
-        if let Some(known) = self.known.get(&key) {
-            return Arc::clone(known);
+        if let Some(cached) = self.cache.get(&key) {
+            return Arc::clone(cached);
         }
         let families =
             |(name, node): &(&'a NodeName, &Node)| Some((name.as_str(), self.families_of(name, node, pool, &key.1)?));
         let found: Advertising<'a> = self.nodes.iter().filter_map(families).collect();
-        self.known.insert(key, Arc::clone(&found));
+        self.cache.insert(key, Arc::clone(&found));
         found
     }
 
@@ -75,12 +75,12 @@ impl<'a> OtherNodes<'a> {
     ) -> Option<AddressFamilies> {
         let all = &self.config.bgp_advertisements;
         let covers = |ad: &&usize| all.get(**ad).is_some_and(|ad| ad.covers_node(&node.labels));
-        let there: Advertisements = advertisements.iter().filter(covers).copied().collect();
-        if conflict(self.config, pool, &there).is_some() {
+        let on_node: Advertisements = advertisements.iter().filter(covers).copied().collect();
+        if conflict(self.config, pool, &on_node).is_some() {
             return None;
         }
         let receives =
-            |peer: &&Arc<Peer>| there.iter().any(|ad| all.get(*ad).is_some_and(|ad| ad.peers.contains(&peer.name)));
+            |peer: &&Arc<Peer>| on_node.iter().any(|ad| all.get(*ad).is_some_and(|ad| ad.peers.contains(&peer.name)));
         let peers = self.config.peers.values().filter(|peer| peer.covers_node(&node.labels) && peer.is_complete());
         let facts = self.snapshot.view.facts.get(name);
         let families = |peer: &Arc<Peer>| {

@@ -1,5 +1,5 @@
-//! Merges what Services need into one route per prefix. Several Services may need the same prefix, because they share an address or
-//! an aggregate: communities are united, and of any other attribute the value that makes the route most preferred is used.
+//! Merges the routes of Services into one route per prefix. Several Services may need the same prefix because they share an address or an
+//! aggregate. The route carries the communities of all of them, and the most preferred value of every other attribute.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -53,12 +53,12 @@ pub struct Weight {
     pub link_bandwidth: LinkBandwidth,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde wants it so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(count: &u8) -> bool {
     *count == 0
 }
 
-/// An attribute that two Services want with different values in the same route.
+/// An attribute for which two Services have different values in the same route.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouteConflict {
     /// The first route with this conflict.
@@ -67,7 +67,7 @@ pub struct RouteConflict {
     pub attribute: Conflict,
     /// The value that is advertised.
     pub used: AttributeValue,
-    /// The value that is not.
+    /// The value that is not advertised.
     pub overruled: AttributeValue,
 }
 
@@ -78,7 +78,7 @@ pub struct AttributeValue {
     pub value: u32,
     /// The name of the BGPAdvertisement.
     pub advertisement: String,
-    /// A Service that is advertised by it.
+    /// A Service that the BGPAdvertisement advertises.
     pub service: ObjectKey,
 }
 
@@ -94,13 +94,13 @@ impl fmt::Display for RouteConflict {
     }
 }
 
-/// A Service's need for a route.
+/// The contribution of one Service and advertisement to the route of a prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Contribution {
     pub(super) prefix: IpNet,
-    /// Index in the advertisements.
+    /// Index of the advertisement.
     pub(super) advertisement: usize,
-    /// Number of the Service.
+    /// Index of the Service.
     pub(super) service: usize,
     /// Whether this node is draining and others advertise the Service too.
     pub(super) draining: bool,
@@ -108,8 +108,8 @@ pub(super) struct Contribution {
     pub(super) endpoints: u16,
 }
 
-/// Origin of a merged route: advertisements, whether all its Services are draining, and endpoints.
-type Basis = (Advertisements, bool, u16);
+/// Inputs of a merged route: its advertisements, whether all its Services are draining, and the number of endpoints.
+type MergeKey = (Advertisements, bool, u16);
 
 /// A route of at least one prefix.
 #[derive(Debug)]
@@ -119,8 +119,8 @@ struct MergedRoute {
     first: IpNet,
 }
 
-/// Attributes of each different route. Routes with GRACEFUL_SHUTDOWN are told apart by their prefix: all have LOCAL_PREF 0, whatever
-/// their advertisements say.
+/// Attributes of each distinct route. Routes with GRACEFUL_SHUTDOWN are keyed by prefix as well: all have LOCAL_PREF 0, whatever their
+/// advertisements specify.
 pub(crate) type AttributesByRoute = BTreeMap<(Arc<Route>, Option<IpNet>), Arc<RouteAttributes>>;
 
 /// Merges contributions into the routes of each update group.
@@ -131,7 +131,7 @@ pub(super) struct Merger<'a> {
     contributions: Vec<Contribution>,
     /// The networks of this node's pods, which every peer receives.
     networks: &'a [IpNet],
-    merged: BTreeMap<Basis, MergedRoute>,
+    merged: BTreeMap<MergeKey, MergedRoute>,
     attributes: AttributesByRoute,
 }
 
@@ -164,9 +164,9 @@ impl<'a> Merger<'a> {
             if !group.families.contains(prefix.addr()) {
                 return None;
             }
-            let basis = basis(all.iter().filter(|each| group.advertisements.contains(&each.advertisement)))?;
-            let merged = merged.entry(basis).or_insert_with_key(|basis| {
-                let attributes = Arc::new(merge(advertisements, basis));
+            let key = merge_key(all.iter().filter(|each| group.advertisements.contains(&each.advertisement)))?;
+            let merged = merged.entry(key).or_insert_with_key(|key| {
+                let attributes = Arc::new(merge(advertisements, key));
                 let route = Arc::new(Route::from(&*attributes));
                 by_route.insert((Arc::clone(&route), None), Arc::clone(&attributes));
                 MergedRoute { route, attributes, first: prefix }
@@ -179,7 +179,7 @@ impl<'a> Merger<'a> {
         networks.map(|network| (*network, Arc::default())).chain(routes).collect()
     }
 
-    /// The conflicts in all routes that were merged, in order. `service` returns the Service of a number.
+    /// The conflicts in all merged routes, sorted. `service` returns the Service at an index.
     pub(super) fn conflicts<'k>(&self, service: impl Fn(usize) -> Option<&'k ObjectKey>) -> Vec<RouteConflict> {
         let mut found: BTreeMap<(Conflict, usize, usize), IpNet> = BTreeMap::new();
         for ((advertisements, ..), MergedRoute { first: prefix, .. }) in &self.merged {
@@ -220,9 +220,9 @@ impl<'a> Merger<'a> {
     }
 }
 
-/// Origin of the route of a prefix; `None`: no Service needs the route.
-fn basis<'a>(contributions: impl Iterator<Item = &'a Contribution>) -> Option<Basis> {
-    // A Service that stays keeps the route as it is.
+/// The inputs of the route of a prefix; `None`: no Service needs the route.
+fn merge_key<'a>(contributions: impl Iterator<Item = &'a Contribution>) -> Option<MergeKey> {
+    // The route is draining only if all its Services are.
     let (mut advertisements, mut draining) = (Advertisements::new(), true);
     let mut endpoints: BTreeMap<usize, u16> = BTreeMap::new();
     for contribution in contributions {
@@ -239,9 +239,8 @@ fn basis<'a>(contributions: impl Iterator<Item = &'a Contribution>) -> Option<Ba
     (!advertisements.is_empty()).then_some((advertisements, draining, endpoints))
 }
 
-/// The attributes that several advertisements make together. Where they differ, which only those of different Services may, the
-/// most preferred value is used.
-fn merge(all: &[BgpAdvertisement], (advertisements, draining, endpoints): &Basis) -> RouteAttributes {
+/// Merges the attributes of several advertisements. Only those of different Services may differ; then the most preferred value wins.
+fn merge(all: &[BgpAdvertisement], (advertisements, draining, endpoints): &MergeKey) -> RouteAttributes {
     let ads = || advertisements.iter().filter_map(|ad| all.get(*ad));
     let link_bandwidth = ads().filter_map(|ad| ad.options.link_bandwidth).max();
     RouteAttributes {
@@ -263,7 +262,7 @@ impl From<&RouteAttributes> for Route {
             prepend: attributes.as_path_prepend,
             med: attributes.med,
             extended_communities: extended.map(|community| wire::ExtendedCommunity(community.octets())).collect(),
-            // As much for each endpoint as FRR gives each path (`set extcommunity bandwidth num-multipaths`).
+            // 1 Mbit/s for each endpoint, as FRR gives each path (`set extcommunity bandwidth num-multipaths`).
             bandwidth: attributes.weight.map(|weight| RouteBandwidth {
                 megabits: weight.endpoints,
                 transitive: weight.link_bandwidth == LinkBandwidth::Transitive,

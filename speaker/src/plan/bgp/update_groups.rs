@@ -1,4 +1,4 @@
-//! Update groups: peers that receive the same routes, which are worked out once for all of them.
+//! Update groups: peers that receive the same routes, which are computed once for the group.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

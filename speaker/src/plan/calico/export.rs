@@ -1,4 +1,4 @@
-//! What Calico's nodes advertise to a peer behind the filters of the peer.
+//! Calico's default export rules, which apply after the BGPFilters of a peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ pub(super) fn rules(local: &Local<'_>) -> Arc<[Rule]> {
     let mut rules = Vec::new();
     let hidden = calico.pools.iter().filter(|pool| !pool.exported);
     rules.extend(hidden.map(|pool| Rule::reject([within(&pool.network)], "its IPPool has disableBGPExport")));
-    // Routes that Calico's agent has made from those of other nodes are not of this one.
+    // Routes that Calico's agent derived from those of other nodes do not originate here.
     let tunnels = ["*.cali", "*.calico", install::IPIP_INTERFACE].into_iter();
     let tunnels = tunnels.filter(|name| *name != install::IPIP_INTERFACE || !calico.installs.ipip);
     let reason = "routes through Calico's tunnels are not advertised over iBGP";
     rules.extend(tunnels.map(|name| Rule::reject([Condition::External(false), interface(name)], reason)));
     rules.push(Rule::reject([interface("bpf*.cali")], "routes of Calico's eBPF interfaces stay on the node"));
     rules.extend_from_slice(calico.communities(local.name()));
-    // A block stands for the Pods in it, but for those whose route is better than usual: they are on the move.
+    // A block aggregates its Pods, except those whose route has a better than normal priority: they are migrating.
     for (block, _) in origins::blocks(local).filter(|(_, kept)| *kept) {
         let usual = local_pref(calico.normal_priority(block.addr().is_ipv4()));
         let better = Condition::LocalPref(usual.saturating_add(1)..=u32::MAX);
@@ -39,7 +39,7 @@ pub(super) fn rules(local: &Local<'_>) -> Arc<[Rule]> {
     }
     rules.extend(origins::services(local).iter().map(accept));
     if local.bgp.cluster_id.is_some() {
-        // Addresses that other nodes advertise one by one.
+        // A route reflector passes on the host routes that other nodes advertise for Services.
         rules.extend(calico.services.load_balancer.iter().chain(&calico.services.external).map(accept));
     }
     rules.extend(calico.pools.iter().filter(|pool| pool.exported).map(|pool| accept(&pool.network)));
@@ -47,7 +47,7 @@ pub(super) fn rules(local: &Local<'_>) -> Arc<[Rule]> {
     rules.into()
 }
 
-/// A route of this node as the export filter of a session sees it. The local AS number is in the path already, as with BIRD.
+/// A route of this node as input to the export filter of a session. The AS_PATH already has the local AS number, as in BIRD.
 pub(super) fn unfiltered<'a>(prefix: &IpNet, origin: &Origin<'a>, session: &Session) -> (Subject<'a>, Attributes) {
     let external = !session.peer.is_internal();
     let asns = if external { vec![session.peer.my_asn] } else { Vec::new() };

@@ -13,10 +13,10 @@ use super::{Local, address};
 /// The interface of IP-in-IP.
 pub(crate) const IPIP_INTERFACE: &str = "tunl0";
 
-/// The way that packets of a route take.
+/// The encapsulation of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tunnel {
-    /// As they are.
+    /// No encapsulation.
     None,
     /// Through the IP-in-IP device.
     Ipip,
@@ -25,11 +25,11 @@ pub enum Tunnel {
 /// The rules by which learned routes are installed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InstallRules {
-    /// Networks of Services, which are kube-proxy's business.
+    /// Networks of Services, which kube-proxy handles.
     services: Vec<IpNet>,
     pools: Vec<CalicoPool>,
     installs: InstalledPools,
-    /// BGP addresses of nodes that Calico's agent routes to, since both sides have WireGuard.
+    /// BGP addresses of the nodes that Calico's agent routes to over WireGuard, which both sides have enabled.
     tunneled: BTreeSet<IpAddr>,
     /// The BGP addresses of this node, with the networks that it is in.
     subnets: Vec<IpNet>,
@@ -79,16 +79,16 @@ impl InstallRules {
         &self.services
     }
 
-    /// Metric and tunnel of a learned route in the kernel; `None`: it is not for ferrolb to install.
+    /// Metric and tunnel of a learned route in the kernel; `None`: ferrolb does not install the route.
     pub fn installation(&self, prefix: &IpNet, next_hops: &[IpAddr], preference: u32) -> Option<(u32, Tunnel)> {
         let is_service = self.services.iter().any(|network| network.contains(prefix));
         let is_tunneled = next_hops.iter().any(|hop| self.tunneled.contains(hop));
         if is_service || is_tunneled || !is_ours(&self.pools, self.installs, prefix) {
             return None;
         }
-        let is_near = |hop: &IpAddr| self.subnets.iter().any(|subnet| subnet.contains(hop));
+        let is_on_link = |hop: &IpAddr| self.subnets.iter().any(|subnet| subnet.contains(hop));
         let tunnel = match pool(&self.pools, prefix).map(|pool| pool.encapsulation) {
-            Some(Encapsulation::Ipip { cross_subnet }) if !cross_subnet || !next_hops.iter().all(is_near) => {
+            Some(Encapsulation::Ipip { cross_subnet }) if !cross_subnet || !next_hops.iter().all(is_on_link) => {
                 Tunnel::Ipip
             }
             Some(Encapsulation::None | Encapsulation::Ipip { .. } | Encapsulation::Vxlan) | None => Tunnel::None,

@@ -1,7 +1,7 @@
-//! What Calico's resources ask of this node: its BGP sessions, the routes that it advertises in them, and those that it installs.
+//! The plan of this node according to Calico's resources: its BGP sessions, the routes that it advertises, and the routes that it installs.
 //!
-//! In force only with `--compat calico`. What differs from ferrolb's own ways: a session for each address family, every route is taken and
-//! passed on that no filter rejects, and LOCAL_PREF is what a route's metric leaves of 2147483647.
+//! Applies only with `--compat calico`. Unlike ferrolb's own route distribution, each address family has its own session, every route that
+//! no filter rejects is accepted and re-advertised, and LOCAL_PREF is 2147483647 minus the metric of the route.
 
 mod export;
 mod install;
@@ -33,7 +33,7 @@ pub enum Compat {
     Calico,
 }
 
-/// This node, as Calico's resources see it.
+/// This node together with its Calico configuration.
 #[derive(Debug, Clone, Copy)]
 struct Local<'a> {
     snapshot: &'a Snapshot,
@@ -45,7 +45,7 @@ struct Local<'a> {
 // === impl Local ===
 
 impl<'a> Local<'a> {
-    /// `None`: Calico has given the node no address, or its BGP is BIRD's.
+    /// Returns `None` if Calico has given the node no address, or if BIRD runs its BGP.
     fn new(snapshot: &'a Snapshot, calico: &'a Calico) -> Option<Self> {
         if has_bird(snapshot) {
             return None;
@@ -86,8 +86,8 @@ pub(super) fn sessions(snapshot: &Snapshot, calico: &Calico) -> BTreeMap<Arc<str
     sessions
 }
 
-/// The session with a router that both a `BGPPeer` of MetalLB and Calico's resources name: it has the name and the timers of the first, and
-/// the routes of both.
+/// Merges the sessions with a router that both MetalLB's `BGPPeer` and Calico's resources name. The result has the name and timers of the
+/// MetalLB session, and the routes of both.
 pub(super) fn unite(metallb: &Session, calico: &Session) -> Session {
     let (mut peer, other) = (Peer::clone(&metallb.peer), &calico.peer);
     if peer.password == Password::None {
@@ -118,7 +118,7 @@ pub(super) fn install_rules(snapshot: &Snapshot, calico: &Calico) -> Option<Inst
     Some(InstallRules::new(&Local::new(snapshot, calico)?))
 }
 
-/// The routes that this node installs by itself: its blocks, and those to peers behind a gateway; `None`: the node speaks no BGP.
+/// The static routes of this node: to its blocks, and to peers behind a gateway; `None`: the node speaks no BGP.
 pub(super) fn static_routes(snapshot: &Snapshot, calico: &Calico) -> Option<BTreeMap<IpNet, StaticRoute>> {
     let local = Local::new(snapshot, calico)?;
     let is_ours = |network: &IpNet| install::is_ours(&calico.pools, calico.installs, network);
@@ -135,12 +135,12 @@ pub(crate) fn listen_addresses(snapshot: &Snapshot, calico: &Calico) -> Vec<IpAd
     local.map(own).unwrap_or_default()
 }
 
-/// The interfaces that lead to next hops, by the kernel's routes. Routes to Pods are left out: each change has all learned routes filtered
-/// again.
+/// The interfaces that lead to next hops, according to the kernel's routes. Routes to Pods are left out, because each change filters all
+/// learned routes again.
 pub(crate) fn next_hop_interfaces(snapshot: &Snapshot) -> Interfaces {
     let routes = snapshot.links.foreign_routes.iter();
     let mut routes: Vec<_> = routes.filter(|route| !route.interface.starts_with("cali")).collect();
-    // Of several routes to a prefix the last one stays.
+    // Of several routes to a prefix, the last one wins.
     routes.sort_by_key(|route| match route.origin {
         ForeignOrigin::Connected => Reverse(0),
         ForeignOrigin::Kernel { metric } => Reverse(metric),
@@ -169,7 +169,7 @@ pub(super) fn identity(snapshot: &Snapshot, calico: &Calico) -> Option<Identity>
     let ipv4 = address(local.bgp, true);
     let router_id = match ipv4 {
         Some(IpAddr::V4(address)) => address,
-        // As `CALICO_ROUTER_ID=hash`, which nodes without an IPv4 address need: the first octets of the SHA-256 of the node's name, below 224.
+        // As `CALICO_ROUTER_ID=hash`, for nodes without an IPv4 address: the first octets of the SHA-256 of the node's name, below 224.
         Some(IpAddr::V6(_)) | None => {
             let digest = digest(&SHA256, local.name().as_bytes());
             let [first, second, third, fourth] = digest.as_ref().first_chunk().copied().unwrap_or_default();

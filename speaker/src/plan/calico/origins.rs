@@ -1,5 +1,5 @@
-//! The routes that this node originates by Calico's resources: its blocks, networks and addresses of Services, and what it finds in the
-//! kernel.
+//! The routes that this node originates according to Calico's resources: its blocks, the networks and addresses of Services, and kernel
+//! routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,9 +14,9 @@ use super::{Local, peering};
 use crate::plan::snapshot::{ForeignOrigin, ForeignRoute};
 
 /// Interfaces whose networks are never advertised: those of Pods, and that of kube-proxy's IPVS.
-const NEVER: [&str; 2] = ["cali*", "kube-ipvs*"];
+const NEVER_ADVERTISED: [&str; 2] = ["cali*", "kube-ipvs*"];
 
-/// A route of this node.
+/// A route that this node originates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin<'a> {
     /// Outgoing interface; `None`: there is none.
@@ -25,8 +25,7 @@ pub(super) struct Origin<'a> {
     pub(super) priority: u32,
 }
 
-/// All routes of this node, by prefix. Where there are several, the network of an interface comes first, then what follows from resources,
-/// then the kernel's.
+/// All routes that this node originates, by prefix. Precedence: connected networks, then routes from resources, then other kernel routes.
 pub(super) fn all<'a>(local: &Local<'a>) -> BTreeMap<IpNet, Origin<'a>> {
     let normal = |prefix: &IpNet| local.calico.normal_priority(prefix.addr().is_ipv4());
     let mut all = BTreeMap::new();
@@ -41,7 +40,7 @@ pub(super) fn all<'a>(local: &Local<'a>) -> BTreeMap<IpNet, Origin<'a>> {
     }
     for ForeignRoute { prefix, interface, origin } in kernel {
         let ForeignOrigin::Kernel { metric } = origin else { continue };
-        // Without a metric a route is an ordinary one.
+        // A route without a metric has the normal priority.
         let priority = if *metric == 0 { normal(prefix) } else { *metric };
         all.entry(*prefix).or_insert(Origin { interface: Some(interface), priority });
     }
@@ -51,12 +50,12 @@ pub(super) fn all<'a>(local: &Local<'a>) -> BTreeMap<IpNet, Origin<'a>> {
 /// Whether the network of an interface may be advertised.
 fn is_advertised(local: &Local<'_>, route: &ForeignRoute) -> bool {
     let ignored = &local.calico.ignored_interfaces;
-    let never = NEVER.iter().any(|pattern| InterfacePattern((*pattern).into()).matches(&route.interface));
+    let never = NEVER_ADVERTISED.iter().any(|pattern| InterfacePattern((*pattern).into()).matches(&route.interface));
     !never && !ignored.iter().any(|pattern| pattern.matches(&route.interface))
 }
 
-/// The blocks of this node's Pods, and whether it keeps them. Single addresses have no route of their own. Without any `BlockAffinity` it is the
-/// Node object that says which networks the Pods have.
+/// The IPAM blocks of this node, and whether it keeps each. Blocks of a single address have no route of their own. If there is no
+/// `BlockAffinity` at all, the podCIDRs of the Node are the blocks.
 pub(super) fn blocks<'a>(local: &Local<'a>) -> impl Iterator<Item = (IpNet, bool)> + use<'a> {
     let (all, me) = (&local.snapshot.cluster.blocks, local.name());
     let by_node = local.node.pod_cidrs.iter().filter(|_| all.is_empty()).map(|network| (*network, true));
@@ -80,7 +79,7 @@ pub(super) fn services(local: &Local<'_>) -> BTreeSet<IpNet> {
     prefixes
 }
 
-/// The addresses of a Service that may be advertised on their own.
+/// The addresses of a Service that may be advertised as host routes.
 fn addresses<'a>(local: &Local<'a>, service: &'a Service) -> impl Iterator<Item = IpAddr> + use<'a> {
     let ServiceNetworks { cluster, external, load_balancer, .. } = &local.calico.services;
     let within = |networks: &'a [IpNet]| move |address: &&IpAddr| networks.iter().any(|net| net.contains(*address));
@@ -92,7 +91,7 @@ fn addresses<'a>(local: &Local<'a>, service: &'a Service) -> impl Iterator<Item 
     of_cluster.chain(external).chain(of_balancer).filter(move |_| has_cluster_ip).copied()
 }
 
-/// Whether this node advertises an address of a Service on its own.
+/// Whether this node advertises an address of a Service as a host route.
 fn is_host_route(local: &Local<'_>, key: &ObjectKey, service: &Service, address: IpAddr) -> bool {
     let ServiceNetworks { external, load_balancer, aggregated, .. } = &local.calico.services;
     let mut ready = local.snapshot.cluster.endpoints_of(key).iter().filter(|endpoint| is_ready(endpoint));

@@ -1,4 +1,4 @@
-//! Who peers with whom: Calico's mesh, its `BGPPeer`s, and their counterparts on selected nodes.
+//! The BGP peers of this node: Calico's mesh, its `BGPPeer`s, and their reverse peerings on selected nodes.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,14 +26,14 @@ struct Neighbor<'a> {
     address: IpAddr,
     port: u16,
     asn: u32,
-    /// The node that it is, where a selector or the mesh chose it.
+    /// The peer's node, if a selector or the mesh chose it.
     node: Option<(&'a str, &'a CalicoNode)>,
     peer_type: PeerType,
     options: &'a SessionOptions,
     filters: &'a [Arc<CalicoFilter>],
 }
 
-/// The sessions of this node, by name of the peer, without routes. `exports` are the rules behind the filters.
+/// The sessions of this node, by name of the peer, without routes. `exports` are the rules that apply after the filters.
 pub(super) fn sessions(local: &Local<'_>, exports: &Arc<[Rule]>) -> BTreeMap<Arc<str>, Session> {
     let named = |neighbor: Neighbor<'_>| {
         let session = session(local, &neighbor, exports);
@@ -42,13 +42,13 @@ pub(super) fn sessions(local: &Local<'_>, exports: &Arc<[Rule]>) -> BTreeMap<Arc
     neighbors(local).into_values().map(named).collect()
 }
 
-/// The peers that are reached through a gateway, with it.
+/// The peers that are reached through a gateway, each with its gateway.
 pub(super) fn gateways<'a>(local: &Local<'a>) -> impl Iterator<Item = (IpAddr, IpAddr)> + use<'a> {
     neighbors(local).into_values().filter_map(|neighbor| Some((neighbor.address, neighbor.options.gateway?)))
 }
 
-/// The neighbours, each address and port once: of two resources, the first counts. Those for all nodes come first, then those for selected
-/// ones, then the counterparts of what other nodes have, then the mesh.
+/// The neighbours, one for each address and port; the first resource wins. Order: global peers, node-specific peers, reverse peerings, the
+/// mesh.
 fn neighbors<'a>(local: &Local<'a>) -> BTreeMap<(IpAddr, u16), Neighbor<'a>> {
     let mut found = BTreeMap::new();
     let mut add = |neighbor: Neighbor<'a>| {
@@ -58,17 +58,17 @@ fn neighbors<'a>(local: &Local<'a>) -> BTreeMap<(IpAddr, u16), Neighbor<'a>> {
         }
     };
     let peers = &local.calico.peers;
-    let here = |peer: &&CalicoPeer| peer.covers(local.name(), &local.node.labels);
+    let applies = |peer: &&CalicoPeer| peer.covers(local.name(), &local.node.labels);
     for global in [true, false] {
-        for peer in peers.iter().filter(|peer| (peer.nodes == Nodes::All) == global).filter(here) {
+        for peer in peers.iter().filter(|peer| (peer.nodes == Nodes::All) == global).filter(applies) {
             remote(local, peer).into_iter().for_each(&mut add);
         }
     }
     for peer in peers.iter().filter(|peer| peer.reverse) {
-        counterparts(local, peer).into_iter().for_each(&mut add);
+        reverse_peers(local, peer).into_iter().for_each(&mut add);
     }
     if let Some(options) = local.calico.mesh.as_ref().filter(|_| local.bgp.cluster_id.is_none()) {
-        // A route reflector has sessions by `BGPPeer`s only.
+        // A route reflector is not part of the mesh.
         let members = others(local).filter(|(_, _, bgp)| bgp.cluster_id.is_none());
         members
             .flat_map(|(name, _, bgp)| of_node(local, (name, bgp), (PeerType::NodeMesh, options, &[]), [true, false]))
@@ -84,7 +84,7 @@ fn others<'a>(local: &Local<'a>) -> impl Iterator<Item = (&'a str, &'a Node, &'a
     nodes.filter_map(|(name, node)| Some((name.as_str(), &**node, node.calico.as_deref()?)))
 }
 
-/// A node as neighbour, in the families that both sides have and that are asked for.
+/// A node as neighbour, in each of `families` that both sides have.
 fn of_node<'a>(
     local: &Local<'a>,
     (name, bgp): (&'a str, &'a CalicoNode),
@@ -121,18 +121,19 @@ fn remote<'a>(local: &Local<'a>, peer: &'a CalicoPeer) -> Vec<Neighbor<'a>> {
             }
             let asn = asn.unwrap_or(local.calico.asn);
             // With another AS number the peer is another daemon on the machine of that node.
-            let is_it = |bgp: &CalicoNode| {
+            let is_peer = |bgp: &CalicoNode| {
                 address(bgp, remote.is_ipv4()) == Some(*remote) && bgp.asn.unwrap_or(local.calico.asn) == asn
             };
-            let port_of_node = || others(local).find(|(.., bgp)| is_it(bgp)).map(|(name, ..)| local.calico.port(name));
+            let port_of_node =
+                || others(local).find(|(.., bgp)| is_peer(bgp)).map(|(name, ..)| local.calico.port(name));
             let port = port.or_else(port_of_node).unwrap_or(DEFAULT_PORT);
             vec![Neighbor { address: *remote, port, asn, node: None, peer_type, options, filters }]
         }
     }
 }
 
-/// The neighbours that have this node as theirs by a `BGPPeer`.
-fn counterparts<'a>(local: &Local<'a>, peer: &'a CalicoPeer) -> Vec<Neighbor<'a>> {
+/// The reverse peerings: nodes whose `BGPPeer` names this node.
+fn reverse_peers<'a>(local: &Local<'a>, peer: &'a CalicoPeer) -> Vec<Neighbor<'a>> {
     let families: &[bool] = match &peer.remote {
         Remote::Selected(selector) if selector.matches(&local.node.labels) => &[true, false],
         Remote::Address { address: remote, port, asn }

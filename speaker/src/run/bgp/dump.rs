@@ -16,7 +16,7 @@ use super::BgpSpeaker;
 use crate::admin::{BgpTables, Direction};
 use crate::node::Sessions;
 
-/// Messages that may wait for a client: 2 MB of ordinary ones. More are dropped and counted.
+/// Capacity of a client's queue: 2 MB of ordinary messages. More are dropped and counted.
 const CAPACITY: usize = 512;
 
 // === impl BgpSpeaker ===
@@ -28,7 +28,7 @@ impl BgpSpeaker {
         sessions: &Sessions,
         peer: Option<&str>,
     ) -> Result<(Vec<String>, mpsc::Receiver<MessageRecord>), String> {
-        let names = chosen(sessions, peer)?;
+        let names = select_peers(sessions, peer)?;
         let handle = self.handle().ok_or("this node has no BGP peer")?;
         let (to, recording) = mpsc::channel(CAPACITY);
         for name in &names {
@@ -44,7 +44,7 @@ impl BgpSpeaker {
         peer: Option<&str>,
         direction: Direction,
     ) -> Result<BgpTables, String> {
-        let names = chosen(sessions, peer)?;
+        let names = select_peers(sessions, peer)?;
         let handle = self.handle().ok_or("this node has no BGP peer")?;
         let status = sessions.status();
         let session = |name: &PeerName| status.peers.get(name)?.session.session.clone();
@@ -82,7 +82,7 @@ impl BgpSpeaker {
 }
 
 /// The peer of this name, or all peers.
-fn chosen(sessions: &Sessions, peer: Option<&str>) -> Result<Vec<PeerName>, String> {
+fn select_peers(sessions: &Sessions, peer: Option<&str>) -> Result<Vec<PeerName>, String> {
     let all = sessions.peers().iter().map(|config| config.name.clone());
     match peer {
         None => Ok(all.collect()),

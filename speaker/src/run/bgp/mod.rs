@@ -1,4 +1,4 @@
-//! Runs BGP and BFD as the node says. Neither has a thread before there is a peer.
+//! Runs BGP and BFD as the node configures them. Neither has a thread before there is a peer.
 //!
 //! ```text
 //! Node ── BgpConfig ──> bgp ──Status──> Node, metrics, status objects, admin socket
@@ -35,7 +35,7 @@ use crate::node::{BgpConfig, Observation};
 #[derive(Debug)]
 pub(super) struct BgpSpeaker {
     node: String,
-    /// Exists if a speaker before this one had a session.
+    /// Path of a file that exists if an earlier speaker process had a session.
     marker: PathBuf,
     bgp: Option<(bgp_driver::Handle, watch::Receiver<Arc<Status>>)>,
     bfd: Option<(bfd_driver::Handle, watch::Receiver<Arc<BfdStatus>>)>,
@@ -107,7 +107,7 @@ impl BgpSpeaker {
         }
     }
 
-    /// Waits for a change of status; for ever while there are no peers. An error names the driver that has ended, which is a bug.
+    /// Waits for a change of status; never returns while there are no peers. An error names a driver that has exited, which is a bug.
     pub(super) async fn changed(&mut self) -> Result<Observation, &'static str> {
         async fn next<T>(status: Option<&mut watch::Receiver<Arc<T>>>) -> Option<Arc<T>> {
             match status {
@@ -135,19 +135,19 @@ impl BgpSpeaker {
     pub(super) fn mark(&self, status: &Status) {
         let up = status.peers.values().any(|peer| peer.session.state == State::Established);
         if up && !self.marker.exists() {
-            // Without the marker, the next speaker does not set the Restart State bit, which peers can do without.
+            // Without the marker, the next speaker does not set the Restart State bit, which is harmless.
             fs::write(&self.marker, "").ok();
         }
     }
 
-    /// Ends all sessions. The future returns when the peers know.
+    /// Closes all sessions. The future completes when the peers are notified.
     pub(super) fn end(&mut self, stop: Stop) -> impl Future<Output = ()> + Send + 'static {
         let (bgp, bfd) = (self.bgp.take(), self.bfd.take());
         async move {
             if let Some((handle, _)) = bgp {
                 handle.shutdown(stop).await;
             }
-            // Last, since a peer would take the end of the BFD session for a failure.
+            // BFD last, since a peer would treat the end of the BFD session as a failure.
             if let Some((handle, _)) = bfd {
                 handle.shutdown().await;
             }

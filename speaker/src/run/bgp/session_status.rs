@@ -1,5 +1,5 @@
-//! The status of each session for `BGPSessionStatus`. The states that a session without success goes through again and again are one,
-//! so that the status changes only when the session comes up or goes down.
+//! The status of each session for `BGPSessionStatus`. The states that a failing session cycles through are reported as one, so that the
+//! status changes only when the session comes up or goes down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ pub(super) struct StateChange {
     state: &'static str,
     /// Time at which the session was Established, by the monotonic clock.
     established: Option<Instant>,
-    /// The time of the change to the second. Kept, since the clock may be set.
+    /// The time of the change, to the second. Stored because the system clock may be adjusted.
     at: Timestamp,
 }
 
 impl StateChange {
-    /// The last change of state: `before`, unless the state is another now.
+    /// The last change of state: `before`, unless the state has changed since.
     fn new(before: Option<Self>, state: &'static str, peer: Option<&PeerStatus>, clock: Clock) -> Self {
         let established = peer.filter(|peer| peer.session.state == State::Established);
         let established = established.and_then(|peer| peer.session.since);
@@ -81,7 +81,7 @@ fn families(config: &PeerConfig, peer: Option<&PeerStatus>) -> Vec<BGPSessionFam
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let enabled = config.session.families.iter().filter(|(_, family)| family.enabled);
     let of = |family| BGPSessionFamily {
-        family: word(family).to_owned(),
+        family: family_name(family).to_owned(),
         sent: peer.map_or(0, |peer| count(*peer.routes.sent.get(family))),
         received: peer.map_or(0, |peer| count(peer.routes.received.get(family).number)),
     };

@@ -79,7 +79,7 @@ impl Clock {
         Timestamp::from_second(time.as_second()).unwrap_or(time)
     }
 
-    /// The present time to the second.
+    /// The current time, to the second.
     pub(in crate::run) fn to_second(self) -> Timestamp {
         self.time(self.0)
     }
@@ -134,7 +134,7 @@ fn capabilities(session: &Session) -> Vec<String> {
     let mut words = Vec::new();
     for (family, carried) in parameters.families.iter() {
         if *carried {
-            words.push(format!("{} unicast", word(family)));
+            words.push(format!("{} unicast", family_name(family)));
         }
     }
     let mut add = |negotiated: bool, word: &str| {
@@ -158,7 +158,7 @@ fn capabilities(session: &Session) -> Vec<String> {
     words
 }
 
-pub(super) fn word(family: Family) -> &'static str {
+pub(super) fn family_name(family: Family) -> &'static str {
     match family {
         Family::Ipv4 => "ipv4",
         Family::Ipv6 => "ipv6",
@@ -169,7 +169,7 @@ fn families(config: &PeerConfig, peer: &PeerStatus) -> Vec<BgpFamily> {
     let of = |family: Family| {
         let routes = &peer.routes;
         BgpFamily {
-            family: word(family).to_owned(),
+            family: family_name(family).to_owned(),
             desired: *routes.desired.get(family),
             sent: *routes.sent.get(family),
             received: routes.received.get(family).number,

@@ -8,7 +8,7 @@ pub(in crate::run) fn with_sessions(explanation: &mut Explanation, peers: &[BgpP
     let Some(over_bgp) = &mut explanation.bgp else { return };
     for verdict in &mut over_bgp.peers {
         if let Some(peer) = peers.iter().find(|peer| peer.name == verdict.peer) {
-            judge(verdict, peer);
+            apply_session_state(verdict, peer);
         }
     }
     let bgp_only = explanation.summary == over_bgp.summary;
@@ -18,7 +18,7 @@ pub(in crate::run) fn with_sessions(explanation: &mut Explanation, peers: &[BgpP
     }
 }
 
-fn judge(verdict: &mut PeerVerdict, peer: &BgpPeer) {
+fn apply_session_state(verdict: &mut PeerVerdict, peer: &BgpPeer) {
     let error = peer.problem.as_ref().or(peer.last_error.as_ref());
     verdict.session =
         Some(PeerSession { state: peer.state.clone(), since: peer.since.clone(), last_error: error.cloned() });
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!((found.announced, found.code.as_str(), found.prefixes.len()), (false, "sessionDown", 0));
         assert_eq!(found.reason, "its session is Active: the peer sent NOTIFICATION 2/2 (Bad Peer AS)");
         assert_eq!(found.session.unwrap().state, "Active");
-        // A present problem counts more than the last error.
+        // A current problem takes precedence over the last error.
         let blocked = BgpPeer { problem: Some("no source address".to_owned()), ..down };
         assert_eq!(
             verdict(explanation(&["192.0.2.1/32"]), &blocked).1.reason,

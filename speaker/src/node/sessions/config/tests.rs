@@ -51,8 +51,8 @@ fn the_source_address_is_the_internal_ip_for_routers_beyond_the_links() {
     assert_eq!(peer(&at("192.0.2.6"), &node, &links).transport.source, None);
     assert_eq!(peer(&at("198.51.100.1"), &node, &links).transport.source, Some("10.0.0.7".parse().unwrap()));
     assert_eq!(peer(&at("2001:db8::1"), &node, &links).transport.source, Some("fd00::7".parse().unwrap()));
-    let said = Peer { source_address: Some("192.0.2.7".parse().unwrap()), ..at("198.51.100.1") };
-    assert_eq!(peer(&said, &node, &links).transport.source, said.source_address);
+    let configured = Peer { source_address: Some("192.0.2.7".parse().unwrap()), ..at("198.51.100.1") };
+    assert_eq!(peer(&configured, &node, &links).transport.source, configured.source_address);
     let elsewhere = LocalNode { internal_ips: vec!["203.0.113.9".parse().unwrap()], ..node };
     assert_eq!(peer(&at("198.51.100.1"), &elsewhere, &links).transport.source, None, "not an address of this node");
 }

@@ -12,14 +12,14 @@ use serde_json::Value;
 use crate::output::Failure;
 
 /// Time for the speaker to respond.
-const RESPOND_WITHIN: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The response to a request.
+/// Sends a request and returns the response.
 pub(crate) fn request(socket: &Path, request: &Request) -> Result<Value, Failure> {
     send(socket, request).map(|(value, _stream)| value)
 }
 
-/// The response to a request, and the lines that follow it until the speaker ends them or the time is over.
+/// Sends a request. Returns the response and the lines that follow it until the speaker closes the connection or `time` has passed.
 pub(crate) fn request_lines(
     socket: &Path,
     request: &Request,
@@ -28,14 +28,14 @@ pub(crate) fn request_lines(
     let (value, reader) = send(socket, request)?;
     #[expect(clippy::disallowed_methods, reason = "the duration is an option of the command")]
     let until = time.and_then(|time| Instant::now().checked_add(time));
-    Ok((value, Lines { reader, until, cut_off: false }))
+    Ok((value, Lines { reader, until, closed_by_speaker: false }))
 }
 
 /// Lines that follow a response.
 pub(crate) struct Lines {
     reader: BufReader<UnixStream>,
     until: Option<Instant>,
-    cut_off: bool,
+    closed_by_speaker: bool,
 }
 
 // === impl Lines ===
@@ -55,7 +55,7 @@ impl Lines {
             match self.reader.read_until(b'\n', &mut line) {
                 Ok(_) if line.ends_with(b"\n") => return Ok(Some(String::from_utf8_lossy(&line).into_owned())),
                 Ok(_) => {
-                    self.cut_off = true;
+                    self.closed_by_speaker = true;
                     return Ok(None);
                 }
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
@@ -64,26 +64,26 @@ impl Lines {
         }
     }
 
-    /// Ends the lines when standard input ends, which tells a command in a pod that its client has disconnected.
+    /// Closes the connection when standard input ends, which is how a command in a pod learns that its client has disconnected.
     pub(crate) fn end_with_stdin(&self) -> Result<(), Failure> {
         let failed = |error: std::io::Error| Failure::Failed(format!("cannot watch standard input: {error}"));
         let stream = self.reader.get_ref().try_clone().map_err(failed)?;
         let watch = move || {
-            let mut nothing = [0; 64];
-            while std::io::stdin().read(&mut nothing).is_ok_and(|read| read > 0) {}
-            // Fails where the speaker has ended it already.
+            let mut discarded = [0; 64];
+            while std::io::stdin().read(&mut discarded).is_ok_and(|read| read > 0) {}
+            // Fails if the speaker has closed the connection already.
             stream.shutdown(Shutdown::Both).ok();
         };
         std::thread::Builder::new().name("stdin".to_owned()).spawn(watch).map(drop).map_err(failed)
     }
 
-    /// Whether the speaker ended the lines.
-    pub(crate) fn cut_off(&self) -> bool {
-        self.cut_off
+    /// Whether the speaker closed the connection.
+    pub(crate) fn closed_by_speaker(&self) -> bool {
+        self.closed_by_speaker
     }
 }
 
-/// Sends a request: the response, and the stream that further lines come from.
+/// Sends a request. Returns the response and the stream with any further lines.
 fn send(socket: &Path, request: &Request) -> Result<(Value, BufReader<UnixStream>), Failure> {
     let failed = |error: std::io::Error| {
         let path = socket.display();
@@ -99,7 +99,7 @@ fn send(socket: &Path, request: &Request) -> Result<(Value, BufReader<UnixStream
         })
     };
     let mut stream = UnixStream::connect(socket).map_err(failed)?;
-    stream.set_read_timeout(Some(RESPOND_WITHIN)).map_err(failed)?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).map_err(failed)?;
     let text = serde_json::to_string(request).map_err(|error| Failure::Failed(error.to_string()))?;
     stream.write_all((text + "\n").as_bytes()).map_err(failed)?;
     let mut line = String::new();

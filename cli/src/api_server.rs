@@ -1,4 +1,4 @@
-//! Access to the API server: which one, and what its errors mean.
+//! The client of the API server: its options and its error messages.
 
 use std::path::PathBuf;
 
@@ -28,12 +28,12 @@ impl ApiServerArgs {
     }
 }
 
-/// Runs requests to the API server to their end.
+/// Runs requests to the API server to completion.
 pub(crate) fn block_on<T>(requests: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_all().build().map_err(|error| Failure::Failed(error.to_string()))?;
     let result = runtime.block_on(requests);
-    // A task that is left over, such as the lookup of a name, must not keep the process.
+    // A leftover task, such as a DNS lookup, must not delay the exit.
     runtime.shutdown_background();
     result
 }
@@ -53,7 +53,7 @@ pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let mut next = error.source();
     while let Some(cause) = next {
         let message = cause.to_string();
-        // Many repeat their cause.
+        // Many errors already include the message of their cause.
         if !text.contains(&message) {
             text = text + ": " + &message;
         }

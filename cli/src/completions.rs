@@ -1,4 +1,4 @@
-//! `ferrolb completions`: scripts for shells, and the program `kubectl_complete-ferrolb` that kubectl asks for words.
+//! `ferrolb completions`: completion scripts for shells, and the program `kubectl_complete-ferrolb` from which kubectl gets completions.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -40,7 +40,7 @@ pub fn words(command: Command, arguments: impl Iterator<Item = OsString>) -> Res
     Ok(())
 }
 
-/// Completions of the last word, each with its help behind a tab, and the last line of the output.
+/// The completions of the last word, each followed by a tab and its help, and the directive that ends the output.
 fn candidates(mut command: Command, words: &[String]) -> (Vec<String>, &'static str) {
     command.build();
     let (last, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
@@ -101,7 +101,7 @@ fn flag<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
     command.get_arguments().find(named).filter(|argument| argument.get_action().takes_values())
 }
 
-/// Possible values of an argument that begin with `last`, each after `prefix`, and the last line of the output.
+/// The possible values of an argument that begin with `last`, each after `prefix`, and the directive that ends the output.
 fn values(argument: &Arg, prefix: &str, last: &str) -> (Vec<String>, &'static str) {
     let matching = argument.get_possible_values().into_iter().filter(|value| value.get_name().starts_with(last));
     let lines = matching

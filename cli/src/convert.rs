@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::output::{Failure, Printer, remark};
 
-/// API groups of the resources that the conversion results in.
+/// API groups of the converted resources.
 const GROUPS: [&str; 2] = [GROUP, v1alpha1::GROUP];
 
 /// Converts Helm values with `configInline`, its content, or a legacy ConfigMap, and prints the custom resources as a JSON array or as
@@ -40,12 +40,12 @@ pub fn convert(file: &Path, namespace: Option<&str>, printer: Printer) -> Result
     printer.print_objects(&objects)
 }
 
-/// The Helm values with configuration in a part of a document: in `spec.values` of a HelmRelease, below the name of the chart in
-/// values of one that includes it, or in a text, as in a HelmChart or a ConfigMap.
+/// Finds Helm values with configuration anywhere in a document: in `spec.values` of a HelmRelease, under the chart's name in the values of
+/// a parent chart, or in embedded text, as in a HelmChart or a ConfigMap.
 fn values_in(part: &Value) -> Vec<Value> {
     match part {
         Value::Object(_) if legacy::has_configuration(part) => vec![part.clone()],
-        // An annotation may have the whole object once more.
+        // Skip the metadata: an annotation may repeat the whole object.
         Value::Object(map) => {
             map.iter().filter(|(key, _)| *key != "metadata").flat_map(|(_, part)| values_in(part)).collect()
         }
@@ -111,10 +111,10 @@ impl Conversion<'_> {
         self.add(converted)
     }
 
-    /// Converts Helm values. Other charts than that of ferrolb have more keys beside the configuration, which mean nothing here.
+    /// Converts Helm values. Keys of other charts than ferrolb's are left out.
     fn values(&mut self, values: &Value) -> Result<(), Failure> {
         let mut values = values.clone();
-        // Some charts take the configuration as a text, too.
+        // Some charts also accept the configuration as a string.
         if let Some(inline) = values.get_mut("configInline")
             && let Some(text) = inline.as_str()
         {

@@ -33,19 +33,20 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Return all nodes to BIRD", "migrate calico --rollback --apply"),
     ("Print the script for /etc/bash_completion.d/ferrolb", "completions bash"),
 ];
-/// Largest number of examples in one help text.
+/// Maximum number of examples in one help text.
 const LIMIT: usize = 4;
 
 /// Adds examples to the help of a command and of all its subcommands. `program` is the name that the user types.
 pub fn add(command: Command, program: &str) -> Command {
-    add_below(command, program, "")
+    add_recursively(command, program, "")
 }
 
-/// `path` holds the names of the subcommands that lead to `command`, each followed by a space.
-fn add_below(mut command: Command, program: &str, path: &str) -> Command {
-    let names: Vec<String> = command.get_subcommands().map(|below| below.get_name().to_owned()).collect();
+/// Adds examples recursively. `path` holds the names of the subcommands that lead to `command`, each followed by a space.
+fn add_recursively(mut command: Command, program: &str, path: &str) -> Command {
+    let names: Vec<String> = command.get_subcommands().map(|subcommand| subcommand.get_name().to_owned()).collect();
     for name in names {
-        command = command.mut_subcommand(&name, |below| add_below(below, program, &format!("{path}{name} ")));
+        command =
+            command.mut_subcommand(&name, |subcommand| add_recursively(subcommand, program, &format!("{path}{name} ")));
     }
     let examples: Vec<String> = EXAMPLES
         .iter()

@@ -15,7 +15,7 @@ pub fn explain(speakers: Speakers<'_>, service: &str, printer: Printer) -> Resul
     answers.print(printer, |printer| view(&answers, printer) + &answers.failures(printer))
 }
 
-/// The explanation of the owner, and the nodes that see it otherwise; over BGP, the peers of every node.
+/// Formats the owner's explanation and the nodes that disagree with it; for BGP, the peers of every node.
 fn view(answers: &Answers, printer: Printer) -> String {
     let all: Vec<(&str, Explanation)> = answers.parse();
     let owner = all.iter().find(|(node, explanation)| explanation.owner.as_deref() == Some(node));
@@ -50,7 +50,7 @@ fn is_announced(bgp: &BgpExplanation) -> bool {
     bgp.peers.iter().any(|peer| peer.announced)
 }
 
-/// The answer in one sentence; where the Service is announced over BGP alone, that of all nodes together.
+/// The result in one sentence; for a Service that is announced only over BGP, a summary of all nodes.
 fn summary(explanation: &Explanation, all: &[(&str, Explanation)]) -> String {
     match &explanation.bgp {
         Some(bgp) if all.len() > 1 && explanation.summary == bgp.summary => {
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn over_bgp_every_node_says_what_it_advertises_to_each_peer() {
+    fn over_bgp_every_node_reports_what_it_advertises_to_each_peer() {
         let over_bgp = |node: &str, announced: bool, reason: &str| {
             let mut explanation = explanation(None, "as one node sees it");
             let session = json!({"state": if announced { "Established" } else { "Active" }});

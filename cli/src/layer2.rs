@@ -22,7 +22,7 @@ fn view(answers: &Answers, printer: Printer) -> String {
     for (node, _) in answers.iter().filter(|(_, answer)| flag(answer, "stalled")) {
         let name = if answers.cluster { node } else { "This speaker" };
         let sentence =
-            format!("{name} stood still: it announces nothing until it knows which addresses it still owns.");
+            format!("{name} has stalled: it announces nothing until it knows which addresses it still owns.");
         text = text + &printer.mark(false, &sentence) + "\n\n";
     }
     text += &addresses(answers).unwrap_or_else(|| "No address is announced by ARP or NDP.\n".to_owned());
@@ -45,7 +45,7 @@ fn addresses(answers: &Answers) -> Option<String> {
     })
 }
 
-/// A table of the interfaces of every node, and whether each announces.
+/// A table of the interfaces of every node, and whether each can announce.
 pub(crate) fn interfaces(answers: &Answers, printer: Printer) -> String {
     let row = |interface: &Value| {
         let announces = flag(interface, "announces");
@@ -77,13 +77,13 @@ mod tests {
         ]);
         let printer = Printer::new(Format::Table);
         let text = tests::rows(&view(&answers, printer));
-        for row in ["b stood still", "a 192.0.2.1 - -", "b 192.0.2.9 m eth1", "a eth0"] {
+        for row in ["b has stalled", "a 192.0.2.1 - -", "b 192.0.2.9 m eth1", "a eth0"] {
             assert!(text.iter().any(|line| line.starts_with(row)), "{row}: {text:?}");
         }
         answers.all.remove(0);
         answers.cluster = false;
         let text = tests::rows(&view(&answers, printer));
-        for row in ["This speaker stood still", "No address is announced by ARP or NDP.", "192.0.2.9 m eth1"] {
+        for row in ["This speaker has stalled", "No address is announced by ARP or NDP.", "192.0.2.9 m eth1"] {
             assert!(text.iter().any(|line| line.starts_with(row)), "{row}: {text:?}");
         }
     }

@@ -3,13 +3,13 @@
 //! | noun | what it is |
 //! | --- | --- |
 //! | [`Speakers`] | the speakers that a command asks: the one at the admin socket, or those of a cluster |
-//! | `Answers` | what they answered, with the nodes that did not |
+//! | `Answers` | the answers of the speakers, and the errors of the nodes that did not answer |
 //! | [`Printer`], [`Format`] | output as a table, JSON or YAML |
 //! | [`Failure`] | why a command failed, with its exit code: 1 failed, 2 bad input or refused configuration |
 //! | [`bundle`] | support bundle: one file without secrets |
 //! | [`migrate`] | replacement of another load balancer |
 //!
-//! Each command is a module with its name: the same view serves one node and a cluster, whose tables name the node of each row.
+//! Each command is a module of the same name. One view serves both a node and a cluster; the tables of a cluster name the node of each row.
 
 mod admin_socket;
 mod api_server;

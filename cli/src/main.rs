@@ -51,7 +51,7 @@ enum Command {
         #[command(flatten)]
         speakers: SpeakerArgs,
     },
-    /// Nodes that announce a service, and the reason of each other node not to.
+    /// Nodes that announce a service, and why each other node does not.
     Explain {
         /// The service.
         #[arg(value_name = "NAMESPACE/NAME")]
@@ -59,7 +59,7 @@ enum Command {
         #[command(flatten)]
         speakers: SpeakerArgs,
     },
-    /// Where packets to a pod go, and which routes there are to it.
+    /// The route that packets to a pod take, and all other routes to it.
     ExplainRoute {
         /// An address or a network, such as 10.244.2.7 or 10.244.2.0/24.
         #[arg(value_name = "DESTINATION")]
@@ -67,7 +67,7 @@ enum Command {
         #[command(flatten)]
         speakers: SpeakerArgs,
     },
-    /// Turn routeDistribution off, and wait until the routes to pods are out of all kernels: they outlive the speakers otherwise.
+    /// Turn routeDistribution off, and wait until the routes to pods are removed from all kernels: otherwise they outlive the speakers.
     ///
     /// `helm uninstall` does this by itself.
     RemoveRoutes {
@@ -127,18 +127,18 @@ enum Command {
         /// Announce also from nodes labelled node.kubernetes.io/exclude-from-external-load-balancers.
         #[arg(long)]
         ignore_exclude_lb: bool,
-        /// Plan by the BGP resources of another product.
+        /// Plan from the BGP resources of another product.
         #[arg(long, value_name = "PRODUCT")]
         compat: Option<Compat>,
-        /// File with hypothetical routes of peers, interfaces and the kernel, to see what would become of them.
+        /// File with hypothetical routes of peers, interfaces and the kernel, to see how they would be imported and exported.
         #[arg(long, value_name = "FILE")]
         routes: Option<PathBuf>,
     },
-    /// Replay the record of a speaker that ran with --record; exit status 1 if this build decides otherwise.
+    /// Replay the record of a speaker that ran with --record; exit status 1 if this build decides differently.
     Replay {
         /// The folder with the record.
         path: PathBuf,
-        /// Print only the steps after which this build decides otherwise.
+        /// Print only the steps after which this build decides differently.
         #[arg(long)]
         differences: bool,
     },
@@ -147,7 +147,7 @@ enum Command {
         /// The file.
         file: PathBuf,
     },
-    /// Replace another load balancer, with no address changed.
+    /// Replace another load balancer without changing any address.
     #[command(subcommand)]
     Migrate(migrate::Migrate),
     /// Print the completion script for a shell.
@@ -163,14 +163,14 @@ fn main() -> ExitCode {
     match run(name) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // A closed stderr leaves no place for the message.
+            // If stderr is closed, the message cannot be reported anywhere.
             drop(writeln!(std::io::stderr().lock(), "ferrolb: {failure}"));
             ExitCode::from(failure.code())
         }
     }
 }
 
-/// The command line under the name that it was called by, and whether that was kubectl, which runs `kubectl-ferrolb`.
+/// The command line parser for the program's name, and whether that name is the kubectl plugin's, `kubectl-ferrolb`.
 fn command(name: &OsStr) -> (clap::Command, bool) {
     let kubectl = name.to_string_lossy().starts_with("kubectl-ferrolb");
     let command = examples::add(Cli::command(), if kubectl { "kubectl ferrolb" } else { "ferrolb" });
@@ -191,19 +191,19 @@ fn run(name: &OsStr) -> Result<(), Failure> {
         namespace: cli.namespace.clone().filter(|_| is_on_command_line(&matches, "namespace")),
         kubectl,
     };
-    let Cli { output, namespace, command: chosen, .. } = cli;
-    if let Command::SupportBundle { file, source, speakers } = &chosen {
+    let Cli { output, namespace, command: selected, .. } = cli;
+    if let Command::SupportBundle { file, source, speakers } = &selected {
         let file = file.as_deref().or_else(|| output.as_ref().map(|output| Path::new(&output.0)));
         return bundle::support_bundle(source, speakers, &invocation, file);
     }
-    if let Command::Bgp { command: BgpCommand::Dump(args), speakers } = &chosen {
+    if let Command::Bgp { command: BgpCommand::Dump(args), speakers } = &selected {
         return bgp::dump(Speakers::new(speakers, &invocation), args, output.as_ref());
     }
     let format = match output {
         Some(output) => output.format(&mut command).unwrap_or_else(|error| error.exit()),
         None => Format::Table,
     };
-    dispatch(chosen, namespace, &invocation, Printer::new(format))
+    dispatch(selected, namespace, &invocation, Printer::new(format))
 }
 
 /// Whether an argument was given on the command line, not by an environment variable or default.
@@ -297,8 +297,8 @@ mod tests {
             let parsed = Cli::try_parse_from(example.trim_start_matches("kubectl ").split(' '));
             assert!(parsed.is_ok(), "{example}: {parsed:?}");
         }
-        for below in command.get_subcommands() {
-            check_examples(below, &format!("{path} {}", below.get_name()));
+        for subcommand in command.get_subcommands() {
+            check_examples(subcommand, &format!("{path} {}", subcommand.get_name()));
         }
     }
 

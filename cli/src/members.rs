@@ -1,4 +1,4 @@
-//! `ferrolb members`: the living members of the gossip cluster, and the nodes that see them.
+//! `ferrolb members`: the live members of the gossip cluster, and the nodes that see them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ pub fn members(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> 
     answers.print(printer, |printer| view(members, &nodes, printer) + &answers.failures(printer))
 }
 
-/// A table of members, each beside a node that sees it: as it describes itself, else as the first node that sees it does. With
-/// `nodes` of a cluster, the last column says which of them see the member.
+/// A table of members. `seen` pairs each member with a node that sees it; a row shows the member's own description, else the first one. If
+/// `nodes` of a cluster are given, the last column shows which of them see the member.
 pub(crate) fn view<'a>(seen: impl Iterator<Item = (&'a str, &'a Value)>, nodes: &[&str], printer: Printer) -> String {
     let mut members: BTreeMap<String, (BTreeSet<&str>, &Value)> = BTreeMap::new();
     for (node, member) in seen {

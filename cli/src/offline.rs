@@ -9,7 +9,7 @@ use ferrolb_source::{Cluster, Component, SourceError, directory};
 
 use crate::output::{Failure, Printer, remark};
 
-/// State of the cluster in a directory. Errors name the argument `PATH`.
+/// Loads the state of the cluster from a directory. Errors name the argument `PATH`.
 pub(crate) fn load(component: Component, path: &Path, namespace: Option<&str>) -> Result<Cluster, Failure> {
     let invalid = |why: &dyn fmt::Display| {
         Failure::BadInput(format!("PATH must be a directory of manifests: {}: {why}", path.display()))
@@ -22,7 +22,7 @@ pub(crate) fn load(component: Component, path: &Path, namespace: Option<&str>) -
         .map_err(|error| if let SourceError::Directory(_, reason) = &error { invalid(reason) } else { invalid(&error) })
 }
 
-/// The checked configuration. Fields without effect are warnings on stderr.
+/// Validates the configuration. Prints a warning on stderr for each field without effect.
 pub(crate) fn check(cluster: &Cluster) -> Result<Config, Failure> {
     let parsed = parse(&cluster.resources);
     let problems = cluster.problems.iter().chain(&parsed.problems).cloned();

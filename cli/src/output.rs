@@ -27,7 +27,7 @@ pub enum Format {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output(pub OsString);
 
-/// Parser of `--output`. It accepts any text, and names the formats to help and completions.
+/// Parser of `--output`. Accepts any text, and lists the formats for help and completions.
 #[derive(Debug, Clone, Copy)]
 pub struct OutputParser;
 
@@ -157,7 +157,7 @@ impl Printer {
 
 /// Prints a message on stderr. The exit code does not depend on it.
 pub(crate) fn remark(text: fmt::Arguments<'_>) {
-    // A closed stderr leaves no place for the message.
+    // If stderr is closed, the message cannot be reported anywhere.
     drop(writeln!(io::stderr().lock(), "{text}"));
 }
 

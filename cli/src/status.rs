@@ -11,7 +11,7 @@ use crate::output::{Failure, Printer, table};
 use crate::speakers::{Answer, Answers, Speakers};
 use crate::{layer2, members};
 
-/// Prints the state of every speaker and what it announces; of this node also its members and interfaces.
+/// Prints the state of every speaker and what it announces; for the local speaker also its members and interfaces.
 ///
 /// # Errors
 /// The API server or a speaker does not answer.
@@ -56,7 +56,7 @@ fn nodes(answers: &Answers, printer: Printer) -> String {
     table(&["NODE", "STATE", "VERSION", "MEMBERS", "ANNOUNCES", "REMARK"], &rows)
 }
 
-/// Each problem of the configuration once, with the nodes that report it where not all do.
+/// Each problem of the configuration once; names the nodes that report it unless all do.
 fn problems(answers: &Answers, printer: Printer) -> String {
     let mut found: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (node, status) in answers.iter() {
@@ -79,7 +79,7 @@ fn joined<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     names.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-/// Each address with its owner and the nodes that announce it, as these report it themselves.
+/// A table of the addresses, with the owner of each and the nodes that report announcing it.
 fn services(answers: &Answers, printer: Printer) -> String {
     let mut addresses: BTreeMap<(String, String), Vec<(&str, &Value)>> = BTreeMap::new();
     for (node, status) in answers.iter() {
@@ -108,7 +108,7 @@ fn services(answers: &Answers, printer: Printer) -> String {
         let owner = verdicts.iter().find(|(node, verdict)| cell(verdict, "owner") == *node);
         let reason = announcing.first().copied().or(owner).or(verdicts.first());
         let reason = reason.map(|(_, verdict)| cell(verdict, "reason")).unwrap_or_default();
-        // The code in front is for programs.
+        // Strip the reason code, which is for programs.
         let reason = reason.split_once(": ").map_or(reason.clone(), |(_, sentence)| sentence.to_owned());
         vec![service, address, joined(owners.iter().map(String::as_str)), by, reason]
     };

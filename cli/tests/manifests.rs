@@ -1,4 +1,4 @@
-//! The collections of manifests: what is wrong is refused with object and field, what is right is accepted in silence.
+//! The collections of manifests: invalid ones are refused with object and field, valid ones are accepted without a message.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
@@ -31,11 +31,11 @@ fn validate(file: &Path) -> (Option<i32>, Value, String) {
     (output.status.code(), serde_json::from_slice(&output.stdout).unwrap_or_default(), stderr)
 }
 
-/// The first line of a file without its `# `, up to the colon that ends the name of the field, and after it.
-fn announced(file: &Path) -> (String, String) {
+/// The expected problem from the first line of a file: its location before the colon, and its description after it.
+fn expected_problem(file: &Path) -> (String, String) {
     let text = fs::read_to_string(file).unwrap();
-    let (where_it_is, what) = text.lines().next().unwrap().strip_prefix("# ").unwrap().split_once(": ").unwrap();
-    (where_it_is.to_owned(), what.to_owned())
+    let (location, what) = text.lines().next().unwrap().strip_prefix("# ").unwrap().split_once(": ").unwrap();
+    (location.to_owned(), what.to_owned())
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn what_is_wrong_is_refused_with_object_and_field() {
     assert!(files.len() >= 150, "{}", files.len());
     let mut failures = Vec::new();
     for file in files {
-        let (place, what) = announced(&file);
+        let (place, what) = expected_problem(&file);
         let (object, field) = place.split_once(", ").unwrap();
         let (kind, name) = object.split_once(' ').unwrap();
         assert!(!what.is_empty(), "{}", file.display());
@@ -66,7 +66,7 @@ fn what_is_wrong_is_refused_with_object_and_field() {
 #[test]
 fn legacy_configuration_that_is_wrong_is_refused_with_the_line_that_the_user_wrote() {
     for file in collection("broken-legacy") {
-        let (field, _) = announced(&file);
+        let (field, _) = expected_problem(&file);
         let (code, problems, stderr) = validate(&file);
         assert_eq!(code, Some(2), "{}: {stderr}", file.display());
         let fields: Vec<&str> =

@@ -94,7 +94,7 @@ fn a_path_that_is_no_directory_is_named_as_the_argument_it_is() {
 }
 
 #[test]
-fn what_is_left_out_is_said_on_stderr_whether_the_rest_is_right_or_wrong() {
+fn skipped_objects_are_named_on_stderr_whether_or_not_the_rest_is_valid() {
     let deployment = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web, namespace: default}\n";
     let wrong = VALUES.replace("10.0.0.0/24", "10.0.0.0/33");
     for (values, code) in [(VALUES, 0), (wrong.as_str(), 2)] {
@@ -139,7 +139,7 @@ fn a_missing_reference_is_refused_offline() {
 }
 
 #[test]
-fn what_has_no_effect_is_said_and_refuses_nothing() {
+fn a_field_without_effect_is_only_a_warning() {
     let profile = "apiVersion: metallb.io/v1beta1\nkind: BFDProfile\nmetadata: {name: fast}\nspec: {echoMode: true}\n";
     let folder = folder(&[("values.yaml", VALUES), ("bfd.yaml", profile)]);
     let output = ferrolb(&["validate", "--output", "json"], folder.path());
@@ -152,7 +152,7 @@ fn what_has_no_effect_is_said_and_refuses_nothing() {
 }
 
 #[test]
-fn a_plan_says_for_each_address_whether_and_why() {
+fn a_plan_has_a_verdict_and_a_reason_for_each_address() {
     let folder = folder(&[("values.yaml", VALUES), ("cluster.yaml", CLUSTER)]);
     let plan = |node: &str, more: &[&str]| {
         let mut arguments = vec!["plan", "--node", node, "--output", "json"];
@@ -291,7 +291,7 @@ fn legacy_configuration_is_converted_in_every_form() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("unknown key \"address-pool\""));
 }
 
-/// A ConfigMap of old with one L2 pool.
+/// A legacy ConfigMap with one L2 pool.
 fn config_map(name: &str, pool: &str, prefix: &str) -> String {
     format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}, namespace: lb}}\ndata:\n  config: |\n    \
@@ -341,8 +341,8 @@ fn what_the_chart_made_of_values_is_converted_too() {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let kind_and_name = |object: &Value| (text(&object["kind"]), text(&object["metadata"]["name"]));
     let found: Vec<_> = objects.as_array().unwrap().iter().map(kind_and_name).collect();
-    let wanted = [("IPAddressPool", "one"), ("IPAddressPool", "two"), ("L2Advertisement", "l2advertisement1")];
-    assert_eq!(found, wanted.map(|(kind, name)| (kind.to_owned(), name.to_owned())));
+    let expected = [("IPAddressPool", "one"), ("IPAddressPool", "two"), ("L2Advertisement", "l2advertisement1")];
+    assert_eq!(found, expected.map(|(kind, name)| (kind.to_owned(), name.to_owned())));
     let output = ferrolb(&["convert", "--output", "json"], &folder.path().join("values.yaml"));
     assert_eq!(json_of(&output)[0]["spec"]["addresses"], json!(["10.2.0.0/24"]));
 }
@@ -396,7 +396,7 @@ fn what_was_converted_for_bgp_is_valid_and_counted() {
 }
 
 #[test]
-fn pools_tells_how_full_they_are_and_who_holds_what() {
+fn pools_shows_the_usage_and_the_services_of_each_pool() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(
         folder.path().join("all.yaml"),
@@ -431,7 +431,7 @@ fn pools_tells_how_full_they_are_and_who_holds_what() {
 }
 
 #[test]
-fn a_plan_says_what_becomes_of_routes_that_one_imagines() {
+fn a_plan_shows_the_import_and_export_of_hypothetical_routes() {
     let cluster = "
 routeDistribution: {enabled: true}
 ---
@@ -445,9 +445,9 @@ items:
 ";
     let folder = folder(&[("cluster.yaml", cluster)]);
     let routes = tempfile::NamedTempFile::new().unwrap();
-    let imagined = "\u{feff}- {prefix: 172.16.1.0/24, from: tor, asPath: [64601, 64512]}\r\n- {prefix: 10.9.0.0/16, from: tor}\r\n\
+    let hypothetical = "\u{feff}- {prefix: 172.16.1.0/24, from: tor, asPath: [64601, 64512]}\r\n- {prefix: 10.9.0.0/16, from: tor}\r\n\
                     - {prefix: 10.244.2.0/24, from: 10.0.0.2}\r\n";
-    fs::write(routes.path(), imagined).unwrap();
+    fs::write(routes.path(), hypothetical).unwrap();
     let arguments = ["plan", "--node", "a", "--routes", routes.path().to_str().unwrap()];
     let plan = json_of(&ferrolb(&[&arguments[..], &["--output", "json"]].concat(), folder.path()));
     assert_eq!(

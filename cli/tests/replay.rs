@@ -1,4 +1,4 @@
-//! `ferrolb replay` as people and scripts use it: what it says of folders that hold no record it can play.
+//! `ferrolb replay`: its errors for folders without a record that it can replay.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 

@@ -30,7 +30,7 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn configuration_is_converted_wherever_it_stands() {
+fn configuration_is_converted_wherever_it_is_embedded() {
     let inline = format!("configInline:\n{}", indented(CONFIG, 2));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("config.yaml");

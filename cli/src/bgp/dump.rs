@@ -1,4 +1,4 @@
-//! `ferrolb bgp dump`: records messages with BGP peers, of this node or of every node in one stream or file.
+//! `ferrolb bgp dump`: records the BGP messages of this node, or of all nodes, into one stream or file.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read};
@@ -21,7 +21,7 @@ use crate::api_server::block_on;
 use crate::output::{Failure, Format, Output, Printer, remark};
 use crate::speakers::{self, Answer, Answers, ExecError, Speaker, SpeakerArgs, Speakers, ask_each};
 
-/// Lines that wait to be written; speakers are read no faster.
+/// Capacity of the queue of lines to write; when it is full, reading from the speakers pauses.
 const PENDING_LINES: usize = 256;
 
 /// Options of a dump.
@@ -36,19 +36,19 @@ pub struct DumpArgs {
     /// File to write with --mrt; --output FILE means the same.
     #[arg(long, value_name = "FILE", requires = "mrt", conflicts_with_all = ["read", "verbose"])]
     pub file: Option<PathBuf>,
-    /// Not the messages from now on, but all routes that are advertised or received now (TABLE_DUMP_V2); with --mrt.
+    /// Dump the routes that are advertised or received now (TABLE_DUMP_V2) instead of messages; with --mrt.
     #[arg(long, value_name = "WHICH", requires = "mrt", conflicts_with = "duration")]
     pub rib: Option<Rib>,
-    /// Seconds after which it ends [default: when interrupted].
+    /// Seconds after which the dump ends [default: when interrupted].
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub duration: Option<u64>,
-    /// Below each message the fields of it with their octets.
+    /// Print the fields of each message with their octets.
     #[arg(long, short, conflicts_with = "mrt")]
     pub verbose: bool,
     /// Print the messages of an MRT file instead of recording.
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with_all = ["peer", "mrt", "duration"])]
     pub read: Option<PathBuf>,
-    /// End with standard input: a command in a pod loses it with its client.
+    /// Exit when standard input ends, which in a pod means that the client has disconnected.
     #[arg(long, hide = true)]
     pub until_stdin_ends: bool,
 }
@@ -65,7 +65,7 @@ pub enum Rib {
 // === impl DumpArgs ===
 
 impl DumpArgs {
-    /// The arguments with which `ferrolb` in a speaker's pod dumps the same.
+    /// The arguments that make `ferrolb` in a speaker's pod produce the same dump.
     fn command(&self) -> Vec<String> {
         let mut words = vec!["bgp".to_owned(), "dump".to_owned()];
         words.extend(self.peer.as_ref().map(|peer| format!("--peer={peer}")));
@@ -126,14 +126,14 @@ fn write_lines(lines: &mut admin_socket::Lines, messages: &mut MessageWriter) ->
     while let Some(line) = lines.next()? {
         messages.line(None, &line)?;
     }
-    if lines.cut_off() {
+    if lines.closed_by_speaker() {
         remark(format_args!("the speaker has ended the recording"));
     }
     Ok(())
 }
 
-/// The content of a file that may be compressed, as archives of MRT files are.
-fn unpacked(file: &Path) -> io::Result<Box<dyn Read>> {
+/// Opens a file and decompresses it if it is gzipped, as archived MRT files are.
+fn open_decompressed(file: &Path) -> io::Result<Box<dyn Read>> {
     let mut input = BufReader::new(File::open(file)?);
     match input.fill_buf()? {
         [0x1f, 0x8b, ..] => Ok(Box::new(MultiGzDecoder::new(input))),
@@ -144,11 +144,11 @@ fn unpacked(file: &Path) -> io::Result<Box<dyn Read>> {
 
 /// Prints an MRT file.
 pub(super) fn read(file: &Path, messages: &mut MessageWriter) -> Result<(), Failure> {
-    let cannot = |error: &dyn std::error::Error| Failure::BadInput(format!("{}: {error}", file.display()));
-    let input = unpacked(file).map_err(|error| cannot(&error))?;
+    let failed = |error: &dyn std::error::Error| Failure::BadInput(format!("{}: {error}", file.display()));
+    let input = open_decompressed(file).map_err(|error| failed(&error))?;
     for record in Records::new(input) {
         let record = record.map_err(|error| {
-            let whole = if messages.messages == 0 { "is no MRT file (RFC 6396), or damaged: " } else { "" };
+            let whole = if messages.messages == 0 { "is not an MRT file (RFC 6396), or is damaged: " } else { "" };
             Failure::BadInput(format!("{}: {whole}{error}", file.display()))
         })?;
         messages.record(&record)?;
@@ -177,8 +177,8 @@ fn dump_cluster(
         }
         let nodes: Vec<&str> = chosen.iter().map(|speaker| speaker.node.as_str()).collect();
         remark(format_args!("recording on {}", nodes.join(", ")));
-        let longest = args.duration.map(|seconds| Duration::from_secs(seconds) + timeout);
-        follow(&client, chosen, &command, timeout, longest, messages).await
+        let max_duration = args.duration.map(|seconds| Duration::from_secs(seconds) + timeout);
+        follow(&client, chosen, &command, timeout, max_duration, messages).await
     })?;
     messages.finish()?;
     let answers = Answers { all, cluster: true };
@@ -189,13 +189,13 @@ fn dump_cluster(
     answers.outcome()
 }
 
-/// Records on all speakers at once, until all have ended or are overdue, or until a message cannot be written.
+/// Records on all speakers at once, until all have ended or timed out, or until a message cannot be written.
 async fn follow(
     client: &Client,
     speakers: Vec<Speaker>,
     command: &[String],
     timeout: Duration,
-    longest: Option<Duration>,
+    max_duration: Option<Duration>,
     messages: &mut MessageWriter,
 ) -> Result<Vec<Answer>, Failure> {
     let (to, mut lines) = mpsc::channel::<(String, String)>(PENDING_LINES);
@@ -207,8 +207,8 @@ async fn follow(
                 let (mut to, node) = (to.clone(), node.clone());
                 async move { to.send((node, line)).await.is_ok() }
             });
-            let followed = match longest {
-                Some(longest) => tokio::time::timeout(longest, followed).await.unwrap_or_else(|_elapsed| {
+            let followed = match max_duration {
+                Some(max_duration) => tokio::time::timeout(max_duration, followed).await.unwrap_or_else(|_elapsed| {
                     Err(ExecError::Failed("it did not end in time; the messages that came are kept".to_owned()))
                 }),
                 None => followed.await,

@@ -1,4 +1,4 @@
-//! Messages with BGP peers, written in the manner of tcpdump or as an MRT file (RFC 6396) for bgpdump and bgpkit-parser.
+//! Writes BGP messages in the style of tcpdump, or as an MRT file (RFC 6396) for bgpdump and bgpkit-parser.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -13,9 +13,9 @@ use serde_json::Value;
 use super::DumpArgs;
 use crate::output::{Failure, Format, Output, remark};
 
-/// Writer of messages to stdout or a file, in one form.
+/// Writer of messages to stdout or a file.
 pub(crate) struct MessageWriter {
-    form: Form,
+    format: MessageFormat,
     out: Box<dyn Write>,
     pub(super) messages: u64,
     missed: u64,
@@ -23,71 +23,71 @@ pub(crate) struct MessageWriter {
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
-    /// A line for each, and with `verbose` the tree of its fields below.
+enum MessageFormat {
+    /// One line for each message; with `verbose`, followed by the tree of its fields.
     Text { verbose: bool },
-    /// A line with a JSON object for each.
+    /// One line with a JSON object for each message.
     Json,
-    /// An MRT record for each.
+    /// One MRT record for each message.
     Mrt,
 }
 
 // === impl MessageWriter ===
 
 impl MessageWriter {
-    /// A writer of the form that the arguments name. Fails where the file cannot be created, or the form is not one for a terminal.
+    /// Creates the writer that the arguments select. Fails if the file cannot be created, or if MRT would go to a terminal.
     pub(crate) fn new(args: &DumpArgs, output: Option<&Output>) -> Result<Self, Failure> {
         let stdout = || -> Box<dyn Write> { Box::new(io::stdout()) };
         let file = args.file.as_ref().map(|file| file.to_string_lossy());
         let output = file.or_else(|| output.map(|output| output.0.to_string_lossy()));
         let is_format = |text: &str| <Format as ValueEnum>::from_str(text, false).ok();
-        let (form, out) = match (args.mrt, output.as_deref()) {
-            // So runs the command in a speaker's pod.
-            (true, Some("json")) if args.rib.is_some() && args.file.is_none() => (Form::Json, stdout()),
-            (true, Some("-")) => (Form::Mrt, stdout()),
+        let (format, out) = match (args.mrt, output.as_deref()) {
+            // This is how the command runs in a speaker's pod.
+            (true, Some("json")) if args.rib.is_some() && args.file.is_none() => (MessageFormat::Json, stdout()),
+            (true, Some("-")) => (MessageFormat::Mrt, stdout()),
             (true, Some(path)) => {
-                let cannot = |error: io::Error| Failure::Failed(format!("cannot write {path}: {error}"));
-                (Form::Mrt, Box::new(File::create(path).map_err(cannot)?) as Box<dyn Write>)
+                let failed = |error: io::Error| Failure::Failed(format!("cannot write {path}: {error}"));
+                (MessageFormat::Mrt, Box::new(File::create(path).map_err(failed)?) as Box<dyn Write>)
             }
             (true, None) if io::stdout().is_terminal() => {
                 let why = "MRT is not for a terminal; name a file with --file";
                 return Err(Failure::BadInput(why.to_owned()));
             }
-            (true, None) => (Form::Mrt, stdout()),
-            (false, None) => (Form::Text { verbose: args.verbose }, stdout()),
+            (true, None) => (MessageFormat::Mrt, stdout()),
+            (false, None) => (MessageFormat::Text { verbose: args.verbose }, stdout()),
             (false, Some(text)) => match is_format(text) {
-                Some(Format::Table) => (Form::Text { verbose: args.verbose }, stdout()),
-                Some(Format::Json) => (Form::Json, stdout()),
+                Some(Format::Table) => (MessageFormat::Text { verbose: args.verbose }, stdout()),
+                Some(Format::Json) => (MessageFormat::Json, stdout()),
                 Some(Format::Yaml) | None => {
                     let why = format!("--output {text}: messages are printed as table or json; a file takes --mrt");
                     return Err(Failure::BadInput(why));
                 }
             },
         };
-        Ok(Self { form, out, messages: 0, missed: 0 })
+        Ok(Self { format, out, messages: 0, missed: 0 })
     }
 
-    /// Writes a line that a speaker sent; `node`: its node, where there are several.
+    /// Writes a line from a speaker; `node` names its node if there are several.
     pub(crate) fn line(&mut self, node: Option<&str>, line: &str) -> Result<(), Failure> {
         let not_understood = |why: &str| Failure::Failed(format!("the speaker's answer is not understood: {why}"));
         let message: BgpMessage = serde_json::from_str(line).map_err(|error| not_understood(&error.to_string()))?;
         let recorded = message.to_recorded().ok_or_else(|| not_understood("the message is not hexadecimal"))?;
         self.missed = self.missed.saturating_add(recorded.missed);
         self.messages = self.messages.saturating_add(1);
-        match self.form {
-            Form::Mrt => {
+        match self.format {
+            MessageFormat::Mrt => {
                 let mut record = Vec::new();
                 recorded.to_mrt(&mut record);
                 self.write(&record)
             }
-            Form::Json => {
+            MessageFormat::Json => {
                 let text = match node {
                     Some(node) => serde_json::json!({ "node": node, "message": message }).to_string(),
                     None => line.trim_end().to_owned(),
                 };
                 self.write((text + "\n").as_bytes())
             }
-            Form::Text { verbose } => {
+            MessageFormat::Text { verbose } => {
                 let node = node.map(|node| format!("{node} ")).unwrap_or_default();
                 let missed = match recorded.missed {
                     0 => String::new(),
@@ -107,9 +107,9 @@ impl MessageWriter {
         self.messages = self.messages.saturating_add(1);
         let at = Timestamp::try_from(record.at).unwrap_or_default();
         let (from, to) = if record.sent { (record.local, record.peer) } else { (record.peer, record.local) };
-        let verbose = self.form == Form::Text { verbose: true };
+        let verbose = self.format == MessageFormat::Text { verbose: true };
         let message = describe(&record.message, &record.parameters(), verbose);
-        let text = if self.form == Form::Json {
+        let text = if self.format == MessageFormat::Json {
             serde_json::json!({
                 "at": at, "peer": record.peer, "local": record.local, "peerAsn": record.peer_as,
                 "localAsn": record.local_as, "sent": record.sent, "text": message.trim_end(),
@@ -124,7 +124,7 @@ impl MessageWriter {
 
     /// Writes the tables of a speaker.
     pub(crate) fn tables(&mut self, answer: &Value) -> Result<(), Failure> {
-        if self.form == Form::Json {
+        if self.format == MessageFormat::Json {
             return self.write((answer.to_string() + "\n").as_bytes());
         }
         let tables: BgpTables =
@@ -136,19 +136,19 @@ impl MessageWriter {
         self.write(&octets)
     }
 
-    /// Ends the output, and reports the records and the messages that were missed.
+    /// Flushes the output, and reports the numbers of records and of missed messages.
     pub(crate) fn finish(&mut self) -> Result<(), Failure> {
         self.out.flush()?;
-        if self.form == Form::Mrt {
+        if self.format == MessageFormat::Mrt {
             remark(format_args!("{} records", self.messages));
         }
         if self.missed > 0 {
-            remark(format_args!("{} messages were missed: they came faster than they were taken", self.missed));
+            remark(format_args!("{} messages were missed: they arrived faster than they were read", self.missed));
         }
         Ok(())
     }
 
-    /// Writes without delay, so that a file ends with a whole record whenever the command is interrupted.
+    /// Writes and flushes, so that a file ends with a whole record whenever the command is interrupted.
     fn write(&mut self, octets: &[u8]) -> Result<(), Failure> {
         self.out.write_all(octets)?;
         self.out.flush()?;
@@ -156,17 +156,17 @@ impl MessageWriter {
     }
 }
 
-/// A message as text, with the end of the line.
+/// Formats a message as text, with a final line break.
 fn describe(message: &[u8], parameters: &ferrolb_bgp::wire::Parameters, verbose: bool) -> String {
     if verbose { dissect::tree(message, parameters) } else { dissect::summary(message, parameters) + "\n" }
 }
 
-/// The time in microseconds.
+/// Formats a time with microseconds.
 fn time(at: Timestamp) -> impl std::fmt::Display {
     at.strftime("%Y-%m-%dT%H:%M:%S.%6fZ")
 }
 
-/// Sender and receiver.
+/// Formats the sender and the receiver of a message.
 fn endpoints(recorded: &MessageRecord) -> String {
     match recorded.direction {
         Direction::Sent => format!("{} > {}", recorded.local, recorded.remote),
@@ -181,7 +181,7 @@ mod tests {
 
     use super::*;
 
-    /// Octets that were written.
+    /// A writer into a shared buffer.
     #[derive(Clone, Default)]
     struct Buffer(Rc<RefCell<Vec<u8>>>);
 
@@ -196,12 +196,12 @@ mod tests {
         }
     }
 
-    fn writer(form: Form) -> (MessageWriter, Buffer) {
+    fn writer(format: MessageFormat) -> (MessageWriter, Buffer) {
         let buffer = Buffer::default();
-        (MessageWriter { form, out: Box::new(buffer.clone()), messages: 0, missed: 0 }, buffer)
+        (MessageWriter { format, out: Box::new(buffer.clone()), messages: 0, missed: 0 }, buffer)
     }
 
-    /// A KEEPALIVE that was received, and how many were missed before.
+    /// The line of a received KEEPALIVE, after `missed` missed messages.
     fn keepalive(missed: u64) -> String {
         serde_json::json!({
             "at": "2026-01-01T00:00:00.000042Z", "peer": "tor-1", "sent": false, "local": "192.0.2.1:40000",
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_message_is_a_line_as_tcpdump_prints_it_and_missed_messages_are_counted() {
-        let (mut messages, buffer) = writer(Form::Text { verbose: false });
+        let (mut messages, buffer) = writer(MessageFormat::Text { verbose: false });
         messages.line(None, &keepalive(0)).unwrap();
         messages.line(Some("node-1"), &keepalive(3)).unwrap();
         let text = String::from_utf8(buffer.0.borrow().clone()).unwrap();
@@ -228,12 +228,12 @@ mod tests {
 
     #[test]
     fn a_file_is_read_back_as_it_was_written() {
-        let (mut mrt, buffer) = writer(Form::Mrt);
+        let (mut mrt, buffer) = writer(MessageFormat::Mrt);
         mrt.line(None, &keepalive(0)).unwrap();
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("a.mrt");
         std::fs::write(&file, &*buffer.0.borrow()).unwrap();
-        let (mut text, buffer) = writer(Form::Text { verbose: false });
+        let (mut text, buffer) = writer(MessageFormat::Text { verbose: false });
         super::super::dump::read(&file, &mut text).unwrap();
         let printed = String::from_utf8(buffer.0.borrow().clone()).unwrap();
         assert_eq!(printed, "2026-01-01T00:00:00.000042Z 192.0.2.2 > 192.0.2.1 KEEPALIVE\n");

@@ -14,18 +14,18 @@ use crate::speakers::{Answers, ExecError, Speakers};
 /// Commands about BGP.
 #[derive(Debug, Clone, Subcommand)]
 pub enum BgpCommand {
-    /// Every session in a line.
+    /// One line for each session.
     Summary,
-    /// Everything about the sessions, or about one.
+    /// Details of all sessions, or of those with one peer.
     Peers {
         /// Name of the BGPPeer [default: all].
         name: Option<String>,
     },
     /// The routes that are advertised to a peer, or received from it.
     Routes(RoutesArgs),
-    /// The routes that are installed in the kernel: those to the pods of other nodes, and to their own.
+    /// The routes that are installed in the kernel: to the pods of other nodes and of the node itself.
     Fib,
-    /// Messages with peers as they go over the wire, both ways: a line each, or an MRT file.
+    /// BGP messages as they are sent and received: one line each, or an MRT file.
     Dump(DumpArgs),
 }
 
@@ -41,7 +41,7 @@ pub struct RoutesArgs {
     pub received: Option<String>,
 }
 
-/// Prints the sessions of every speaker, each in a line.
+/// Prints one line for each session of every speaker.
 ///
 /// # Errors
 /// The API server or a speaker does not answer.
@@ -50,7 +50,7 @@ pub fn summary(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> 
     answers.print(printer, |printer| summary_view(&answers, printer) + &answers.failures(printer))
 }
 
-/// Prints everything about the sessions of every speaker, or about those with the BGPPeer `name`.
+/// Prints the details of the sessions of every speaker, or of those with the BGPPeer `name`.
 ///
 /// # Errors
 /// The API server or a speaker does not answer, or none has the peer.
@@ -93,7 +93,7 @@ pub fn routes(speakers: Speakers<'_>, args: &RoutesArgs, printer: Printer) -> Re
     let (peer, direction) = match (&args.advertised, &args.received) {
         (Some(peer), _) => (peer, Direction::Advertised),
         (None, Some(peer)) => (peer, Direction::Received),
-        (None, None) => return Err(Failure::BadInput("say --advertised PEER or --received PEER".to_owned())),
+        (None, None) => return Err(Failure::BadInput("specify --advertised PEER or --received PEER".to_owned())),
     };
     let answers = speakers.ask(&Request::BgpRoutes { peer: peer.clone(), direction })?;
     answers.print(printer, |printer| {
@@ -139,7 +139,7 @@ fn summary_cells(peer: &BgpPeer, printer: Printer) -> Vec<String> {
     ]
 }
 
-/// Ports that a speaker cannot listen on, each in a line.
+/// One line for each port that a speaker cannot listen on.
 fn listener_errors(bgp: &Bgp) -> String {
     let line = |listener: &BgpListener| {
         let error = listener.error.as_ref()?;

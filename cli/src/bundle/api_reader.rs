@@ -12,7 +12,7 @@ use crate::api_server::failed_to;
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Objects per page.
 const PAGE_SIZE: usize = 500;
-/// Largest number of objects of a kind: ten thousand Services have a few times as many EndpointSlices.
+/// Maximum number of objects of a kind: ten thousand Services have a few times as many EndpointSlices.
 const MAX_OBJECTS: usize = 50_000;
 /// Unanswered requests in a row after which no more are sent.
 const MAX_UNANSWERED: u32 = 3;
@@ -34,7 +34,7 @@ impl Reader {
         &self.client
     }
 
-    /// The response of a path as text.
+    /// Gets a path as text.
     pub(super) async fn text(&mut self, path: &str) -> Result<String, String> {
         if self.unanswered >= MAX_UNANSWERED {
             return Err("not requested: the API server has stopped answering".to_owned());
@@ -57,13 +57,13 @@ impl Reader {
         }
     }
 
-    /// The response of a path as JSON.
+    /// Gets a path as JSON.
     pub(super) async fn value(&mut self, path: &str) -> Result<Value, String> {
         let text = self.text(path).await?;
         serde_json::from_str(&text).map_err(|error| format!("the response is not valid JSON: {error}"))
     }
 
-    /// The objects of a path for which `keep` returns true, as a list, and why the list is incomplete, if it is.
+    /// Lists the objects of a path for which `keep` returns true. Also returns the reason if the list is incomplete.
     pub(super) async fn list(
         &mut self,
         path: &str,

@@ -13,15 +13,15 @@ use tar::{Builder, Header};
 
 use super::redact::Redactor;
 
-/// Largest size of all files in bytes, in memory and on disk. The bundle names the files that do not fit.
+/// Maximum total size of the files in bytes, in memory and on disk. The bundle names the files that do not fit.
 const MAX_SIZE: usize = 256 << 20;
 
 /// A file of a bundle.
 #[derive(Debug)]
 enum File {
-    /// Printed as YAML.
+    /// Structured data, written as YAML.
     Data(Value),
-    /// Printed as it is.
+    /// Text, written unchanged.
     Text(String),
 }
 
@@ -121,7 +121,7 @@ impl Archive {
         let partial = Path::new(&partial);
         let written = self.write_to(partial, folder, modified).and_then(|()| fs::rename(partial, path));
         if written.is_err() {
-            // The error is the one of the write.
+            // The error of the write is the one to report.
             drop(fs::remove_file(partial));
         }
         written

@@ -14,7 +14,7 @@ use crate::api_server::block_on;
 use crate::output::Failure;
 use crate::speakers::{Answer, CONCURRENCY, Invocation, Speaker, SpeakerArgs, ask_each, exec, find};
 
-/// Largest number of Services that are explained: each takes a command in a pod.
+/// Maximum number of Services to explain: each takes a command in a pod.
 pub(super) const MAX_EXPLAINED: usize = 1_000;
 /// API groups of ferrolb's configuration and statuses.
 const GROUPS: [&str; 2] = [ferrolb_api::GROUP, ferrolb_api::v1alpha1::GROUP];
@@ -132,7 +132,7 @@ async fn configuration(reader: &mut Reader, namespace: &str, bundle: &mut Bundle
     let webhooks = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
     let is_ours = |webhook: &mut Value| text(webhook, "/metadata/name").starts_with("metallb-");
     add_list(reader, webhooks, "validatingwebhookconfigurations", bundle, is_ours).await;
-    // Legacy configuration may have any name; other ConfigMaps are of other products, but for those of the chart.
+    // Legacy configuration may have any name. Except for the chart's, all other ConfigMaps belong to other products.
     let config = |map: &mut Value| {
         let name = text(map, "/metadata/name");
         name == CONFIG_MAP
@@ -150,12 +150,12 @@ async fn services(reader: &mut Reader, bundle: &mut Bundle) -> Names {
     let name =
         |service: &Value| (text(service, "/metadata/namespace").to_owned(), text(service, "/metadata/name").to_owned());
     let names: Names = items(&list).iter().map(name).collect();
-    let is_theirs = |slice: &mut Value| {
+    let is_of_service = |slice: &mut Value| {
         let service = text(slice, "/metadata/labels/kubernetes.io~1service-name").to_owned();
         names.contains(&(text(slice, "/metadata/namespace").to_owned(), service))
     };
     let path = "/apis/discovery.k8s.io/v1/endpointslices";
-    add_list(reader, path, "endpointslices", bundle, is_theirs).await;
+    add_list(reader, path, "endpointslices", bundle, is_of_service).await;
     names
 }
 
@@ -193,7 +193,7 @@ async fn pods(reader: &mut Reader, namespace: &str, bundle: &mut Bundle) {
     }
 }
 
-/// Adds the answers of all speakers, and of each Service the explanation of a node that announces it.
+/// Adds the answers of all speakers, and for each Service the explanation from a node that announces it.
 async fn answers(
     reader: &Reader,
     speakers: Vec<Speaker>,
@@ -231,16 +231,16 @@ async fn answers(
     if services.len() > MAX_EXPLAINED {
         bundle.add_missing("explain", format!("only the first {MAX_EXPLAINED} of {} Services", services.len()));
     }
-    let question = |service: &String| {
+    let request = |service: &String| {
         let announcing = announced.iter().find(|(announced, _)| announced == service).map(|(_, speaker)| speaker);
         (service.clone(), announcing.unwrap_or(first).clone())
     };
-    let questions: Vec<(String, Speaker)> = services.iter().take(MAX_EXPLAINED).map(question).collect();
+    let requests: Vec<(String, Speaker)> = services.iter().take(MAX_EXPLAINED).map(request).collect();
     let explain = |(service, speaker): (String, Speaker)| async move {
         let answer = exec(reader.client(), &speaker, &["explain".to_owned(), service.clone()], args.timeout()).await;
         (service, speaker.node, answer)
     };
-    let mut explained = futures::stream::iter(questions).map(explain).buffer_unordered(CONCURRENCY);
+    let mut explained = futures::stream::iter(requests).map(explain).buffer_unordered(CONCURRENCY);
     while let Some((service, node, answer)) = explained.next().await {
         let name = format!("explain/{}.yaml", service.replace('/', "_"));
         match answer {

@@ -15,9 +15,9 @@ use crate::output::Failure;
 const METRICS: &str = "http://127.0.0.1:9120";
 /// Time for a daemon of this machine to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Largest file in bytes.
+/// Maximum size of a file in bytes.
 const MAX_FILE_SIZE: u64 = 16 << 20;
-/// Largest depth of folders; more are a loop of links.
+/// Maximum depth of folders, against loops of symbolic links.
 const MAX_DEPTH: usize = 16;
 
 /// Adds the files of a directory to the bundle.

@@ -5,17 +5,18 @@ use serde_json::Value;
 use super::api_reader::{Reader, text};
 use super::archive::Bundle;
 
-/// Last lines of a container's log that are collected.
-const LINES: u32 = 5_000;
-/// Bytes of a container's log, if these are fewer.
-const BYTES: u32 = 2 << 20;
+/// Number of lines to collect from the end of a container's log.
+const TAIL_LINES: u32 = 5_000;
+/// Maximum size of a container's log in bytes.
+const LIMIT_BYTES: u32 = 2 << 20;
 
 /// Collects logs and metrics of a pod.
 pub(super) async fn collect(reader: &mut Reader, pod: &Value, bundle: &mut Bundle) {
     let (namespace, name) = (text(pod, "/metadata/namespace"), text(pod, "/metadata/name"));
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     for (container, restarted) in containers(pod) {
-        let log = format!("{path}/log?container={container}&tailLines={LINES}&limitBytes={BYTES}&timestamps=true");
+        let log =
+            format!("{path}/log?container={container}&tailLines={TAIL_LINES}&limitBytes={LIMIT_BYTES}&timestamps=true");
         add(reader, &log, format!("logs/{name}/{container}.log"), bundle).await;
         if restarted {
             let previous = format!("{log}&previous=true");

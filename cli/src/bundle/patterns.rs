@@ -15,15 +15,15 @@ const NAME: &str = r"(?P<name>[A-Za-z][\w.-]*)";
 /// The compiled patterns.
 #[derive(Debug)]
 pub(super) struct Patterns {
-    /// Secrets that are known by their form, whatever their name is.
+    /// Secrets that are recognised by their format, whatever their name.
     shapes: Vec<Regex>,
     /// A name, a separator and a value that is removed if the name is sensitive.
     named: Vec<Regex>,
-    /// `name: text`. The name decides whether the first word is removed or all of the text.
+    /// `name: text`. The name decides whether the first word or the whole text is removed.
     colon: Regex,
     /// `://user:password@`.
     login: Regex,
-    /// Long numbers in hexadecimal that are no digest.
+    /// Long hexadecimal numbers that are not digests.
     number: Regex,
 }
 
@@ -83,7 +83,7 @@ impl Patterns {
     }
 }
 
-/// Text of a group; without a name that of the whole match.
+/// The text of a capture group; for an empty name, the whole match.
 fn part(found: &Captures<'_>, name: &str) -> String {
     let group = if name.is_empty() { found.get(0) } else { found.name(name) };
     group.map(|group| group.as_str().to_owned()).unwrap_or_default()
@@ -94,7 +94,7 @@ fn by_name(found: &Captures<'_>) -> String {
     if !is_sensitive(&part(found, "name")) || all.contains(REMOVED) {
         return all;
     }
-    // The dashes of a flag are no part of the name.
+    // The dashes of a flag are not part of the name.
     let dashes: String = all.chars().take_while(|c| *c == '-').collect();
     dashes + &part(found, "name") + &part(found, "mid") + REMOVED + &part(found, "end")
 }

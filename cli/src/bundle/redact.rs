@@ -12,11 +12,11 @@ use serde_json::{Map, Value};
 use super::patterns::{Patterns, REMOVED};
 use super::sensitive_names::{is_password, is_sensitive};
 
-/// Fields of a Secret that are kept, beside its name and namespace.
+/// Fields of a Secret that are kept, besides its name and namespace.
 const SECRET_FIELDS: [&str; 3] = ["apiVersion", "kind", "type"];
 /// Shortest secret that the second pass searches for. Shorter ones occur in ordinary words.
 const MIN_SEARCHED: usize = 4;
-/// Words of the configuration itself, which the second pass leaves: with one of them as a password the bundle would be empty.
+/// Words of the configuration itself, which the second pass keeps: with one of them as a password the bundle would be useless.
 const TOO_COMMON: [&str; 10] =
     ["default", "ferrolb", "metallb", "secret", "password", "speaker", "controller", "config", "true", "false"];
 
@@ -63,10 +63,10 @@ impl Redactor {
 
     /// The second pass, over the text of a file.
     pub(super) fn finish(&self, text: &str) -> String {
-        self.patterns.clean(&self.forget(text))
+        self.patterns.clean(&self.remove_known(text))
     }
 
-    /// The second pass over a tree, so that no layout of YAML hides a value.
+    /// The second pass over a tree, so that YAML's quoting and line folding cannot hide a value.
     pub(super) fn finish_tree(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.finish(text),
@@ -76,8 +76,8 @@ impl Redactor {
         }
     }
 
-    /// The text without the remembered secrets.
-    fn forget(&self, text: &str) -> String {
+    /// Removes the remembered secrets from a text.
+    fn remove_known(&self, text: &str) -> String {
         // The longest first: one may be part of another.
         let mut known: Vec<&String> = self.known.iter().collect();
         known.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
@@ -86,28 +86,28 @@ impl Redactor {
         })
     }
 
-    fn walk(&mut self, value: &mut Value, under: &str) {
+    fn walk(&mut self, value: &mut Value, parent: &str) {
         match value {
-            Value::Object(fields) => self.object(fields, under),
+            Value::Object(fields) => self.object(fields, parent),
             Value::Array(items) => {
                 self.arguments(items);
                 for item in items {
-                    self.walk(item, under);
+                    self.walk(item, parent);
                 }
             }
-            Value::String(text) if is_document(text, under) => *text = self.document(text),
+            Value::String(text) if is_document(text, parent) => *text = self.document(text),
             Value::String(text) => *text = self.patterns.clean(text),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
 
-    fn object(&mut self, fields: &mut Map<String, Value>, under: &str) {
+    fn object(&mut self, fields: &mut Map<String, Value>, parent: &str) {
         if is_secret(fields) {
             return self.secret(fields);
         }
         // Large, and of no use for finding a fault.
         fields.remove("managedFields");
-        if under == "env" {
+        if parent == "env" {
             self.variable(fields);
         }
         // `{name: password, value: ...}`, and a problem that quotes the value of a field.
@@ -118,7 +118,7 @@ impl Redactor {
             if is_sensitive(name) || (named && name == "value") {
                 self.remove(value, name);
             } else if name.contains("last-applied") || name.ends_with("/applied") {
-                // The object as it was applied: its secrets are remembered, and all of it is removed.
+                // The last applied object: remember its secrets, then remove all of it.
                 if let Value::String(text) = value {
                     self.document(text);
                     REMOVED.clone_into(text);
@@ -140,12 +140,12 @@ impl Redactor {
             Value::Array(items) => items.iter_mut().for_each(|item| self.remove(item, name)),
             Value::String(text) => {
                 if !text.is_empty() {
-                    self.learn(text);
+                    self.remember(text);
                     REMOVED.clone_into(text);
                 }
             }
             Value::Number(number) => {
-                self.learn(&number.to_string());
+                self.remember(&number.to_string());
                 *value = Value::String(REMOVED.to_owned());
             }
             Value::Null | Value::Bool(_) => {}
@@ -159,7 +159,7 @@ impl Redactor {
             && !value.is_empty()
         {
             if named {
-                self.learn(value);
+                self.remember(value);
             }
             REMOVED.clone_into(value);
         }
@@ -167,30 +167,30 @@ impl Redactor {
 
     /// Removes the value after a flag with a sensitive name, such as `--password`.
     fn arguments(&mut self, items: &mut [Value]) {
-        let mut awaited = false;
+        let mut expects_secret = false;
         for item in items {
             let Value::String(text) = item else {
-                awaited = false;
+                expects_secret = false;
                 continue;
             };
-            if awaited && !text.starts_with('-') {
-                self.learn(text);
+            if expects_secret && !text.starts_with('-') {
+                self.remember(text);
                 REMOVED.clone_into(text);
-                awaited = false;
+                expects_secret = false;
                 continue;
             }
             let flag = text.strip_prefix('-');
-            awaited = flag.is_some_and(|flag| !flag.contains('=') && is_sensitive(flag));
+            expects_secret = flag.is_some_and(|flag| !flag.contains('=') && is_sensitive(flag));
         }
     }
 
     /// Reduces a Secret of a directory to its name and type, and remembers its values.
     fn secret(&mut self, fields: &mut Map<String, Value>) {
         for text in ["data", "stringData"].iter().filter_map(|field| fields.get(*field)).flat_map(texts) {
-            self.learn(&text);
+            self.remember(&text);
             if let Some(decoded) = STANDARD.decode(text.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok()) {
-                self.learn(decoded.trim());
-                decoded.lines().for_each(|line| self.learn(line.trim()));
+                self.remember(decoded.trim());
+                decoded.lines().for_each(|line| self.remember(line.trim()));
             }
         }
         let name = |field: &str| Some((field.to_owned(), fields.get("metadata")?.get(field)?.clone()));
@@ -200,7 +200,7 @@ impl Redactor {
     }
 
     /// Remembers a secret in plain, escaped and encoded form.
-    fn learn(&mut self, secret: &str) {
+    fn remember(&mut self, secret: &str) {
         let secret = secret.trim();
         if secret.len() < MIN_SEARCHED || secret == REMOVED || TOO_COMMON.contains(&secret) {
             return;
@@ -233,11 +233,11 @@ fn texts(value: &Value) -> Vec<String> {
     }
 }
 
-/// Whether a string may be a document of its own, as in ConfigMaps and annotations.
-fn is_document(text: &str, under: &str) -> bool {
+/// Whether a string may be an embedded document, as in ConfigMaps and annotations.
+fn is_document(text: &str, parent: &str) -> bool {
     let start = text.trim_start();
     start.starts_with(['{', '['])
-        || (text.contains('\n') && under != "message")
+        || (text.contains('\n') && parent != "message")
         || (start.contains(": ") && mentions_a_secret(text))
 }
 

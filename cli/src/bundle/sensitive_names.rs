@@ -1,6 +1,6 @@
 //! Names of fields, flags and variables whose values are secrets.
 
-/// Parts of such names, in lower case and without separators.
+/// Substrings of sensitive names, in lower case and without separators.
 const PARTS: [&str; 13] = [
     "password",
     "passwd",
@@ -16,11 +16,11 @@ const PARTS: [&str; 13] = [
     "encryptionkey",
     "sharedkey",
 ];
-/// Ends of such names.
+/// Suffixes of sensitive names.
 const SUFFIXES: [&str; 4] = ["token", "secret", "psk", "bearer"];
-/// Such names as a whole.
+/// Complete sensitive names.
 const NAMES: [&str; 5] = ["keys", "pass", "pwd", "auth", "cookie"];
-/// Ends of names whose values describe a secret, such as its path or type.
+/// Suffixes of names whose values only describe a secret, such as its path or type.
 const DESCRIPTIVE_SUFFIXES: [&str; 14] = [
     "ref",
     "name",

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// Snapshot of the addresses of Services and the identities of custom resources.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Baseline {
-    /// Addresses by Service, of every Service that has some.
+    /// The addresses of each Service that has any.
     pub(super) addresses: BTreeMap<String, Vec<IpAddr>>,
     /// Services that a node announces.
     pub(super) announced: BTreeSet<String>,
@@ -19,7 +19,7 @@ pub(super) struct Baseline {
 // === impl Baseline ===
 
 impl Baseline {
-    /// Differences of the state `now`, as sentences. New Services and resources are none.
+    /// The differences of the state `now` from this one, as sentences. New Services and resources do not count.
     pub(super) fn differences(&self, now: &Self) -> Vec<String> {
         let mut differences = Vec::new();
         let list = |addresses: &[IpAddr]| addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");

@@ -47,9 +47,9 @@ fn invalid(state: &DynamicObject) -> Option<String> {
 /// Number of nodes that announce an address.
 #[derive(Debug, Clone, Copy, Default)]
 struct AnnouncingNodes {
-    /// By ARP or NDP: exactly one is right.
+    /// By ARP or NDP: must be exactly one.
     layer2: usize,
-    /// Over BGP: any number is right, since routers choose.
+    /// Over BGP: may be any number, since routers choose.
     bgp: usize,
 }
 

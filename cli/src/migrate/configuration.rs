@@ -27,7 +27,7 @@ impl Configuration {
         self.add(read(kind, &document, UnknownFields::Ignore));
     }
 
-    /// Adds a ConfigMap, unless it is of another product. One that MetalLB reads is a problem where ferrolb would not read it.
+    /// Adds a ConfigMap, unless it belongs to another product. One that MetalLB reads and ferrolb would not is a problem.
     pub(super) fn add_config_map(&mut self, map: &DynamicObject, is_read_by_metallb: bool) {
         let name = map.name_any();
         let object = ObjectRef::new(Kind::ConfigMap.info().kind, map.namespace().unwrap_or_default(), name.as_str());
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_map_of_any_name_is_read_and_the_one_of_metallb_is_never_passed_over() {
+    fn a_config_map_of_any_name_is_read_and_that_of_metallb_is_never_skipped() {
         let read = |name: &str, text: &str, is_read_by_metallb: bool| {
             let mut configuration = Configuration::default();
             let map = object("v1", "ConfigMap", name, ("data", json!({ "config": text })));

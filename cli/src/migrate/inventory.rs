@@ -16,13 +16,13 @@ use serde_json::Value;
 use super::backup::Backup;
 use super::baseline::Baseline;
 use super::configuration::Configuration;
-use super::objects::{as_written, display_name, flag, get, list, resource, text};
+use super::objects::{display_name, flag, get, list, resource, restorable, text};
 use super::release::Release;
 use crate::output::Failure;
 
-/// Service of the webhooks, of MetalLB as of ferrolb.
+/// Name of the webhook Service, the same in MetalLB and ferrolb.
 pub(super) const WEBHOOK_SERVICE: &str = "metallb-webhook-service";
-/// `ValidatingWebhookConfiguration` of both.
+/// Name of the `ValidatingWebhookConfiguration`, the same in MetalLB and ferrolb.
 pub(super) const WEBHOOK_CONFIGURATION: &str = "metallb-webhook-configuration";
 
 /// Everything in the cluster that a migration depends on.
@@ -118,7 +118,7 @@ impl Inventory {
         let resources: Vec<ApiResource> = self.definitions.iter().filter_map(stored_version).collect();
         for resource in resources {
             let objects = list(client, &resource, Some(&self.namespace), &ListParams::default()).await?;
-            // By group and kind: an unknown version of a kind is a problem of the configuration, not another kind.
+            // Match by group and kind only: an unknown version is a configuration problem, not another kind.
             let kind = Kind::referred(&format!("{}.{GROUP}", resource.kind));
             match kind {
                 Some(Kind::ConfigurationState) => self.states = objects,
@@ -164,7 +164,7 @@ impl Inventory {
     pub(super) fn new_backup(&self) -> Backup {
         let record = self.release.as_ref().map(|release| &release.secret);
         let objects = self.definitions.iter().chain(self.metallb_webhooks()).chain(record).chain(self.metallb.both());
-        Backup { baseline: self.baseline.clone(), objects: objects.map(as_written).collect() }
+        Backup { baseline: self.baseline.clone(), objects: objects.map(restorable).collect() }
     }
 
     /// Service and configuration of the webhooks, unless they are ferrolb's.
@@ -172,7 +172,7 @@ impl Inventory {
         self.webhooks.iter().filter(|object| !is_of("ferrolb", object))
     }
 
-    /// The loadBalancerClass that MetalLB serves, and ferrolb after it.
+    /// The loadBalancerClass that MetalLB serves, and that ferrolb takes over.
     pub(super) fn class(&self) -> &str {
         self.metallb.class().or_else(|| self.ferrolb.class()).unwrap_or_default()
     }
@@ -195,12 +195,12 @@ impl Workloads {
         daemon_sets: &[DynamicObject],
     ) -> Result<Self, Failure> {
         let one = |all: &[DynamicObject], component: &str| {
-            let is_wanted = |object: &&DynamicObject| {
+            let matches = |object: &&DynamicObject| {
                 namespace.is_none_or(|name| object.namespace().as_deref() == Some(name))
                     && is_of(product, object)
                     && self::component(object) == component
             };
-            let found: Vec<DynamicObject> = all.iter().filter(is_wanted).cloned().collect();
+            let found: Vec<DynamicObject> = all.iter().filter(matches).cloned().collect();
             if found.len() > 1 {
                 let names: Vec<String> = found.iter().map(display_name).collect();
                 let message =
@@ -217,12 +217,12 @@ impl Workloads {
         self.controller.as_ref().or(self.speaker.as_ref())
     }
 
-    /// Controller and speakers, as far as they exist.
+    /// The workloads that exist.
     pub(super) fn both(&self) -> impl Iterator<Item = &DynamicObject> {
         self.controller.iter().chain(&self.speaker)
     }
 
-    /// The loadBalancerClass that they serve; `None`: the product is not installed.
+    /// The loadBalancerClass that the product serves; `None`: it is not installed.
     pub(super) fn class(&self) -> Option<&str> {
         self.any().map(|workload| flag(workload, "lb-class").unwrap_or_default())
     }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn two_installations_are_told_apart_by_their_namespace_only() {
+    fn two_installations_are_distinguished_by_their_namespace_only() {
         let one = |namespace: &str| {
             let mut object = labelled(&json!({ "app": "metallb", "component": "speaker" }));
             object.metadata.namespace = Some(namespace.to_owned());

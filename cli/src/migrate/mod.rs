@@ -1,7 +1,7 @@
 //! `ferrolb migrate`: replaces another load balancer in place, with no address changed and no resource lost.
 //!
-//! The cluster alone holds the progress: each run reads its state, plans the next changes, and applies them with `--apply`. An
-//! interrupted run is repeated.
+//! Only the cluster stores the progress: each run reads its state, plans the next changes, and applies them with `--apply`. An interrupted
+//! run can be repeated.
 
 mod backup;
 mod baseline;
@@ -51,7 +51,7 @@ pub struct Metallb {
     /// Return to MetalLB, after `helm uninstall` of ferrolb; with --apply, apply the changes.
     #[arg(long)]
     rollback: bool,
-    /// Go on although BGPPeers or BGPAdvertisements exist: their routes are withdrawn until ferrolb has its sessions.
+    /// Continue although BGPPeers or BGPAdvertisements exist: their routes are withdrawn until ferrolb has its sessions.
     #[arg(long)]
     without_bgp: bool,
     /// Name of ferrolb's Helm release.
@@ -131,7 +131,7 @@ impl Metallb {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the edge reads the clock")]
+#[expect(clippy::disallowed_methods, reason = "I/O code reads the clock")]
 fn clock() -> std::time::Instant {
     std::time::Instant::now()
 }

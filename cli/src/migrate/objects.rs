@@ -1,4 +1,4 @@
-//! Objects of any kind as a whole: listed, changed and restored.
+//! Lists, changes and restores Kubernetes objects of any kind.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// A change of one object.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Change {
-    /// The object; but for [`Verb::Put`] only its type, namespace and name count.
+    /// The object; except for [`Verb::Put`], only its type, namespace and name are used.
     #[serde(serialize_with = "serialize_name")]
     pub(super) object: DynamicObject,
     /// Description of the change.
@@ -34,11 +34,11 @@ pub(super) struct Change {
 /// Kind of a change of an object.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Verb {
-    /// The object is created, or replaced by the one of the change.
+    /// Creates or replaces the object.
     Put,
-    /// Fields are merged into the object (JSON Merge Patch, RFC 7386).
+    /// Merges fields into the object (JSON Merge Patch, RFC 7386).
     Merge(Value),
-    /// The object is deleted.
+    /// Deletes the object.
     Delete,
 }
 
@@ -55,7 +55,7 @@ fn changeable() -> [ApiResource; 7] {
     ]
 }
 
-/// The API resource of a kind of Kubernetes.
+/// The API resource of a built-in kind.
 pub(super) fn resource<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
@@ -109,7 +109,7 @@ fn serialize_name<S: Serializer>(object: &DynamicObject, serializer: S) -> Resul
 }
 
 /// The object as it can be restored: without its status and the fields that the API server sets when it creates one.
-pub(super) fn as_written(object: &DynamicObject) -> DynamicObject {
+pub(super) fn restorable(object: &DynamicObject) -> DynamicObject {
     let mut object = object.clone();
     let metadata = &mut object.metadata;
     (metadata.uid, metadata.resource_version, metadata.generation) = (None, None, None);
@@ -118,7 +118,7 @@ pub(super) fn as_written(object: &DynamicObject) -> DynamicObject {
         fields.remove("status");
     }
     if let Some(spec) = object.data.get_mut("spec").and_then(Value::as_object_mut) {
-        // Of a Service: another one may have the address by then.
+        // Another Service may have taken the cluster IP by the time of a restore.
         spec.remove("clusterIP");
         spec.remove("clusterIPs");
     }
@@ -142,7 +142,7 @@ pub(super) fn number(object: &DynamicObject, pointer: &str) -> i64 {
     object.data.pointer(pointer).and_then(Value::as_i64).unwrap_or_default()
 }
 
-/// Value of a flag of the containers of a workload, written with one dash or two. The last one counts, as in Go.
+/// Value of a flag of the containers of a workload, written with one dash or two. The last one wins, as in Go.
 pub(super) fn flag<'a>(workload: &'a DynamicObject, name: &str) -> Option<&'a str> {
     let containers = workload.data.pointer("/spec/template/spec/containers").and_then(Value::as_array);
     let arguments = containers.into_iter().flatten().filter_map(|container| container.get("args")?.as_array());
@@ -190,15 +190,15 @@ impl Change {
                 other => other.map(drop),
             },
         };
-        let doing = || format!("change {}", display_name(&self.object));
-        done.map_err(|error| Failure::Failed(failed_to(&doing(), &error)))
+        let operation = || format!("change {}", display_name(&self.object));
+        done.map_err(|error| Failure::Failed(failed_to(&operation(), &error)))
     }
 }
 
 async fn put(api: &Api<DynamicObject>, name: &str, mut object: DynamicObject) -> kube::Result<()> {
-    let Some(there) = api.get_opt(name).await? else {
+    let Some(existing) = api.get_opt(name).await? else {
         return api.create(&PostParams::default(), &object).await.map(drop);
     };
-    object.metadata.resource_version = there.metadata.resource_version;
+    object.metadata.resource_version = existing.metadata.resource_version;
     api.replace(name, &PostParams::default(), &object).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! Plan of the next changes of a migration, and the problems that forbid them. It follows from the state of the cluster alone.
+//! The next changes of a migration, and the problems that block them, derived only from the state of the cluster.
 
 use ferrolb_api::GROUP;
 use ferrolb_config::{CONFIG_MAP, SecretInfo, parse};
@@ -14,7 +14,7 @@ use crate::output::{Failure, Printer, table};
 
 /// Label that no node has. As a node selector it stops MetalLB's speakers on all nodes.
 const STOPPED_LABEL: &str = "ferrolb.io/in-place-of-metallb";
-/// Secret with the certificate of the webhooks, of MetalLB as of ferrolb.
+/// Name of the Secret with the webhook certificate, the same in MetalLB and ferrolb.
 const WEBHOOK_SECRET: &str = "metallb-webhook-cert";
 
 /// Options of the command line that a plan depends on.
@@ -22,18 +22,18 @@ const WEBHOOK_SECRET: &str = "metallb-webhook-cert";
 pub(super) struct Options<'a> {
     /// Name of ferrolb's Helm release.
     pub(super) release: &'a str,
-    /// Whether to go on although BGP is configured.
+    /// Whether to continue although BGP is configured.
     pub(super) without_bgp: bool,
 }
 
-/// State of the cluster, the next changes, and the problems that forbid them.
+/// State of the cluster, the next changes, and the problems that block them.
 #[derive(Debug, Serialize)]
 pub(super) struct Plan {
     #[serde(serialize_with = "as_map")]
     pub(super) found: Vec<(&'static str, String)>,
     pub(super) changes: Vec<Change>,
     pub(super) problems: Vec<String>,
-    /// Next step of the operator, after the changes.
+    /// The user's next step after the changes.
     pub(super) next: String,
 }
 
@@ -138,7 +138,7 @@ fn problems(inventory: &Inventory, options: &Options<'_>) -> Vec<String> {
     } else if peers + advertisements > 0 {
         problems.push(format!(
             "{peers} BGPPeers and {advertisements} BGPAdvertisements: the routes of a node are withdrawn from when MetalLB's speaker stops \
-             until ferrolb's has its sessions, which no test covers; --without-bgp goes on all the same. Where MetalLB uses FRR-K8s, stop \
+             until ferrolb's has its sessions, which no test covers; --without-bgp continues anyway. Where MetalLB uses FRR-K8s, stop \
              its DaemonSet too: as long as it runs, routers refuse the sessions of ferrolb"
         ));
     }
@@ -235,7 +235,7 @@ fn is_kept(object: &Value, inventory: &Inventory) -> bool {
         // Passwords of BGP peers have a type of their own.
         "Secret" => name == WEBHOOK_SECRET || text("/type") == SecretInfo::BASIC_AUTH,
         "ConfigMap" => name == CONFIG_MAP || inventory.configuration.config_maps.contains(name),
-        // A chart around MetalLB's may bring custom resources.
+        // A parent chart of MetalLB's may contain custom resources.
         _ => text("/apiVersion").split('/').next() == Some(GROUP),
     }
 }

@@ -50,8 +50,8 @@ impl Release {
         format!("{} (revision {})", label("name"), label("version"))
     }
 
-    /// Patch of the Secret after which `helm uninstall` does not delete the objects for which `is_kept` returns true; `None`: all of them
-    /// have the annotation already.
+    /// The patch of the Secret that makes `helm uninstall` keep the objects for which `is_kept` returns true; `None`: all of them have the
+    /// annotation already.
     pub(super) fn keep(&self, is_kept: impl Fn(&Value) -> bool) -> Result<Option<Value>, String> {
         let manifest = self.record.get("manifest").and_then(Value::as_str).unwrap_or_default();
         let Some(manifest) = mark_kept(manifest, is_kept)? else { return Ok(None) };
@@ -116,7 +116,7 @@ pub(super) fn pack(value: &Value) -> Result<String, String> {
     written.map(|bytes| STANDARD.encode(bytes)).map_err(|error| error.to_string())
 }
 
-/// The value that [`pack`] encoded.
+/// Decodes a value that [`pack`] encoded.
 pub(super) fn unpack(data: &str) -> Result<Value, String> {
     let packed = STANDARD.decode(data).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();

@@ -17,17 +17,17 @@ use serde_json::Value;
 
 use crate::output::Failure;
 
-/// Metric of the kernel's routes where none is given.
-const METRIC: u32 = 1024;
+/// Default metric of kernel routes.
+const DEFAULT_METRIC: u32 = 1024;
 
 /// The routes of a file.
 #[derive(Debug, Default)]
 pub(super) struct Hypothetical {
-    /// Those of peers.
+    /// Routes received from peers.
     pub(super) received: Vec<PeerRoute>,
-    /// Those of other programs, and of interfaces.
+    /// Kernel routes of other programs, and connected routes.
     pub(super) foreign: Vec<ForeignRoute>,
-    /// Interfaces behind which next hops are.
+    /// The interface that leads to each next hop.
     pub(super) interfaces: Interfaces,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct PeerRoute {
     pub(super) attributes: Attributes,
 }
 
-/// An entry as written.
+/// An entry of the file, before validation.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Entry {
@@ -84,7 +84,7 @@ impl Hypothetical {
         let prefix = parse_net(entry.prefix.trim()).filter(|prefix| prefix.trunc() == *prefix);
         let prefix = prefix.ok_or("prefix: must be a prefix without host bits, such as 10.65.0.64/26")?;
         let origin = match &*entry.from {
-            "kernel" => ForeignOrigin::Kernel { metric: entry.metric.unwrap_or(METRIC) },
+            "kernel" => ForeignOrigin::Kernel { metric: entry.metric.unwrap_or(DEFAULT_METRIC) },
             "interface" => ForeignOrigin::Connected,
             name => {
                 let session = plan.sessions.get(name).ok_or_else(|| unknown(plan))?;
@@ -110,7 +110,7 @@ impl Hypothetical {
         Ok(prefix)
     }
 
-    /// Takes note of the interface behind which a next hop is.
+    /// Records the interface that leads to a next hop.
     fn interface(&mut self, next_hop: &NextHop, name: &str) -> Result<(), String> {
         let NextHop::Address(address) = next_hop else { return Ok(()) };
         let known = self.interfaces.entry((*address).into()).or_insert_with(|| name.into());

@@ -38,7 +38,7 @@ pub struct PlanArgs<'a> {
 /// Prints what the speaker of a node would do if the members had just started. Without members it announces nothing.
 ///
 /// # Errors
-/// The directory or the file with routes cannot be read, or what they say is refused.
+/// The directory or the file with routes cannot be read, or its content is invalid.
 pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: Printer) -> Result<(), Failure> {
     let PlanArgs { node, members, options, compat, routes } = args;
     let component = if compat == Some(Compat::Calico) { Component::CalicoSpeaker } else { Component::Cli };
@@ -68,7 +68,7 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
     printer.print(&output, |printer| output.tables(printer))
 }
 
-/// Has the peers advertise their routes, and this node what follows from them and from the kernel's.
+/// Runs the trial: receives the hypothetical routes of peers, then advertises the routes that follow from them and from the kernel's.
 fn trial(
     snapshot: &mut Snapshot,
     plan: &mut NodePlan,
@@ -85,7 +85,7 @@ fn trial(
             ))
         })?;
     }
-    // Traffic follows a Pod that moves: a learned route of better than usual priority replaces that of the kernel.
+    // Traffic follows a migrating Pod: a learned route with a better than normal priority replaces the kernel route.
     let calico = snapshot.config.as_ref().and_then(|config| config.calico.clone());
     let replaced = |prefix: &ipnet::IpNet| {
         let usual =

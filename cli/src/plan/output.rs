@@ -1,4 +1,4 @@
-//! The answer of `ferrolb plan`, as JSON and as tables.
+//! The output of `ferrolb plan`, as JSON and as tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -38,10 +38,10 @@ pub(super) struct PlanOutput<'a> {
 #[serde(rename_all = "camelCase")]
 struct Peer<'a> {
     name: &'a str,
-    /// `null`: that of the other end of an interface.
+    /// `null`: an unnumbered peer.
     address: Option<IpAddr>,
     port: u16,
-    /// `null`: whatever the peer says.
+    /// `null`: any external AS.
     asn: Option<u32>,
     local_asn: u32,
     source_address: Option<IpAddr>,
@@ -67,11 +67,11 @@ struct SecretKey<'a> {
 struct Route<'a> {
     peer: &'a str,
     prefix: IpNet,
-    /// `null`: known only with a connection.
+    /// `null`: known only once the session is connected.
     next_hop: Option<IpAddr>,
     as_path: Vec<u32>,
     communities: BTreeSet<Community>,
-    /// LOCAL_PREF; 0: none is configured, or sent.
+    /// LOCAL_PREF; 0: not configured, or not sent.
     local_pref: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     as_path_prepend: Option<u8>,
@@ -160,7 +160,7 @@ impl<'a> PlanOutput<'a> {
         }
     }
 
-    /// The tables for people.
+    /// The output as tables.
     pub(super) fn tables(&self, printer: Printer) -> String {
         let row = |verdict: &Verdict| {
             let announce = printer.mark(verdict.announce, if verdict.announce { "yes" } else { "no" });
@@ -212,12 +212,12 @@ impl<'a> PlanOutput<'a> {
     }
 }
 
-/// The routes that each peer receives: those of Services with what is configured for them, and all others as they are sent.
+/// The routes advertised to each peer: those of Services with their configured attributes, all others as they are sent.
 fn routes<'a>(plan: &'a NodePlan, trial: &Trial) -> Vec<Route<'a>> {
     let mut routes = Vec::new();
     let mut configured: BTreeMap<(&str, IpNet), &Arc<RouteAttributes>> =
         plan.bgp.advertised().map(|(peer, prefix, attributes)| ((peer, prefix), attributes)).collect();
-    // Nothing is configured for the networks of Pods.
+    // Pod networks have no configured attributes.
     let is_network = |prefix: &IpNet| plan.static_routes.as_ref().is_some_and(|own| own.contains_key(prefix));
     for name in plan.bgp.sessions.keys() {
         for sent in trial.advertised(name) {
@@ -225,7 +225,7 @@ fn routes<'a>(plan: &'a NodePlan, trial: &Trial) -> Vec<Route<'a>> {
             routes.push(Route::new(name, sent.prefix, Some(&sent.attributes), configured));
         }
     }
-    // What no session as it is now can carry.
+    // Configured routes that no session can carry at present.
     routes.extend(
         configured.into_iter().map(|((peer, prefix), attributes)| Route::new(peer, prefix, None, Some(attributes))),
     );
@@ -250,8 +250,8 @@ fn kernel(snapshot: &Snapshot, plan: &NodePlan, trial: &mut Trial) -> (Vec<Kerne
         let mut not_installed = |reason: &str| {
             unused.push([prefix.to_string(), "the kernel".to_owned(), reason.to_owned()]);
         };
-        let is_there = snapshot.links.foreign_routes.iter().any(|route| route.prefix == prefix);
-        if is_there || own.contains_key(&prefix) {
+        let is_foreign = snapshot.links.foreign_routes.iter().any(|route| route.prefix == prefix);
+        if is_foreign || own.contains_key(&prefix) {
             not_installed("this node has a route to it");
             continue;
         }
@@ -355,7 +355,7 @@ impl<'a> Peer<'a> {
 // === impl Route ===
 
 impl<'a> Route<'a> {
-    /// A route as it is sent, with what is `configured` where it is one of Services.
+    /// A route as it is sent; for the route of a Service, with its `configured` attributes.
     fn new(peer: &'a str, prefix: IpNet, sent: Option<&Attributes>, configured: Option<&Arc<RouteAttributes>>) -> Self {
         let next_hop = sent.map(|sent| match sent.next_hop {
             NextHop::Address(address) => address,

@@ -24,7 +24,8 @@ pub(super) fn not_accepted(route: &ReceivedRoute, session: &Session, hypothetica
     Some(rejection.to_string())
 }
 
-/// Prefix, peer and reason for each route of the node or of the file that is not advertised, except those that the node does not accept.
+/// Prefix, peer and reason for each route of the node or of the file that is not advertised. Leaves out routes that the node does not
+/// accept.
 pub(super) fn not_advertised(
     snapshot: &Snapshot,
     plan: &NodePlan,
@@ -69,7 +70,7 @@ fn not_passed_on(prefix: IpNet, session: &Session, trial: &Trial, hypothetical: 
     of_rule.map(str::to_owned).or_else(|| Some(rejection?.to_string()))
 }
 
-/// A learned route as the filters of a session see it.
+/// A learned route as input to the filters of a session.
 fn subject<'a>(prefix: IpNet, route: &Attributes, session: &Session, hypothetical: &'a Hypothetical) -> Subject<'a> {
     let interface = match route.next_hop {
         NextHop::Address(address) => hypothetical.interfaces.get(&IpNet::from(address)).map(|name| &**name),

@@ -1,4 +1,4 @@
-//! Runs `ferrolb` in a speaker's pod through `pods/exec`, within bounds of time and size.
+//! Runs `ferrolb` in a speaker's pod through `pods/exec`, with limits on time and size.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::api_server::{failed_to, with_causes};
 const MAX_ANSWER: u64 = 64 << 20;
 /// Longest error message in octets.
 const MAX_MESSAGE: u64 = 16 << 10;
-/// Octets between the connection and the reader.
+/// Size of the buffer between the connection and the reader, in octets.
 const BUFFER: usize = 64 << 10;
 /// Exit code of `ferrolb` for a request that the speaker refuses, such as one about an unknown Service.
 const BAD_INPUT: &str = "2";
@@ -28,7 +28,7 @@ const BAD_INPUT: &str = "2";
 pub(crate) enum ExecError {
     /// The speaker refuses the request.
     Refused(String),
-    /// The speaker could not be asked.
+    /// The command could not be run, or failed.
     Failed(String),
 }
 
@@ -43,7 +43,7 @@ impl ExecError {
     }
 }
 
-/// Output of a command (`status`, or `explain default/web`) in the pod of a speaker.
+/// Runs a command (`status`, or `explain default/web`) in the pod of a speaker and returns its output.
 pub(crate) async fn exec(
     client: &Client,
     speaker: &Speaker,
@@ -62,9 +62,9 @@ async fn run(client: &Client, speaker: &Speaker, command: &[String]) -> Result<V
     let status = process.take_status();
     let (stdout, stderr) = (process.stdout(), process.stderr());
     // Both at once: a stream that is not read blocks the other.
-    let outputs = pin!(join(all(stdout, MAX_ANSWER), all(stderr, MAX_MESSAGE)));
-    let ended = pin!(end(status));
-    // Of a connection that breaks, kube does not end the outputs.
+    let outputs = pin!(join(read_limited(stdout, MAX_ANSWER), read_limited(stderr, MAX_MESSAGE)));
+    let ended = pin!(wait_for_status(status));
+    // kube does not close the output streams of a broken connection.
     let ((answer, stderr), status) = match select(outputs, ended).await {
         Either::Left((outputs, ended)) => (outputs, ended.await),
         Either::Right((Some(status), outputs)) => (outputs.await, Some(status)),
@@ -74,14 +74,14 @@ async fn run(client: &Client, speaker: &Speaker, command: &[String]) -> Result<V
     parse(&status, &answer, &stderr)
 }
 
-/// Runs a command that prints lines until it ends, and gives each to `take` while that returns `true`. `timeout` is for the connection.
-/// The command has a standard input, which ends with this process: the command has no other sign that its client is gone.
+/// Runs a command that prints lines until it ends, and passes each to `on_line` while that returns `true`. `timeout` applies to the
+/// connection. The command's standard input closes with this process: that is its only sign that the client is gone.
 pub(crate) async fn follow<F: Future<Output = bool>>(
     client: &Client,
     speaker: &Speaker,
     command: &[String],
     timeout: Duration,
-    mut take: impl FnMut(String) -> F,
+    mut on_line: impl FnMut(String) -> F,
 ) -> Result<(), ExecError> {
     if let Some(reason) = &speaker.unavailable {
         return Err(ExecError::Failed(reason.clone()));
@@ -96,14 +96,14 @@ pub(crate) async fn follow<F: Future<Output = bool>>(
         let Some(stdout) = stdout else { return true };
         let mut lines = BufReader::new(stdout).lines();
         while let Ok(Some(line)) = lines.next_line().await {
-            if !take(line).await {
+            if !on_line(line).await {
                 return false;
             }
         }
         true
     };
-    let outputs = pin!(join(lines, all(stderr, MAX_MESSAGE)));
-    let ended = pin!(end(status));
+    let outputs = pin!(join(lines, read_limited(stderr, MAX_MESSAGE)));
+    let ended = pin!(wait_for_status(status));
     let ((more, stderr), status) = match select(outputs, ended).await {
         Either::Left(((false, _), _)) => return Ok(()),
         Either::Left((outputs, ended)) => (outputs, ended.await),
@@ -133,7 +133,7 @@ async fn start(
     pods.exec(&speaker.pod, command, &params).await.map_err(failed)
 }
 
-async fn end(status: Option<impl Future<Output = Option<Status>>>) -> Option<Status> {
+async fn wait_for_status(status: Option<impl Future<Output = Option<Status>>>) -> Option<Status> {
     match status {
         Some(status) => status.await,
         None => None,
@@ -171,13 +171,13 @@ fn refusal(error: &kube::Error) -> String {
     if message.is_empty() { reason } else { format!("{reason}: {message}") }
 }
 
-/// Reads to the end or the limit; what broke is known from the status.
-async fn all(stream: Option<impl AsyncRead + Unpin>, limit: u64) -> Vec<u8> {
+/// Reads to the end or the limit. Errors are ignored: the exit status reports them.
+async fn read_limited(stream: Option<impl AsyncRead + Unpin>, limit: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     if let Some(stream) = stream {
         let mut bounded = stream.take(limit);
         drop(bounded.read_to_end(&mut bytes).await);
-        // The rest must not block what comes beside it.
+        // Drain the rest, so that it does not block the other streams.
         let mut rest = bounded.into_inner();
         drop(tokio::io::copy(&mut rest, &mut tokio::io::sink()).await);
     }
@@ -190,7 +190,7 @@ fn parse(status: &Status, answer: &[u8], stderr: &[u8]) -> Result<Value, ExecErr
     serde_json::from_slice(answer).map_err(not_understood)
 }
 
-/// Whether the command did what was asked.
+/// Checks the exit status of the command.
 fn succeeded(status: &Status, stderr: &[u8]) -> Result<(), ExecError> {
     let stderr = String::from_utf8_lossy(stderr);
     let stderr = stderr.trim().strip_prefix("ferrolb: ").unwrap_or(stderr.trim());
@@ -200,7 +200,7 @@ fn succeeded(status: &Status, stderr: &[u8]) -> Result<(), ExecError> {
         let refused = codes.any(|cause| cause.message.as_deref() == Some(BAD_INPUT));
         let message = match (stderr, status.message.as_deref()) {
             ("", Some(message)) => message.to_owned(),
-            ("", None) => "the command failed without a word".to_owned(),
+            ("", None) => "the command failed without an error message".to_owned(),
             (stderr, _) => stderr.to_owned(),
         };
         return Err(if refused { ExecError::Refused(message) } else { ExecError::Failed(message) });

@@ -1,7 +1,7 @@
 //! Speakers that a command asks: the one at the admin socket of this node, or those of a cluster through the API server, all at
 //! once, by `ferrolb ... --output json` in their pods.
 //!
-//! A node that does not answer costs its row, never the others': each request has a deadline.
+//! Each request has a deadline, so a node that does not answer loses only its own row.
 
 mod exec;
 mod pods;
@@ -25,7 +25,7 @@ use crate::api_server::{ApiServerArgs, block_on};
 use crate::fields::cell;
 use crate::output::{Failure, Printer, table};
 
-/// Nodes that are asked at a time: each takes a connection to the API server, and one from there to the kubelet.
+/// Maximum number of nodes that are asked at once: each takes a connection to the API server, and one from there to the kubelet.
 pub(crate) const CONCURRENCY: usize = 32;
 
 /// Options of commands that ask speakers through the API server.
@@ -54,7 +54,7 @@ pub struct Invocation {
     pub socket_given: bool,
     /// Whether `--kubeconfig` is given on the command line.
     pub kubeconfig_given: bool,
-    /// The namespace of the command line, not that of the environment: speakers' pods have one there.
+    /// The namespace from the command line only: in a speaker's pod the environment always has one.
     pub namespace: Option<String>,
     /// Whether this is `kubectl ferrolb`.
     pub kubectl: bool,
@@ -65,7 +65,7 @@ pub struct Invocation {
 pub enum Speakers<'a> {
     /// The speaker of this node, at its admin socket.
     Local(&'a Path),
-    /// Speakers of a cluster, in a namespace or wherever they are.
+    /// The speakers of a cluster, in one namespace or in any.
     Cluster(&'a SpeakerArgs, Option<&'a str>),
 }
 
@@ -80,11 +80,11 @@ pub(crate) struct Answer {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Answers {
     pub(crate) all: Vec<Answer>,
-    /// Whether they are of a cluster: then tables name the node of each row.
+    /// Whether the answers come from a cluster; then tables name the node of each row.
     pub(crate) cluster: bool,
 }
 
-/// [`Answer`] as programs read it.
+/// An [`Answer`] in JSON and YAML output.
 #[derive(Serialize)]
 struct AnswerLine<'a> {
     node: &'a str,
@@ -127,7 +127,7 @@ fn on_node(all: Vec<Speaker>, node: Option<&str>) -> Result<Vec<Speaker>, Failur
 // === impl Speakers ===
 
 impl<'a> Speakers<'a> {
-    /// The speakers that the command line names; else, on a node that has an admin socket, and in a pod, the one there.
+    /// The speakers that the command line selects; by default the local one, on a node with an admin socket or in a pod.
     pub fn new(args: &'a SpeakerArgs, invocation: &'a Invocation) -> Self {
         let Invocation { socket, socket_given, kubeconfig_given, namespace, kubectl } = invocation;
         let cluster = *kubeconfig_given
@@ -136,7 +136,7 @@ impl<'a> Speakers<'a> {
             || args.selector.is_some()
             || namespace.is_some()
             || *kubectl;
-        // A socket that may not be looked at exists. Where there is neither socket nor kubeconfig, the message is about the socket.
+        // A socket that cannot be inspected counts as existing. With neither socket nor kubeconfig, the error is about the socket.
         let local =
             || socket.try_exists().unwrap_or(true) || kubernetes::own_namespace().is_some() || !has_kubeconfig();
         if *socket_given || (!cluster && local()) {
@@ -215,12 +215,12 @@ impl Answers {
         self.all.iter().filter_map(|answer| Some((answer.speaker.name(), answer.result.as_ref().ok()?)))
     }
 
-    /// The same as a `T`; without the nodes whose version answers something else.
+    /// The answers parsed as `T`, without the nodes whose version answers in another format.
     pub(crate) fn parse<T: DeserializeOwned>(&self) -> Vec<(&str, T)> {
         self.iter().filter_map(|(node, value)| Some((node, serde_json::from_value(value.clone()).ok()?))).collect()
     }
 
-    /// A table with the rows of every node, of a cluster with the node in front; `None` without a row.
+    /// A table with the rows of every node; in a cluster the first column is the node. `None` if there are no rows.
     pub(crate) fn table<'t, T: 't>(
         &self,
         headings: &[&str],
@@ -244,8 +244,8 @@ impl Answers {
         if rows.is_empty() { String::new() } else { "\n".to_owned() + &table(&["NODE", "NO ANSWER"], &rows) }
     }
 
-    /// Prints the answers, and fails where not every node answered. `draw` makes the text of the table format.
-    pub(crate) fn print(&self, printer: Printer, draw: impl FnOnce(Printer) -> String) -> Result<(), Failure> {
+    /// Prints the answers, and fails if a node did not answer. `render` makes the text of the table format.
+    pub(crate) fn print(&self, printer: Printer, render: impl FnOnce(Printer) -> String) -> Result<(), Failure> {
         if self.cluster {
             let lines = self.all.iter().map(|Answer { speaker, result }| AnswerLine {
                 node: &speaker.node,
@@ -254,15 +254,15 @@ impl Answers {
                 answer: result.as_ref().ok(),
                 error: result.as_ref().err().map(ExecError::message),
             });
-            printer.print(&lines.collect::<Vec<_>>(), draw)?;
+            printer.print(&lines.collect::<Vec<_>>(), render)?;
         } else if let Some((_, value)) = self.iter().next() {
-            printer.print(value, draw)?;
+            printer.print(value, render)?;
         }
         self.outcome()
     }
 
-    /// Success where all answered, if only with a refusal: a BGP peer may be one of some nodes only. Bad input where every speaker
-    /// refuses the request; else a failure.
+    /// The result of the command: bad input if every speaker refuses the request, a failure if a node did not answer, else success. Some
+    /// refusals are no error, since only some nodes may have a BGP peer.
     pub(crate) fn outcome(&self) -> Result<(), Failure> {
         let errors: Vec<&ExecError> = self.all.iter().filter_map(|answer| answer.result.as_ref().err()).collect();
         let refused = errors.len() == self.all.len() && errors.iter().all(|e| matches!(e, ExecError::Refused(_)));

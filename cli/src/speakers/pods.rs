@@ -1,4 +1,4 @@
-//! The speakers' pods, by the chart's labels, in one namespace or in all.
+//! Finds the speakers' pods by the chart's labels, in one namespace or in all.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::output::Failure;
 
 /// Label of the speakers' pods, whatever the release is called.
 const COMPONENT: &str = "app.kubernetes.io/component=speaker";
-/// The chart's name for itself, unless `nameOverride` says otherwise.
+/// Label with the name of the chart, unless `nameOverride` is set.
 const NAME_LABEL: &str = "app.kubernetes.io/name";
 /// The product, as its labels, images and programs name it.
 const PRODUCT: &str = "ferrolb";
 /// The container of a speaker's pod.
 pub(crate) const CONTAINER: &str = "speaker";
 /// Time for the API server to list a page of pods.
-pub(crate) const LIST_WITHIN: Duration = Duration::from_secs(15);
+pub(crate) const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pods in a page of a list.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// A speaker's pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +51,7 @@ impl Speaker {
 /// The speakers in `namespace`; `None`: wherever they are. In order of node.
 ///
 /// # Errors
-/// The API server refuses, or there is no speaker, or there are those of several installations.
+/// The API server refuses the request, there is no speaker, or there are several installations.
 pub(crate) async fn find(
     client: &Client,
     namespace: Option<&str>,
@@ -66,18 +66,18 @@ pub(crate) async fn find(
     match namespaces.len() {
         1 => Ok(speakers),
         0 => Err(Failure::Failed(format!(
-            "no pod of a speaker is in {place} (labels {}); install ferrolb with its Helm chart, or say with --namespace \
-             and --selector where its speakers are",
+            "no pod of a speaker is in {place} (labels {}); install ferrolb with its Helm chart, or locate its speakers with \
+             --namespace and --selector",
             selector.unwrap_or("app.kubernetes.io/name=ferrolb,app.kubernetes.io/component=speaker"),
         ))),
         _ => {
             let names = namespaces.into_iter().collect::<Vec<_>>().join(" and ");
-            Err(Failure::BadInput(format!("speakers run in namespaces {names}; say with --namespace which to ask")))
+            Err(Failure::BadInput(format!("speakers run in namespaces {names}; choose one with --namespace")))
         }
     }
 }
 
-/// Lists pods; of all namespaces where that is allowed, else of those where speakers usually are.
+/// Lists pods. Without a namespace: in all namespaces if that is allowed, else in those where speakers usually are.
 async fn list(client: &Client, namespace: Option<&str>, selector: &str) -> Result<Vec<Pod>, Failure> {
     let failed = |error: kube::Error| Failure::Failed(failed_to("list pods", &error));
     if let Some(namespace) = namespace {
@@ -104,10 +104,10 @@ async fn list(client: &Client, namespace: Option<&str>, selector: &str) -> Resul
 }
 
 async fn pages(pods: &Api<Pod>, selector: &str) -> kube::Result<Vec<Pod>> {
-    let mut params = ListParams::default().labels(selector).limit(PAGE);
+    let mut params = ListParams::default().labels(selector).limit(PAGE_SIZE);
     let mut found = Vec::new();
     loop {
-        let page = tokio::time::timeout(LIST_WITHIN, pods.list(&params)).await;
+        let page = tokio::time::timeout(LIST_TIMEOUT, pods.list(&params)).await;
         let page = page.map_err(|_elapsed| kube::Error::Service("the API server does not answer".into()))??;
         found.extend(page.items);
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -117,7 +117,7 @@ async fn pages(pods: &Api<Pod>, selector: &str) -> kube::Result<Vec<Pod>> {
     }
 }
 
-/// Whether a pod that calls itself a speaker is one of ours: MetalLB's have the same component.
+/// Whether a pod with the speaker's component label is ferrolb's: MetalLB's pods have the same label.
 fn is_ours(pod: &Pod) -> bool {
     let named = pod.labels().get(NAME_LABEL).is_some_and(|name| name == PRODUCT);
     let runs = |container: &Container| {
@@ -192,11 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn the_socket_is_the_one_that_the_speaker_was_told_last() {
-        let told = |arguments: &[&str]| socket(&arguments.iter().map(ToString::to_string).collect::<Vec<_>>());
-        assert_eq!(told(&["--port=9120"]), None);
-        assert_eq!(told(&["--admin-socket=/a", "-admin-socket=/b"]).as_deref(), Some("/b"));
-        assert_eq!(told(&["--admin-socket", "/c", "--port=1"]).as_deref(), Some("/c"));
+    fn the_last_admin_socket_flag_wins() {
+        let socket_of = |arguments: &[&str]| socket(&arguments.iter().map(ToString::to_string).collect::<Vec<_>>());
+        assert_eq!(socket_of(&["--port=9120"]), None);
+        assert_eq!(socket_of(&["--admin-socket=/a", "-admin-socket=/b"]).as_deref(), Some("/b"));
+        assert_eq!(socket_of(&["--admin-socket", "/c", "--port=1"]).as_deref(), Some("/c"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Cluster, USUAL, all, entry, prefixes, sent};
+use super::{Cluster, NORMAL_PREF, all, entry, prefixes, sent};
 
 const ROUTER: &str = "192.0.2.1";
 
@@ -120,7 +120,10 @@ fn the_priority_of_a_migrated_machine_crosses_ebgp_as_a_community() {
     let to_router = plan["routes"].as_array().unwrap().iter().find(|route| route["peer"] == ROUTER).unwrap();
     assert_eq!(to_router["communities"], json!(["9:300"]));
     assert_eq!(entry(&plan, "kernel", "10.1.1.6/32")["metric"], 300);
-    assert_eq!(sent(&plan, "172.16.0.2")[2], format!("10.1.1.6/32 via 192.0.2.1 path [65001] pref {}", USUAL + 724));
+    assert_eq!(
+        sent(&plan, "172.16.0.2")[2],
+        format!("10.1.1.6/32 via 192.0.2.1 path [65001] pref {}", NORMAL_PREF + 724)
+    );
 }
 
 #[test]

@@ -12,8 +12,8 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
-/// LOCAL_PREF of a route of usual priority.
-const USUAL: u32 = 2_147_483_647 - 1024;
+/// LOCAL_PREF of a route of normal priority.
+const NORMAL_PREF: u32 = 2_147_483_647 - 1024;
 
 /// A cluster: three nodes of which each has a block, and a pool, unless a test says otherwise.
 struct Cluster {
@@ -21,7 +21,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Nodes `a`, `b` and `c`, each with these annotations of Calico beside its addresses, and labels.
+    /// Nodes `a`, `b` and `c`, each with these Calico annotations besides its addresses, and these labels.
     fn of(nodes: [(&str, &str); 3]) -> Self {
         let mut manifests = String::new();
         for (number, (name, (annotations, labels))) in (1..).zip(["a", "b", "c"].iter().zip(nodes)) {
@@ -103,7 +103,7 @@ impl Cluster {
         self.plan_with(node, "")
     }
 
-    /// What is said of a plan that is refused.
+    /// The error message of a plan that is refused.
     fn refusal(&self, routes: &str) -> String {
         let Output { status, stdout, stderr } = self.run("a", routes, "json");
         assert_eq!((status.code(), stdout.as_slice()), (Some(2), &b""[..]));
@@ -148,7 +148,7 @@ fn every_pair_of_nodes_has_a_session_for_each_family() {
     let plan = Cluster::plain().plan("a");
     assert_eq!(peers(&plan), ["172.16.0.2", "172.16.0.3", "fd01::2", "fd01::3"]);
     assert_eq!(plan["bgp"], json!({"asn": 64512, "routerId": "172.16.0.1", "listenAddress": null, "listenPort": 179}));
-    let expected = format!("10.1.1.0/26 via 172.16.0.1 path [] pref {USUAL}");
+    let expected = format!("10.1.1.0/26 via 172.16.0.1 path [] pref {NORMAL_PREF}");
     assert_eq!((sent(&plan, "172.16.0.2"), sent(&plan, "fd01::2")), (vec![expected], vec![]));
 }
 
@@ -178,7 +178,7 @@ fn a_route_reflector_leaves_the_mesh_and_has_the_sessions_of_peers() {
     );
     let routes = "[{prefix: 10.1.2.0/26, from: 172.16.0.2, localPref: 2147482623}]";
     let passed_on = sent(&cluster.pool("").plan_with("c", routes), "172.16.0.1");
-    assert_eq!(passed_on, [format!("10.1.2.0/26 via 172.16.0.2 path [] pref {USUAL}")]);
+    assert_eq!(passed_on, [format!("10.1.2.0/26 via 172.16.0.2 path [] pref {NORMAL_PREF}")]);
 }
 
 #[test]
@@ -240,11 +240,11 @@ fn a_block_stands_for_its_pods_but_for_those_that_move() {
 ";
     let plan = Cluster::plain().pool("").plan_with("a", routes);
     let expected = [
-        format!("10.1.1.0/26 via 172.16.0.1 path [] pref {USUAL}"),
-        // A virtual machine that arrives.
-        format!("10.1.1.6/32 via 172.16.0.1 path [] pref {}", USUAL + 512),
+        format!("10.1.1.0/26 via 172.16.0.1 path [] pref {NORMAL_PREF}"),
+        // A virtual machine that migrates to this node.
+        format!("10.1.1.6/32 via 172.16.0.1 path [] pref {}", NORMAL_PREF + 512),
         // An address of another node's block.
-        format!("10.1.7.7/32 via 172.16.0.1 path [] pref {USUAL}"),
+        format!("10.1.7.7/32 via 172.16.0.1 path [] pref {NORMAL_PREF}"),
     ];
     assert_eq!(sent(&plan, "172.16.0.2"), expected);
 }
@@ -258,7 +258,7 @@ fn pods_that_have_moved_are_reached_at_their_new_node() {
         );
         entry(&Cluster::plain().pool("").plan_with("a", &routes), "kernel", "10.1.1.5/32")["metric"].clone()
     };
-    assert_eq!((at(USUAL + 512), at(USUAL)), (json!(512), json!(null)));
+    assert_eq!((at(NORMAL_PREF + 512), at(NORMAL_PREF)), (json!(512), json!(null)));
 }
 
 #[test]
@@ -431,7 +431,7 @@ fn resources_of_calicos_own_api_server_are_the_same() {
 }
 
 #[test]
-fn an_entry_that_means_nothing_is_named() {
+fn an_invalid_entry_is_named() {
     for (routes, expected) in [
         (
             "[{prefix: 10.0.0.0/8, from: tor}]",

@@ -1,4 +1,4 @@
-//! Selected peers, their counterparts, AS numbers and passwords.
+//! Selected peers, reverse peerings, AS numbers and passwords.
 
 use super::{Cluster, all, peers, sent};
 

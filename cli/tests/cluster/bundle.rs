@@ -1,4 +1,4 @@
-//! `support-bundle`: what is in it, and that no secret is.
+//! `support-bundle`: its content, and that it has no secrets.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -102,7 +102,7 @@ fn parts_that_an_api_server_does_not_return_are_named_and_no_failure() {
         vec![("node-1", status("node-1")), ("node-2", Behaviour::Refuses(403))],
     );
     let file = cluster.folder().join("bundle.tar.gz");
-    // This server knows no /version: nothing else is asked for.
+    // This server has no /version, so nothing else is requested.
     let output = cluster.ferrolb(&["support-bundle", "--timeout", "3", "--file", file.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let files = unpacked(&file);

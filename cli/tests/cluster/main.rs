@@ -69,7 +69,7 @@ fn every_node_is_a_row_also_one_that_never_answers() {
 }
 
 #[test]
-fn programs_get_what_each_node_said_and_one_node_can_be_asked_alone() {
+fn json_has_the_answer_of_each_node_and_one_node_can_be_asked_alone() {
     let pods = vec![pod("lb", "node-1"), pod("lb", "node-2")];
     let cluster = Cluster::serve(pods, vec![("node-1", status("node-1")), ("node-2", Behaviour::Unresponsive)]);
     let output = cluster.ferrolb(&["status", "--timeout", "2", "-o", "json"]);
@@ -86,7 +86,7 @@ fn programs_get_what_each_node_said_and_one_node_can_be_asked_alone() {
     assert!(text(&output.stderr).contains("there are some on: node-1, node-2"), "{}", text(&output.stderr));
 }
 
-/// What a speaker's pod prints of one KEEPALIVE.
+/// The line that a speaker's pod prints for one KEEPALIVE.
 fn keepalive(at: &str, peer: &str) -> String {
     json!({
         "at": at, "peer": peer, "sent": true, "local": "192.0.2.1:40000", "remote": "192.0.2.2:179", "localAsn": 64512,
@@ -122,10 +122,10 @@ fn messages_of_all_nodes_are_one_stream_or_one_file() {
     let file = file.to_str().unwrap();
     let output = cluster.ferrolb(&["bgp", "dump", "--mrt", "--file", file]);
     assert!(text(&output.stderr).contains("4 records"), "{}", text(&output.stderr));
-    let output = under("ferrolb", &["bgp", "dump", "--read", file]);
+    let output = run_as("ferrolb", &["bgp", "dump", "--read", file]);
     assert_eq!(rows(&output).len(), 4, "{}", text(&output.stderr));
     assert_eq!(rows(&output)[0], format!("{first} 192.0.2.1 > 192.0.2.2 KEEPALIVE"));
-    let output = under("ferrolb", &["bgp", "dump", "--read", "/nonexistent/file"]);
+    let output = run_as("ferrolb", &["bgp", "dump", "--read", "/nonexistent/file"]);
     assert_eq!(output.status.code(), Some(2));
 }
 
@@ -164,7 +164,11 @@ fn without_speakers_or_with_two_installations_the_error_names_the_remedy() {
     assert!(text(&output.stderr).contains("install ferrolb with its Helm chart"), "{}", text(&output.stderr));
     let output = Cluster::serve(vec![pod("a", "node-1"), pod("b", "node-1")], Vec::new()).ferrolb(&["status"]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stderr).contains("namespaces a and b; say with --namespace"), "{}", text(&output.stderr));
+    assert!(
+        text(&output.stderr).contains("namespaces a and b; choose one with --namespace"),
+        "{}",
+        text(&output.stderr)
+    );
 }
 
 #[test]
@@ -176,8 +180,8 @@ fn on_a_node_the_default_is_the_admin_socket() {
     assert!(text(&output.stderr).contains("no speaker listens on /nonexistent/s"), "{}", text(&output.stderr));
 }
 
-/// `ferrolb` under another name.
-fn under(name: &str, arguments: &[&str]) -> Output {
+/// Runs `ferrolb` under another name.
+fn run_as(name: &str, arguments: &[&str]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let link = folder.path().join(name);
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_ferrolb"), &link).unwrap();
@@ -186,29 +190,29 @@ fn under(name: &str, arguments: &[&str]) -> Output {
 
 #[test]
 fn a_plugin_of_kubectl_has_its_name_in_the_usage_and_completes_words() {
-    let help = text(&under("kubectl-ferrolb", &["explain", "--help"]).stdout);
+    let help = text(&run_as("kubectl-ferrolb", &["explain", "--help"]).stdout);
     assert!(help.contains("Usage: kubectl ferrolb explain"), "{help}");
-    let help = text(&under("ferrolb", &["explain", "--help"]).stdout);
+    let help = text(&run_as("ferrolb", &["explain", "--help"]).stdout);
     assert!(help.contains("Usage: ferrolb explain"), "{help}");
-    let words = text(&under("kubectl_complete-ferrolb", &["expl"]).stdout);
+    let words = text(&run_as("kubectl_complete-ferrolb", &["expl"]).stdout);
     let lines: Vec<&str> = words.lines().collect();
     let [explain, explain_route, ":4"] = *lines else { panic!("{words}") };
     assert!(explain.starts_with("explain\t") && explain_route.starts_with("explain-route\t"), "{words}");
-    let formats = text(&under("kubectl_complete-ferrolb", &["status", "--output", "y"]).stdout);
+    let formats = text(&run_as("kubectl_complete-ferrolb", &["status", "--output", "y"]).stdout);
     assert_eq!(formats.lines().map(|line| line.split('\t').next().unwrap()).collect::<Vec<_>>(), ["yaml", ":4"]);
-    assert_eq!(text(&under("kubectl_complete-ferrolb", &["validate", ""]).stdout), ":0\n");
+    assert_eq!(text(&run_as("kubectl_complete-ferrolb", &["validate", ""]).stdout), ":0\n");
 }
 
 #[test]
 fn shells_get_scripts_that_they_can_read() {
     for (shell, check) in [("bash", Some("bash")), ("zsh", Some("zsh")), ("fish", Some("fish"))] {
-        let output = under("ferrolb", &["completions", shell]);
+        let output = run_as("ferrolb", &["completions", shell]);
         let script = text(&output.stdout);
         assert!(output.status.success() && script.contains("support-bundle"), "{shell}: {script}");
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("script");
         std::fs::write(&file, &script).unwrap();
-        // Where the shell is there, it reads the script without a word.
+        // If the shell is installed, it parses the script without an error.
         let Some(Ok(read)) = check.map(|shell| Command::new(shell).arg("-n").arg(&file).output()) else { continue };
         assert!(read.status.success() && read.stderr.is_empty(), "{shell}: {}", text(&read.stderr));
     }
@@ -216,7 +220,7 @@ fn shells_get_scripts_that_they_can_read() {
 
 #[test]
 fn a_format_that_does_not_exist_is_refused_with_those_that_do() {
-    let output = under("ferrolb", &["status", "--output", "jsn"]);
+    let output = run_as("ferrolb", &["status", "--output", "jsn"]);
     assert_eq!(output.status.code(), Some(2));
     let stderr = text(&output.stderr);
     assert!(stderr.contains("invalid value 'jsn'") && stderr.contains("table, json, yaml"), "{stderr}");

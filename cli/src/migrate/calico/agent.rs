@@ -17,12 +17,12 @@ pub(super) const COPY: &str = "calico-node-without-bird";
 pub(super) const LABEL: &str = "k8s-app";
 /// Variable that decides which daemons run in the agent's container.
 const BACKEND: &str = "CALICO_NETWORKING_BACKEND";
-/// Value of it without BIRD. With `none`, the agent would not take back its condition `NetworkUnavailable`.
+/// Value of [`BACKEND`] without BIRD. With `none`, the agent would not clear the condition `NetworkUnavailable`.
 const WITHOUT_BIRD: &str = "vxlan";
-/// Annotation with the update strategy that the DaemonSet had.
+/// Annotation with the original update strategy of the DaemonSet.
 const STRATEGY: &str = "ferrolb.io/update-strategy";
 
-/// Whether Tigera's operator restores what is changed of the DaemonSet.
+/// Whether Tigera's operator owns the DaemonSet, and so reverts any change.
 pub(super) fn has_operator(agent: &DaemonSet) -> bool {
     agent.owner_references().iter().any(|owner| owner.kind == "Installation")
 }
@@ -32,14 +32,14 @@ pub(super) fn is_prepared(agent: &DaemonSet) -> bool {
     agent.annotations().contains_key(STRATEGY)
 }
 
-/// Whether the agent runs BIRD by its DaemonSet. A value of a ConfigMap counts as BIRD, which is the manifest's default.
+/// Whether the DaemonSet runs BIRD. A value from a ConfigMap counts as BIRD, which is the manifest's default.
 pub(super) fn runs_bird(agent: &DaemonSet) -> bool {
     let variables = pod(agent).containers.into_iter().flat_map(|container| container.env.unwrap_or_default());
     let mut values = variables.filter(|variable| variable.name == BACKEND).filter_map(|variable| variable.value);
     values.all(|value| !["vxlan", "none"].contains(&&*value))
 }
 
-/// The fields that make the agent leave labelled nodes. No pod of other nodes is replaced for it (`OnDelete`).
+/// The merge patch that removes the agent from labelled nodes, without restarting the pods of other nodes (`OnDelete`).
 pub(super) fn prepared(agent: &DaemonSet) -> Value {
     let strategy = agent.spec.as_ref().and_then(|spec| spec.update_strategy.clone()).unwrap_or_default();
     json!({
@@ -51,7 +51,7 @@ pub(super) fn prepared(agent: &DaemonSet) -> Value {
     })
 }
 
-/// The fields that take [`prepared`] back; `without_bird`: and let all nodes be without BIRD.
+/// The merge patch that reverts [`prepared`]; with `without_bird` it also turns BIRD off on all nodes.
 pub(super) fn restored(agent: &DaemonSet, without_bird: bool) -> Value {
     let strategy = agent.annotations().get(STRATEGY).and_then(|text| serde_json::from_str(text).ok());
     let strategy: DaemonSetUpdateStrategy = strategy.unwrap_or_default();
@@ -64,7 +64,7 @@ pub(super) fn restored(agent: &DaemonSet, without_bird: bool) -> Value {
         (!is_empty).then_some(term)
     };
     let terms: Vec<NodeSelectorTerm> = terms.into_iter().filter_map(without_label).collect();
-    // A merge keeps what is not named.
+    // A merge patch removes a field only if it is null.
     let required = if terms.is_empty() { Value::Null } else { json!({ "nodeSelectorTerms": terms }) };
     let affinity = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": required } });
     let containers = without_bird.then(|| containers_without_bird(agent));
@@ -78,7 +78,7 @@ pub(super) fn restored(agent: &DaemonSet, without_bird: bool) -> Value {
     })
 }
 
-/// The copy of the agent for labelled nodes: the same without BIRD.
+/// The copy of the agent for labelled nodes, without BIRD.
 pub(super) fn copy(agent: &DaemonSet) -> DaemonSet {
     let label = || [(LABEL.to_owned(), COPY.to_owned())].into();
     let mut spec = agent.spec.clone().unwrap_or_default();
@@ -98,7 +98,7 @@ fn pod(agent: &DaemonSet) -> PodSpec {
     agent.spec.as_ref().and_then(|spec| spec.template.spec.clone()).unwrap_or_default()
 }
 
-/// The affinity of the agent's pods with a condition on the label of nodes.
+/// The affinity of the agent's pods, with an added requirement on the node label of the BGP daemon.
 fn on_nodes(agent: &DaemonSet, operator: &str) -> Affinity {
     let mut affinity = pod(agent).affinity.unwrap_or_default();
     let node = affinity.node_affinity.get_or_insert_default();
@@ -114,7 +114,7 @@ fn on_nodes(agent: &DaemonSet, operator: &str) -> Affinity {
     affinity
 }
 
-/// The agent's containers with the daemons that remain, and probes that do not ask for BIRD.
+/// The agent's containers without BIRD and without its probes.
 fn containers_without_bird(agent: &DaemonSet) -> Vec<Container> {
     let mut containers = pod(agent).containers;
     for container in &mut containers {
@@ -161,7 +161,7 @@ mod tests {
         serde_json::from_value(object).unwrap()
     }
 
-    /// What the API server makes of a merge (RFC 7386).
+    /// Applies a JSON Merge Patch (RFC 7386), as the API server does.
     fn merge(into: &mut Value, patch: &Value) {
         let Some(fields) = patch.as_object() else {
             into.clone_from(patch);

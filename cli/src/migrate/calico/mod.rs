@@ -1,4 +1,4 @@
-//! `ferrolb migrate calico`: one node after the other leaves BIRD for the speaker of ferrolb, and back. Felix, IPAM and policies stay as they are.
+//! `ferrolb migrate calico`: moves one node at a time from BIRD to the speaker of ferrolb, or back. Felix, IPAM and policies are unchanged.
 //!
 //! ```text
 //! label of the node   none ───────> "none" ────────> "ferrolb"
@@ -29,10 +29,10 @@ use crate::api_server::{ApiServerArgs, failed_to};
 use crate::output::{Failure, Printer, remark};
 use crate::speakers::{exec, find};
 
-/// Label of the speakers' DaemonSet, by the chart.
+/// Component label that the chart puts on the speakers' DaemonSet.
 const COMPONENT: &str = "app.kubernetes.io/component";
 /// Time for a speaker to answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Options for the replacement of Calico's BIRD.
 #[derive(Debug, Clone, Args)]
@@ -48,7 +48,7 @@ pub struct Calico {
     /// Move only this node.
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// Seconds that each node has to get its sessions.
+    /// Seconds to wait for the BGP sessions of each node.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
 }
@@ -61,7 +61,7 @@ struct Inventory {
     nodes: Vec<DynamicObject>,
 }
 
-/// Who speaks BGP on a node; `None`: BIRD.
+/// The BGP daemon in the label of a node; `None`: BIRD.
 fn daemon(node: &DynamicObject) -> Option<&str> {
     node.labels().get(BGP_DAEMON).map(String::as_str)
 }
@@ -127,7 +127,7 @@ fn name(object: &DaemonSet) -> String {
     format!("DaemonSet {}/{}", object.namespace().unwrap_or_default(), object.name_any())
 }
 
-/// A DaemonSet as changes name it.
+/// Converts a DaemonSet to the dynamic object that a [`Change`] takes.
 fn dynamic(object: &DaemonSet) -> Result<DynamicObject, Failure> {
     let mut value = serde_json::to_value(object).map_err(|error| Failure::Failed(error.to_string()))?;
     if let Some(fields) = value.as_object_mut() {
@@ -143,7 +143,7 @@ impl Calico {
     pub(super) async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
         let inventory = Inventory::read(client).await?;
-        let plan = if self.rollback { self.back(&inventory) } else { self.forward(&inventory) }?;
+        let plan = if self.rollback { self.plan_rollback(&inventory) } else { self.plan_forward(&inventory) }?;
         printer.print(&plan, |printer| plan.tables(printer))?;
         if !plan.problems.is_empty() {
             return Err(Failure::BadInput("nothing was changed: there are problems".to_owned()));
@@ -164,11 +164,11 @@ impl Calico {
     }
 
     /// The next changes towards ferrolb.
-    fn forward(&self, inventory: &Inventory) -> Result<Plan, Failure> {
+    fn plan_forward(&self, inventory: &Inventory) -> Result<Plan, Failure> {
         let Inventory { agent, copy, .. } = inventory;
         let (mut changes, mut problems) = (Vec::new(), self.problems(inventory));
-        let left = inventory.nodes.iter().filter(|node| daemon(node) != Some(DAEMON_FERROLB));
-        let left: Vec<&DynamicObject> = left.filter(|node| self.wants(node)).collect();
+        let remaining = inventory.nodes.iter().filter(|node| daemon(node) != Some(DAEMON_FERROLB));
+        let remaining: Vec<&DynamicObject> = remaining.filter(|node| self.is_selected(node)).collect();
         let again = "ferrolb migrate calico --apply";
         let upgrade = |labelled: bool| {
             format!(
@@ -186,11 +186,11 @@ impl Calico {
             } else {
                 "nothing: no node has BIRD".to_owned()
             }
-        } else if !left.is_empty() {
+        } else if !remaining.is_empty() {
             if inventory.follows_labels() {
                 let what = "BIRD ends, and the speaker takes over its sessions and routes";
                 let none = Verb::Merge(json!({ "metadata": { "labels": { BGP_DAEMON: DAEMON_NONE } } }));
-                changes.extend(left.iter().map(|node| Change::new(node, what, none.clone())));
+                changes.extend(remaining.iter().map(|node| Change::new(node, what, none.clone())));
                 if self.node.is_some() { again.to_owned() } else { upgrade(false) }
             } else {
                 problems.push(format!("the speakers do not wait for labelled nodes yet: {}", upgrade(true)));
@@ -213,11 +213,11 @@ impl Calico {
     }
 
     /// The next changes back to BIRD.
-    fn back(&self, inventory: &Inventory) -> Result<Plan, Failure> {
+    fn plan_rollback(&self, inventory: &Inventory) -> Result<Plan, Failure> {
         let Inventory { agent, copy, nodes, .. } = inventory;
         let mut problems = self.problems(inventory);
         let moved: Vec<&DynamicObject> =
-            nodes.iter().filter(|node| daemon(node).is_some() && self.wants(node)).collect();
+            nodes.iter().filter(|node| daemon(node).is_some() && self.is_selected(node)).collect();
         if !moved.is_empty() && !inventory.follows_labels() && inventory.speaker.is_some() {
             problems.push("the speakers have all nodes: first helm upgrade of ferrolb with routeDistribution.labelledNodesOnly=true".to_owned());
         }
@@ -256,11 +256,11 @@ impl Calico {
         problems
     }
 
-    fn wants(&self, node: &DynamicObject) -> bool {
+    fn is_selected(&self, node: &DynamicObject) -> bool {
         self.node.as_ref().is_none_or(|name| *name == node.name_any())
     }
 
-    /// Completes the change of a node's BGP daemon that has begun with its label.
+    /// Completes the change of a node's BGP daemon after its label was set.
     async fn change_daemon(
         &self,
         client: &Client,
@@ -293,7 +293,7 @@ impl Calico {
         while !condition().await? {
             if begin.elapsed() > Duration::from_secs(self.timeout) {
                 let message = format!(
-                    "waited {} s until {what}; the nodes before are moved, and --rollback returns them",
+                    "waited {} s until {what}; the earlier nodes are migrated, and --rollback reverts them",
                     self.timeout
                 );
                 return Err(Failure::Failed(message));
@@ -304,13 +304,13 @@ impl Calico {
     }
 }
 
-/// Whether the agent of this label is ready on a node, and the other one has gone.
+/// Whether the agent with this label is ready on a node, and the other agent is gone.
 async fn has_agent(client: &Client, node: &str, label: &str) -> Result<bool, Failure> {
     let params = ListParams::default().labels(&format!("{LABEL} in ({AGENT},{COPY})"));
     let pods = Api::<Pod>::all(client.clone()).list(&params.fields(&format!("spec.nodeName={node}"))).await;
     let pods = pods.map_err(|error| Failure::Failed(failed_to("list pods", &error)))?.items;
-    let is_it = |pod: &Pod| pod.labels().get(LABEL).is_some_and(|known| known == label);
-    Ok(!pods.is_empty() && pods.iter().all(|pod| is_it(pod) && agent::is_ready(pod)))
+    let has_label = |pod: &Pod| pod.labels().get(LABEL).is_some_and(|known| known == label);
+    Ok(!pods.is_empty() && pods.iter().all(|pod| has_label(pod) && agent::is_ready(pod)))
 }
 
 /// Whether all BGP sessions of a node's speaker are Established.
@@ -319,7 +319,7 @@ async fn has_sessions(client: &Client, namespace: Option<&str>, node: &str) -> R
     let Some(speaker) = speakers.iter().find(|speaker| speaker.node == node) else { return Ok(false) };
     let command = ["bgp", "summary"].map(str::to_owned);
     // A speaker that does not answer is asked again.
-    let Ok(answer) = exec(client, speaker, &command, ANSWER_WITHIN).await else { return Ok(false) };
+    let Ok(answer) = exec(client, speaker, &command, ANSWER_TIMEOUT).await else { return Ok(false) };
     let Ok(Bgp { peers, .. }) = serde_json::from_value(answer) else { return Ok(false) };
     Ok(!peers.is_empty() && peers.iter().all(|peer| peer.state == "Established"))
 }

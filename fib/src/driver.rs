@@ -1,6 +1,8 @@
 //! Tables of the kernel, followed by rtnetlink (`rtnetlink(7)`). Each has a socket of its own: a flood of notifications
 //! about one does not delay another.
 
+mod competing_routes;
+mod fib;
 mod follow;
 mod gateways;
 mod kernel_routes;
@@ -18,6 +20,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use self::competing_routes::CompetingRoutes;
+pub use self::fib::Fib;
 pub use self::kernel_routes::KernelRoutes;
 pub use self::loop_prevention::LoopPrevention;
 pub use self::other_routes::{BIRD, PROTOCOL};

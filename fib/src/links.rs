@@ -128,6 +128,11 @@ impl Links {
         self.by_index.get(&index)
     }
 
+    /// The name of the link of this index; the index as text while the link is unknown.
+    pub fn name(&self, index: u32) -> String {
+        self.get(index).map_or_else(|| index.to_string(), |link| link.name.clone())
+    }
+
     /// The link of this name.
     pub fn by_name(&self, name: &str) -> Option<&Link> {
         self.iter().find(|link| link.name == name)

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+/// `EEXIST`: the table has a route with the same prefix and metric.
+pub(crate) const EXISTS: i32 = 17;
+
 /// A router that a default route leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gateway {
@@ -21,18 +24,18 @@ pub struct Gateway {
 pub struct Route {
     /// Metric: of several routes to a prefix the kernel uses the one with the lowest.
     pub metric: u32,
-    /// What becomes of packets.
+    /// Type and next hops.
     pub target: Target,
 }
 
 /// The type of a route, with the next hops of a unicast route.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// They go to one of these next hops, which are in order; never empty.
+    /// Packets go to one of the next hops, which are sorted; never empty.
     Unicast(Vec<NextHop>),
-    /// They are dropped silently.
+    /// Packets are dropped silently.
     Blackhole,
-    /// They are refused (ICMP: host unreachable).
+    /// Packets are refused (ICMP: host unreachable).
     Unreachable,
 }
 
@@ -43,16 +46,16 @@ pub struct OtherRoute {
     pub prefix: IpNet,
     /// Index of the outgoing interface.
     pub interface: u32,
-    /// Metric; 0: it has none.
+    /// Metric; 0 if the route has none.
     pub metric: u32,
-    /// Whether the kernel made it for an address of the interface.
+    /// Whether the kernel made the route for an address of the interface.
     pub connected: bool,
 }
 
 /// A router on a link of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NextHop {
-    /// Its address. That of an IPv4 route may be of IPv6 (RFC 8950).
+    /// Address of the router. An IPv4 route may have an IPv6 gateway (RFC 8950).
     pub gateway: IpAddr,
     /// Index of the interface.
     pub interface: u32,
@@ -63,14 +66,14 @@ pub struct NextHop {
     pub on_link: bool,
 }
 
-/// State of a route that this program wants in the kernel.
+/// State of a route that this program installs in the kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Installation {
-    /// The kernel has it.
+    /// The kernel has the route.
     Installed,
-    /// The kernel has it from an earlier process, and this one does not want it yet.
+    /// An earlier process installed the route, and this one has not confirmed it yet.
     Stale,
-    /// The kernel refused it, with this error number.
+    /// The kernel refused the route, with this error number.
     Refused(i32),
 }
 
@@ -110,8 +113,7 @@ impl fmt::Display for Installation {
         match self {
             Self::Installed => f.write_str("installed"),
             Self::Stale => f.write_str("stale"),
-            // EEXIST.
-            Self::Refused(17) => f.write_str("refused: another program has a route to the prefix with the same metric"),
+            Self::Refused(EXISTS) => f.write_str("refused: another program has a route to the prefix with the same metric"),
             // ENETUNREACH, EHOSTUNREACH.
             Self::Refused(101 | 113) => f.write_str("refused: a next hop is on no link of this node"),
             Self::Refused(error) => write!(f, "refused: {}", std::io::Error::from_raw_os_error(*error)),

@@ -14,7 +14,7 @@ const CAPACITY_STEP: usize = 16;
 type Key<const N: usize> = ([u8; N], u8);
 
 /// Values by prefix.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct PrefixMap<V> {
     ipv4: Pages<4, V>,
     ipv6: Pages<16, V>,
@@ -22,7 +22,7 @@ pub(crate) struct PrefixMap<V> {
 }
 
 /// The entries of one address family: sorted arrays, each keyed by the lower bound of its range. No page is empty.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Pages<const N: usize, V>(BTreeMap<Key<N>, Vec<(Key<N>, V)>>);
 
 // === impl PrefixMap ===

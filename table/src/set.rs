@@ -5,7 +5,7 @@ use ipnet::IpNet;
 use crate::map::PrefixMap;
 
 /// An ordered set of prefixes.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct PrefixSet(PrefixMap<()>);
 
 // === impl PrefixSet ===

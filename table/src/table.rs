@@ -13,7 +13,7 @@ use crate::map::PrefixMap;
 type Index = [u8; 4];
 
 /// Values by prefix.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Table<T> {
     prefixes: PrefixMap<Index>,
     /// The values in use, and the number of prefixes with each.

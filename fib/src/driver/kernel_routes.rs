@@ -1,5 +1,5 @@
-//! Routes that this program has in a table of the kernel, under a protocol number of their own (`ip route show proto 179`). It touches no
-//! others.
+//! Writes routes into a table of the kernel, under a protocol number of their own (`ip route show proto 179`). Routes of other programs
+//! stay untouched.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "enums of rtnetlink grow with the kernel; other messages do not matter here"
@@ -9,33 +9,32 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 
-use ferrolb_table::{PrefixSet, Table};
+use ferrolb_table::PrefixSet;
 use ipnet::IpNet;
 use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NetlinkPayload};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteType};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleHeader, RuleMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
+use super::competing_routes::Additions;
+use super::fib::Fib;
 use super::netlink::Netlink;
 use super::route_message::{Hop, family, message, next_hops, route_address};
-use crate::routes::{Installation, NextHop, Route, RouteCounts, Target};
+use crate::routes::{EXISTS, NextHop, Route, Target};
 
 /// Priority of the rule that leads to a table beside the main one: just before that of the main table.
 const RULE_PRIORITY: u32 = 32_765;
 /// `ESRCH`: there is no such route.
 const NOT_THERE: i32 = 3;
 
-/// The routes of this program in one table.
+/// The writer of this program's routes in one table.
 #[derive(Debug)]
 pub struct KernelRoutes {
     netlink: Netlink,
+    additions: Additions,
     /// Number of the table, and protocol number.
     of: (u8, RouteProtocol),
-    routes: Table<Route>,
-    /// Prefixes whose route an earlier process has left.
-    stale: PrefixSet,
-    /// Prefixes whose route the kernel refused, with the error number. None is stale.
-    refused: BTreeMap<IpNet, i32>,
+    fib: Fib,
 }
 
 // === impl KernelRoutes ===
@@ -45,48 +44,59 @@ impl KernelRoutes {
     /// [`sweep`](Self::sweep).
     ///
     /// # Errors
-    /// The kernel grants no socket, or does not answer.
+    /// The netlink socket fails.
     pub fn open(protocol: u8) -> io::Result<Self> {
         Self::open_table(protocol, RouteHeader::RT_TABLE_MAIN)
     }
 
     pub(super) fn open_table(protocol: u8, table: u8) -> io::Result<Self> {
-        let (netlink, of) = (Netlink::open()?, (table, protocol.into()));
-        let (routes, stale, refused) = Default::default();
-        let mut routes = Self { netlink, of, routes, stale, refused };
+        let (netlink, additions) = (Netlink::open()?, Additions::open(protocol)?);
+        let mut routes = Self { netlink, additions, of: (table, protocol.into()), fib: Fib::default() };
         routes.read()?;
         Ok(routes)
     }
 
-    /// Reads what the kernel has. Of two routes to a prefix, which differ in their metric, one is left of a process that ended between its
-    /// requests: it is removed.
+    /// Reads the kernel's routes. Two routes to a prefix are left by a process that ended while it changed a metric: the second is removed.
     fn read(&mut self) -> io::Result<()> {
-        self.forget();
-        let (Self { netlink, of, routes, stale, .. }, mut doubles) = (&mut *self, Vec::new());
+        self.fib = Fib::default();
+        self.yield_to_others()?;
+        let (Self { netlink, of, fib, .. }, mut duplicates) = (&mut *self, Vec::new());
         netlink.dump(*of, |prefix, route| {
-            if routes.get(&prefix).is_some() {
-                doubles.push((prefix, route.metric));
-            } else {
-                routes.set(prefix, Some(route));
-                stale.insert(prefix);
+            let metric = route.metric;
+            if !fib.add_stale(prefix, route) {
+                duplicates.push((prefix, metric));
             }
         })?;
-        for (prefix, metric) in doubles {
+        for (prefix, metric) in duplicates {
             self.push_removal(prefix, metric)?;
         }
         self.write()
     }
 
-    /// Forgets all routes.
-    fn forget(&mut self) {
-        (self.routes, self.stale, self.refused) = Default::default();
+    /// Gives up each route whose prefix and metric another program has used since the last call: `NLM_F_REPLACE` replaces the first such
+    /// route whatever its protocol number (Linux `fib_table_insert`, `fib6_add_rt2node`).
+    fn yield_to_others(&mut self) -> io::Result<()> {
+        let (Self { additions, of, fib, .. }, mut taken) = (&mut *self, Vec::new());
+        additions.drain(of.0, |prefix, metric| {
+            if fib.routes.get(&prefix).is_some_and(|route| route.metric == metric) {
+                taken.push((prefix, metric));
+            }
+        })?;
+        for (prefix, metric) in taken {
+            self.fib.refuse(prefix, EXISTS);
+            // IPv4 may keep both routes (`ip route prepend`). IPv6 joins them, and would remove both.
+            if prefix.addr().is_ipv4() {
+                self.push_removal(prefix, metric)?;
+            }
+        }
+        self.write()
     }
 
-    /// Takes over the routes of another program, which has ended: they get this protocol number, one after the other and without a moment
-    /// without a route, and are stale. Returns how many there were.
+    /// Takes over the routes of another program that has ended. Each gets this protocol number atomically, and is stale. Returns their
+    /// number.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn take_over(&mut self, from: u8) -> io::Result<usize> {
         let mut found = Vec::new();
         self.netlink.dump((self.of.0, from.into()), |prefix, route| found.push((prefix, route)))?;
@@ -98,14 +108,15 @@ impl KernelRoutes {
         Ok(count)
     }
 
-    /// Gives all routes to another program: they get its protocol number.
+    /// Gives all routes the protocol number of another program. Returns their number.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn give(&mut self, to: u8) -> io::Result<usize> {
-        let routes = self.routes.iter().filter(|(prefix, _)| !self.refused.contains_key(prefix));
+        self.yield_to_others()?;
+        let fib = std::mem::take(&mut self.fib);
+        let routes = fib.routes.iter().filter(|(prefix, _)| !fib.refused.contains_key(prefix));
         let routes: Vec<_> = routes.map(|(prefix, route)| (prefix, route.clone())).collect();
-        self.forget();
         let count = routes.len();
         self.write_again(routes, to.into())?;
         Ok(count)
@@ -120,44 +131,21 @@ impl KernelRoutes {
         self.write()
     }
 
-    /// The routes by prefix.
-    pub fn iter(&self) -> impl Iterator<Item = (IpNet, &Route, Installation)> {
-        self.routes.iter().map(|(prefix, route)| (prefix, route, self.state(&prefix)))
+    /// The routes and their states.
+    pub const fn fib(&self) -> &Fib {
+        &self.fib
     }
 
-    /// The route of a prefix.
-    pub fn get(&self, prefix: &IpNet) -> Option<(&Route, Installation)> {
-        self.routes.get(prefix).map(|route| (route, self.state(prefix)))
-    }
-
-    /// The route of the longest prefix that contains a destination.
-    pub fn lookup(&self, destination: &IpNet) -> Option<(IpNet, &Route, Installation)> {
-        self.routes.longest_match(destination).map(|(prefix, route)| (prefix, route, self.state(&prefix)))
-    }
-
-    /// Numbers of the routes.
-    pub fn counts(&self) -> RouteCounts {
-        let (stale, refused) = (self.stale.len(), self.refused.len());
-        RouteCounts { installed: self.routes.len().saturating_sub(stale).saturating_sub(refused), stale, refused }
-    }
-
-    fn state(&self, prefix: &IpNet) -> Installation {
-        match self.refused.get(prefix) {
-            Some(error) => Installation::Refused(*error),
-            None if self.stale.contains(prefix) => Installation::Stale,
-            None => Installation::Installed,
-        }
-    }
-
-    /// Installs the new route of each prefix in place of the one before, or removes it (`None`). Where the kernel refuses one,
-    /// [`get`](Self::get) says so, and [`repair`](Self::repair) tries again.
+    /// Installs the new route of each prefix in place of the one before, or removes it (`None`). A route that the kernel refuses
+    /// has that state in the [`Fib`], and [`repair`](Self::repair) tries again.
     ///
     /// # Errors
-    /// The kernel does not answer. What was changed is known after [`repair`](Self::repair).
+    /// The netlink socket fails. What was changed is known after [`repair`](Self::repair).
     pub fn set(&mut self, changes: impl IntoIterator<Item = (IpNet, Option<Route>)>) -> io::Result<()> {
+        self.yield_to_others()?;
         for (prefix, route) in changes {
             let prefix = prefix.trunc();
-            self.stale.remove(&prefix);
+            self.fib.stale.remove(&prefix);
             match route {
                 None => self.remove(prefix)?,
                 Some(route) => self.install(prefix, &route)?,
@@ -166,21 +154,21 @@ impl KernelRoutes {
         self.write()
     }
 
-    /// Removes what is left of an earlier process.
+    /// Removes the stale routes. Returns their number.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn sweep(&mut self) -> io::Result<usize> {
-        let stale = std::mem::take(&mut self.stale);
+        let stale = std::mem::take(&mut self.fib.stale);
         self.remove_all(&stale)
     }
 
-    /// Removes all routes.
+    /// Removes all routes. Returns their number.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn clear(&mut self) -> io::Result<usize> {
-        self.remove_all(&self.routes.prefixes().collect())
+        self.remove_all(&self.fib.routes.prefixes().collect())
     }
 
     fn remove_all(&mut self, prefixes: &PrefixSet) -> io::Result<usize> {
@@ -188,14 +176,15 @@ impl KernelRoutes {
         Ok(prefixes.len())
     }
 
-    /// Compares with what the kernel has, and writes the difference: it drops routes with their link, others may delete some, and what it
-    /// refused may be possible now. Returns how many differed.
+    /// Dumps the table and writes the difference: the kernel drops routes with their link, other programs may delete some, and a refused
+    /// route may be possible now. Returns the number of routes that differed.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn repair(&mut self) -> io::Result<usize> {
-        let mut missing: PrefixSet = self.routes.prefixes().collect();
-        let (Self { netlink, of, routes, .. }, mut others) = (&mut *self, Vec::new());
+        self.yield_to_others()?;
+        let mut missing: PrefixSet = self.fib.routes.prefixes().collect();
+        let (Self { netlink, of, fib: Fib { routes, .. }, .. }, mut others) = (&mut *self, Vec::new());
         netlink.dump(*of, |prefix, route| {
             if routes.get(&prefix) == Some(&route) {
                 missing.remove(&prefix);
@@ -213,18 +202,18 @@ impl KernelRoutes {
             }
         }
         for prefix in missing.iter() {
-            let Some(route) = self.routes.set(prefix, replaced.remove(&prefix)) else { continue };
-            differ = differ.saturating_add(usize::from(self.refused.remove(&prefix).is_none()));
+            let Some(route) = self.fib.routes.set(prefix, replaced.remove(&prefix)) else { continue };
+            differ = differ.saturating_add(usize::from(self.fib.refused.remove(&prefix).is_none()));
             self.install(prefix, &route)?;
         }
         self.write()?;
         Ok(differ)
     }
 
-    /// The next hop on a link that leads to an address, by the kernel's routes; `None`: nothing leads there.
+    /// The next hop on a link that leads to an address, by the kernel's routes; `None`: the address is unreachable.
     ///
     /// # Errors
-    /// The kernel does not answer.
+    /// The netlink socket fails.
     pub fn resolve(&mut self, address: IpAddr) -> io::Result<Option<NextHop>> {
         let mut message = RouteMessage::default();
         let length = if address.is_ipv4() { 32 } else { 128 };
@@ -252,7 +241,7 @@ impl KernelRoutes {
         Ok(found.and_then(|next_hops| next_hops.first().map(on_link)))
     }
 
-    /// Has what an interface receives looked up in this table first. Kernels without policy routing or without IPv6 have no rules.
+    /// Adds the rule that looks up packets from an interface in this table first. Kernels without policy routing or without IPv6 have no rules.
     pub(super) fn add_rule(&mut self, ipv4: bool, interface: &str) -> io::Result<()> {
         let mut rule = self.rule(ipv4);
         rule.attributes.push(RuleAttribute::Iifname(interface.to_owned()));
@@ -291,8 +280,8 @@ impl KernelRoutes {
 
     /// Adds the request that installs a route, unless the kernel has it.
     fn install(&mut self, prefix: IpNet, route: &Route) -> io::Result<()> {
-        let refused = self.refused.remove(&prefix).is_some();
-        let Some(before) = self.routes.set(prefix, Some(route.clone())).filter(|_| !refused) else {
+        let refused = self.fib.refused.remove(&prefix).is_some();
+        let Some(before) = self.fib.routes.set(prefix, Some(route.clone())).filter(|_| !refused) else {
             return self.push_route(prefix, route, NLM_F_EXCL);
         };
         if *before == *route {
@@ -314,8 +303,8 @@ impl KernelRoutes {
     }
 
     fn remove(&mut self, prefix: IpNet) -> io::Result<()> {
-        let refused = self.refused.remove(&prefix).is_some();
-        match self.routes.set(prefix, None) {
+        let refused = self.fib.refused.remove(&prefix).is_some();
+        match self.fib.routes.set(prefix, None) {
             Some(route) if !refused => self.push_removal(prefix, route.metric),
             Some(_) | None => Ok(()),
         }
@@ -335,18 +324,12 @@ impl KernelRoutes {
         if self.netlink.push(message, flags, prefix) { self.write() } else { Ok(()) }
     }
 
-    /// Writes the requests, and takes note of those that the kernel refuses.
+    /// Writes the requests, and records the routes that the kernel refuses.
     fn write(&mut self) -> io::Result<()> {
         for (prefix, error) in self.netlink.write()? {
-            // A route that was to be removed and is not there is no longer known here.
-            if error == NOT_THERE || self.routes.get(&prefix).is_none() {
-                continue;
-            }
-            // No peer has advertised a stale route, so none would ever withdraw it.
-            if self.stale.remove(&prefix) {
-                self.routes.set(prefix, None);
-            } else {
-                self.refused.insert(prefix, error);
+            // A removal of a route that is gone already is no failure.
+            if error != NOT_THERE {
+                self.fib.refuse(prefix, error);
             }
         }
         Ok(())

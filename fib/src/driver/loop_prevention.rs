@@ -22,35 +22,35 @@ const TABLE: u8 = 179;
 #[derive(Debug)]
 pub struct LoopPrevention {
     table: KernelRoutes,
-    /// The interface of the rules; `None`: what an earlier process has left is not known.
+    /// The interface of the rules; `None`: the rules of an earlier process are unknown.
     interface: Option<String>,
 }
 
 // === impl LoopPrevention ===
 
 impl LoopPrevention {
-    /// Reads what an earlier process has left, under this protocol number.
+    /// Reads the routes that an earlier process has left under this protocol number.
     ///
     /// # Errors
-    /// The kernel grants no socket, or does not answer.
+    /// The netlink socket fails.
     pub fn open(protocol: u8) -> io::Result<Self> {
         KernelRoutes::open_table(protocol, TABLE).map(|table| Self { table, interface: None })
     }
 
-    /// Refuses packets to these networks, and to no others, that come in by the interface. Changes by other programs are mended, too.
+    /// Refuses packets to these networks, and to no others, that come in by the interface. Changes by other programs are undone.
     ///
     /// # Errors
-    /// The kernel does not answer, or refuses a rule.
+    /// The netlink socket fails, or the kernel refuses a rule.
     pub fn set(&mut self, interface: &str, networks: &[IpNet]) -> io::Result<()> {
-        let wanted: HashSet<IpNet> = networks.iter().map(IpNet::trunc).collect();
-        let gone = self.table.iter().map(|(network, ..)| network).filter(|network| !wanted.contains(network));
+        let desired: HashSet<IpNet> = networks.iter().map(IpNet::trunc).collect();
+        let gone = self.table.fib().iter().map(|(network, ..)| network).filter(|network| !desired.contains(network));
         let mut changes: Vec<(IpNet, Option<Route>)> = gone.map(|network| (network, None)).collect();
         let unreachable = || Route { metric: METRIC, target: Target::Unreachable };
-        changes.extend(wanted.iter().map(|network| (*network, Some(unreachable()))));
+        changes.extend(desired.iter().map(|network| (*network, Some(unreachable()))));
         self.table.set(changes)?;
         self.table.repair()?;
         for ipv4 in [true, false] {
-            let needed = wanted.iter().any(|network| network.addr().is_ipv4() == ipv4);
+            let needed = desired.iter().any(|network| network.addr().is_ipv4() == ipv4);
             if !needed || self.interface.as_deref() != Some(interface) {
                 self.table.remove_rules(ipv4)?;
             }

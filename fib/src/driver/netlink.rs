@@ -26,7 +26,7 @@ const SOCKET_BUFFER: usize = 1 << 20;
 /// Longest datagram of the kernel: that of a dump.
 pub(super) const DATAGRAM: usize = 1 << 16;
 
-/// The socket.
+/// A socket for requests about routes, with the requests of the next write.
 #[derive(Debug)]
 pub(super) struct Netlink {
     socket: Socket,
@@ -34,9 +34,9 @@ pub(super) struct Netlink {
     received: Vec<u8>,
     /// Requests of the next write.
     requests: Vec<u8>,
-    /// Place of the last of them.
+    /// Offset of the last request.
     last: usize,
-    /// The prefixes that they are about.
+    /// The prefix of each request.
     prefixes: Vec<IpNet>,
 }
 
@@ -55,7 +55,7 @@ impl Netlink {
         Ok(Self { socket, sequence: 0, received, requests, last: 0, prefixes })
     }
 
-    /// Sends one request and hands the answers to `take`, until that says that there are no more.
+    /// Sends one request and calls `take` with each answer, until `take` returns `true`.
     pub(super) fn request(
         &mut self,
         message: RouteNetlinkMessage,

@@ -1,4 +1,4 @@
-//! Routes of interest among very many others. A full table neither wakes the task that follows a few routes, nor is it decoded.
+//! Filters for route messages: a task that follows a few routes neither wakes for a full table nor decodes one.
 //!
 //! Offsets are those of `struct nlmsghdr` (`netlink(7)`) and the `struct rtmsg` after it (`rtnetlink(7)`).
 
@@ -40,8 +40,8 @@ impl RouteFilter {
         }
     }
 
-    /// Has the kernel drop notifications of other routes (classic BPF, Linux `Documentation/networking/filter.rst`). The socket is of no use
-    /// for dumps of routes then: the first message of a datagram decides for all.
+    /// Attaches a filter that drops notifications of other routes (classic BPF, Linux `Documentation/networking/filter.rst`). The socket is
+    /// of no use for dumps of routes then: the first message of a datagram decides for all.
     pub(super) fn attach(self, socket: &Socket) -> io::Result<()> {
         const LOAD_HALF: u16 = 0x28;
         const LOAD_OCTET: u16 = 0x30;
@@ -72,8 +72,15 @@ impl RouteFilter {
 
     /// The selected routes of all tables.
     pub(super) async fn dump(self) -> io::Result<Vec<RouteMessage>> {
+        let mut routes = Vec::new();
+        self.for_each(|route| routes.push(route)).await?;
+        Ok(routes)
+    }
+
+    /// Calls `visit` with each selected route of all tables.
+    pub(super) async fn for_each(self, mut visit: impl FnMut(RouteMessage)) -> io::Result<()> {
         let socket = TokioSocket::new(NETLINK_ROUTE)?;
-        let (mut routes, mut datagram) = (Vec::new(), Vec::with_capacity(DATAGRAM));
+        let mut datagram = Vec::with_capacity(DATAGRAM);
         'families: for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             socket.send_to(&request(family), &SocketAddr::new(0, 0)).await?;
             loop {
@@ -88,12 +95,12 @@ impl RouteFilter {
                     let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewRoute(route)) = message.payload else {
                         continue 'families;
                     };
-                    routes.push(route);
+                    visit(route);
                 }
                 tokio::task::yield_now().await;
             }
         }
-        Ok(routes)
+        Ok(())
     }
 }
 

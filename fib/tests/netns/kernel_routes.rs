@@ -1,10 +1,10 @@
 //! Routes that are written into a real kernel.
 
-use ferrolb_fib::driver::{KernelRoutes, PROTOCOL};
+use ferrolb_fib::driver::{CompetingRoutes, Fib, KernelRoutes, PROTOCOL};
 use ferrolb_fib::routes::{Installation, NextHop, Route};
 
 use super::net;
-use crate::lab::{Lab, enter};
+use crate::lab::{Lab, enter, run};
 
 const METRIC: u32 = 1790;
 
@@ -33,7 +33,7 @@ fn lab() -> Option<Lab> {
 }
 
 fn state(routes: &KernelRoutes, prefix: &str) -> Option<Installation> {
-    routes.get(&net(prefix)).map(|(_, state)| state)
+    routes.fib().lookup(&net(prefix)).map(|(_, _, state)| state)
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn routes_of_both_families_are_installed_replaced_and_removed() {
 }
 
 #[test]
-fn routes_of_other_programs_are_left_alone_and_one_that_is_in_the_way_is_named() {
+fn routes_of_other_programs_are_left_alone_and_a_refused_route_is_tried_again() {
     let Some(lab) = lab() else { return };
     lab.batch("route add 10.244.2.0/24 via 192.0.2.9\nroute add 10.244.3.0/24 via 192.0.2.9 metric 1790\n");
     let mut routes = open();
@@ -96,7 +96,7 @@ fn routes_stay_over_a_restart_until_they_are_swept_and_come_back_after_their_lin
     let hop = || via(10, &[("192.0.2.2", 1)]);
     open().set([(kept, hop()), (gone, via(10, &[("2001:db8::2", 1)]))]).expect("set");
     let mut routes = open();
-    let stale = |routes: &KernelRoutes| routes.iter().filter(|(_, _, state)| *state == Installation::Stale).count();
+    let stale = |routes: &KernelRoutes| routes.fib().iter().filter(|(_, _, state)| *state == Installation::Stale).count();
     assert_eq!(stale(&routes), 2);
     lab.batch("link set v0 down\nlink set v0 up\naddr add 2001:db8::1/64 dev v0 nodad\n");
     assert_eq!((routes.repair().expect("a dump"), stale(&routes)), (2, 2), "back, and stale as before");
@@ -165,7 +165,7 @@ fn routes_change_hands_between_programs_in_both_directions() {
     assert_eq!((seen("179"), seen("bird"), seen("static")), (4, 0, 1));
     assert_eq!(routes.repair().expect("a dump"), 0);
     assert_eq!(routes.give(12).expect("given"), 4);
-    assert_eq!((seen("179"), seen("bird"), routes.iter().count()), (0, 4, 0));
+    assert_eq!((seen("179"), seen("bird"), routes.fib().iter().count()), (0, 4, 0));
 }
 
 #[test]
@@ -209,4 +209,48 @@ fn the_last_of_several_weighted_next_hops_is_not_written_again_and_again() {
     let mut routes = open();
     routes.set([(net("10.244.2.0/24"), via(10, &[("192.0.2.2", 128)]))]).expect("set");
     assert_eq!(routes.repair().expect("a dump"), 0);
+}
+
+#[test]
+fn a_route_that_another_program_puts_in_place_of_an_own_one_is_not_overwritten() {
+    let Some(lab) = lab() else { return };
+    let mut routes = open();
+    for (verb, prefix, link, ip) in [
+        ("replace", "10.244.2.0/24", "192.0.2.", "-4"),
+        ("prepend", "10.244.3.0/24", "192.0.2.", "-4"),
+        ("replace", "fd00:2::/64", "2001:db8::", "-6"),
+    ] {
+        let route = |host: u8| [(net(prefix), via(10, &[(&format!("{link}{host}"), 1)]))];
+        let seen = || lab.output(&format!("{ip} route show {prefix}"));
+        routes.set(route(2)).expect("set");
+        lab.ip(&format!("{ip} route {verb} {prefix} via {link}9 proto static metric {METRIC}"));
+        routes.set(route(3)).expect("set");
+        routes.repair().expect("a dump");
+        assert!(seen().contains(&format!("via {link}9")) && seen().lines().count() == 1, "{verb}: {}", seen());
+        assert_eq!(state(&routes, prefix), Some(Installation::Refused(17)));
+        lab.ip(&format!("{ip} route del {prefix} proto static"));
+        routes.repair().expect("a dump");
+        assert!(seen().contains(&format!("via {link}3")), "{verb}: {}", seen());
+    }
+}
+
+#[test]
+fn the_route_of_another_program_that_is_in_the_way_is_named() {
+    run(async |lab, mut links| {
+        lab.batch(
+            "link add v0 index 10 type veth peer name v1\nlink set v0 up\nlink set v1 up\naddr add 192.0.2.1/24 dev v0\n\
+             route add default via 192.0.2.254 proto dhcp\nroute add 10.244.2.0/24 via 192.0.2.9 proto 80\n\
+             route add blackhole 10.244.3.0/24 proto bird metric 1790\nroute add 10.244.4.0/24 dev v0 metric 2000\n\
+             route add 10.244.5.0/24 dev v0 table 7\nroute add 10.244.6.0/24 via 192.0.2.2 proto 179\n",
+        );
+        let links = links.see("the interface", |links| links.get(10).is_some()).await;
+        let others = CompetingRoutes::read(PROTOCOL, &links).await.expect("a dump");
+        let competing = |number: u8| others.competing_with(&net(&format!("10.244.{number}.0/24")), METRIC);
+        assert_eq!(competing(2).as_deref(), Some("10.244.2.0/24 via 192.0.2.9 dev v0 proto 80 metric 0"));
+        assert_eq!(competing(3).as_deref(), Some("10.244.3.0/24 blackhole proto bird metric 1790"));
+        assert_eq!([4, 5, 6].map(competing), [None, None, None], "a higher metric, another table, an own route");
+        let (_, default) = others.lookup(&net("10.244.6.7/32")).expect("a route");
+        assert_eq!(default, "0.0.0.0/0 via 192.0.2.254 dev v0 proto dhcp metric 0");
+        assert_eq!(Fib::read(PROTOCOL).expect("a dump").counts().stale, 1);
+    });
 }

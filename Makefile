@@ -2,6 +2,9 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 CARGO ?= cargo
+# Installs conda-forge's build of a tool (name, version) below target/tools; fails without micromamba.
+FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1 --override-channels --channel conda-forge $1=$2; } >/dev/null
+export PATH := $(PATH):$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
 
 .PHONY: help setup demo cluster-demo kind check test build-tests test-cluster test-others test-computing test-fuzz-others test-fuzz-of-any-kind simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
 
@@ -91,7 +94,7 @@ fuzz-others:
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --skip of_any_kind --nocapture
 
-kubernetes: ## Get Kubernetes' programs, etcd, helm and MetalLB for the tests (built once per user, about eight minutes)
+kubernetes: ## Get Kubernetes' programs, etcd, helm and MetalLB for the tests (once per user; faster with micromamba)
 	@(for what in cluster helm metallb; do lab/kubernetes/get.sh $$what || exit; done) >/dev/null || { code=$$?; \
 	  [ $$code = 3 ] || exit $$code; echo "kubernetes: the tests that need an API server, a cluster or Helm will be skipped" >&2; }
 
@@ -146,11 +149,9 @@ release-test: release-tools ## Install each artefact of `make release` in a clea
 	release/test.sh
 
 # Debian has no cosign, which signs images in registries.
-release release-test: export PATH := $(PATH):$(CURDIR)/target/tools/cosign/bin
 release-tools:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh release
-	@command -v cosign >/dev/null || [ -x target/tools/cosign/bin/cosign ] || ! command -v micromamba >/dev/null || \
-	  micromamba create --quiet --yes --prefix target/tools/cosign --channel conda-forge cosign=2.6 >/dev/null
+	@command -v cosign >/dev/null || ! command -v micromamba >/dev/null || $(call FROM_CONDA,cosign,2.6)
 
 docs: ## Write what is made of other things: docs/values.md, docs/reference.md, docs/crash.svg and the entries of the chart's schema
 	BLESS=1 $(CARGO) test --locked --quiet -p ferrolb-integration --test chart -- schema
@@ -172,5 +173,5 @@ lint: tools ## fmt, clippy (also of each leaf without its driver), documentation
 
 tools:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh lint
-	@$(CARGO) deny --version >/dev/null 2>&1 || { echo "installing cargo-deny (about two minutes) ..."; \
+	@$(CARGO) deny --version >/dev/null 2>&1 || $(call FROM_CONDA,cargo-deny,0.19) || { echo "installing cargo-deny (about two minutes) ..."; \
 	  $(CARGO) install --quiet --locked --debug --target-dir target/tools cargo-deny@0.20.2; }

@@ -5,8 +5,9 @@
 #   get.sh helm     Helm
 #   get.sh metallb  MetalLB's controller and speaker, and its chart in `chart`, for the tests of the migration from it
 #
-# KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise they are built once from the module in
-# this folder, through the Go module proxy (14 minutes of processor time for everything), and kept per user and version.
+# KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
+# Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
+# from the module in this folder. All is kept per user and version.
 #
 # Exit code 3: there is no Go compiler to build them with; what needs them is to be skipped.
 set -euo pipefail
@@ -14,6 +15,8 @@ cd "$(dirname "$0")"
 
 say() { echo "kubernetes: $*" >&2; }
 
+# conda-forge's etcd is too old for these.
+packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
 assets=${KUBEBUILDER_ASSETS:-} instead=", or set KUBEBUILDER_ASSETS"
 programs=(etcd kube-apiserver kubectl)
 case ${1:-} in
@@ -45,7 +48,7 @@ if [[ -n $assets ]]; then
 fi
 kubernetes=$(version k8s.io/kubernetes)
 cache=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}
-folder=$cache/kubernetes-$kubernetes-$(sha256sum go.sum | head -c 8)
+folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -c 8)
 [[ ${1:-} != metallb ]] || folder+=/metallb
 if complete "$folder"; then echo "$folder"; exit 0; fi
 command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$instead"; exit 3; }
@@ -54,6 +57,17 @@ command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$ins
 mkdir -p "$folder"
 exec 9>"$folder/.lock"
 flock 9
+
+if [[ ${1:-} != metallb && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
+  say "installing ${packages[*]} once into $folder ..."
+  rm -rf "$folder/.conda"
+  if micromamba create --quiet --yes --prefix "$folder/.conda" --override-channels --channel conda-forge "${packages[@]}" >&2; then
+    ln --force --logical "$folder"/.conda/bin/{kube-{apiserver,controller-manager,proxy,scheduler},kubelet,kubectl,helm} "$folder"
+  else
+    say "micromamba failed: building from source"
+  fi
+  rm -rf "$folder/.conda"
+fi
 
 IFS=. read -r major minor _ <<<"${kubernetes#v}"
 base=k8s.io/component-base/version

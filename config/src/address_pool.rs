@@ -27,7 +27,16 @@ pub(crate) fn replaced(resources: &Resources) -> Vec<ObjectRef> {
     older.into_iter().filter(|object| is_replaced(resources, object)).cloned().collect()
 }
 
-fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
+/// Whether the newer pools of `resources` have every address of the pools of `older`.
+pub fn covers(resources: &Resources, older: &Resources) -> bool {
+    replacing(resources, older.pools.iter()).is_some()
+}
+
+/// Names and labels of the newer pools that have the addresses of the `older` pools; `None`: they lack an address.
+fn replacing<'a>(
+    resources: &'a Resources,
+    mut older: impl Iterator<Item = &'a Resource<IPAddressPoolSpec>>,
+) -> Option<BTreeSet<(&'a str, &'a Labels)>> {
     let mut replacing = BTreeSet::new();
     let mut is_covered = |text: &String| {
         // An invalid range is refused later, and does not count as replaced.
@@ -35,7 +44,10 @@ fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
         let mut common: u128 = 0;
         for pool in newer(&resources.pools) {
             let ranges = pool.spec.addresses.iter().filter_map(|text| AddressRange::parse(text).ok());
-            let size: u128 = ranges.filter_map(|newer| range.intersection(&newer)).map(|common| common.size()).sum();
+            let size = ranges
+                .filter_map(|newer| range.intersection(&newer))
+                .map(|common| common.size())
+                .fold(0, u128::saturating_add);
             if size > 0 {
                 replacing.insert((&*pool.name, &pool.labels));
             }
@@ -43,8 +55,12 @@ fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
         }
         common >= range.size()
     };
-    let mut pools = of(&resources.pools, object);
-    let covered = pools.all(|pool| !pool.spec.addresses.is_empty() && pool.spec.addresses.iter().all(&mut is_covered));
+    let covered = older.all(|pool| !pool.spec.addresses.is_empty() && pool.spec.addresses.iter().all(&mut is_covered));
+    covered.then_some(replacing)
+}
+
+fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
+    let Some(replacing) = replacing(resources, of(&resources.pools, object)) else { return false };
     let all = |is_advertised: &dyn Fn(&str, &Labels) -> bool| {
         replacing.iter().all(|(pool, labels)| is_advertised(pool, labels))
     };
@@ -58,8 +74,7 @@ fn is_replaced(resources: &Resources, object: &ObjectRef) -> bool {
             selects(origin, spec.ip_address_pools.as_deref(), spec.ip_address_pool_selectors.as_ref(), (pool, labels))
         })
     };
-    covered
-        && (of(&resources.l2_advertisements, object).next().is_none() || all(&by_l2))
+    (of(&resources.l2_advertisements, object).next().is_none() || all(&by_l2))
         && (of(&resources.bgp_advertisements, object).next().is_none() || all(&by_bgp))
         && of(&resources.bgp_peers, object)
             .all(|old| newer(&resources.bgp_peers).any(|new| new.spec.peer_address == old.spec.peer_address))

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// Name of the ConfigMap that the chart writes. MetalLB before 0.13 read the same one, unless `--config` gave another name.
 pub const CONFIG_MAP: &str = "config";
 
+/// `kind` of the resource of MetalLB's operator, which is in MetalLB's API group and holds no configuration.
+pub const OPERATOR_KIND: &str = "MetalLB";
+
 /// Components that use a kind, or that a problem affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -196,6 +199,14 @@ fn letters(kind: &str) -> String {
     kind.chars().map(ascii).filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
 }
 
+/// Whether two names are equal but for case, punctuation and a typing error of at most two adjacent letters.
+pub(crate) fn resembles(a: &str, b: &str) -> bool {
+    let (a, b) = (letters(a), letters(b));
+    let prefix = a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
+    let suffix = a.bytes().rev().zip(b.bytes().rev()).take_while(|(a, b)| a == b).count();
+    (prefix + suffix).min(a.len()).min(b.len()) + 2 >= a.len().max(b.len())
+}
+
 // === impl Kind ===
 
 impl Kind {
@@ -223,14 +234,14 @@ impl Kind {
     /// unknown, or its group is missing or misspelt. `None` for objects of other products.
     pub fn meant(api_version: &str, kind: &str) -> Option<Self> {
         let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
-        let is_of = |products: &[&str]| products.iter().any(|product| group.contains(product));
+        let is_of = |products: &[&str]| products.iter().any(|product| letters(group).contains(product));
         let near = |info: &KindInfo| {
             let misspelt = if info.group == calico::GROUP {
                 is_of(&["projectcalico"])
             } else {
                 group.is_empty() || is_of(&["metallb", "ferrolb"])
             };
-            letters(info.kind) == letters(kind) && (misspelt || info.group == group) && info.read_for.is_some()
+            letters(info.kind) == letters(kind) && (misspelt || resembles(info.group, group)) && info.read_for.is_some()
         };
         Self::find(near)
     }

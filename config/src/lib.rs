@@ -58,7 +58,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use address_pool::is_older_form;
+pub use address_pool::{covers, is_older_form};
 pub use bgp::{
     Administrator, AdvertisementOptions, Bfd, BfdProfile, BgpAdvertisement, Community, CommunityError, Conflict,
     ExtendedCommunity, ExtendedCommunityError, Password, Peer, PeerEndpoint, PeerOptions, PeerSet, RemoteAsn, Timers,
@@ -67,7 +67,7 @@ use calico::Calico;
 pub use change::{check_deletion, new_problems};
 pub use copy_on_write::CopyOnWrite;
 pub use in_force::InForce;
-pub use kinds::{CONFIG_MAP, Kind, KindInfo, KindOrigin, Scope};
+pub use kinds::{CONFIG_MAP, Kind, KindInfo, KindOrigin, OPERATOR_KIND, Scope};
 pub use l2::{Interfaces, L2Advertisement, Preference};
 pub use legacy::ConfigMapData;
 pub use partition::PartitionPolicy;

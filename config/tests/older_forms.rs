@@ -160,6 +160,9 @@ fn what_is_nearly_configuration_is_refused_with_what_to_write_instead() {
         ("metallb.io/v1beta2", "IPAddressPool", "apiVersion", "metallb.io/v1beta1 and", Scope::Allocation),
         ("metallb.io/v1beta1", "IPAddresspool", "kind", "kind: IPAddressPool", Scope::Allocation),
         ("metallb.universe.tf/v1beta1", "IPAddressPool", "apiVersion", "metallb.io/v1beta1", Scope::Allocation),
+        ("metalb.io/v1beta1", "IPAddressPool", "apiVersion", "metallb.io/v1beta1", Scope::Allocation),
+        ("MetalLB.io/v1beta1", "IPAddressPool", "apiVersion", "metallb.io/v1beta1", Scope::Allocation),
+        ("metlalb.io/v1beta2", "BGPPeer", "apiVersion", "metallb.io/v1beta2", Scope::Announcement),
         ("ferrolb.io/v1alpha1", "L2Advertisement", "apiVersion", "metallb.io/v1beta1", Scope::Announcement),
         ("v1beta1", "ipaddresspool", "kind", "metallb.io/v1beta1", Scope::Allocation),
         ("metallb.io/v1beta1", "ＩＰAddressPool.", "kind", "kind: IPAddressPool", Scope::Allocation),
@@ -175,6 +178,9 @@ fn what_is_nearly_configuration_is_refused_with_what_to_write_instead() {
     for (version, kind) in [
         ("crd.projectcalico.org/v1", "FelixConfiguration"),
         ("serving.knative.dev/v1", "Service"),
+        ("network.kubesphere.io/v1alpha2", "BgpPeer"),
+        ("cilium.io/v2", "BGPPeer"),
+        ("ipam.metal3.io/v1alpha1", "IPPool"),
         ("apps/v1", "Deployment"),
     ] {
         assert_eq!(Kind::meant(version, kind), None, "{version} {kind} is of another product");

@@ -105,3 +105,31 @@ fn a_service_keeps_its_address_while_a_pool_is_not_understood() {
         assert_eq!(status(), before, "{wrong}");
     }
 }
+
+#[test]
+fn a_config_map_that_may_have_pools_stops_the_controller_only_while_an_address_is_in_no_pool() {
+    for name in ["config", "metallb"] {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |file: &str, text: &str| fs::write(folder.path().join(file), text).unwrap();
+        let status = || fs::read_to_string(folder.path().join("status/services/default/web.yaml")).unwrap();
+        let map = format!(
+            "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}, namespace: lb}}\n\
+             data: {{config: 'address-pools: [{{name: default, protocol: layer2, addresses: [10.10.52.0/24]}}]'}}\n"
+        );
+        write("map.yaml", &map);
+        write("web.yaml", WEB);
+        assert_eq!(once(folder.path()).status.code(), Some(0));
+        write("map.yaml", &map.replace("address-pools", "adress-pools"));
+        let output = once(folder.path());
+        assert_eq!(output.status.code(), Some(2), "{name}: {}", stderr(&output));
+        assert!(stderr(&output).contains(&format!("ConfigMap lb/{name}")), "{}", stderr(&output));
+        assert!(status().contains("ip: 10.10.52.0"), "{name}");
+
+        write("values.yaml", VALUES);
+        let other_class = WEB.replace("name: web", "name: other").replace("{type:", "{loadBalancerClass: x, type:");
+        write("other.yaml", &(other_class + "status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}\n"));
+        let output = once(folder.path());
+        assert_eq!(output.status.code(), Some(0), "{name}: {}", stderr(&output));
+        assert!(status().contains("ip: 10.10.52.0"), "{name}");
+    }
+}

@@ -43,6 +43,9 @@ pub struct Cluster {
     /// Problems of objects that cannot be read. Their last valid version stays in this state; see
     /// [`Cluster::is_complete_for_allocation`].
     pub problems: Vec<Problem>,
+    /// Problems of what may or may not hold pools: a ConfigMap that may belong to another product, a kind that RBAC forbids. They
+    /// count only while a Service has an address that is in no pool.
+    pub suspects: Vec<Problem>,
     /// Objects that ferrolb does not use.
     pub skipped: Vec<SkippedObject>,
     /// Whether BGP configuration is missing from this state because it has not been read completely yet.

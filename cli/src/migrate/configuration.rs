@@ -36,16 +36,13 @@ impl Configuration {
         let resources = if !data.is_empty() {
             data.read(&object)
         } else if is_read_by_metallb && text("config").is_some() {
-            let message =
-                "MetalLB reads this ConfigMap, and ferrolb would not: no line of it begins with address-pools";
+            let message = "MetalLB reads this ConfigMap, and ferrolb would not: it has no address-pools";
             Err(vec![Problem::new(object, "data.config", "", message)])
         } else {
             return;
         };
-        if resources.is_ok() || data.is_certain() || is_read_by_metallb {
-            self.config_maps.insert(name);
-            self.add(resources);
-        }
+        self.config_maps.insert(name);
+        self.add(resources);
     }
 
     fn add(&mut self, read: Result<Resources, Vec<Problem>>) {
@@ -96,9 +93,10 @@ mod tests {
         let pools = "address-pools: [{name: a, protocol: layer2, addresses: [192.0.2.0/24]}]";
         assert_eq!(read("config", pools, false), (1, 0, 1));
         assert_eq!(read("metallb", pools, true), (1, 0, 1));
-        assert_eq!(read("metallb", &format!("  {pools}"), true), (0, 1, 1), "ferrolb would not find the pools");
+        assert_eq!(read("metallb", &format!("  {pools}"), true), (1, 0, 1));
+        assert_eq!(read("metallb", "peers: []", true), (0, 1, 1), "ferrolb would not read it");
         for other in ["log: debug", "["] {
-            assert_eq!(read("config", other, false), (0, 0, 0), "{other}: of another product");
+            assert_eq!(read("config", other, false), (0, 1, 1), "{other}: the controller would refuse it");
             assert_eq!(read("config", other, true), (0, 1, 1), "{other}");
             assert_eq!(read("other", other, false), (0, 0, 0), "{other}");
         }

@@ -27,7 +27,7 @@ impl<'t> ConfigMapData<'t> {
     /// The configuration in the ConfigMap `name`; `data` returns the text under a key. A ConfigMap with another name than
     /// [`CONFIG_MAP`] is read only if it contains MetalLB's `address-pools`.
     pub fn of(name: &str, data: impl Fn(&str) -> Option<&'t str>) -> Self {
-        let config = data("config").filter(|text| name == CONFIG_MAP || begins_a_line(text, "address-pools"));
+        let config = data("config").filter(|text| name == CONFIG_MAP || has_key(text, "address-pools"));
         let own = |key| data(key).filter(|_| name == CONFIG_MAP);
         Self { config, values: own("values"), route_distribution: own(KEY) }
     }
@@ -37,12 +37,19 @@ impl<'t> ConfigMapData<'t> {
         self.config.is_none() && self.values.is_none() && self.route_distribution.is_none()
     }
 
-    /// Whether the data is certainly ferrolb's: a line begins with a key that only its configuration has. Other products have a
-    /// ConfigMap `config` too.
+    /// Whether the data is certainly ferrolb's: it has a key that only its configuration has. Other products have a ConfigMap
+    /// `config` too.
     pub fn is_certain(&self) -> bool {
-        self.config.is_some_and(|text| CONFIG_KEYS.iter().any(|key| begins_a_line(text, key)))
-            || self.values.is_some_and(|text| Kind::in_values().any(|(key, _)| begins_a_line(text, key)))
+        self.config.is_some_and(|text| CONFIG_KEYS.iter().any(|key| has_key(text, key)))
+            || self.values.is_some_and(|text| Kind::in_values().any(|(key, _)| has_key(text, key)))
             || self.route_distribution.is_some()
+    }
+
+    /// The problem of a ConfigMap that has the key `config` and yet [is empty](Self::is_empty) for ferrolb. The ConfigMap
+    /// is damaged or belongs to another product.
+    pub fn without_pools(object: &ObjectRef) -> Problem {
+        let message = "is no text with address-pools; correct it, or delete the ConfigMap if that is meant";
+        Problem::new(object.clone(), "data.config", "", message)
     }
 
     /// The resources of all keys; `object` is the ConfigMap, for problems.
@@ -74,7 +81,9 @@ impl<'t> ConfigMapData<'t> {
     }
 }
 
-/// Whether a line of the text begins with the key, which may be in quotation marks, or after a brace or a byte order mark.
-fn begins_a_line(text: &str, key: &str) -> bool {
+/// Whether YAML text has a top-level key. In invalid YAML the key has to begin a line; it may be in quotation marks, or after a
+/// brace or a byte order mark.
+fn has_key(text: &str, key: &str) -> bool {
     text.lines().any(|line| line.trim_start_matches(['\u{feff}', '{', '"', '\'']).starts_with(key))
+        || (text.contains(key) && yaml::document(text).is_ok_and(|document| document.get(key).is_some()))
 }

@@ -14,7 +14,7 @@ use reader::Part;
 pub(crate) use reader::Reader;
 use serde_json::Value;
 
-use crate::kinds::Kind;
+use crate::kinds::{Kind, resembles};
 use crate::problem::{ObjectRef, Problem};
 use crate::resources::Resources;
 use crate::route_distribution_spec;
@@ -75,7 +75,15 @@ pub fn has_configuration(values: &Value) -> bool {
 /// Whether a mapping is the content of `configInline`, without that key.
 pub fn is_bare(document: &Value) -> bool {
     let Value::Object(map) = document else { return false };
-    !map.is_empty() && map.keys().all(|key| CONFIG_KEYS.contains(&key.as_str()))
+    map.contains_key("address-pools") || (!map.is_empty() && map.keys().all(|key| CONFIG_KEYS.contains(&key.as_str())))
+}
+
+/// The key of a mapping that resembles `configInline` or `address-pools`, and which of the two.
+pub fn misspelt_key(document: &Value) -> Option<(&str, &'static str)> {
+    document.as_object()?.keys().find_map(|key| {
+        let meant = ["configInline", "address-pools"].into_iter().find(|meant| resembles(key, meant))?;
+        Some((key.as_str(), meant))
+    })
 }
 
 /// Reads the `configInline` and the [lists](Kind::in_values) of the Helm values in `file`.

@@ -74,7 +74,7 @@ impl Reader {
         };
         for key in map.keys().filter(|key| !known.contains(&key.as_str())) {
             let message = format!("unknown key {key:?}; known here are: {}", known.join(", "));
-            self.refuse(&format!("{path}.{key}"), &Value::Null, message);
+            self.refuse(&Part { path, map }.field(key), &Value::Null, message);
         }
         Some(Part { path, map })
     }

@@ -174,7 +174,11 @@ impl Reconciler {
             tracing::info!(object = %new.object, place = new.place, reason = new.reason, "left out");
         }
         self.skipped = skipped;
-        let changed = self.in_force.offer(&cluster.resources, &cluster.problems, Problem::forbids_allocation);
+        let mut changed = self.in_force.offer(&cluster.resources, &cluster.problems, Problem::forbids_allocation);
+        if let Some(problem) = self.in_force.candidate().and_then(|config| self.address_at_risk(cluster, config)) {
+            let unread: Vec<Problem> = cluster.problems.iter().cloned().chain([problem]).collect();
+            changed |= self.in_force.offer(&cluster.resources, &unread, Problem::forbids_allocation);
+        }
         if self.in_force.commit() {
             let pools = self.in_force.config().map_or(0, |config| config.pools.len());
             tracing::info!(pools, "configuration in force");
@@ -187,6 +191,21 @@ impl Reconciler {
             self.metrics.config_loaded.set(i64::from(self.is_configured()));
             self.metrics.config_stale.set(i64::from(self.in_force.is_stale()));
         }
+    }
+
+    /// The problem of the first served Service with an address that is in no pool of `config`, but may be in a pool of a
+    /// [suspect](Cluster::suspects).
+    fn address_at_risk(&self, cluster: &Cluster, config: &Config) -> Option<Problem> {
+        if cluster.suspects.is_empty() {
+            return None;
+        }
+        let served = cluster.services.iter().filter(|(_, service)| service.is_ours(self.class.as_deref()));
+        let mut addresses = served.flat_map(|(key, service)| service.ingress.iter().map(move |ip| (key, *ip)));
+        let (key, ip) = addresses.find(|(_, ip)| config.pool_of(&[*ip]).is_none())?;
+        let suspects: Vec<String> = cluster.suspects.iter().map(ToString::to_string).collect();
+        let message = format!("is in no pool, but may be in one that was not read ({})", suspects.join("; "));
+        let object = ObjectRef::new("Service", Arc::clone(&key.namespace), Arc::clone(&key.name));
+        Some(Problem::new(object, "status.loadBalancer.ingress", ip.to_string(), message))
     }
 
     /// Publishes new problems, and brings the `ConfigurationState` up to date.

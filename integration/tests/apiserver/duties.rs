@@ -43,7 +43,7 @@ async fn the_controller_is_refused_nothing_and_uses_every_right_it_has() {
     let before = get(&client, &web).await.unwrap();
     installation.stop_controller().await;
     // An API server on which MetalLB 0.12 was installed once still has such pools.
-    install_address_pools(&installation).await;
+    install_address_pools(&installation, "v1beta1").await;
     let old_pool = json!({
         "apiVersion": "metallb.io/v1beta1", "kind": "AddressPool",
         "metadata": { "name": "old", "namespace": DEFAULT_NAMESPACE },
@@ -108,6 +108,10 @@ async fn writes_lease_and_state(client: &Client) {
         .await
     };
     let first = valid().await;
+    // The controller reads a changed status and restores it.
+    let changed = json!({ "status": { "result": "Invalid" } });
+    ask(client, "PATCH", &format!("{}/status", path(&state)), &changed).await.object().unwrap();
+    valid().await;
     // The ConfigurationState is created again after it was deleted.
     delete(client, &state).await;
     let state = valid().await;

@@ -8,13 +8,13 @@ use crate::common::{apply, printed};
 use crate::installation::{Installation, address_of, installation, service};
 use crate::polling::eventually;
 
-/// Installs the CRD of `AddressPool`, which MetalLB 0.13 had last.
-pub(crate) async fn install_address_pools(installation: &Installation) {
+/// Installs the CRD of `AddressPool`, which MetalLB 0.13 had last, with one version.
+pub(crate) async fn install_address_pools(installation: &Installation, version: &str) {
     let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
     let names = json!({
         "kind": "AddressPool", "listKind": "AddressPoolList", "plural": "addresspools", "singular": "addresspool",
     });
-    let versions = json!([{ "name": "v1beta1", "served": true, "storage": true, "schema": schema }]);
+    let versions = json!([{ "name": version, "served": true, "storage": true, "schema": schema }]);
     let crd = json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": { "name": "addresspools.metallb.io" },
@@ -23,7 +23,7 @@ pub(crate) async fn install_address_pools(installation: &Installation) {
     printed(&apply(&installation.cluster, &crd.to_string()).await);
     let client = installation.client().await;
     eventually("the CRD is served", async || {
-        ask(&client, "GET", "/apis/metallb.io/v1beta1/addresspools", &Value::Null).await.object()
+        ask(&client, "GET", &format!("/apis/metallb.io/{version}/addresspools"), &Value::Null).await.object()
     })
     .await;
 }
@@ -38,9 +38,9 @@ pub(crate) async fn remove_address_pools(installation: &Installation) {
 async fn services_keep_addresses_of_address_pools_and_of_a_config_map_of_any_name() {
     let Some(mut installation) = installation().await else { return };
     installation.stop_controller().await;
-    install_address_pools(&installation).await;
+    install_address_pools(&installation, "v1alpha1").await;
     let pool = json!({
-        "apiVersion": "metallb.io/v1beta1", "kind": "AddressPool",
+        "apiVersion": "metallb.io/v1alpha1", "kind": "AddressPool",
         "metadata": { "name": "old", "namespace": DEFAULT_NAMESPACE },
         "spec": { "protocol": "layer2", "addresses": ["198.51.100.0/30"], "autoAssign": true },
     });
@@ -66,6 +66,21 @@ async fn services_keep_addresses_of_address_pools_and_of_a_config_map_of_any_nam
     printed(&apply(&installation.cluster, &new.to_string()).await);
     let address = eventually("a new Service is served from the pool", async || address_of(&client, &new).await).await;
     assert!(address.starts_with("198.51.100."), "{address}");
+    for (service, address) in &held {
+        assert_eq!(address_of(&client, service).await.as_deref(), Ok(*address));
+    }
+
+    // A controller that never saw the valid text clears nothing either.
+    installation.stop_controller().await;
+    let mut damaged = map.clone();
+    damaged["data"]["config"] = text.replace("address-pools", "adress-pools").into();
+    printed(&apply(&installation.cluster, &damaged.to_string()).await);
+    installation.start_controller(&[]);
+    eventually("the controller names the Service and the ConfigMap", async || {
+        let log = installation.log();
+        if log.contains("may be in one that was not read (ConfigMap") { Ok(()) } else { Err(log) }
+    })
+    .await;
     for (service, address) in &held {
         assert_eq!(address_of(&client, service).await.as_deref(), Ok(*address));
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_api::DEFAULT_NAMESPACE;
-use ferrolb_config::{Kind, ObjectRef, Problem, Resources, is_older_form};
+use ferrolb_config::{CONFIG_MAP, Kind, ObjectRef, Problem, Resources, covers, is_older_form};
 
 use super::files::{FileEvents, Files, Presence};
 use super::manifest::{Content, Manifest};
@@ -68,7 +68,8 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
             continue;
         }
         cluster.problems.extend(manifest.problem.as_deref().cloned());
-        let counts = manifest.problem.is_some() || !matches!(manifest.content, Content::Skipped(_) | Content::Nothing);
+        let counts = manifest.problem.is_some()
+            || !matches!(manifest.content, Content::Skipped(_) | Content::Suspect(_) | Content::Nothing);
         let named = !manifest.object.name.is_empty() && counts;
         if named && let Some(first) = seen.insert(&manifest.object, &manifest.position) {
             let message = format!("stands in {first} and again in {}; remove one of the two", manifest.position);
@@ -132,12 +133,22 @@ fn configure(cluster: &mut Cluster, configuration: &[&Manifest], namespace: Opti
             cluster.problems.push(problem);
         }
     }
+    let mut older_elsewhere = Vec::new();
     for manifest in configuration {
         let ours = manifest.object.namespace.is_empty() || *manifest.object.namespace == cluster.namespace;
-        if let Content::Suspect(problem) = &manifest.content
-            && (ours || &*manifest.object.namespace == METALLB_NAMESPACE)
-        {
-            cluster.problems.push((**problem).clone());
+        let skipped =
+            |reason| SkippedObject { object: manifest.object.clone(), place: manifest.position.to_string(), reason };
+        if let Content::Suspect(problem) = &manifest.content {
+            let is_likely_ours = ours || &*manifest.object.namespace == METALLB_NAMESPACE;
+            if is_likely_ours && &*manifest.object.name == CONFIG_MAP {
+                cluster.problems.push((**problem).clone());
+                continue;
+            }
+            cluster.skipped.push(skipped("not read: no configuration of ferrolb".to_owned()));
+            // If nothing names the namespace, this object may have been the one to do so.
+            if is_likely_ours || (namespace.is_none() && named.is_empty()) {
+                cluster.suspects.push((**problem).clone());
+            }
         }
         if let Content::Secret(facts) = &manifest.content {
             let calico_secrets = facts.calico_secrets.clone();
@@ -146,13 +157,23 @@ fn configure(cluster: &mut Cluster, configuration: &[&Manifest], namespace: Opti
         }
         let Content::Config(resources) = &manifest.content else { continue };
         if !ours {
-            cluster.skipped.push(SkippedObject {
-                object: manifest.object.clone(),
-                place: manifest.position.to_string(),
-                reason: format!("ignored: configuration is read from namespace {}", cluster.namespace),
-            });
+            cluster
+                .skipped
+                .push(skipped(format!("ignored: configuration is read from namespace {}", cluster.namespace)));
+            if namespace.is_none() && is_older_form(&manifest.object) {
+                older_elsewhere.push((&manifest.object, resources));
+            }
             continue;
         }
         cluster.resources.extend((**resources).clone());
+    }
+    // An older object is a leftover only if newer pools have its addresses.
+    for (object, _) in older_elsewhere.into_iter().filter(|(_, older)| !covers(&cluster.resources, older)) {
+        let message = format!(
+            "has addresses that no pool in namespace {} has; move the object there, remove it, or choose a namespace with \
+             --namespace",
+            cluster.namespace
+        );
+        cluster.problems.push(Problem::new(object.clone(), "metadata.namespace", &*object.namespace, message));
     }
 }

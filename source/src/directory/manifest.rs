@@ -7,8 +7,8 @@ use ferrolb_api::calico::v1::BlockAffinity;
 use ferrolb_api::v1alpha1::NodeNetworkSpec;
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::{
-    CalicoSecrets, ConfigMapData, Kind, Labels, ObjectRef, Problem, Resources, UnknownFields, from_value, legacy,
-    not_understood, overlooked, read, secret_texts,
+    CalicoSecrets, ConfigMapData, Kind, Labels, OPERATOR_KIND, ObjectRef, Problem, Resources, UnknownFields,
+    from_value, legacy, not_understood, overlooked, read, secret_texts,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -22,9 +22,6 @@ use crate::component::Component;
 use crate::interner::Interner;
 use crate::node_network::NodeNetwork;
 use crate::object::{Addresses, Age, ClusterIps, Endpoint, Node, ObjectKey, Position, Service, project_endpoints};
-
-/// Kinds of MetalLB's API group that hold no configuration: the resource of MetalLB's operator.
-const WITHOUT_CONFIGURATION: [&str; 1] = ["MetalLB"];
 
 /// An object in a file.
 #[derive(Debug, Clone)]
@@ -58,7 +55,7 @@ pub(super) enum Content {
     Block(Box<Block>),
     /// An object that ferrolb does not use.
     Skipped(Box<SkippedObject>),
-    /// A ConfigMap that is either invalid configuration or belongs to another product, depending on its namespace.
+    /// A ConfigMap that is either invalid configuration or belongs to another product.
     Suspect(Box<Problem>),
     /// Counters of a pool, from a file below `status/`.
     PoolStatus(IPAddressPoolStatus),
@@ -94,7 +91,7 @@ impl Manifest {
             let message = format!("was configuration before; {reason}. Remove the file if that is meant");
             self.problem = Some(Box::new(Problem::new(self.object.clone(), "", "", message)));
         }
-        if let Content::Suspect(problem) = &self.content {
+        if was_config && let Content::Suspect(problem) = &self.content {
             self.problem = Some(problem.clone());
         }
         if self.problem.is_some() {
@@ -239,12 +236,12 @@ impl Reader {
             return self.config(ObjectRef::new("Values", "", &*place), legacy::from_values(document, &place));
         }
         // The text of MetalLB's ConfigMap.
-        if legacy::is_bare(document) && document.get("address-pools").is_some() {
+        if document.get("address-pools").is_some() {
             let object = ObjectRef::new("File", "", place);
             return self.config(object.clone(), legacy::from_config(document, object, ""));
         }
-        if let Some(key) = misspelt_config_inline(document) {
-            let message = format!("unknown key {key:?}; did you mean configInline?");
+        if let Some((key, meant)) = legacy::misspelt_key(document) {
+            let message = format!("unknown key {key:?}; did you mean {meant}?");
             return self.invalid(Problem::new(object, key, "", message));
         }
         let kind = document.get("kind").and_then(Value::as_str).filter(|_| document.get("metadata").is_some());
@@ -335,9 +332,7 @@ impl Reader {
                 let object = ObjectRef { kind: meant.info().kind.into(), ..object };
                 self.invalid(not_understood(&object, api_version, kind))
             }
-            None if is_ours && !WITHOUT_CONFIGURATION.contains(&kind) => {
-                self.invalid(not_understood(&object, api_version, kind))
-            }
+            None if is_ours && kind != OPERATOR_KIND => self.invalid(not_understood(&object, api_version, kind)),
             None => self.skipped(object, &format!("not read: ferrolb has no use for {api_version} {kind}")),
         }
     }
@@ -417,6 +412,10 @@ impl Reader {
 
     fn config_map(&self, object: ObjectRef, document: &Value) -> Manifest {
         let data = ConfigMapData::of(&object.name, |key| document.get("data")?.get(key)?.as_str());
+        if data.is_empty() && document.pointer("/data/config").is_some_and(|text| !text.is_null()) {
+            let problem = ConfigMapData::without_pools(&object);
+            return self.manifest(object, Content::Suspect(Box::new(problem)));
+        }
         if data.is_empty() {
             return self.skipped(object, "not read: no configuration of ferrolb");
         }
@@ -435,10 +434,4 @@ fn is_dns_name(text: &str, longest: usize) -> bool {
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
     let (first, last) = (text.chars().next(), text.chars().next_back());
     text.len() <= longest && text.chars().all(allowed) && edge(first) && edge(last)
-}
-
-/// The key of a document that is a misspelling of `configInline`.
-fn misspelt_config_inline(document: &Value) -> Option<&str> {
-    let plain = |key: &str| key.to_lowercase().replace(['-', '_'], "");
-    document.as_object()?.keys().map(String::as_str).find(|key| plain(key) == "configinline")
 }

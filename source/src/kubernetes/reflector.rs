@@ -11,7 +11,7 @@ use ferrolb_config::{Kind, KindOrigin};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{DynamicObject, PartialObjectMeta};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PartialObjectMeta};
 use kube::core::Status;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource};
@@ -165,13 +165,21 @@ impl Reflector {
                 }
             }
             _ => {
-                let (resource, counters) = (transform::resource(kind), self.component.uses_pool_counters());
-                let api: Api<DynamicObject> = if kind.info().namespaced {
-                    Api::namespaced_with(client, &self.namespace, &resource)
-                } else {
-                    Api::all_with(client, &resource)
+                let (info, counters) = (kind.info(), self.component.uses_pool_counters());
+                let api = |version: &&str| -> Api<DynamicObject> {
+                    let gvk = GroupVersionKind::gvk(info.group, version, info.kind);
+                    let resource = ApiResource::from_gvk_with_plural(&gvk, info.plural);
+                    if info.namespaced {
+                        Api::namespaced_with(client.clone(), &self.namespace, &resource)
+                    } else {
+                        Api::all_with(client.clone(), &resource)
+                    }
                 };
-                self.run(kind, api, Request::config, |object| Some(transform::custom(kind, &object, counters))).await;
+                // The CRDs of ferrolb serve the first version; that of another product may serve any.
+                let versions = if info.origin == KindOrigin::Foreign { info.versions.len() } else { 1 };
+                let apis = info.versions.iter().take(versions).map(api).collect();
+                let read = |object| Some(transform::custom(kind, &object, counters));
+                self.run_versions(kind, apis, Request::config, read).await;
             }
         }
     }
@@ -207,9 +215,22 @@ impl<T> Reflector<T> {
 
     /// Reflects one kind until shutdown, or a Calico kind until its API group is gone. `config` builds the watch for a form of request.
     pub(super) async fn run<K>(
-        mut self,
+        self,
         kind: Kind,
         api: Api<K>,
+        config: impl Fn(Request) -> watcher::Config + Send,
+        transform: impl FnMut(K) -> Option<T> + Send,
+    ) where
+        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+    {
+        self.run_versions(kind, vec![api], config, transform).await;
+    }
+
+    /// Reflects one kind in any of its versions, one for each of `apis`. The kind is unknown only if none of them is served.
+    async fn run_versions<K>(
+        mut self,
+        kind: Kind,
+        mut apis: Vec<Api<K>>,
         config: impl Fn(Request) -> watcher::Config + Send,
         mut transform: impl FnMut(K) -> Option<T> + Send,
     ) where
@@ -217,9 +238,11 @@ impl<T> Reflector<T> {
     {
         let mut pause = INITIAL_BACKOFF;
         let mut request = Request::first(self.component);
-        loop {
+        // Versions that were not found since the last success.
+        let mut not_found = 0;
+        while let Some(api) = apis.first().cloned() {
             let refresh = *self.refresh.borrow_and_update();
-            let mut events = std::pin::pin!(watcher(api.clone(), config(request)));
+            let mut events = std::pin::pin!(watcher(api, config(request)));
             loop {
                 let event = tokio::select! {
                     biased;
@@ -232,7 +255,7 @@ impl<T> Reflector<T> {
                     Ok(event) => {
                         // The start of a list does not count as a success.
                         if !matches!(event, Event::Init) {
-                            pause = INITIAL_BACKOFF;
+                            (pause, not_found) = (INITIAL_BACKOFF, 0);
                         }
                         change(event, refresh, &mut transform)
                     }
@@ -243,6 +266,13 @@ impl<T> Reflector<T> {
                         }
                         let (change, wait) = self.failed(kind, &error, &mut pause);
                         let unknown = matches!(change, Some(Change::Unknown));
+                        if unknown {
+                            apis.rotate_left(1);
+                            not_found = (not_found + 1) % apis.len();
+                            if not_found > 0 {
+                                break;
+                            }
+                        }
                         if let Some(change) = change
                             && self.changes.send((kind, change)).await.is_err()
                         {

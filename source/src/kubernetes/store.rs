@@ -41,6 +41,8 @@ struct Table {
     /// The refresh of the last list; `None`: never listed.
     refreshed: Option<u64>,
     unknown: bool,
+    /// Whether RBAC has forbidden every list so far.
+    denied: bool,
     /// Whether the component waits for the first list.
     needed: bool,
 }
@@ -101,24 +103,26 @@ impl Store {
             Change::Complete => {
                 let Some((refresh, next)) = table.next.take() else { return false };
                 let new = std::mem::take(&mut table.unknown) | (table.refreshed.replace(refresh) != Some(refresh));
-                self.replace(kind, next) || new
+                let was_denied = std::mem::take(&mut table.denied);
+                self.replace(kind, next) || new || was_denied
             }
             Change::Applied(key, object) => self.put(kind, key, Some(object)),
             Change::Gone(key) => self.put(kind, key, None),
             Change::Denied => {
-                // Roles of an older release do not grant access to kinds of other products, which few clusters have: treat them
-                // as not installed.
+                // Roles of an older release do not grant access to kinds of other products, which few clusters have: do not
+                // wait for them.
                 let is_foreign = kind.info().origin == KindOrigin::Foreign;
                 table.unknown |= is_foreign;
                 let awaited = table.needed && !is_foreign;
                 let first = !awaited && table.refreshed.is_none();
                 if first {
                     table.refreshed = Some(0);
+                    table.denied = true;
                 }
                 first
             }
             Change::Unknown => {
-                let first = !table.unknown || table.refreshed.is_none();
+                let first = std::mem::take(&mut table.denied) || !table.unknown || table.refreshed.is_none();
                 table.unknown = true;
                 table.next = None;
                 table.refreshed.get_or_insert(0);
@@ -154,14 +158,14 @@ impl Store {
                 }
                 _ => Change::Listed(key, Object::Service(now)),
             },
-            Change::Listed(key, Object::Config(now)) => match self.config_object(kind, &key, now) {
-                Some(now) => Change::Listed(key, Object::Config(now)),
-                None => Change::Gone(key),
-            },
-            Change::Applied(key, Object::Config(now)) => match self.config_object(kind, &key, now) {
-                Some(now) => Change::Applied(key, Object::Config(now)),
-                None => Change::Gone(key),
-            },
+            Change::Listed(key, Object::Config(now)) => {
+                let now = self.config_object(kind, &key, now);
+                Change::Listed(key, now)
+            }
+            Change::Applied(key, Object::Config(now)) => {
+                let now = self.config_object(kind, &key, now);
+                Change::Applied(key, now)
+            }
             Change::Begin(_)
             | Change::Listed(..)
             | Change::Complete
@@ -172,16 +176,17 @@ impl Store {
         }
     }
 
-    /// Fills an unreadable configuration object with its last valid resources; `None`: the object belongs to another product.
-    fn config_object(&self, kind: Kind, key: &ObjectKey, mut now: Box<ConfigObject>) -> Option<Box<ConfigObject>> {
+    /// Fills an unreadable configuration object with its last valid resources. An object that was configuration before is no suspect.
+    fn config_object(&self, kind: Kind, key: &ObjectKey, mut now: Box<ConfigObject>) -> Object {
         let before = self.tables.get(&kind).and_then(|table| table.objects.get(key));
         if let Some(Object::Config(before)) = before
             && !now.problems.is_empty()
             && now.resources == Resources::default()
         {
             now.resources.clone_from(&before.resources);
+            now.suspect &= before.suspect;
         }
-        (before.is_some() || !now.suspect).then_some(now)
+        Object::Config(now)
     }
 
     fn put_service(&mut self, key: ObjectKey, service: Option<Arc<Service>>) -> bool {
@@ -321,6 +326,10 @@ impl Store {
         let mut cluster = Cluster { namespace: self.namespace.clone(), authoritative: true, ..Cluster::default() };
         for (kind, table) in &self.tables {
             cluster.problems.extend(Some(*kind).filter(|_| table.unknown).and_then(not_installed));
+            if table.denied && *kind == Kind::AddressPool {
+                let message = "RBAC forbids to list and watch its objects; apply the roles of this release";
+                cluster.suspects.push(Problem::new(definition(*kind), "", "", message));
+            }
             for (key, object) in &table.objects {
                 match object {
                     Object::Service(_) | Object::Slice(_) => break,
@@ -336,6 +345,7 @@ impl Store {
                     }
                     Object::Block(block) => cluster.blocks.push((**block).clone()),
                     Object::StatusRequest(request) => cluster.status_requests.push((**request).clone()),
+                    Object::Config(config) if config.suspect => cluster.suspects.extend_from_slice(&config.problems),
                     Object::Config(config) => {
                         cluster.resources.extend(config.resources.clone());
                         cluster.problems.extend(config.problems.iter().cloned());
@@ -361,15 +371,19 @@ impl Store {
     }
 }
 
+/// The CRD of a kind.
+fn definition(kind: Kind) -> ObjectRef {
+    ObjectRef::new("CustomResourceDefinition", "", format!("{}.{}", kind.info().plural, kind.info().group))
+}
+
 /// The problem of a kind that the API server does not know; `None`: the kind is optional.
 fn not_installed(kind: Kind) -> Option<Problem> {
     let info = kind.info();
     if info.origin == KindOrigin::Foreign {
         return None;
     }
-    let object = ObjectRef::new("CustomResourceDefinition", "", format!("{}.{}", info.plural, info.group));
     let message = format!("is not installed, so no {} can be read; apply the CRDs of ferrolb", info.kind);
-    let problem = Problem::new(object, "", "", message);
+    let problem = Problem::new(definition(kind), "", "", message);
     // Without pools it is unknown which addresses Services may have. Other kinds matter only to the objects that refer to them.
     Some(if kind == Kind::IpAddressPool { problem } else { problem.announcement().missing_reference() })
 }

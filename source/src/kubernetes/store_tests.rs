@@ -236,15 +236,18 @@ fn peers_wait_for_the_first_list_of_every_readable_bgp_kind() {
 #[test]
 fn a_corrupted_config_map_of_ours_is_not_mistaken_for_a_foreign_one() {
     let map = |text: &str| {
-        let map = serde_json::json!({"metadata": {"name": "config", "namespace": "lb"}, "data": {"config": text}});
+        let map = serde_json::json!({"metadata": {"name": "metallb", "namespace": "lb"}, "data": {"config": text}});
         transform::config_map(&serde_json::from_value(map).unwrap())
     };
-    let key = || ObjectKey::new("lb", "config");
+    let key = || ObjectKey::new("lb", "metallb");
     let good = "address-pools: [{name: a, protocol: layer2, addresses: [192.0.2.0/24]}]";
     let damaged = good.replace("address-pools", "adress-pools");
     let mut store = Store::new("lb", &[Kind::ConfigMap], |_| true);
-    list(&mut store, Kind::ConfigMap, 0, [(key(), map(&damaged).unwrap())]);
-    assert!(store.cluster().problems.is_empty(), "it may be anybody's");
+    for _ in 0..2 {
+        list(&mut store, Kind::ConfigMap, 0, [(key(), map(&damaged).unwrap())]);
+        let cluster = store.cluster();
+        assert_eq!((cluster.problems.len(), cluster.suspects.len()), (0, 1), "it may be anybody's");
+    }
     for listed in [false, true] {
         store.apply(Kind::ConfigMap, Change::Applied(key(), map(good).unwrap()));
         if listed {
@@ -272,15 +275,18 @@ fn a_kind_that_is_not_needed_does_not_delay_the_first_state() {
 #[test]
 fn a_kind_of_another_product_may_be_missing_or_forbidden() {
     let kinds = [Kind::Service, Kind::AddressPool];
-    for change in [Change::Unknown, Change::Denied] {
+    for (change, suspects) in [(Change::Unknown, 0), (Change::Denied, 1)] {
         let mut store = Store::new("lb", &kinds, |_| true);
         list(&mut store, Kind::Service, 0, []);
         assert!(!store.is_complete(), "there may be some");
         store.apply(Kind::AddressPool, change);
         assert!(store.is_complete());
         assert_eq!(store.cluster().problems, []);
+        assert_eq!(store.cluster().suspects.len(), suspects, "a forbidden kind may have objects");
         // A new leader waits for a list that began after it was elected.
         list(&mut store, Kind::Service, 1, []);
         assert_eq!(store.cluster().refreshed, 1);
+        store.apply(Kind::AddressPool, Change::Unknown);
+        assert_eq!(store.cluster().suspects, []);
     }
 }

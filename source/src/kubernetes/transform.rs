@@ -45,7 +45,7 @@ pub(super) struct ConfigObject {
     pub(super) resources: Resources,
     /// Error that prevents reading the object.
     pub(super) problems: Vec<Problem>,
-    /// Whether the object may belong to another product. Such an object is used only if it was configuration before.
+    /// Whether the object may belong to another product. Its problems are then [suspects](crate::Cluster::suspects).
     pub(super) suspect: bool,
     pub(super) pool_status: Option<IPAddressPoolStatus>,
 }
@@ -94,13 +94,8 @@ pub(super) fn config_map(map: &core::ConfigMap) -> Option<Object> {
     if text.is_empty() && !data.contains_key("config") {
         return None;
     }
-    let read = if text.is_empty() {
-        let message = "has no address-pools any more; delete the ConfigMap if that is meant";
-        Err(vec![Problem::new(reference.clone(), "data.config", "", message)])
-    } else {
-        text.read(&reference)
-    };
-    let suspect = read.is_err() && !text.is_certain();
+    let suspect = text.is_empty();
+    let read = if suspect { Err(vec![ConfigMapData::without_pools(&reference)]) } else { text.read(&reference) };
     Some(Object::Config(Box::new(ConfigObject { suspect, ..config_object(reference, &map.metadata, read, None) })))
 }
 
@@ -229,14 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_config_map_is_ignored_or_suspect_and_an_invalid_one_of_ours_is_a_problem() {
+    fn the_config_map_named_config_is_ignored_without_our_keys_and_a_problem_with_invalid_text() {
         for foreign in ["", "other: text"] {
             assert_eq!(read(foreign), None, "{foreign}");
         }
-        for foreign in ["config: 'log: debug'", "values: 'log: debug'", "config: '['"] {
-            assert!(read(foreign).unwrap().suspect, "{foreign}");
-        }
-        for wrong in ["values: 'ipAddressPools: 5'", "values: 'bgpPeers: ['", "config: 'address-pools: 5'"] {
+        for wrong in
+            ["values: 'ipAddressPools: 5'", "values: 'bgpPeers: ['", "config: 'adress-pools: []'", "config: '['"]
+        {
             let configured = read(wrong).unwrap();
             assert_eq!((configured.problems.len(), configured.suspect), (1, false), "{wrong}");
             assert_eq!(configured.problems[0].object, configured.object, "{wrong}");

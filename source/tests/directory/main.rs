@@ -137,6 +137,8 @@ fn configuration_in_any_form_is_read_or_refused_and_never_left_out() {
         object("metallb.io/v1alpha1", "AddressPool", of_old),
         map("config"),
         map("metallb"),
+        map("metallb").replace("'address", "'  address"),
+        map("metallb").replace(legacy, &format!("{{ \"peers\": [], {legacy} }}")),
         legacy.to_owned(),
         format!("configInline: {{{legacy}}}"),
     ] {
@@ -151,6 +153,9 @@ fn configuration_in_any_form_is_read_or_refused_and_never_left_out() {
             "write apiVersion: metallb.io/v1beta1 and kind: IPAddressPool",
         ),
         (object("metallb.universe.tf/v1beta1", "IPAddressPool", "{}"), "write apiVersion: metallb.io/v1beta1"),
+        (object("metalb.io/v1beta1", "IPAddressPool", "{}"), "write apiVersion: metallb.io/v1beta1"),
+        (format!("{legacy}\npears: []"), "unknown key \"pears\""),
+        (legacy.replace("address-", "adress-"), "did you mean address-pools?"),
         (object("metallb.io/v1beta1", "Pool", "{}"), "does not know this kind, only IPAddressPool"),
         (
             "kind: IPAddressPool\nmetadata: {name: a}\nspec: {addresses: []}".to_owned(),
@@ -172,6 +177,20 @@ fn leftovers_of_metallb_do_not_determine_the_namespace() {
     let cluster = load(&directory(&[("new.yaml", POOL), ("old.yaml", &left.replace("{addr", "{protocol: bgp, addr"))]));
     assert_eq!((sentences(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
     assert!(cluster.skipped[0].reason.contains("read from namespace lb"), "{:?}", cluster.skipped);
+}
+
+#[test]
+fn an_older_pool_in_another_namespace_is_refused_unless_newer_pools_have_its_addresses() {
+    let pool = "apiVersion: metallb.io/v1beta1\nkind: AddressPool\nmetadata: {name: old, namespace: old}\n\
+                spec: {protocol: layer2, addresses: [10.10.52.0/23]}\n";
+    let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: old, namespace: old}\n\
+               data: {config: 'address-pools: [{name: a, protocol: layer2, addresses: [10.0.0.0/24]}]'}\n";
+    for older in [pool, map] {
+        let folder = directory(&[("new.yaml", POOL), ("old.yaml", older)]);
+        let found = sentences(&load(&folder)).concat();
+        assert!(found.contains("old/old: metadata.namespace = old: has addresses that no pool"), "{found}");
+        assert_eq!(directory::load(folder.path(), Some("lb")).unwrap().problems, []);
+    }
 }
 
 #[test]

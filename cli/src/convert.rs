@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ferrolb_api::{DEFAULT_NAMESPACE, GROUP, v1alpha1};
-use ferrolb_config::{ConfigMapData, ObjectRef, Problem, Resources, legacy, parse};
+use ferrolb_config::{ConfigMapData, Kind, ObjectRef, Problem, Resources, UnknownFields, legacy, parse, read};
 use ferrolb_text::yaml;
 use serde_json::{Map, Value};
 
@@ -12,8 +12,8 @@ use crate::output::{Failure, Printer, remark};
 /// API groups of the converted resources.
 const GROUPS: [&str; 2] = [GROUP, v1alpha1::GROUP];
 
-/// Converts Helm values with `configInline`, its content, or a legacy ConfigMap, and prints the custom resources as a JSON array or as
-/// YAML.
+/// Converts Helm values with `configInline`, its content, a legacy ConfigMap or `AddressPool` objects, and prints the custom resources
+/// as a JSON array or as YAML.
 ///
 /// # Errors
 /// The file cannot be read, has no legacy configuration, or the configuration is refused.
@@ -58,7 +58,7 @@ fn values_in(part: &Value) -> Vec<Value> {
 /// Progress of a conversion.
 struct Conversion<'a> {
     file: &'a str,
-    /// `--namespace`, else that of the first ConfigMap.
+    /// `--namespace`, else that of the first converted object.
     namespace: Option<String>,
     resources: Resources,
     /// Number of converted documents.
@@ -79,6 +79,10 @@ impl Conversion<'_> {
             return items.iter().try_for_each(|item| self.document(item));
         }
         let object = ObjectRef::new(kind, text("/metadata/namespace"), text("/metadata/name"));
+        if Kind::of(version, kind) == Some(Kind::AddressPool) {
+            self.take_namespace(&object);
+            return self.add(read(kind, document, UnknownFields::Refuse));
+        }
         if version.split_once('/').is_some_and(|(group, _)| GROUPS.contains(&group)) {
             self.current.get_or_insert(object);
             return Ok(());
@@ -96,9 +100,7 @@ impl Conversion<'_> {
                 let message = format!("{object} has no data.config, the text with legacy configuration");
                 return Err(Failure::BadInput(message));
             }
-            if self.namespace.is_none() && !object.namespace.is_empty() {
-                self.namespace = Some(object.namespace.to_string());
-            }
+            self.take_namespace(&object);
             data.read(&object)
         } else if !version.is_empty() {
             remark(format_args!("left out: {object} is no legacy configuration"));
@@ -109,6 +111,12 @@ impl Conversion<'_> {
             return self.values(document);
         };
         self.add(converted)
+    }
+
+    fn take_namespace(&mut self, object: &ObjectRef) {
+        if self.namespace.is_none() && !object.namespace.is_empty() {
+            self.namespace = Some(object.namespace.to_string());
+        }
     }
 
     /// Converts Helm values. Keys of other charts than ferrolb's are left out.

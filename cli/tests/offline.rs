@@ -272,8 +272,13 @@ fn legacy_configuration_is_converted_in_every_form() {
         VALUES.lines().skip(1).map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
     );
     let bare: String = VALUES.lines().skip(1).map(|line| line.get(2..).unwrap()).collect::<Vec<_>>().join("\n");
-    let folder = folder(&[("values.yaml", VALUES), ("map.yaml", &config_map), ("bare.yaml", &bare)]);
-    for (file, namespace) in [("values.yaml", "ferrolb-system"), ("map.yaml", "lb"), ("bare.yaml", "ferrolb-system")] {
+    let pool = "apiVersion: metallb.io/v1alpha1\nkind: AddressPool\nmetadata: {name: default, namespace: lb}\n\
+                spec: {protocol: layer2, addresses: [10.0.0.0/24]}\n";
+    let folder =
+        folder(&[("values.yaml", VALUES), ("map.yaml", &config_map), ("bare.yaml", &bare), ("pool.yaml", pool)]);
+    for (file, namespace) in
+        [("values.yaml", "ferrolb-system"), ("map.yaml", "lb"), ("bare.yaml", "ferrolb-system"), ("pool.yaml", "lb")]
+    {
         let output = ferrolb(&["convert"], &folder.path().join(file));
         assert_eq!(output.status.code(), Some(0), "{file}: {}", String::from_utf8_lossy(&output.stderr));
         let text = String::from_utf8(output.stdout).unwrap();
@@ -425,6 +430,13 @@ fn pools_shows_the_usage_and_the_services_of_each_pool() {
     );
     let one = pools(&["one"]);
     assert_eq!(String::from_utf8(one.stdout).unwrap(), "ADDRESS      SERVICES\n10.10.52.7   shop/api, shop/web\n");
+    let usage = json!({
+        "pool": "one", "addresses": ["10.10.52.0/24"], "autoAssign": true,
+        "ipv4": {"used": 1, "total": 254}, "ipv6": {"used": 0, "total": 0},
+        "held": [{"address": "10.10.52.7", "services": ["shop/api", "shop/web"]}],
+    });
+    assert_eq!(json_of(&pools(&["--output", "json"]))[0], usage);
+    assert_eq!(json_of(&pools(&["one", "--output", "json"])), usage);
     let unknown = pools(&["two"]);
     assert_eq!(unknown.status.code(), Some(2));
     assert!(String::from_utf8(unknown.stderr).unwrap().contains("there is no pool \"two\"; pools are: one, six"));

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ferrolb_api::GROUP;
-use ferrolb_config::{CONFIG_MAP, Kind};
+use ferrolb_config::{CONFIG_MAP, Kind, OPERATOR_KIND};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
@@ -115,8 +115,7 @@ impl Inventory {
     }
 
     async fn read_custom_resources(&mut self, client: &Client) -> Result<(), Failure> {
-        let resources: Vec<ApiResource> = self.definitions.iter().filter_map(stored_version).collect();
-        for resource in resources {
+        for resource in resources_to_read(&self.definitions) {
             let objects = list(client, &resource, Some(&self.namespace), &ListParams::default()).await?;
             // Match by group and kind only: an unknown version is a configuration problem, not another kind.
             let kind = Kind::referred(&format!("{}.{GROUP}", resource.kind));
@@ -244,6 +243,11 @@ fn component(object: &DynamicObject) -> &str {
     labels.get("app.kubernetes.io/component").or_else(|| labels.get("component")).map_or("", String::as_str)
 }
 
+/// The resources of the CRDs, except that of MetalLB's operator.
+fn resources_to_read(definitions: &[DynamicObject]) -> Vec<ApiResource> {
+    definitions.iter().filter_map(stored_version).filter(|resource| resource.kind != OPERATOR_KIND).collect()
+}
+
 /// The resource of a CRD in its stored version, so that reading needs no conversion webhook.
 fn stored_version(definition: &DynamicObject) -> Option<ApiResource> {
     let versions = definition.data.pointer("/spec/versions")?.as_array()?;
@@ -275,6 +279,16 @@ mod tests {
         assert!(!is_of("metallb", &labelled(&json!({ "helm.sh/chart": "metallbish-1" }))));
         let renamed = json!({ "app.kubernetes.io/name": "metallb", "helm.sh/chart": "ferrolb-0.1.0" });
         assert!(!is_of("metallb", &labelled(&renamed)) && is_of("ferrolb", &labelled(&renamed)));
+    }
+
+    #[test]
+    fn the_object_of_the_operator_is_not_read_and_an_unknown_kind_is() {
+        let definitions = ["MetalLB", "AddressRange"].map(|kind| {
+            let spec = json!({ "names": { "kind": kind }, "versions": [{ "name": "v1beta1", "storage": true }] });
+            serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()
+        });
+        let kinds: Vec<String> = resources_to_read(&definitions).into_iter().map(|resource| resource.kind).collect();
+        assert_eq!(kinds, ["AddressRange"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `ferrolb replay`: its errors for folders without a record that it can replay.
+//! `ferrolb replay`: its JSON, and its errors for folders without a record that it can replay.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use ferrolb_speaker::record::FORMAT;
+use serde_json::{Value, json};
 
 fn replay(folder: &Path) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_ferrolb")).arg("replay").arg(folder).output().unwrap();
@@ -37,4 +38,20 @@ fn what_is_no_record_of_this_build_is_bad_input_and_says_why() {
         assert_eq!(code, Some(2), "{stderr}");
         assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
+}
+
+#[test]
+fn a_record_of_the_release_has_no_difference_and_the_json_of_the_release() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("speaker/tests/record/released/layer2");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ferrolb"));
+    let output = command.arg("replay").arg(folder).args(["--output", "json"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let mut printed: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let steps = printed["acts"].take();
+    assert_eq!(printed, json!({"steps": 46, "differing": 0, "lost": 0, "acts": null}));
+    let first_input = json!({
+        "time": "2026-12-22T04:46:35.893524514Z", "place": "record-00000001.jsonl:3",
+        "told": ["interfaces that can announce: eth0"], "decided": [], "differences": [],
+    });
+    assert_eq!(steps[1], first_input);
 }

@@ -341,7 +341,9 @@ impl Comparison {
         for (what, recorded, ours) in lists.into_iter().filter(|(_, recorded, ours)| recorded != ours) {
             found.push(format!("{what}: recorded {recorded:?}, this build {ours:?}"));
         }
-        if recorded.next != ours.next {
+        // Release 0.1.0 has no deadline for releasing addresses for balance. A decision that follows from a deadline
+        // still shows as a difference, at the first input after it.
+        if recorded.next != ours.next && self.header.format > OLDEST_FORMAT {
             let text = |next: Option<Time>| next.map_or_else(|| "nothing".to_owned(), |at| self.time(at).to_string());
             let (recorded, ours) = (text(recorded.next), text(ours.next));
             found.push(format!("next deadline: recorded {recorded}, this build {ours}"));

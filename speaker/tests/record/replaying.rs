@@ -55,17 +55,12 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
 /// The records come from two nodes of release 0.1.0: one announced over layer 2, the other over BGP while it was drained. The first
 /// one claimed addresses before others joined, and that release did not release them for balance.
 #[test]
-fn records_of_a_release_lead_to_the_same_decisions_octet_for_octet() {
-    for (name, differing) in [("layer2", 4), ("bgp", 0)] {
+fn records_of_a_release_lead_to_the_same_decisions() {
+    for (name, other_deadlines) in [("layer2", 4), ("bgp", 0)] {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record/released").join(name);
         let replayed = replayed(&folder);
         assert!(replayed.steps > 10, "{replayed:#?}");
-        assert_eq!((replayed.identical, replayed.differing), (replayed.steps - differing, differing), "{replayed:#?}");
-        let mut differences = replayed.acts.iter().flat_map(|step| &step.differences);
-        assert!(
-            differences.all(|difference| difference.starts_with("next deadline: recorded nothing")),
-            "{replayed:#?}"
-        );
+        assert_eq!((replayed.identical, replayed.differing), (replayed.steps - other_deadlines, 0), "{replayed:#?}");
     }
 }
 

@@ -52,3 +52,20 @@ fn conditions_and_their_reasons_are_those_of_the_code() {
     let rows = table("docs/troubleshooting.md", "Settings of the kernel").join("\n");
     assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), kinds);
 }
+
+/// Other tests keep the two pages true to the code and to the chart's schema.
+#[test]
+fn event_reasons_codes_and_chart_values_of_the_release_still_exist() {
+    let codes = without_tests(&read("speaker/src/plan/reason.rs"));
+    let today = [
+        ("event", captures("`([^`]+)`", &table("docs/monitoring.md", "Events").concat())),
+        ("code", captures(r#"(?:=> |return \()"(\w+)""#, &codes)),
+        ("value", captures(r"(?m)^\| `([^`]+)`", &read("docs/values.md"))),
+    ];
+    let released = read("integration/tests/manual/released.txt");
+    for (list, today) in today {
+        let released = captures(&format!("(?m)^{list} (.+)$"), &released);
+        let missing: Vec<&String> = released.difference(&today).collect();
+        assert!(released.len() > 20 && missing.is_empty(), "{list}: {missing:?}");
+    }
+}

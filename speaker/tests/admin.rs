@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use ferrolb_speaker::admin::{Request, Response, listen};
+use ferrolb_speaker::admin::{Reply, Request, Response, listen};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
@@ -21,7 +21,7 @@ async fn a_request_has_a_response_on_a_socket_that_only_its_owner_may_use() {
     tasks.spawn(async move {
         let (request, reply) = requests.recv().await.unwrap();
         assert_eq!(request, Request::Layer2);
-        reply.send((Response::Ok(json!(["fine"])), None)).unwrap();
+        reply.send(Reply::Ready(Response::Ok(json!(["fine"])))).unwrap();
     });
     let mut stream = UnixStream::connect(&path).await.unwrap();
     stream.write_all(b"{\"ask\":\"layer2\"}\n").await.unwrap();
@@ -71,6 +71,34 @@ async fn idle_clients_use_no_more_than_the_client_limit() {
     drop(idle);
     let (request, _reply) = requests.recv().await.unwrap();
     assert_eq!(request, Request::Members);
+    shutdown.cancel();
+    tasks.close();
+    tasks.wait().await;
+}
+
+#[tokio::test]
+async fn a_deferred_list_blocks_no_other_request() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("speaker.sock");
+    let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
+    let mut requests = listen(&path, &tasks, shutdown.clone()).await.unwrap();
+    let mut ask = async |reply: Reply| {
+        let mut stream = UnixStream::connect(&path).await.unwrap();
+        stream.write_all(b"{\"ask\":\"kernelRoutes\"}\n").await.unwrap();
+        requests.recv().await.unwrap().1.send(reply).unwrap();
+        stream
+    };
+    let response = async |stream: UnixStream| {
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).await.unwrap();
+        serde_json::from_str::<Response>(&line).unwrap()
+    };
+    let (release, released) = std::sync::mpsc::channel();
+    let slow = ask(Reply::list(move || 0..released.recv().unwrap())).await;
+    let quick = ask(Reply::deferred(|| "fine")).await;
+    assert_eq!(response(quick).await, Response::Ok(json!("fine")));
+    release.send(100_000_u32).unwrap();
+    assert_eq!(response(slow).await, Response::Ok((0..100_000).collect()));
     shutdown.cancel();
     tasks.close();
     tasks.wait().await;

@@ -46,26 +46,42 @@ pub struct Handle {
     pub(super) stop: DropGuard,
 }
 
-/// Reader of changes to the best paths of learned routes. Only the newest state of each prefix is kept, so the reader may be slow.
+/// Access to the RIB from other threads. One reader takes the changes of best paths; only the newest state of each prefix is kept, so that
+/// reader may be slow.
 #[derive(Debug)]
-pub struct LearnedRoutes(pub(super) Arc<SharedState>);
+pub struct RibHandle(pub(super) Arc<SharedState>);
 
-// === impl LearnedRoutes ===
+// === impl RibHandle ===
 
-impl LearnedRoutes {
+impl RibHandle {
+    /// The routes advertised to a peer (Adj-RIB-Out), by prefix; `None`: there is no such peer.
+    pub fn advertised(&self, peer: &PeerName) -> Option<Vec<AdvertisedRoute>> {
+        self.0.rib_of(peer, Rib::advertised)
+    }
+
+    /// The routes received from a peer (Adj-RIB-In), by prefix; `None`: there is no such peer.
+    pub fn received(&self, peer: &PeerName) -> Option<Vec<ReceivedRoute>> {
+        self.0.rib_of(peer, Rib::received)
+    }
+
+    /// The routes to exactly this prefix received from a peer; `None`: there is no such peer.
+    pub fn received_to(&self, peer: &PeerName, prefix: &IpNet) -> Option<Vec<ReceivedRoute>> {
+        self.0.rib_of(peer, |rib, id| rib.received_to(id, prefix))
+    }
+
     /// Waits until routes may have changed. Cancel-safe.
     pub async fn changed(&self) {
         self.0.learned().await;
     }
 
     /// Marks all routes as changed, so that [`take`](Self::take) returns them again.
-    pub fn repeat(&self) {
-        self.0.with_rib(Rib::repeat_routes);
+    pub fn mark_all_changed(&self) {
+        self.0.with_rib(Rib::mark_all_changed);
     }
 
     /// Marks these prefixes as changed, so that [`take`](Self::take) returns each again, without next hops if it has no route.
-    pub fn repeat_prefixes(&self, prefixes: impl IntoIterator<Item = IpNet>) {
-        self.0.with_rib(|rib| rib.repeat_prefixes(prefixes));
+    pub fn mark_changed(&self, prefixes: impl IntoIterator<Item = IpNet>) {
+        self.0.with_rib(|rib| rib.mark_changed(prefixes));
     }
 
     /// Sets the next hops to which the kernel has no route ([`Rib::set_unresolvable`]). Returns whether the set changed.
@@ -140,24 +156,9 @@ impl Handle {
         self.status.clone()
     }
 
-    /// A reader of the learned routes to install in the kernel. Each change goes to one reader only.
-    pub fn learned(&self) -> LearnedRoutes {
-        LearnedRoutes(Arc::clone(&self.shared))
-    }
-
-    /// The routes advertised to a peer (Adj-RIB-Out), by prefix; `None`: there is no such peer.
-    pub fn advertised(&self, peer: &PeerName) -> Option<Vec<AdvertisedRoute>> {
-        self.shared.rib_of(peer, Rib::advertised)
-    }
-
-    /// The routes received from a peer (Adj-RIB-In), by prefix; `None`: there is no such peer.
-    pub fn received(&self, peer: &PeerName) -> Option<Vec<ReceivedRoute>> {
-        self.shared.rib_of(peer, Rib::received)
-    }
-
-    /// The routes to exactly this prefix received from a peer; `None`: there is no such peer.
-    pub fn received_to(&self, peer: &PeerName, prefix: &IpNet) -> Option<Vec<ReceivedRoute>> {
-        self.shared.rib_of(peer, |rib, id| rib.received_to(id, prefix))
+    /// A handle of the RIB.
+    pub fn rib(&self) -> RibHandle {
+        RibHandle(Arc::clone(&self.shared))
     }
 
     /// Resets the session of a peer (Cease 6/4); `text` is the Shutdown Communication (RFC 9003).

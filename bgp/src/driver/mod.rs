@@ -38,7 +38,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use self::config::{Bfd, Config, PeerConfig, Removal};
-pub use self::handle::{CommandError, Handle, LearnedRoutes};
+pub use self::handle::{CommandError, Handle, RibHandle};
 pub use self::interface::Interface;
 pub use self::record::{Direction, MessageRecord};
 pub use self::status::{ListenerStatus, MalformedAttributes, NeighborStatus, PeerStatus, Problem, Status};

@@ -67,7 +67,7 @@ fn key_changes_on_both_sides_end_no_session() {
     far.set(peers(false, "new"), routes(&nothing));
     // This route is signed with the new key, and arrives.
     near.set(peers(true, "new"), routes(&set(&[OUR_ROUTE], &Route::default())));
-    let arrived = || far.received(&PeerName::from("keyed")).is_some_and(|learned| learned.len() == 1);
+    let arrived = || far.rib().received(&PeerName::from("keyed")).is_some_and(|learned| learned.len() == 1);
     eventually("a route arrives", arrived).expect("a route");
     assert!(both_up(), "neither session began anew");
     // And the listener takes connections with the new key only.
@@ -94,7 +94,8 @@ fn a_recording_that_is_not_read_delays_no_session_and_counts_what_it_missed() {
     let route = Arc::new(Route::default());
     let hosts = (0x0a00_0001_u32..).take(20_000).map(|host| IpNet::from(IpAddr::from(host.to_be_bytes())));
     near.set(peers(true, "key"), routes(&Arc::new(hosts.map(|host| (host, Arc::clone(&route))).collect())));
-    eventually("all arrive", || far.received(&name).is_some_and(|learned| learned.len() == 20_000)).expect("routes");
+    eventually("all arrive", || far.rib().received(&name).is_some_and(|learned| learned.len() == 20_000))
+        .expect("routes");
     let kept: Vec<_> = std::iter::from_fn(|| recording.try_recv().ok()).collect();
     assert!(kept.iter().all(|recorded| recorded.message.is_unique()), "none keeps others in memory");
     assert!(kept.iter().any(|recorded| recorded.message.len() > 4000), "some are of the table");

@@ -154,7 +154,7 @@ impl Speaker {
 
     /// The router's routes.
     pub(crate) fn received(&self) -> Vec<ReceivedRoute> {
-        self.handle.received(&self.config.name).unwrap_or_default()
+        self.handle.rib().received(&self.config.name).unwrap_or_default()
     }
 
     pub(crate) fn has(&self, prefix: &str) -> bool {

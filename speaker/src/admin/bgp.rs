@@ -36,10 +36,10 @@ pub struct Bgp {
 pub struct BgpPeer {
     /// Name of the BGPPeer.
     pub name: String,
-    /// The node that the peer is; `None`: it is a router.
+    /// Name of the node that the peer is; `None` for a router.
     #[serde(default)]
     pub node: Option<String>,
-    /// Reason why it is a peer: `node-to-node mesh`, `node specific` or `global`.
+    /// Type of the peering: `node-to-node mesh`, `node specific` or `global`.
     #[serde(default)]
     pub peer_type: String,
     /// `ADDRESS:PORT`, or `INTERFACE:PORT` of an unnumbered peer.
@@ -83,9 +83,9 @@ pub struct KernelRoute {
     pub kind: String,
     /// The next hops of a unicast route.
     pub next_hops: Vec<KernelNextHop>,
-    /// Its metric.
+    /// The metric.
     pub metric: u32,
-    /// `installed`, `stale` (from before a restart), or why the kernel refuses it.
+    /// `installed`, `stale` (from before a restart), or why the kernel refuses the route; with another program's route that is in the way.
     pub state: String,
 }
 
@@ -95,9 +95,9 @@ pub struct KernelRoute {
 pub struct RouteExplanation {
     /// The explanation in one sentence.
     pub summary: String,
-    /// The route in the kernel; `None`: this speaker installs none.
+    /// The route of this speaker with the longest prefix that contains the address.
     pub kernel: Option<KernelRoute>,
-    /// The paths that peers advertise to its prefix.
+    /// The paths to the longest prefix that contains the address and is installed or advertised.
     pub paths: Vec<RoutePath>,
 }
 
@@ -107,7 +107,7 @@ pub struct RouteExplanation {
 pub struct RoutePath {
     /// Name of the peer.
     pub peer: String,
-    /// The node that the peer is; `None`: it is a router.
+    /// Name of the node that the peer is; `None` for a router.
     pub node: Option<String>,
     /// The route.
     pub route: BgpRoute,
@@ -181,7 +181,7 @@ pub struct BfdSession {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BgpListener {
-    /// Its port.
+    /// The TCP port.
     pub port: u16,
     /// The VRF that the socket is bound to.
     pub device: Option<String>,

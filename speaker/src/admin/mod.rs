@@ -1,6 +1,7 @@
 //! The admin socket (mode 0600): one request and one response, each a line of JSON. A BGP dump continues with one line for each message.
 
 mod bgp;
+mod reply;
 
 use std::fs;
 use std::io;
@@ -13,11 +14,11 @@ use std::time::Duration;
 use ferrolb_bgp::driver::MessageRecord;
 use ferrolb_config::Problem;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use thiserror::Error;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -25,6 +26,7 @@ pub use self::bgp::{
     BfdSession, Bgp, BgpFamily, BgpListener, BgpMessage, BgpPeer, BgpRoute, BgpSession, BgpTables, Direction,
     KernelNextHop, KernelRoute, RouteExplanation, RoutePath,
 };
+pub use self::reply::{Deferred, Reply, Response};
 use crate::plan::Verdict;
 
 /// Path of the socket where `--admin-socket` is not set.
@@ -35,7 +37,7 @@ const MAX_PENDING: usize = 16;
 const MAX_CLIENTS: usize = 32;
 /// Timeout of the connection that detects another speaker on the socket.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time for a client to send its request and receive the response.
+/// Time for a client to send its request and get the reply, and again to read the response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest request in octets.
 const MAX_REQUEST: u64 = 4096;
@@ -84,19 +86,6 @@ pub enum Request {
         service: String,
     },
 }
-
-/// The response to a request.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Response {
-    /// Result of the request.
-    Ok(Value),
-    /// Error message.
-    Error(String),
-}
-
-/// A response, and the messages that follow it, if any.
-pub type Reply = (Response, Option<mpsc::Receiver<MessageRecord>>);
 
 /// A request and the channel for its reply.
 pub type PendingRequest = (Request, oneshot::Sender<Reply>);
@@ -253,7 +242,7 @@ pub async fn listen(
         fs::create_dir_all(folder).map_err(failed("its folder cannot be created"))?;
     }
     // A speaker that is too busy to accept is alive, too.
-    let probe = tokio::time::timeout(PROBE_TIMEOUT, UnixStream::connect(path)).await;
+    let probe = timeout(PROBE_TIMEOUT, UnixStream::connect(path)).await;
     if !matches!(probe, Ok(Err(_))) {
         let source = io::Error::from(io::ErrorKind::AddrInUse);
         return Err(failed("another speaker listens there")(source));
@@ -311,34 +300,34 @@ async fn serve(
     }
 }
 
-/// Serves one client. Only the request and the response have a time limit.
+/// Serves one client. The messages of a dump have no time limit.
 async fn client(mut stream: UnixStream, sender: mpsc::Sender<PendingRequest>) -> io::Result<()> {
-    let responded = tokio::time::timeout(RESPONSE_TIMEOUT, respond(&mut stream, sender)).await;
-    match responded.map_err(|_elapsed| io::Error::from(io::ErrorKind::TimedOut))?? {
+    let (response, messages) = match timeout(RESPONSE_TIMEOUT, reply(&mut stream, sender)).await?? {
+        Reply::Ready(response) => (response, None),
+        Reply::Dump(response, messages) => (response, Some(messages)),
+        Reply::Deferred(deferred) => return deferred.write(stream).await,
+    };
+    timeout(RESPONSE_TIMEOUT, stream.write_all(&json_line(&response)?)).await??;
+    match messages {
         Some(messages) => dump(stream, messages).await,
         None => Ok(()),
     }
 }
 
-/// Responds to one request; returns the messages that follow.
-async fn respond(
-    stream: &mut UnixStream,
-    sender: mpsc::Sender<PendingRequest>,
-) -> io::Result<Option<mpsc::Receiver<MessageRecord>>> {
-    let (reader, mut writer) = stream.split();
+/// Reads a request, and waits for the speaker's reply.
+async fn reply(stream: &mut UnixStream, sender: mpsc::Sender<PendingRequest>) -> io::Result<Reply> {
     let mut line = String::new();
-    BufReader::new(reader.take(MAX_REQUEST)).read_line(&mut line).await?;
-    let (response, messages) = match serde_json::from_str(&line) {
+    BufReader::new(stream.take(MAX_REQUEST)).read_line(&mut line).await?;
+    let error = |message| Reply::Ready(Response::Error(message));
+    Ok(match serde_json::from_str(&line) {
         Ok(request) => {
             let (reply, replied) = oneshot::channel();
             let sent = sender.send((request, reply)).await.is_ok();
             let reply = if sent { replied.await.ok() } else { None };
-            reply.unwrap_or_else(|| (Response::Error("the speaker is stopping".to_owned()), None))
+            reply.unwrap_or_else(|| error("the speaker is stopping".to_owned()))
         }
-        Err(error) => (Response::Error(format!("invalid request: {error}")), None),
-    };
-    writer.write_all(&json_line(&response)?).await?;
-    Ok(messages)
+        Err(cause) => error(format!("invalid request: {cause}")),
+    })
 }
 
 /// Writes messages until the client disconnects or there are no more.

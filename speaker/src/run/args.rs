@@ -25,7 +25,7 @@ use crate::record::{Recorder, Settings};
 #[derive(Debug, Clone, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of its own")]
 pub struct SpeakerArgs {
-    /// Where resources come from and status goes: `kube`, or `dir=PATH`.
+    /// Source of resources and destination of statuses: `kube`, or `dir=PATH`.
     #[arg(long, env = "FERROLB_SOURCE", value_name = "kube|dir=PATH", default_value = "kube")]
     pub source: String,
     /// The API server's kubeconfig [default: KUBECONFIG, ~/.kube/config or the pod's service account].

@@ -9,11 +9,14 @@ use super::now;
 use super::speaker::Speaker;
 use crate::admin::{Bgp, BgpPeer, KernelRoute};
 
+/// Routes in a status. With more, the object would exceed the 1.5 MiB that etcd takes by default.
+const MAX_ROUTES: usize = 5000;
+
 // === impl Speaker ===
 
 impl Speaker {
     /// Updates the `CalicoNodeStatus` objects that are due.
-    pub(super) async fn answer_status_requests(&mut self) {
+    pub(super) fn answer_status_requests(&mut self) {
         // Calico's agent answers for BIRD.
         if self.node.plan().routes_of_bird {
             return;
@@ -26,13 +29,21 @@ impl Speaker {
         let due: Vec<StatusRequest> = ours.iter().filter(is_due).cloned().collect();
         for StatusRequest { name, classes, period, .. } in due {
             let Some(period) = period else { continue };
-            let routes =
-                if classes.iter().any(|class| class == "Routes") { self.kernel_routes(None).await } else { Vec::new() };
+            let table = classes.iter().any(|class| class == "Routes").then(|| self.main_table());
             let bgp = self.bgp.describe(self.node.sessions());
-            let status = status(&classes, &bgp, &routes);
             self.last.answers.insert(name.clone(), now() + period);
             let writer = self.source.writer.clone();
             self.io.spawn(async move {
+                let routes = match table {
+                    Some(table) => table.await.map(|table| table.rows().take(MAX_ROUTES).collect()),
+                    None => Ok(Vec::new()),
+                };
+                let status = match routes {
+                    Ok(routes) => status(&classes, &bgp, &routes),
+                    Err(error) => {
+                        return tracing::warn!(%error, "cannot read the kernel's routes for a CalicoNodeStatus");
+                    }
+                };
                 if let Err(error) = writer.calico_node_status(&name, &status).await {
                     tracing::warn!(
                         error = ferrolb_daemon::sentence(&error),

@@ -89,7 +89,7 @@ impl KeySource {
                 match self.read() {
                     Ok(ring) => {
                         let (encrypts, accepted) = (KeyRing::STEP.as_secs(), 2 * KeyRing::STEP.as_secs());
-                        if previous.is_none_or(|previous| ring.has_first_of(&previous)) {
+                        if previous.is_none_or(|previous| ring.contains_primary_of(&previous)) {
                             tracing::info!(keys = ring.len(), "group keys replaced; removed ones are accepted for {accepted} s more");
                         } else {
                             tracing::info!(

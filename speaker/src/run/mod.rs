@@ -3,7 +3,7 @@
 mod args;
 mod bgp;
 mod calico_status;
-mod explain_route;
+mod fib;
 mod ignored;
 mod keys;
 mod links;

@@ -5,36 +5,58 @@ use std::net::IpAddr;
 use ferrolb_gossip::{Identity, NodeName};
 use ferrolb_source::{ObjectKey, Protocol};
 use serde::Serialize;
+use tokio::sync::oneshot;
 
-use super::bgp::{no_peer, with_sessions};
+use super::bgp::with_sessions;
+use super::fib::{MainTable, parse_destination};
 use super::speaker::Speaker;
-use crate::admin::{Address, Condition, InUse, Interface, Layer2, Member, Reply, Request, Response, Status};
+use crate::admin::{
+    Address, Condition, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request, Response, Status,
+};
 use crate::node::{LocalLinks, NodeInterface, host};
 use crate::plan::{Announcement, Explanation, Reason, Verdict, explain};
 
 // === impl Speaker ===
 
 impl Speaker {
-    pub(super) async fn reply(&self, request: &Request) -> Reply {
+    /// Replies to a request. The main loop waits for nothing whose cost grows with the routing tables.
+    pub(super) async fn reply(&self, (request, client): PendingRequest) {
         let (bgp, sessions) = (&self.bgp, self.node.sessions());
-        let response = match request {
+        let reply = match request {
             Request::Status => json(self.status()),
             Request::Members => json(self.members()),
             Request::Layer2 => json(self.layer2()),
             Request::Bgp => json(bgp.describe(sessions)),
-            Request::BgpRoutes { peer, direction } => {
-                bgp.adjacent_routes(peer, *direction).ok_or_else(|| no_peer(sessions, peer)).and_then(json)
+            Request::BgpRoutes { peer, direction } => bgp.adjacent_routes(sessions, &peer, direction),
+            Request::BgpTables { peer, direction } => bgp.tables(sessions, peer.as_deref(), direction),
+            Request::BgpDump { peer } => {
+                let recording = bgp.record(sessions, peer.as_deref()).await;
+                recording.map(|(peers, messages)| Reply::Dump(Response::Ok(peers.into()), messages))
             }
-            Request::BgpTables { peer, direction } => bgp.tables(sessions, peer.as_deref(), *direction).and_then(json),
-            Request::BgpDump { peer } => match bgp.record(sessions, peer.as_deref()).await {
-                Ok((peers, messages)) => return (Response::Ok(peers.into()), Some(messages)),
+            Request::KernelRoutes => return self.reply_with_main_table(client, |table| table),
+            Request::ExplainRoute { destination } => match parse_destination(&destination) {
+                Ok(destination) => {
+                    let explain = self.route_explainer(destination);
+                    return self.reply_with_main_table(client, move |table| explain(&table));
+                }
                 Err(error) => Err(error),
             },
-            Request::KernelRoutes => json(self.kernel_routes(None).await),
-            Request::ExplainRoute { destination } => self.explain_route(destination).await.and_then(json),
-            Request::Explain { service } => self.explain(service).and_then(json),
+            Request::Explain { service } => self.explain(&service).and_then(json),
         };
-        (response.unwrap_or_else(Response::Error), None)
+        send(client, reply);
+    }
+
+    /// Reads the kernel's main table in the background, and replies with the result of `compute`.
+    fn reply_with_main_table<T: Serialize>(
+        &self,
+        client: oneshot::Sender<Reply>,
+        compute: impl FnOnce(MainTable) -> T + Send + 'static,
+    ) {
+        let table = self.main_table();
+        self.io.spawn(async move {
+            let table = table.await.map_err(|error| format!("cannot read the kernel's routes: {error}"));
+            send(client, table.map(|table| Reply::deferred(move || compute(table))));
+        });
     }
 
     fn explain(&self, service: &str) -> Result<Explanation, String> {
@@ -171,6 +193,11 @@ fn interfaces(links: &LocalLinks) -> Vec<Interface> {
     links.interfaces().iter().map(status).collect()
 }
 
-fn json(value: impl Serialize) -> Result<Response, String> {
-    serde_json::to_value(value).map(Response::Ok).map_err(|error| error.to_string())
+fn json(value: impl Serialize) -> Result<Reply, String> {
+    serde_json::to_value(value).map(|value| Reply::Ready(Response::Ok(value))).map_err(|error| error.to_string())
+}
+
+fn send(client: oneshot::Sender<Reply>, reply: Result<Reply, String>) {
+    // The client may be gone.
+    drop(client.send(reply.unwrap_or_else(|error| Reply::Ready(Response::Error(error)))));
 }

@@ -1,4 +1,4 @@
-//! Installs routes in the kernel: those of the plan, and those that BGP has learned. On a thread of its own, and only where routes are
+//! Installs routes in the kernel: the node's static routes, and those that BGP has learned. The thread runs only where routes are
 //! distributed. Its end removes no route: the kernel forwards while a speaker restarts.
 
 use std::collections::{BTreeMap, HashMap};
@@ -7,27 +7,26 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_bgp::driver::LearnedRoutes;
+use ferrolb_bgp::driver::RibHandle;
 use ferrolb_bgp::rib::{LearnedRoute, WeightedNextHop};
-use ferrolb_fib::driver::{BIRD, KernelRoutes, LoopPrevention, PROTOCOL};
+use ferrolb_fib::driver::{BIRD, Fib, KernelRoutes, LoopPrevention, PROTOCOL};
 use ferrolb_fib::links::Links;
-use ferrolb_fib::routes::{Installation, NextHop, Route, RouteCounts, Target};
+use ferrolb_fib::routes::{NextHop, Route, RouteCounts};
 use ipnet::IpNet;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{now, sleep_until};
-use crate::admin::{KernelNextHop, KernelRoute};
 use crate::node::OwnRoutes;
 use crate::plan::calico::{IPIP_INTERFACE, InstallRules, Tunnel};
 use crate::plan::{ROUTE_METRIC, StaticRoute};
 
-/// Learned routes that are installed between two looks at what else has changed.
+/// Learned routes that are installed between two checks for other work.
 const SLICE: usize = 1000;
-/// Least interval in which the kernel's routes are compared with what is wanted.
+/// Shortest interval between two comparisons of the kernel's routes with the desired ones.
 const REPAIR_EVERY: Duration = Duration::from_secs(5);
 /// Ratio of that interval to the time that a comparison takes, where there are many routes.
 const REPAIR_SHARE: u32 = 500;
-/// Time after which routes of an earlier process go that nobody has advertised again, whether or not all peers have come back.
+/// Time after which stale routes are removed, even if a peer has not sent End-of-RIB.
 const SWEEP_AFTER: Duration = Duration::from_secs(120);
 /// Requests that may wait for the thread.
 const REQUESTS: usize = 4;
@@ -35,30 +34,30 @@ const REQUESTS: usize = 4;
 /// The routes to install.
 #[derive(Debug, Clone)]
 pub(super) struct RouteSpec {
-    /// Those of the node itself.
+    /// The static routes of this node, and the rules for learned ones.
     pub(super) own: OwnRoutes,
-    /// The learned routes; `None`: there is no BGP.
-    pub(super) learned: Option<Arc<LearnedRoutes>>,
+    /// The source of learned routes; `None` without BGP peers.
+    pub(super) rib: Option<Arc<RibHandle>>,
 }
 
 // === impl RouteSpec ===
 
 impl RouteSpec {
-    /// Has BGP hand over every learned route again.
-    fn repeat(&self) {
-        if let Some(learned) = &self.learned {
-            learned.repeat();
+    /// Marks every learned route as changed.
+    fn mark_all_changed(&self) {
+        if let Some(rib) = &self.rib {
+            rib.mark_all_changed();
         }
     }
 }
 
-/// A request for the route to a destination, or for all routes.
-type Request = (Option<IpNet>, oneshot::Sender<Vec<KernelRoute>>);
+/// A request for a copy of the installed routes. The answer is `None` while this speaker installs none.
+type Request = oneshot::Sender<Option<Fib>>;
 
-/// The running thread.
+/// A handle of the thread that installs routes.
 #[derive(Debug)]
 pub(super) struct Routes {
-    wanted: watch::Sender<RouteSpec>,
+    desired: watch::Sender<RouteSpec>,
     counts: watch::Receiver<RouteCounts>,
     requests: mpsc::Sender<Request>,
 }
@@ -66,41 +65,39 @@ pub(super) struct Routes {
 // === impl Routes ===
 
 impl Routes {
-    /// Starts the thread with what it is to install: without that it would take the routes of an earlier process for unwanted ones.
+    /// Starts the thread with the desired routes: without them it would remove the routes of an earlier process.
     ///
     /// # Errors
-    /// The kernel grants no thread.
-    pub(super) fn spawn(links: watch::Receiver<Arc<Links>>, wanted: RouteSpec) -> io::Result<Self> {
-        let (wanted, mut wanted_rx) = watch::channel(wanted);
-        wanted_rx.mark_changed();
+    /// The thread cannot be created.
+    pub(super) fn spawn(links: watch::Receiver<Arc<Links>>, desired: RouteSpec) -> io::Result<Self> {
+        let (desired, mut desired_rx) = watch::channel(desired);
+        desired_rx.mark_changed();
         let (requests, requests_rx) = mpsc::channel(REQUESTS);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let installer = Installer::new(wanted_rx, links);
+        let installer = Installer::new(desired_rx, links, requests_rx);
         let counts = installer.counts.subscribe();
-        std::thread::Builder::new()
-            .name("routes".to_owned())
-            .spawn(move || runtime.block_on(installer.run(requests_rx)))?;
-        Ok(Self { wanted, counts, requests })
+        std::thread::Builder::new().name("routes".to_owned()).spawn(move || runtime.block_on(installer.run()))?;
+        Ok(Self { desired, counts, requests })
     }
 
-    /// Sets what is to be installed.
-    pub(super) fn set(&self, wanted: RouteSpec) {
-        self.wanted.send_if_modified(|before| {
-            let same_learned = match (&before.learned, &wanted.learned) {
+    /// Sets the desired routes.
+    pub(super) fn set(&self, desired: RouteSpec) {
+        self.desired.send_if_modified(|before| {
+            let same_rib = match (&before.rib, &desired.rib) {
                 (None, None) => true,
                 (Some(before), Some(now)) => Arc::ptr_eq(before, now),
                 (None, Some(_)) | (Some(_), None) => false,
             };
-            let same = same_learned && before.own == wanted.own;
-            *before = wanted;
+            let same = same_rib && before.own == desired.own;
+            *before = desired;
             !same
         });
     }
 
     /// Ends the thread. The kernel keeps all routes.
     pub(super) async fn end(self) {
-        let Self { wanted, mut counts, .. } = self;
-        drop(wanted);
+        let Self { desired, mut counts, .. } = self;
+        drop(desired);
         while counts.changed().await.is_ok() {}
     }
 
@@ -109,12 +106,13 @@ impl Routes {
         *self.counts.borrow()
     }
 
-    /// The route to a destination; without one, all routes by prefix.
-    pub(super) async fn list(&self, destination: Option<IpNet>) -> Vec<KernelRoute> {
-        let (reply, list) = oneshot::channel();
-        match self.requests.send((destination, reply)).await {
-            Ok(()) => list.await.unwrap_or_default(),
-            Err(_ended) => Vec::new(),
+    /// A copy of the installed routes; `None` while this speaker installs none.
+    pub(super) fn fib(&self) -> impl Future<Output = Option<Fib>> + Send + use<> {
+        let requests = self.requests.clone();
+        async move {
+            let (reply, fib) = oneshot::channel();
+            requests.send(reply).await.ok()?;
+            fib.await.ok()?
         }
     }
 }
@@ -129,61 +127,67 @@ pub(super) async fn changed(routes: &mut Option<Routes>) -> RouteCounts {
     std::future::pending().await
 }
 
-/// The thread's state.
+/// The state of the thread that installs routes.
 struct Installer {
-    /// `None`: the kernel could not be asked yet.
+    /// The writer of the main table; `None` until the kernel's routes are read.
     kernel: Option<KernelRoutes>,
-    /// As `kernel`.
+    /// The writer of the table against loops; `None` until its routes are read.
     loop_prevention: Option<LoopPrevention>,
-    wanted: watch::Receiver<RouteSpec>,
-    /// Those that were installed last.
+    desired: watch::Receiver<RouteSpec>,
+    /// The static routes that were installed last.
     static_routes: Arc<BTreeMap<IpNet, StaticRoute>>,
     install_rules: Option<Arc<InstallRules>>,
     links: watch::Receiver<Arc<Links>>,
-    /// The next hops on links that lead to next hops of BGP; `None`: nothing leads there.
+    requests: mpsc::Receiver<Request>,
+    /// The directly connected next hop for each BGP next hop; `None`: unreachable.
     resolved: HashMap<IpAddr, Option<NextHop>>,
     counts: watch::Sender<RouteCounts>,
-    /// Time at which stale routes go; `None`: they are gone.
+    /// Time at which stale routes are removed; `None` afterwards.
     sweep_at: Option<Instant>,
 }
 
 // === impl Installer ===
 
 impl Installer {
-    fn new(wanted: watch::Receiver<RouteSpec>, links: watch::Receiver<Arc<Links>>) -> Self {
+    fn new(
+        desired: watch::Receiver<RouteSpec>,
+        links: watch::Receiver<Arc<Links>>,
+        requests: mpsc::Receiver<Request>,
+    ) -> Self {
         Self {
             kernel: None,
             loop_prevention: None,
-            wanted,
+            desired,
             static_routes: Arc::default(),
             install_rules: None,
             links,
+            requests,
             resolved: HashMap::new(),
             counts: watch::Sender::default(),
             sweep_at: Some(now() + SWEEP_AFTER),
         }
     }
 
-    /// Works until the speaker drops its end.
-    async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
+    /// Runs until the speaker drops its handle.
+    async fn run(mut self) {
         let mut repair_at = now() + REPAIR_EVERY;
         loop {
-            let learned = self.wanted.borrow().learned.clone();
-            let news = async {
-                match &learned {
-                    Some(learned) => learned.changed().await,
+            let rib = self.desired.borrow().rib.clone();
+            let learned = async {
+                match &rib {
+                    Some(rib) => rib.changed().await,
                     None => std::future::pending().await,
                 }
             };
             let mut repair = false;
             tokio::select! {
                 biased;
-                changed = self.wanted.changed() => if changed.is_err() { return },
+                changed = self.desired.changed() => if changed.is_err() { return },
                 Ok(()) = self.links.changed() => repair = true,
                 () = sleep_until(Some(repair_at)) => repair = true,
                 () = sleep_until(self.sweep_at), if self.sweep_at.is_some() => {}
-                Some((destination, reply)) = requests.recv() => drop(reply.send(self.list(destination))),
-                () = news => {}
+                Some(reply) = self.requests.recv() => drop(reply.send(self.kernel.as_ref().map(|kernel| kernel.fib().clone()))),
+                () = learned => {}
             }
             let began = now();
             if let Err(error) = self.install(repair) {
@@ -191,7 +195,7 @@ impl Installer {
                     error = &error as &dyn std::error::Error,
                     "routes cannot be installed; they are tried again"
                 );
-                // What the kernel has is not known any more.
+                // The kernel's state is unknown now.
                 (self.kernel, self.loop_prevention) = (None, None);
                 repair_at = now() + Duration::from_secs(1);
             } else if repair {
@@ -201,62 +205,62 @@ impl Installer {
         }
     }
 
-    /// Brings the kernel's routes to what is wanted.
+    /// Reconciles the kernel's routes with the desired ones.
     fn install(&mut self, repair: bool) -> io::Result<()> {
-        let wanted = self.wanted.borrow_and_update().clone();
+        let desired = self.desired.borrow_and_update().clone();
         let mut kernel = match self.kernel.take() {
             Some(kernel) => kernel,
-            None => self.open(&wanted)?,
+            None => self.open(&desired)?,
         };
-        let Some(static_routes) = &wanted.own.static_routes else {
+        let Some(static_routes) = &desired.own.static_routes else {
             self.prevent_loops(None)?;
-            return self.leave(kernel, wanted.own.of_bird);
+            return self.leave(kernel, desired.own.of_bird);
         };
         if repair {
             self.links.mark_unchanged();
             if self.resolve_again(&mut kernel)? {
-                self.install_static(&mut kernel, static_routes, &wanted)?;
-                wanted.repeat();
+                self.install_static(&mut kernel, static_routes, &desired)?;
+                desired.mark_all_changed();
             }
             let differ = kernel.repair()?;
             if differ > 0 {
                 tracing::info!(routes = differ, "routes of the kernel differed, and were written again");
             }
         }
-        let other_rules = self.install_rules != wanted.own.install_rules;
+        let other_rules = self.install_rules != desired.own.install_rules;
         if other_rules {
-            self.install_rules.clone_from(&wanted.own.install_rules);
-            wanted.repeat();
+            self.install_rules.clone_from(&desired.own.install_rules);
+            desired.mark_all_changed();
         }
         if repair || other_rules || self.loop_prevention.is_none() {
-            self.prevent_loops(wanted.own.install_rules.as_deref())?;
+            self.prevent_loops(desired.own.install_rules.as_deref())?;
         }
         if self.static_routes != *static_routes {
-            self.install_static(&mut kernel, static_routes, &wanted)?;
+            self.install_static(&mut kernel, static_routes, &desired)?;
         }
-        let complete = match &wanted.learned {
-            Some(learned) => self.install_learned(&mut kernel, learned)?,
+        let complete = match &desired.rib {
+            Some(rib) => self.install_learned(&mut kernel, rib)?,
             None => true,
         };
-        if complete && self.sweep_at.is_some_and(|at| wanted.own.complete || at <= now()) {
+        if complete && self.sweep_at.is_some_and(|at| desired.own.complete || at <= now()) {
             self.sweep_at = None;
             let removed = kernel.sweep()?;
             if removed > 0 {
-                tracing::info!(removed, "routes from before the restart that nobody advertises any more were removed");
+                tracing::info!(removed, "removed stale routes that no peer advertises any more");
             }
         }
         self.publish(kernel);
         Ok(())
     }
 
-    /// Installs the learned routes that have changed. Returns `false` if some are left, because other routes are wanted by now.
-    fn install_learned(&mut self, kernel: &mut KernelRoutes, learned: &LearnedRoutes) -> io::Result<bool> {
+    /// Installs the learned routes that have changed. Returns `false` if some are left, because other routes are desired by now.
+    fn install_learned(&mut self, kernel: &mut KernelRoutes, rib: &RibHandle) -> io::Result<bool> {
         let (rules, own) = (self.install_rules.clone(), Arc::clone(&self.static_routes));
         loop {
-            let routes = learned.take(SLICE);
-            let put_back = || learned.repeat_prefixes(routes.iter().map(|route| route.prefix));
-            // What is wanted changes before sessions end. Then the routes that these lose may be another program's, and stay.
-            if !matches!(self.wanted.has_changed(), Ok(false)) {
+            let routes = rib.take(SLICE);
+            let put_back = || rib.mark_changed(routes.iter().map(|route| route.prefix));
+            // The desired routes change before sessions end. The routes of these sessions may then belong to BIRD, and stay.
+            if !matches!(self.desired.has_changed(), Ok(false)) {
                 put_back();
                 return Ok(false);
             }
@@ -265,12 +269,16 @@ impl Installer {
                 changes.push((route.prefix, self.route(kernel, rules.as_deref(), route)?));
             }
             let unresolvable = self.resolved.iter().filter(|(_, next_hop)| next_hop.is_none());
-            if learned.set_unresolvable(unresolvable.map(|(address, _)| *address).collect()) {
+            if rib.set_unresolvable(unresolvable.map(|(address, _)| *address).collect()) {
                 // Other paths may be the best ones now.
                 put_back();
                 continue;
             }
             kernel.set(changes)?;
+            // A full table takes half a minute.
+            while let Ok(reply) = self.requests.try_recv() {
+                drop(reply.send(Some(kernel.fib().clone())));
+            }
             if routes.len() < SLICE {
                 return Ok(true);
             }
@@ -291,13 +299,13 @@ impl Installer {
         Ok(())
     }
 
-    /// Reads what the kernel has. By Calico's resources, what BIRD has left there is this speaker's now.
-    fn open(&mut self, wanted: &RouteSpec) -> io::Result<KernelRoutes> {
+    /// Reads the kernel's routes. With Calico's resources, takes over the routes that BIRD has left.
+    fn open(&mut self, desired: &RouteSpec) -> io::Result<KernelRoutes> {
         self.static_routes = Arc::default();
         self.sweep_at = Some(now() + SWEEP_AFTER);
-        wanted.repeat();
+        desired.mark_all_changed();
         let mut kernel = KernelRoutes::open(PROTOCOL)?;
-        if wanted.own.static_routes.is_some() && wanted.own.install_rules.is_some() {
+        if desired.own.static_routes.is_some() && desired.own.install_rules.is_some() {
             let routes = kernel.take_over(BIRD)?;
             if routes > 0 {
                 tracing::info!(routes, "took over the routes that BIRD has left in the kernel");
@@ -306,7 +314,7 @@ impl Installer {
         Ok(kernel)
     }
 
-    /// Installs routes no longer: they are BIRD's, or removed.
+    /// Stops installing routes: hands them over to BIRD, or removes them.
     fn leave(&mut self, mut kernel: KernelRoutes, of_bird: bool) -> io::Result<()> {
         if of_bird {
             let routes = kernel.give(BIRD)?;
@@ -330,14 +338,14 @@ impl Installer {
         &mut self,
         kernel: &mut KernelRoutes,
         routes: &Arc<BTreeMap<IpNet, StaticRoute>>,
-        wanted: &RouteSpec,
+        desired: &RouteSpec,
     ) -> io::Result<()> {
         let before = std::mem::replace(&mut self.static_routes, Arc::clone(routes));
         let gone = before.keys().filter(|prefix| !routes.contains_key(prefix)).map(|prefix| (*prefix, None));
         let mut changes: Vec<(IpNet, Option<Route>)> = gone.collect();
         // A network that has moved to another node may have been learned while it was still this one's.
-        if let Some(learned) = &wanted.learned {
-            learned.repeat_prefixes(changes.iter().map(|(prefix, _)| *prefix));
+        if let Some(rib) = &desired.rib {
+            rib.mark_changed(changes.iter().map(|(prefix, _)| *prefix));
         }
         for (prefix, route) in &**routes {
             let route = match route {
@@ -380,7 +388,7 @@ impl Installer {
         Ok(Route::to(next_hops, metric))
     }
 
-    /// The next hops on links that lead to those of BGP.
+    /// Resolves BGP next hops to directly connected ones.
     fn resolve(&mut self, kernel: &mut KernelRoutes, next_hops: &[WeightedNextHop]) -> io::Result<Vec<NextHop>> {
         let mut found = Vec::with_capacity(next_hops.len());
         for WeightedNextHop { address, interface, weight } in next_hops {
@@ -412,41 +420,12 @@ impl Installer {
     }
 
     fn publish(&mut self, kernel: KernelRoutes) {
-        let counts = kernel.counts();
+        let counts = kernel.fib().counts();
+        if counts.refused > self.counts.borrow().refused {
+            tracing::warn!(routes = counts.refused, "the kernel refuses routes; `ferrolb bgp fib` says why");
+        }
         self.kernel = Some(kernel);
         self.counts.send_if_modified(|before| std::mem::replace(before, counts) != counts);
-    }
-
-    fn list(&self, destination: Option<IpNet>) -> Vec<KernelRoute> {
-        let links = Arc::clone(&self.links.borrow());
-        let name = |index: u32| links.get(index).map_or_else(|| index.to_string(), |link| link.name.clone());
-        let Some(kernel) = &self.kernel else { return Vec::new() };
-        let row = |(prefix, route, state): (IpNet, &Route, Installation)| KernelRoute {
-            prefix: prefix.to_string(),
-            kind: match route.target {
-                Target::Blackhole => "blackhole",
-                Target::Unreachable => "unreachable",
-                Target::Unicast(_) => "unicast",
-            }
-            .to_owned(),
-            next_hops: match &route.target {
-                Target::Blackhole | Target::Unreachable => Vec::new(),
-                Target::Unicast(next_hops) => next_hops
-                    .iter()
-                    .map(|next_hop| KernelNextHop {
-                        gateway: next_hop.gateway.to_string(),
-                        interface: name(next_hop.interface),
-                        weight: next_hop.weight,
-                    })
-                    .collect(),
-            },
-            metric: route.metric,
-            state: state.to_string(),
-        };
-        match destination {
-            Some(destination) => kernel.lookup(&destination).map(row).into_iter().collect(),
-            None => kernel.iter().map(row).collect(),
-        }
     }
 }
 
@@ -456,27 +435,38 @@ mod tests {
 
     use super::*;
 
-    /// Returns the prefixes that BGP still has to hand over after `work`, which writes no route.
-    fn left_after(work: impl FnOnce(&mut Installer, &mut KernelRoutes, &LearnedRoutes)) -> Vec<IpNet> {
+    /// Returns the prefixes that are still marked as changed after `work`, which writes no route.
+    fn left_after(work: impl FnOnce(&mut Installer, &mut KernelRoutes, &RibHandle)) -> Vec<IpNet> {
         /// A protocol number that no route has.
         const UNUSED: u8 = 251;
         let bgp = spawn(Config { listen_port: 0, listen_addresses: Vec::new(), restarted: false, seed: 0 }).unwrap();
-        let wanted =
-            watch::Sender::new(RouteSpec { own: OwnRoutes::default(), learned: Some(Arc::new(bgp.learned())) });
-        let mut installer = Installer::new(wanted.subscribe(), watch::Sender::default().subscribe());
-        work(&mut installer, &mut KernelRoutes::open(UNUSED).unwrap(), &bgp.learned());
-        bgp.learned().take(SLICE).iter().map(|route| route.prefix).collect()
+        let desired = watch::Sender::new(RouteSpec { own: OwnRoutes::default(), rib: Some(Arc::new(bgp.rib())) });
+        let mut installer =
+            Installer::new(desired.subscribe(), watch::Sender::default().subscribe(), mpsc::channel(1).1);
+        work(&mut installer, &mut KernelRoutes::open(UNUSED).unwrap(), &bgp.rib());
+        bgp.rib().take(SLICE).iter().map(|route| route.prefix).collect()
     }
 
     #[test]
     fn a_withdrawal_is_not_lost_when_the_plan_changes_at_the_same_time() {
         let withdrawn = "192.0.2.0/24".parse().unwrap();
-        let left = left_after(|installer, kernel, learned| {
-            learned.repeat_prefixes([withdrawn]);
-            installer.wanted.mark_changed();
-            assert!(!installer.install_learned(kernel, learned).unwrap(), "stale routes must not be swept yet");
+        let left = left_after(|installer, kernel, rib| {
+            rib.mark_changed([withdrawn]);
+            installer.desired.mark_changed();
+            assert!(!installer.install_learned(kernel, rib).unwrap(), "stale routes must not be swept yet");
         });
         assert_eq!(left, [withdrawn]);
+    }
+
+    #[test]
+    fn a_request_is_answered_between_two_slices_of_a_table() {
+        left_after(|installer, kernel, rib| {
+            let (requests, (reply, mut fib)) = (mpsc::channel(1), oneshot::channel());
+            installer.requests = requests.1;
+            requests.0.try_send(reply).unwrap();
+            assert!(installer.install_learned(kernel, rib).unwrap());
+            assert!(fib.try_recv().unwrap().is_some());
+        });
     }
 
     #[test]
@@ -484,8 +474,8 @@ mod tests {
         let moved = "192.0.2.0/24".parse().unwrap();
         let left = left_after(|installer, kernel, _| {
             installer.static_routes = Arc::new([(moved, StaticRoute::Blackhole)].into());
-            let wanted = installer.wanted.borrow().clone();
-            installer.install_static(kernel, &Arc::default(), &wanted).unwrap();
+            let desired = installer.desired.borrow().clone();
+            installer.install_static(kernel, &Arc::default(), &desired).unwrap();
         });
         assert_eq!(left, [moved]);
     }

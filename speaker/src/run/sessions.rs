@@ -30,7 +30,7 @@ impl Speaker {
         if self.node.phase() != Phase::Working {
             return Ok(());
         }
-        let desired = RouteSpec { own: self.last.routes.clone(), learned: self.bgp.learned() };
+        let desired = RouteSpec { own: self.last.routes.clone(), rib: self.bgp.rib() };
         if let Some(routes) = &self.routes {
             routes.set(desired);
         } else if desired.own.static_routes.is_some() || desired.own.of_bird {

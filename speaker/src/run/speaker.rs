@@ -100,70 +100,74 @@ impl Speaker {
             turns.fetch_add(1, Ordering::Relaxed);
             let deadline = self.node.next_deadline();
             tokio::select! {
-                            biased;
-                            () = shutdown.cancelled() => return Ok(()),
-                            changed = self.gossip.view.changed() => {
-                                changed.map_err(|_closed| RunError::Ended("gossip"))?;
-                                self.view_changed();
-                            }
-                            () = sleep_until(deadline), if deadline.is_some() => self.handle(None),
-                            changed = self.links.changed() => {
-                                changed.map_err(|_closed| RunError::Ended("following links"))?;
-                                self.observe_links();
-                            }
-                            Ok(()) = self.gateways.changed() => self.observe_gateways(),
-                            changed = self.l2_status.changed() => {
-                                changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
-                                self.observe_layer2();
-                            }
-                            observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
-                            Some(nodes) = next(&mut self.unreachable) => {
-                                self.node.observe(now(), Observation::Unreachable(nodes.into_keys().collect()));
-                            }
-                            Some(routes) = next(&mut self.other_routes) => self.node.observe(now(), Observation::OtherRoutes(routes)),
-                            counts = routes::changed(&mut self.routes) => {
-                                self.node.observe(now(), Observation::StaleRoutes(counts.stale > 0));
-                            }
-                            changed = self.source.cluster.changed() => {
-                                changed.map_err(|_closed| RunError::Ended("the source"))?;
-                                self.cluster_changed().await?;
-                            }
-                            Ok(()) = self.keys.changed() => {
-                                let keys = self.keys.borrow_and_update().clone();
-                                if let Some(keys) = keys {
-                                    self.send(gossip::Input::Keys(keys)).await?;
-                                }
-                            }
-                            seen = self.addresses_seen.recv() => {
-                                let seen = seen.ok_or(RunError::Ended("ARP and NDP"))?;
-                                self.node.observe(now(), Observation::AddressSeen(seen));
-                            }
-                            reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
-                            _ = gossip_metrics.tick() => {
-                                self.metrics.gossip(&self.gossip.counters());
-                                if let Some(routes) = &self.routes {
-                                    let RouteCounts { installed, stale, refused } = routes.counts();
-                                    let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
-                                    self.metrics.routes(counts, self.node.sessions().mesh());
-                                }
-                                let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
-                                self.node.observe(now(), Observation::Layer2Hangs(hangs));
-                                self.answer_status_requests().await;
-                            }
-                            _ = kernel_checks.tick() => {
-                                self.last.checked = (Vec::new(), BTreeSet::new());
-                                self.check_kernel();
-                                // Not only after a plan: announcements and writes free their memory long after it.
-            ferrolb_daemon::trim_memory();
+                biased;
+                () = shutdown.cancelled() => return Ok(()),
+                changed = self.gossip.view.changed() => {
+                    changed.map_err(|_closed| RunError::Ended("gossip"))?;
+                    self.view_changed();
+                }
+                () = sleep_until(deadline), if deadline.is_some() => self.handle(None),
+                changed = self.links.changed() => {
+                    changed.map_err(|_closed| RunError::Ended("following links"))?;
+                    self.observe_links();
+                }
+                Ok(()) = self.gateways.changed() => self.observe_gateways(),
+                changed = self.l2_status.changed() => {
+                    changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
+                    self.observe_layer2();
+                }
+                observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
+                Some(nodes) = next(&mut self.unreachable) => {
+                    self.node.observe(now(), Observation::Unreachable(nodes.into_keys().collect()));
+                }
+                Some(routes) = next(&mut self.other_routes) => {
+                    self.node.observe(now(), Observation::OtherRoutes(routes));
+                }
+                counts = routes::changed(&mut self.routes) => {
+                    self.node.observe(now(), Observation::StaleRoutes(counts.stale > 0));
+                }
+                changed = self.source.cluster.changed() => {
+                    changed.map_err(|_closed| RunError::Ended("the source"))?;
+                    self.cluster_changed().await?;
+                }
+                Ok(()) = self.keys.changed() => {
+                    let keys = self.keys.borrow_and_update().clone();
+                    if let Some(keys) = keys {
+                        self.send(gossip::Input::Keys(keys)).await?;
+                    }
+                }
+                seen = self.addresses_seen.recv() => {
+                    let seen = seen.ok_or(RunError::Ended("ARP and NDP"))?;
+                    self.node.observe(now(), Observation::AddressSeen(seen));
+                }
+                reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
+                _ = gossip_metrics.tick() => self.tick(),
+                _ = kernel_checks.tick() => {
+                    self.last.checked = (Vec::new(), BTreeSet::new());
+                    self.check_kernel();
+                    // Not only after a plan: announcements and writes free their memory long after it.
+                    ferrolb_daemon::trim_memory();
+                }
+                request = self.requests.recv() => {
+                    let Some(request) = request else { return Ok(()) };
+                    self.reply(request).await;
+                }
             }
-                            request = self.requests.recv() => {
-                                let Some((request, reply)) = request else { return Ok(()) };
-                                // The client may be gone.
-                                drop(reply.send(self.reply(&request).await));
-                            }
-                        }
             self.carry_out().await?;
         }
+    }
+
+    /// Updates metrics, the state of the announcer's thread, and `CalicoNodeStatus` objects.
+    fn tick(&mut self) {
+        self.metrics.gossip(&self.gossip.counters());
+        if let Some(routes) = &self.routes {
+            let RouteCounts { installed, stale, refused } = routes.counts();
+            let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
+            self.metrics.routes(counts, self.node.sessions().mesh());
+        }
+        let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
+        self.node.observe(now(), Observation::Layer2Hangs(hangs));
+        self.answer_status_requests();
     }
 
     /// Passes an input to the node (`None`: its deadline has expired), through the recorder if there is one.

@@ -14,7 +14,7 @@ use crate::speaker::{OUR_ROUTE, Speaker, THEIR_ROUTE, peer, set, with};
 /// Waits until a speaker has learned a route to a prefix with this next hop alone.
 fn learns(speaker: &Speaker, prefix: &str, next_hop: &str) -> Result<(), String> {
     let next_hop = WeightedNextHop { address: next_hop.parse().expect("an address"), interface: None, weight: 1 };
-    let learned = speaker.handle.learned();
+    let learned = speaker.handle.rib();
     let mut last = None;
     let seen = eventually("the route is learned", || {
         last = learned.take(10).into_iter().rfind(|route| route.prefix.to_string() == prefix).or_else(|| last.take());

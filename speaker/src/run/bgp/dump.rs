@@ -1,11 +1,10 @@
 //! Dumps of BGP: messages as they are sent and received, and the Adj-RIB-Out or Adj-RIB-In of several peers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use ferrolb_bgp::dissect::{TablePeer, Tables};
-use ferrolb_bgp::driver::MessageRecord;
+use ferrolb_bgp::driver::{MessageRecord, RibHandle};
 use ferrolb_bgp::rib::PeerName;
 use ferrolb_bgp::session::Session;
 use ferrolb_bgp::wire::Attributes;
@@ -13,11 +12,13 @@ use ipnet::IpNet;
 use tokio::sync::mpsc;
 
 use super::BgpSpeaker;
-use crate::admin::{BgpTables, Direction};
+use super::status::{advertised_row, received_row};
+use crate::admin::{BgpTables, Direction, Reply};
 use crate::node::Sessions;
 
 /// Capacity of a client's queue: 2 MB of ordinary messages. More are dropped and counted.
 const CAPACITY: usize = 512;
+const NO_PEERS: &str = "this node has no BGP peer";
 
 // === impl BgpSpeaker ===
 
@@ -29,7 +30,7 @@ impl BgpSpeaker {
         peer: Option<&str>,
     ) -> Result<(Vec<String>, mpsc::Receiver<MessageRecord>), String> {
         let names = select_peers(sessions, peer)?;
-        let handle = self.handle().ok_or("this node has no BGP peer")?;
+        let handle = self.handle().ok_or(NO_PEERS)?;
         let (to, recording) = mpsc::channel(CAPACITY);
         for name in &names {
             handle.record(name, to.clone()).await.map_err(|error| format!("{name}: {error}"))?;
@@ -37,47 +38,68 @@ impl BgpSpeaker {
         Ok((names.iter().map(ToString::to_string).collect(), recording))
     }
 
-    /// The Adj-RIB-Out or Adj-RIB-In of a peer, or of all with an Established session.
+    /// The Adj-RIB-Out or Adj-RIB-In of a peer, as a list of [`BgpRoute`](crate::admin::BgpRoute).
+    pub(in crate::run) fn adjacent_routes(
+        &self,
+        sessions: &Sessions,
+        peer: &str,
+        direction: Direction,
+    ) -> Result<Reply, String> {
+        select_peers(sessions, Some(peer))?;
+        let (rib, peer) = (self.rib().ok_or(NO_PEERS)?, PeerName::from(peer));
+        Ok(match direction {
+            Direction::Advertised => {
+                Reply::list(move || rib.advertised(&peer).into_iter().flatten().map(|route| advertised_row(&route)))
+            }
+            Direction::Received => {
+                Reply::list(move || rib.received(&peer).into_iter().flatten().map(|route| received_row(&route)))
+            }
+        })
+    }
+
+    /// The Adj-RIB-Out or Adj-RIB-In of a peer, or of all with an Established session, as [`BgpTables`].
     pub(in crate::run) fn tables(
         &self,
         sessions: &Sessions,
         peer: Option<&str>,
         direction: Direction,
-    ) -> Result<BgpTables, String> {
+    ) -> Result<Reply, String> {
         let names = select_peers(sessions, peer)?;
-        let handle = self.handle().ok_or("this node has no BGP peer")?;
+        let (rib, node) = (self.rib().ok_or(NO_PEERS)?, self.node.clone());
         let status = sessions.status();
         let session = |name: &PeerName| status.peers.get(name)?.session.session.clone();
         let up: Vec<(PeerName, Arc<Session>)> =
             names.into_iter().filter_map(|name| session(&name).map(|session| (name, session))).collect();
-        let mut routes = BTreeMap::<IpNet, Vec<(u16, Arc<Attributes>)>>::new();
-        for (number, (name, _)) in (0_u16..).zip(&up) {
-            let mut add = |prefix, attributes| routes.entry(prefix).or_default().push((number, attributes));
-            match direction {
-                Direction::Advertised => handle
-                    .advertised(name)
-                    .unwrap_or_default()
-                    .into_iter()
-                    .for_each(|route| add(route.prefix, route.attributes)),
-                Direction::Received => handle
-                    .received(name)
-                    .unwrap_or_default()
-                    .into_iter()
-                    .for_each(|route| add(route.prefix, route.attributes)),
-            }
+        Ok(Reply::deferred(move || mrt(&rib, &node, &up, direction)))
+    }
+}
+
+/// The tables of these peers as an MRT file (RFC 6396).
+fn mrt(rib: &RibHandle, node: &str, up: &[(PeerName, Arc<Session>)], direction: Direction) -> BgpTables {
+    let mut routes: Vec<(IpNet, u16, Arc<Attributes>)> = Vec::new();
+    for (number, (name, _)) in (0_u16..).zip(up) {
+        match direction {
+            Direction::Advertised => routes.extend(
+                rib.advertised(name).into_iter().flatten().map(|route| (route.prefix, number, route.attributes)),
+            ),
+            Direction::Received => routes
+                .extend(rib.received(name).into_iter().flatten().map(|route| (route.prefix, number, route.attributes))),
         }
-        let peers: Vec<TablePeer> = up.iter().map(|(_, session)| table_peer(session)).collect();
-        let own = up.first().map_or(std::net::Ipv4Addr::UNSPECIFIED, |(_, session)| session.sent.router_id);
-        #[expect(clippy::disallowed_methods, reason = "an MRT file has the time of day")]
-        let mut tables = Tables::new(SystemTime::now(), own, &self.node, &peers);
-        for (prefix, entries) in &routes {
-            tables.prefix(*prefix, entries.iter().map(|(peer, attributes)| (*peer, attributes.as_ref())));
-        }
-        Ok(BgpTables {
-            peers: up.iter().map(|(name, _)| name.to_string()).collect(),
-            prefixes: routes.len(),
-            mrt: hex::encode(tables.finish()),
-        })
+    }
+    routes.sort_by_key(|(prefix, ..)| *prefix);
+    let peers: Vec<TablePeer> = up.iter().map(|(_, session)| table_peer(session)).collect();
+    let own = up.first().map_or(std::net::Ipv4Addr::UNSPECIFIED, |(_, session)| session.sent.router_id);
+    #[expect(clippy::disallowed_methods, reason = "an MRT file has the time of day")]
+    let (mut tables, mut prefixes) = (Tables::new(SystemTime::now(), own, node, &peers), 0);
+    for entries in routes.chunk_by(|one, other| one.0 == other.0) {
+        let Some((prefix, ..)) = entries.first() else { continue };
+        tables.prefix(*prefix, entries.iter().map(|(_, peer, attributes)| (*peer, attributes.as_ref())));
+        prefixes += 1;
+    }
+    BgpTables {
+        peers: up.iter().map(|(name, _)| name.to_string()).collect(),
+        prefixes,
+        mrt: hex::encode(tables.finish()),
     }
 }
 
@@ -94,7 +116,7 @@ fn select_peers(sessions: &Sessions, peer: Option<&str>) -> Result<Vec<PeerName>
 }
 
 /// The error message for a peer that does not exist.
-pub(in crate::run) fn no_peer(sessions: &Sessions, peer: &str) -> String {
+fn no_peer(sessions: &Sessions, peer: &str) -> String {
     let known: Vec<&str> = sessions.peers().iter().map(|config| config.name.as_str()).collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     format!("this node has no BGP peer {peer:?}; it has: {known}")

@@ -21,13 +21,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ferrolb_bfd::driver::{self as bfd_driver, ObservedState as BfdStatus, Parameters, Peer as BfdPeer};
-use ferrolb_bgp::driver::{self as bgp_driver, Bfd, LearnedRoutes, PeerConfig, Remote, Status};
+use ferrolb_bgp::driver::{self as bgp_driver, Bfd, PeerConfig, Remote, RibHandle, Status};
 use ferrolb_bgp::rib::PeerName;
 use ferrolb_bgp::session::{State, Stop};
 use tokio::sync::watch;
 
-pub(super) use self::dump::no_peer;
 use self::session_status::StateChange;
+pub(super) use self::status::received_row;
 pub(super) use self::verdicts::with_sessions;
 use crate::node::{BgpConfig, Observation};
 
@@ -39,8 +39,8 @@ pub(super) struct BgpSpeaker {
     marker: PathBuf,
     bgp: Option<(bgp_driver::Handle, watch::Receiver<Arc<Status>>)>,
     bfd: Option<(bfd_driver::Handle, watch::Receiver<Arc<BfdStatus>>)>,
-    /// The learned routes; `None`: there were no peers yet.
-    learned: Option<Arc<LearnedRoutes>>,
+    /// The RIB; `None`: there were no peers yet.
+    rib: Option<Arc<RibHandle>>,
     state_changes: BTreeMap<PeerName, StateChange>,
 }
 
@@ -54,7 +54,7 @@ impl BgpSpeaker {
             marker: admin_socket.with_extension("bgp"),
             bgp: None,
             bfd: None,
-            learned: None,
+            rib: None,
             state_changes: BTreeMap::new(),
         }
     }
@@ -68,7 +68,7 @@ impl BgpSpeaker {
                 let (listen_port, listen_addresses) = (config.listen_port, config.listen_addresses.clone());
                 let config = bgp_driver::Config { listen_port, listen_addresses, restarted, seed };
                 let handle = bgp_driver::spawn(config)?;
-                self.learned = Some(Arc::new(handle.learned()));
+                self.rib = Some(Arc::new(handle.rib()));
                 let status = handle.status();
                 none.insert((handle, status))
             }
@@ -122,9 +122,9 @@ impl BgpSpeaker {
         }
     }
 
-    /// The learned routes; `None` while there were no peers.
-    pub(super) fn learned(&self) -> Option<Arc<LearnedRoutes>> {
-        self.learned.clone()
+    /// The RIB; `None` while there were no peers.
+    pub(super) fn rib(&self) -> Option<Arc<RibHandle>> {
+        self.rib.clone()
     }
 
     fn handle(&self) -> Option<&bgp_driver::Handle> {

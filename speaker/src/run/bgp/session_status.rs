@@ -11,7 +11,7 @@ use ferrolb_bgp::session::State;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::status::{Clock, word};
+use super::status::{Clock, family_name};
 use super::{BgpSpeaker, label};
 use crate::node::{SessionStatuses, Sessions};
 

@@ -5,14 +5,13 @@ use std::time::Instant;
 
 use ferrolb_bfd::driver::SessionStatus;
 use ferrolb_bgp::driver::{PeerConfig, PeerStatus};
-use ferrolb_bgp::rib::{AdvertisedRoute, PeerName, ReceivedRoute};
+use ferrolb_bgp::rib::{AdvertisedRoute, ReceivedRoute};
 use ferrolb_bgp::session::{RemoteAs, Session};
 use ferrolb_bgp::wire::{AsPath, Attributes, Capability, Family, NextHop, Origin, SegmentKind};
-use ipnet::IpNet;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{BgpSpeaker, label};
-use crate::admin::{self, BfdSession, BgpFamily, BgpListener, BgpPeer, BgpRoute, BgpSession, Direction};
+use crate::admin::{self, BfdSession, BgpFamily, BgpListener, BgpPeer, BgpRoute, BgpSession};
 use crate::node::Sessions;
 use crate::run::now;
 
@@ -34,27 +33,6 @@ impl BgpSpeaker {
             listeners: status.listeners.iter().map(listener).collect(),
             unknown_sources: status.unknown_sources,
         }
-    }
-
-    /// The Adj-RIB-Out or Adj-RIB-In of a peer; `None`: it does not exist.
-    pub(in crate::run) fn adjacent_routes(&self, peer: &str, direction: Direction) -> Option<Vec<BgpRoute>> {
-        let (handle, peer) = (self.handle()?, PeerName::from(peer));
-        match direction {
-            Direction::Advertised => Some(handle.advertised(&peer)?.iter().map(advertised).collect()),
-            Direction::Received => Some(handle.received(&peer)?.iter().map(learned).collect()),
-        }
-    }
-}
-
-impl BgpSpeaker {
-    /// The routes of exactly this prefix that peers advertise.
-    pub(in crate::run) fn paths(&self, sessions: &Sessions, prefix: &IpNet) -> Vec<(PeerName, BgpRoute)> {
-        let Some(handle) = self.handle() else { return Vec::new() };
-        let of = |config: &PeerConfig| {
-            let routes = handle.received_to(&config.name, prefix).unwrap_or_default();
-            routes.iter().map(|route| (config.name.clone(), learned(route))).collect::<Vec<_>>()
-        };
-        sessions.peers().iter().flat_map(of).collect()
     }
 }
 
@@ -212,11 +190,11 @@ fn bfd(session: &SessionStatus, clock: Clock) -> BfdSession {
     }
 }
 
-fn advertised(route: &AdvertisedRoute) -> BgpRoute {
+pub(super) fn advertised_row(route: &AdvertisedRoute) -> BgpRoute {
     row(&route.prefix.to_string(), route.path_id, &route.attributes, Vec::new())
 }
 
-fn learned(route: &ReceivedRoute) -> BgpRoute {
+pub(in crate::run) fn received_row(route: &ReceivedRoute) -> BgpRoute {
     let mut remarks = Vec::new();
     if route.best {
         remarks.push("best".to_owned());

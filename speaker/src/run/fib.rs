@@ -1,0 +1,164 @@
+//! The kernel's routes for the admin socket: `ferrolb bgp fib` and `ferrolb explain-route`.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ferrolb_bgp::rib::PeerName;
+use ferrolb_fib::driver::{CompetingRoutes, Fib, PROTOCOL};
+use ferrolb_fib::links::Links;
+use ferrolb_fib::routes::{Installation, NextHop, Route, Target};
+use ipnet::IpNet;
+use serde::{Serialize, Serializer};
+
+use super::bgp::received_row;
+use super::routes::Routes;
+use super::speaker::Speaker;
+use crate::admin::{KernelNextHop, KernelRoute, RouteExplanation, RoutePath};
+use crate::plan::StaticRoute;
+
+/// The kernel's main table at one moment.
+pub(super) struct MainTable {
+    own: Fib,
+    others: CompetingRoutes,
+    links: Arc<Links>,
+}
+
+// === impl MainTable ===
+
+impl MainTable {
+    /// The routes of ferrolb, by prefix.
+    pub(super) fn rows(&self) -> impl Iterator<Item = KernelRoute> {
+        self.own.iter().map(|route| self.row(route))
+    }
+
+    fn row(&self, (prefix, route, state): (IpNet, &Route, Installation)) -> KernelRoute {
+        let (kind, next_hops) = match &route.target {
+            Target::Blackhole => ("blackhole", &[][..]),
+            Target::Unreachable => ("unreachable", &[][..]),
+            Target::Unicast(next_hops) => ("unicast", &next_hops[..]),
+        };
+        let state = match (state, self.others.competing_with(&prefix, route.metric)) {
+            (Installation::Refused(_), Some(other)) => format!("{state}; in the way: {other}"),
+            // The network of the node's pods is meant to win over its blackhole.
+            (_, Some(other)) if !next_hops.is_empty() => format!("{state}, but overridden by {other}"),
+            _ => state.to_string(),
+        };
+        let next_hop = |next_hop: &NextHop| KernelNextHop {
+            gateway: next_hop.gateway.to_string(),
+            interface: self.links.name(next_hop.interface),
+            weight: next_hop.weight,
+        };
+        let next_hops = next_hops.iter().map(next_hop).collect();
+        KernelRoute { prefix: prefix.to_string(), kind: kind.to_owned(), next_hops, metric: route.metric, state }
+    }
+}
+
+/// The list of [`rows`](MainTable::rows).
+impl Serialize for MainTable {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.rows())
+    }
+}
+
+// === impl Speaker ===
+
+impl Speaker {
+    /// Reads the kernel's main table. A speaker that installs no routes finds those that an earlier one has left.
+    pub(super) fn main_table(&self) -> impl Future<Output = io::Result<MainTable>> + Send + use<> {
+        let (installed, links) = (self.routes.as_ref().map(Routes::fib), Arc::clone(&self.links.borrow()));
+        async move {
+            let installed = match installed {
+                Some(installed) => installed.await,
+                None => None,
+            };
+            let own = match installed {
+                Some(own) => own,
+                None => tokio::task::spawn_blocking(|| Fib::read(PROTOCOL)).await??,
+            };
+            Ok(MainTable { own, others: CompetingRoutes::read(PROTOCOL, &links).await?, links })
+        }
+    }
+
+    /// Returns the function that explains the route to a destination. That function may run on another thread.
+    pub(super) fn route_explainer(&self, destination: IpNet) -> impl FnOnce(&MainTable) -> RouteExplanation + use<> {
+        let (sessions, rib, static_routes) =
+            (self.node.sessions(), self.bgp.rib(), self.node.plan().static_routes.clone());
+        let peers = sessions.peers().iter().map(|peer| (peer.name.clone(), sessions.node_of(&peer.name).cloned()));
+        let peers: Vec<(PeerName, Option<Arc<str>>)> = peers.collect();
+        let without_address = self.node_without_address(&destination);
+        let paths_to = move |prefix: &IpNet| {
+            let mut paths = Vec::new();
+            for (peer, node) in &peers {
+                for route in rib.as_ref().and_then(|rib| rib.received_to(peer, prefix)).unwrap_or_default() {
+                    let node = node.as_deref().map(str::to_owned);
+                    paths.push(RoutePath { peer: peer.to_string(), node, route: received_row(&route) });
+                }
+            }
+            paths
+        };
+        move |table| {
+            let installed = table.own.lookup(&destination);
+            let is_installed = |prefix: &IpNet| installed.is_some_and(|(own, ..)| own == *prefix);
+            // The longest prefix that is installed or advertised: the reason why a route is missing stands with its paths.
+            let covering = std::iter::successors(Some(destination.trunc()), IpNet::supernet);
+            let mut covering = covering.map(|prefix| (prefix, paths_to(&prefix)));
+            let found = covering.find(|(prefix, paths)| !paths.is_empty() || is_installed(prefix));
+            let (prefix, paths) = found.unwrap_or((destination, Vec::new()));
+            let kernel = installed.map(|route| table.row(route));
+            let mut summary = match (&static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
+                (None, _) => "this speaker installs no routes: routeDistribution is not enabled".to_owned(),
+                (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths),
+                (Some(_), None) if !paths.is_empty() => {
+                    format!("{prefix}: no route is installed, as no path can be used")
+                }
+                (Some(_), None) => match without_address {
+                    Some(node) => format!("{prefix}: no route is installed; {node} has no InternalIP of this family"),
+                    None => format!("{prefix}: no node advertises a route, and none is installed"),
+                },
+            };
+            let is_longer = |other: &IpNet| installed.is_none_or(|(own, ..)| other.prefix_len() > own.prefix_len());
+            let other = table.others.lookup(&destination).filter(|(other, _)| is_longer(other));
+            let covering = kernel.as_ref().filter(|_| !is_installed(&prefix)).map(|route| route.prefix.clone());
+            if let Some(used) = other.map(|(_, text)| text).or(covering) {
+                summary = format!("{summary}; the kernel uses {used}");
+            }
+            RouteExplanation { summary, kernel, paths }
+        }
+    }
+
+    /// The node whose pods are at a destination, if that node has no InternalIP of the destination's family.
+    fn node_without_address(&self, destination: &IpNet) -> Option<String> {
+        let mut nodes = self.node.snapshot().cluster.nodes.iter();
+        let (name, node) =
+            nodes.find(|(_, node)| node.pod_cidrs.iter().any(|network| network.contains(destination)))?;
+        node.internal_ips.iter().all(|ip| ip.is_ipv4() != destination.addr().is_ipv4()).then(|| name.clone())
+    }
+}
+
+/// Parses an address or a prefix.
+pub(super) fn parse_destination(text: &str) -> Result<IpNet, String> {
+    text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse()).map_err(|_neither| {
+        format!("{text:?} is neither an address such as 10.244.2.7 nor a network such as 10.244.2.0/24")
+    })
+}
+
+/// One sentence about an installed route and its origin.
+fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath]) -> String {
+    let prefix = &route.prefix;
+    let origin = match own {
+        Some(StaticRoute::Blackhole) => {
+            return format!("{prefix}: pods of this node; packets to others of its addresses are dropped");
+        }
+        Some(StaticRoute::Via(_)) => "by its Node object".to_owned(),
+        None => {
+            let best = paths.iter().find(|path| path.route.remarks.iter().any(|remark| remark == "best"));
+            let from = best.map(|path| path.node.as_ref().unwrap_or(&path.peer));
+            from.map_or_else(|| "from before a restart".to_owned(), |from| format!("advertised by {from}"))
+        }
+    };
+    let next_hops: Vec<String> =
+        route.next_hops.iter().map(|hop| format!("{} dev {}", hop.gateway, hop.interface)).collect();
+    let state = if route.state == "installed" { String::new() } else { format!("; {}", route.state) };
+    format!("{prefix}: via {}, {origin}{state}", next_hops.join(" and "))
+}

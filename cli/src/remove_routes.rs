@@ -1,4 +1,4 @@
-//! `ferrolb remove-routes`: has the speakers remove the routes to pods from the kernels, which otherwise outlive them.
+//! `ferrolb remove-routes`: makes the speakers remove the routes to pods from the kernels, which otherwise outlive them.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::api_server::{block_on, failed_to};
 use crate::output::{Failure, remark};
 use crate::speakers::{SpeakerArgs, ask_each};
 
-/// Time for all routes to go.
+/// Time for the speakers to remove all routes.
 const WITHIN: Duration = Duration::from_secs(60);
-/// Time between two looks.
+/// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Turns `routeDistribution` off in the chart's ConfigMap, and waits until no speaker has a route in its kernel.
 ///
 /// # Errors
-/// The API server refuses, or routes are left after a minute; with `keep_going` that is only said.
+/// The API server refuses, or routes are left after a minute; with `keep_going` that is only a warning.
 pub fn remove_routes(args: &SpeakerArgs, namespace: Option<&str>, keep_going: bool) -> Result<(), Failure> {
     match block_on(Box::pin(remove(args, namespace))) {
         Err(failure) if keep_going => {
@@ -47,7 +47,7 @@ async fn remove(args: &SpeakerArgs, namespace: Option<&str>) -> Result<(), Failu
         let answers = ask_each(&client, speakers.clone(), &command, args.timeout()).await;
         let left = answers.iter().filter(|answer| {
             let routes = answer.result.as_ref().ok().and_then(|routes| serde_json::from_value(routes.clone()).ok());
-            // Of a speaker that does not answer, nobody knows.
+            // A speaker that does not answer may have routes left.
             routes.is_none_or(|routes: Vec<KernelRoute>| !routes.is_empty())
         });
         let left: Vec<&str> = left.map(|answer| answer.speaker.name()).collect();

@@ -1,12 +1,21 @@
 {{- /*
-Routes to pods outlive the speakers, so that none is missing while these are updated. Before the release is uninstalled, they go.
+Routes to pods outlive the speakers, so that none is missing while these are updated. They go before the release is uninstalled, and before
+an upgrade that turns distribution off: the speakers of that upgrade have no right to remove them.
 */}}
 {{- $routes := .Values.routeDistribution }}
-{{- if and $routes.enabled (not $routes.compat) $routes.removeOnUninstall .Values.speaker.enabled }}
+{{- $event := "" }}
+{{- if $routes.enabled }}
+{{- if and (not $routes.compat) $routes.removeOnUninstall .Values.speaker.enabled }}{{ $event = "pre-delete" }}{{ end }}
+{{- else if .Release.IsUpgrade }}
+{{- with ((lookup "v1" "ConfigMap" .Release.Namespace "config").data).routeDistribution }}
+{{- if not (fromYaml .).compat }}{{ $event = "pre-upgrade" }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if $event }}
 {{- $own := dict "root" . "component" "speaker" }}
 {{- $name := printf "%s-remove-routes" (include "ferrolb.fullname" .) }}
 {{- $labels := include "ferrolb.labels" . }}
-{{- $hook := "helm.sh/hook: pre-delete\nhelm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed" }}
+{{- $hook := printf "helm.sh/hook: %s\nhelm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed" $event }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

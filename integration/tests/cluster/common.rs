@@ -170,7 +170,7 @@ impl Stage {
     }
 
     /// Waits until no node answers for an address.
-    pub(crate) fn nobody_answers(&self, address: IpAddr) {
+    pub(crate) fn no_node_answers(&self, address: IpAddr) {
         let unanswered = |cluster: &Cluster| cluster.lab().owner(address).ok()?.is_none().then_some(());
         self.cluster.wait_for("no node answers for the address", unanswered).unwrap();
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use ferrolb_lab::cluster::web;
 
 use crate::common::{WEB, say, stage};
-use crate::plugin::{self, Installed};
+use crate::plugin::{self, Installation};
 
 #[test]
 fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_again() {
@@ -51,7 +51,7 @@ fn a_node_that_is_cut_off_loses_its_addresses_and_has_none_twice_when_it_is_back
         .cluster
         .wait_for("exactly one node answers", |cluster| {
             let service = WEB.to_owned();
-            plugin::check(&Installed { nodes: stage.nodes(), service, address }, |asked| cluster.ferrolb(asked)).ok()
+            plugin::check(&Installation { nodes: stage.nodes(), service, address }, |asked| cluster.ferrolb(asked)).ok()
         })
         .unwrap();
 }
@@ -64,10 +64,10 @@ fn a_service_that_is_deleted_while_its_owner_dies_is_announced_by_no_node() {
     let owner = stage.owner(address);
     stage.cluster.lab().kill(&owner).unwrap();
     stage.cluster.kubectl(&["delete", "service,daemonset", "doomed", "--wait=false"]).unwrap();
-    stage.nobody_answers(address);
+    stage.no_node_answers(address);
     stage.cluster.lab().heal(&owner).unwrap();
     stage.speakers_are_whole();
-    stage.nobody_answers(address);
+    stage.no_node_answers(address);
 }
 
 #[test]
@@ -89,6 +89,6 @@ fn an_address_follows_its_pods_where_traffic_must_stay_on_the_node() {
     }
     // Without a ready pod, no node announces it.
     stage.cluster.kubectl(&["delete", "daemonset", "local"]).unwrap();
-    stage.nobody_answers(address);
+    stage.no_node_answers(address);
     stage.cluster.kubectl(&["delete", "service", "local"]).unwrap();
 }

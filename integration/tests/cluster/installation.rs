@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::common::{NAMESPACE, Stage, VALUES, WEB, kind, stage};
 use crate::openshift::{self, Restrictions};
+use crate::routes;
 
 const CRDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb/files/crds");
 
@@ -27,6 +28,7 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
     let before = definitions(&stage);
     assert_eq!(before.len(), 9, "{before:?}");
     stage.cluster.uninstall().unwrap();
+    assert_eq!(routes::installed(&stage), "", "the pre-delete hook removes the routes to pods");
     for address in &addresses {
         assert_eq!(stage.cluster.lab().owner(*address).unwrap(), None, "{address}");
     }
@@ -49,7 +51,15 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
         })
         .unwrap();
     drop(restrictions);
+
+    // An upgrade that turns route distribution off. The API server still has to reach the webhooks.
+    stage.cluster.static_routes(kind().is_none()).unwrap();
+    stage.cluster.install(VALUES, &["--set", "routeDistribution.enabled=false"]).unwrap();
+    let left = routes::installed(&stage);
+    let hooks = stage.cluster.helm(&["get", "hooks", "ferrolb", "--namespace", NAMESPACE], "").unwrap();
     stage.cluster.install(VALUES, &[]).unwrap();
+    assert_eq!(left, "");
+    assert_eq!(hooks.contains("pre-upgrade"), stage.cluster.lab().layout().has_learned_routes(), "{hooks}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests may fail the test")]
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use ferrolb_lab::Ping;
 
@@ -19,16 +20,30 @@ fn pods(stage: &Stage) -> BTreeMap<String, Vec<String>> {
     pods.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).map(pod).collect()
 }
 
-/// The address of a node in the network of its pods: a ping from there needs a route back.
-fn source(node: &str, address: &str) -> String {
-    let number = node.strip_prefix("node-").unwrap();
-    if address.contains(':') { format!("fd00:10:244:{number}::1") } else { format!("10.244.{number}.1") }
+/// The command that runs another one in the network namespace of the node's pod of `web`.
+fn in_pod(stage: &Stage, node: &str) -> [String; 2] {
+    let only_pod = |_: &_| {
+        let pids =
+            stage.cluster.lab().exec(node, &["pgrep", "--full", &format!("[-]-answer {node}/web-")]).ok()?.stdout;
+        String::from_utf8(pids).ok()?.trim().parse::<u32>().ok()
+    };
+    let pid = stage.cluster.wait_for("the node runs one pod of web", only_pod).unwrap();
+    ["nsenter".to_owned(), format!("--net=/proc/{pid}/ns/net")]
 }
 
-/// Whether a pod answers.
-fn answers(stage: &Stage, node: &str, address: &str) -> bool {
-    let line = ["ping", "-c", "1", "-W", "1", "-I", &source(node, address), address];
-    stage.cluster.lab().exec(node, &line).unwrap().status.success()
+/// The response that the pod of `node` gets from the pod at an address.
+fn request(stage: &Stage, node: &str, address: &str) -> String {
+    let (url, [nsenter, namespace]) =
+        (SocketAddr::new(address.parse().unwrap(), 8080).to_string(), in_pod(stage, node));
+    let line = [&*nsenter, &namespace, "curl", "--silent", "--max-time", "2", &url];
+    String::from_utf8(stage.cluster.lab().exec(node, &line).unwrap().stdout).unwrap()
+}
+
+/// The routes that speakers have installed on all nodes.
+pub(crate) fn installed(stage: &Stage) -> String {
+    let line = ["sh", "-c", "ip route show proto 179; ip -6 route show proto 179"];
+    let of = |node: &String| String::from_utf8(stage.cluster.lab().exec(node, &line).unwrap().stdout).unwrap();
+    stage.nodes().iter().map(of).collect()
 }
 
 #[test]
@@ -39,12 +54,10 @@ fn pods_of_all_nodes_reach_each_other_by_the_routes_of_speakers_alone() {
     }
     let (nodes, pods) = (stage.nodes(), pods(&stage));
     for node in &nodes {
-        for (_, addresses) in pods.iter().filter(|(other, _)| *other != node) {
+        for (other, addresses) in pods.iter().filter(|(other, _)| *other != node) {
             for address in addresses {
-                stage
-                    .cluster
-                    .wait_for(&format!("{node} reaches {address}"), |_| answers(&stage, node, address).then_some(()))
-                    .unwrap();
+                let answered = |_: &_| request(&stage, node, address).starts_with(other).then_some(());
+                stage.cluster.wait_for(&format!("the pod of {node} reaches {address}"), answered).unwrap();
             }
         }
         let routes = stage.cluster.lab().exec(node, &["sh", "-c", "ip route; ip -6 route"]).unwrap().stdout;
@@ -54,10 +67,11 @@ fn pods_of_all_nodes_reach_each_other_by_the_routes_of_speakers_alone() {
         assert_eq!(foreign.count(), 2 * nodes.len(), "{node}: {routes}");
     }
 
-    // Speakers are killed and updated, and one node is started again: nobody else loses a packet.
+    // Speakers are killed and updated, and one node is started again: no pod of another node loses a packet.
     let [first, second, third] = nodes.as_slice() else { panic!("{nodes:?}") };
     let undisturbed = |what: &str, disturb: &dyn Fn()| {
-        let ping = |address| stage.cluster.lab().ping(first, address, &["-I", &source(first, address)]).unwrap();
+        let [nsenter, namespace] = in_pod(&stage, first);
+        let ping = |address| stage.cluster.lab().ping_by(first, &[&nsenter, &namespace, "ping"], address).unwrap();
         let pings: Vec<Ping> = pods[third].iter().map(|address| ping(address)).collect();
         disturb();
         stage.speakers_are_whole();

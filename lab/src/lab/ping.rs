@@ -26,9 +26,17 @@ impl Lab {
     /// # Errors
     /// As [`exec`](Self::exec).
     pub fn ping(&self, place: &str, address: &str, more: &[&str]) -> Result<Ping, Error> {
+        self.ping_by(place, &[&["ping"], more].concat(), address)
+    }
+
+    /// Like [`ping`](Self::ping), with a command of one's own, such as `nsenter --net=FILE ping`.
+    ///
+    /// # Errors
+    /// As [`exec`](Self::exec).
+    pub fn ping_by(&self, place: &str, command: &[&str], address: &str) -> Result<Ping, Error> {
         // `lab exec` passes no signal on, so the end of the standard input ends the ping.
-        let script = "ping -q -i 0.02 -w 300 \"$@\" & read end; kill -INT $!; wait $!";
-        let line = [&["sh", "-c", script, "ping"], more, &[address]].concat();
+        let script = "\"$@\" & read end; kill -INT $!; wait $!";
+        let line = [&["sh", "-c", script, "sh"], command, &["-q", "-i", "0.02", "-w", "300", address]].concat();
         let child = self.command(place, &line)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         child.map(Ping).map_err(system(format!("ping {address} in {place}")))
     }

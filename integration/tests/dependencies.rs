@@ -155,3 +155,46 @@ fn every_file_belongs_to_a_module_and_is_short_enough_to_read() {
         assert!(lines <= LONGEST, "{} has {lines} lines; split it by concept", file.display());
     }
 }
+
+/// The names after `use super::` or `use crate::` in the product code of a file: the module of a path, or the items of a list.
+fn imported(text: &str, prefix: &str) -> Vec<String> {
+    let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let begin = format!("\nuse {prefix}::");
+    let uses = product.split(&begin).skip(1).map(|rest| rest.split(';').next().unwrap());
+    let words =
+        |path: &str| path.split(|c: char| !c.is_alphanumeric() && c != '_').map(str::to_owned).collect::<Vec<_>>();
+    uses.flat_map(|path| words(path.split("::").next().unwrap())).filter(|word| !word.is_empty()).collect()
+}
+
+#[test]
+fn no_files_of_a_folder_import_each_other_in_a_circle() {
+    let mut files = Vec::new();
+    for package in metadata().packages {
+        sources(package.manifest_path.with_file_name("src").as_std_path(), &mut files);
+    }
+    let stem = |file: &Path| file.file_stem().unwrap().to_str().unwrap().to_owned();
+    files.retain(|file| !["mod", "lib", "main"].contains(&&*stem(file)) && !stem(file).contains("test"));
+    let texts: BTreeMap<&PathBuf, String> =
+        files.iter().map(|file| (file, std::fs::read_to_string(file).unwrap())).collect();
+    let defines = |file: &PathBuf, name: &str| {
+        let is_definition = |line: &str| {
+            let mut words = line
+                .split([' ', '<', '(', ':', ';'])
+                .skip_while(|word| !["struct", "enum", "trait", "type", "fn"].contains(word));
+            line.starts_with("pub") && words.nth(1) == Some(name)
+        };
+        stem(file) == name || texts[file].lines().any(is_definition)
+    };
+    let mut imports: BTreeMap<&PathBuf, Vec<&PathBuf>> = BTreeMap::new();
+    for (file, text) in &texts {
+        let names = imported(text, if file.parent().unwrap().ends_with("src") { "crate" } else { "super" });
+        let siblings = files.iter().filter(|other| other != file && other.parent() == file.parent());
+        imports.insert(file, siblings.filter(|other| names.iter().any(|name| defines(other, name))).collect());
+    }
+    // Files that import no remaining file are in no circle.
+    while let Some(leaf) = imports.iter().find(|(_, used)| used.iter().all(|other| !imports.contains_key(other))) {
+        let leaf = *leaf.0;
+        imports.remove(leaf);
+    }
+    assert!(imports.is_empty(), "these files are in a circle, or import one: {:#?}", imports.keys());
+}

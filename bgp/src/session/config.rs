@@ -3,9 +3,10 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use super::open::CapabilitySet;
-use super::timers;
 use crate::wire::{AS_TRANS, AddPathMode, MAX_RESTART_TIME, MAX_STALE_TIME, PerFamily, Role};
+
+/// Hold time until the OPEN of the peer (RFC 4271 section 8.2.2 suggests 4 minutes).
+pub(super) const OPEN_HOLD: Duration = Duration::from_secs(240);
 
 /// Configuration of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,17 +119,6 @@ pub struct LongLived {
     pub stale_time: Duration,
     /// Longest time to keep the peer's routes as long-lived stale.
     pub max_stale_time: Duration,
-}
-
-/// Effect of a changed configuration on the session.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Change {
-    /// None: the configurations are equal.
-    Nothing,
-    /// The session stays up; the change applies at once or from the next session on.
-    Live,
-    /// The session has to be reset.
-    Reset,
 }
 
 /// Invalid configuration of a session.
@@ -250,7 +240,7 @@ impl Config {
         if first.is_zero() || first > max {
             return Err(ConfigError::Retry { first, max });
         }
-        if let Some(long) = self.delay_open.filter(|time| *time > timers::OPEN_HOLD) {
+        if let Some(long) = self.delay_open.filter(|time| *time > OPEN_HOLD) {
             return Err(ConfigError::DelayOpen(long));
         }
         if !self.families.iter().any(|(_, family)| family.enabled) {
@@ -269,36 +259,6 @@ impl Config {
             return Err(ConfigError::StrictWithoutRole);
         }
         Ok(())
-    }
-
-    /// Effect on the session when `new` replaces this configuration.
-    ///
-    /// The session is reset where the local OPEN would differ, where the peer's OPEN might be refused, and where the negotiated parameters
-    /// would differ. The rest is live: timers change at once, the host name and limits with the next session.
-    pub fn change(&self, new: &Self) -> Change {
-        if self == new {
-            return Change::Nothing;
-        }
-        // The host name, and the F bit of the next restart, are not worth a reset.
-        let mut old = self.clone();
-        old.host.clone_from(&new.host);
-        if let (Some(old), Some(new)) = (&mut old.graceful_restart, &new.graceful_restart) {
-            old.forwarding = new.forwarding;
-        }
-        let same = old.open(CapabilitySet::All, false) == new.open(CapabilitySet::All, false)
-            && self.asn == new.asn
-            && self.send_extended_messages == new.send_extended_messages
-            && new.accepts_all_of(self)
-            && (self.strict_role || !new.strict_role);
-        if same { Change::Live } else { Change::Reset }
-    }
-
-    /// Whether this configuration accepts every AS number that `other` accepts.
-    fn accepts_all_of(&self, other: &Self) -> bool {
-        match other.remote_as {
-            RemoteAs::Exactly(asn) => self.accepts(asn),
-            RemoteAs::External | RemoteAs::Internal => self.remote_as == other.remote_as,
-        }
     }
 }
 

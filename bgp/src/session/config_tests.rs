@@ -1,6 +1,7 @@
 use std::net::Ipv4Addr;
 
 use super::*;
+use crate::session::Change;
 use crate::session::testing::speaker;
 
 const S: fn(u64) -> Duration = Duration::from_secs;

@@ -3,12 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{DownReason, Endpoints, Session, State};
+use super::{ConnectionId, DownReason, Endpoints, Session, State};
 use crate::wire::Open;
-
-/// Identifier of a connection of one [`Peer`](super::Peer); never reused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConnectionId(pub(super) u64);
 
 /// A connection to the peer.
 #[derive(Debug)]

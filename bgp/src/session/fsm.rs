@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::connection::{Connection, ConnectionId, Direction, Phase};
+use super::connection::{Connection, Direction, Phase};
 use super::open::CapabilitySet;
 use super::peer::AdminState;
+use super::tcp::ConnectionId;
 use super::{
     CloseMode, DownReason, Endpoints, Event, LastError, Message, Mode, Output, Peer, Refresh, Session, State, graceful,
     timers,

@@ -17,6 +17,7 @@
 //! contents of UPDATEs go from the driver to the RIB; here they only restart the hold timer.
 
 mod admin;
+mod change;
 #[cfg(test)]
 mod collision_tests;
 mod config;
@@ -25,23 +26,29 @@ mod fsm;
 mod graceful;
 mod input;
 mod log_limit;
+mod message;
 mod negotiate;
 mod open;
 #[cfg(test)]
 mod order_tests;
 mod output;
 mod peer;
+mod state;
 mod summary;
+mod tcp;
 #[cfg(test)]
 mod testing;
 mod timers;
 
-pub use config::{Change, Config, ConfigError, FamilyConfig, GracefulRestart, LongLived, Mode, RemoteAs, Retry};
-pub use connection::ConnectionId;
+pub use change::Change;
+pub use config::{Config, ConfigError, FamilyConfig, GracefulRestart, LongLived, Mode, RemoteAs, Retry};
 pub use input::{BfdFailure, Input, Stop};
-pub use negotiate::{Endpoints, Session};
-pub use output::{CloseMode, DownReason, Event, Message, Output, Refresh};
+pub use message::Message;
+pub use negotiate::Session;
+pub use output::{CloseMode, DownReason, Event, Output, Refresh};
 pub use peer::Peer;
-pub use summary::{Counters, LastError, State, Summary};
+pub use state::State;
+pub use summary::{Counters, LastError, Summary};
+pub use tcp::{ConnectionId, Endpoints};
 #[cfg(feature = "driver")]
 pub(crate) use timers::send_hold;

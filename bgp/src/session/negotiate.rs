@@ -1,25 +1,15 @@
 //! Negotiation of a session: a function of both OPENs and of the configured bounds.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::open::{families, other_afi};
-use super::{Config, ConnectionId};
+use super::{Config, ConnectionId, Endpoints};
 use crate::rib::{self, Retention};
 use crate::wire::{
     AddPath, AddPathMode, AfiSafi, Capability, Family, GracefulRestart, LongLived, MAX_EXTENDED_MESSAGE, MAX_MESSAGE,
     Open, Parameters, PerFamily, Role,
 };
-
-/// Addresses and ports of a TCP connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Endpoints {
-    /// Local end.
-    pub local: SocketAddr,
-    /// Remote end.
-    pub remote: SocketAddr,
-}
 
 /// A negotiated session; constant while it is established.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,11 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::BytesMut;
-
-use super::{BfdFailure, ConnectionId, Session, State, Stop};
+use super::{BfdFailure, ConnectionId, Message, Session, State, Stop};
 use crate::rib::Retention;
-use crate::wire::{EncodeError, Family, Notification, Open, PerFamily, RouteRefresh, encode_keepalive};
+use crate::wire::{Family, Notification, PerFamily};
 
 /// An action for the driver. The driver carries out actions in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,19 +62,6 @@ pub enum Output {
     },
     /// Log an event. Repetitions are suppressed already.
     Log(Event),
-}
-
-/// A message other than UPDATE.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Message {
-    /// OPEN, type 1.
-    Open(Open),
-    /// NOTIFICATION, type 3.
-    Notification(Notification),
-    /// KEEPALIVE, type 4.
-    Keepalive,
-    /// ROUTE-REFRESH, type 5.
-    RouteRefresh(RouteRefresh),
 }
 
 /// How a connection is closed.
@@ -141,24 +126,6 @@ pub enum Event {
         /// Equal events that were not logged since the last one.
         suppressed: u32,
     },
-}
-
-// === impl Message ===
-
-impl Message {
-    /// Appends the message.
-    ///
-    /// # Errors
-    /// The capabilities do not fit into an OPEN; nothing is appended then.
-    pub fn encode(&self, out: &mut BytesMut) -> Result<(), EncodeError> {
-        match self {
-            Self::Open(open) => return open.encode(out),
-            Self::Notification(notification) => notification.encode(out),
-            Self::Keepalive => encode_keepalive(out),
-            Self::RouteRefresh(refresh) => refresh.encode(out),
-        }
-        Ok(())
-    }
 }
 
 // === impl DownReason ===

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use super::connection::{Connection, ConnectionId, Direction, Phase};
+use super::connection::{Connection, Direction, Phase};
 use super::log_limit::LogLimit;
 use super::open::CapabilitySet;
+use super::tcp::ConnectionId;
 use super::{
     CloseMode, Config, ConfigError, DownReason, Event, Input, LastError, Message, Mode, Output, Session, State,
     Summary, timers,

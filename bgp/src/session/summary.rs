@@ -1,28 +1,9 @@
 //! State and counters of a peer, for the command line and metrics.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{DownReason, Session};
-
-/// States of RFC 4271 section 8.2.2.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
-    /// Stopped, or pausing after a failed session.
-    #[default]
-    Idle,
-    /// Connecting to the peer.
-    Connect,
-    /// Waiting for the peer to connect, or for the next attempt to connect.
-    Active,
-    /// Waiting for the OPEN of the peer.
-    OpenSent,
-    /// Waiting for the KEEPALIVE of the peer.
-    OpenConfirm,
-    /// Exchanging routes.
-    Established,
-}
+use super::{DownReason, Session, State};
 
 /// State of a peer (FRR `show bgp summary`).
 #[derive(Debug, Clone, Default)]
@@ -79,19 +60,4 @@ pub struct Counters {
     pub refused: u64,
     /// Connection collisions (RFC 4271 section 6.8).
     pub collisions: u64,
-}
-
-// === impl State ===
-
-impl fmt::Display for State {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Idle => "Idle",
-            Self::Connect => "Connect",
-            Self::Active => "Active",
-            Self::OpenSent => "OpenSent",
-            Self::OpenConfirm => "OpenConfirm",
-            Self::Established => "Established",
-        })
-    }
 }

@@ -5,10 +5,8 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+pub(super) use super::config::OPEN_HOLD;
 use super::{Config, Retry};
-
-/// Hold time until the OPEN of the peer (RFC 4271 section 8.2.2 suggests 4 minutes).
-pub(super) const OPEN_HOLD: Duration = Duration::from_secs(240);
 
 /// Longest TCP handshake. The kernel sends three more SYNs in this time.
 pub(super) const CONNECT: Duration = Duration::from_secs(10);

@@ -2,10 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
 use ferrolb_bgp::dissect::Records;
 use ferrolb_speaker::admin::{Direction, Request};
 use flate2::bufread::MultiGzDecoder;
@@ -15,6 +14,7 @@ use futures::{SinkExt, StreamExt};
 use kube::Client;
 use serde_json::Value;
 
+use super::dump_args::{DumpArgs, Rib};
 use super::message_writer::MessageWriter;
 use crate::admin_socket;
 use crate::api_server::block_on;
@@ -23,44 +23,6 @@ use crate::speakers::{self, Answer, Answers, ExecError, Speaker, SpeakerArgs, Sp
 
 /// Capacity of the queue of lines to write; when it is full, reading from the speakers pauses.
 const PENDING_LINES: usize = 256;
-
-/// Options of a dump.
-#[derive(Debug, Clone, Args)]
-pub struct DumpArgs {
-    /// Name of the BGPPeer [default: all that the node has when the command begins].
-    #[arg(long, value_name = "NAME")]
-    pub peer: Option<String>,
-    /// Write an MRT file (RFC 6396), to --file or to stdout.
-    #[arg(long)]
-    pub mrt: bool,
-    /// File to write with --mrt; --output FILE means the same.
-    #[arg(long, value_name = "FILE", requires = "mrt", conflicts_with_all = ["read", "verbose"])]
-    pub file: Option<PathBuf>,
-    /// Dump the routes that are advertised or received now (TABLE_DUMP_V2) instead of messages; with --mrt.
-    #[arg(long, value_name = "WHICH", requires = "mrt", conflicts_with = "duration")]
-    pub rib: Option<Rib>,
-    /// Seconds after which the dump ends [default: when interrupted].
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    pub duration: Option<u64>,
-    /// Print the fields of each message with their octets.
-    #[arg(long, short, conflicts_with = "mrt")]
-    pub verbose: bool,
-    /// Print the messages of an MRT file instead of recording.
-    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with_all = ["peer", "mrt", "duration"])]
-    pub read: Option<PathBuf>,
-    /// Exit when standard input ends, which in a pod means that the client has disconnected.
-    #[arg(long, hide = true)]
-    pub until_stdin_ends: bool,
-}
-
-/// Routing tables of a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Rib {
-    /// Adj-RIB-Out.
-    Advertised,
-    /// Adj-RIB-In.
-    Received,
-}
 
 // === impl DumpArgs ===
 

@@ -1,10 +1,12 @@
 //! `ferrolb bgp`: BGP sessions and routes of speakers.
 
 mod dump;
+mod dump_args;
 mod message_writer;
 
 use clap::{Args, Subcommand};
-pub use dump::{DumpArgs, dump};
+pub use dump::dump;
+pub use dump_args::DumpArgs;
 use ferrolb_speaker::admin::{Bgp, BgpFamily, BgpListener, BgpPeer, BgpRoute, Direction, Request};
 use serde_json::Value;
 

@@ -32,7 +32,7 @@ pub(super) fn not_advertised(
     trial: &Trial,
     hypothetical: &Hypothetical,
 ) -> Vec<[String; 3]> {
-    let mut own = rejected_routes(snapshot, &plan.bgp);
+    let mut own = rejected_routes(snapshot, &plan.bgp.sessions);
     let received = hypothetical.received.iter().map(|route| route.prefix);
     let mut prefixes: BTreeSet<IpNet> = received.filter(|prefix| trial.best_path(prefix).is_some()).collect();
     prefixes.extend(hypothetical.foreign.iter().map(|route| route.prefix));
@@ -58,7 +58,7 @@ pub(super) fn not_advertised(
 fn not_passed_on(prefix: IpNet, session: &Session, trial: &Trial, hypothetical: &Hypothetical) -> Option<String> {
     let mut attributes = Attributes::clone(&trial.best_path(&prefix)?.attributes);
     let rejection = trial.rejection(&prefix, &session.peer.name);
-    if !session.policy.pass_on && rejection != Some(ExportRejection::Source) {
+    if !session.policy.readvertise && rejection != Some(ExportRejection::Source) {
         return Some("only route reflectors pass routes on".to_owned());
     }
     let subject = subject(prefix, &attributes, session, hypothetical);

@@ -1,51 +1,15 @@
 //! Election: which node owns an address, and which nodes may claim it next.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use ferrolb_gossip::{NodeName, rank};
 use serde::{Deserialize, Serialize};
 
-use super::Snapshot;
 use super::eligibility::EligibleNodes;
 use super::succession::{Ranks, Succession};
-
-/// Strategy that elects the owner of an address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Strategy {
-    /// The owner keeps an address while it is alive and eligible. Vacant addresses go to the best ranked node that does not own more than
-    /// its share. A node that returns gets nothing back, a draining node hands over, and nodes of a higher preference take over after 60 s
-    /// without a change of membership.
-    #[default]
-    Balanced,
-    /// The best ranked live node, as in MetalLB: a node that returns takes its addresses back.
-    Metallb,
-}
-
-impl FromStr for Strategy {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "balanced" => Ok(Self::Balanced),
-            "metallb" => Ok(Self::Metallb),
-            other => Err(format!("unknown strategy {other:?}; known are balanced and metallb")),
-        }
-    }
-}
-
-impl fmt::Display for Strategy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Balanced => "balanced",
-            Self::Metallb => "metallb",
-        })
-    }
-}
+use super::{Snapshot, Strategy};
 
 /// The eligible nodes of each address that is claimed.
 pub(super) type Eligible = BTreeMap<IpAddr, Arc<EligibleNodes>>;

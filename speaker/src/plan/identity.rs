@@ -2,23 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use serde::Serialize;
-
-use super::{BgpPlan, Snapshot, calico};
-
-/// The identity of a node as a BGP speaker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Identity {
-    /// AS number; `None`: the node has no session, or several AS numbers.
-    pub asn: Option<u32>,
-    /// BGP Identifier.
-    pub router_id: Ipv4Addr,
-    /// Listen address; `None`: all addresses.
-    pub listen_address: Option<IpAddr>,
-    /// TCP listen port; `None`: the node does not listen.
-    pub listen_port: Option<u16>,
-}
+use super::{BgpPlan, Identity, Snapshot, calico};
 
 /// The identity of this node.
 pub fn identity(snapshot: &Snapshot, plan: &BgpPlan) -> Identity {

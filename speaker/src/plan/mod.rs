@@ -11,6 +11,7 @@ mod pod_routes;
 mod reason;
 mod session;
 mod snapshot;
+mod strategy;
 mod succession;
 mod trial;
 mod unannounced;
@@ -32,15 +33,16 @@ pub use bgp::{
     RouteConflict, Weight,
 };
 pub use calico::Compat;
-pub use election::{Cause, Preemption, Strategy};
+pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain};
 pub use ferrolb_config::PartitionPolicy;
 pub(crate) use identity::hashed_router_id;
-pub use identity::{Identity, identity};
+pub use identity::identity;
 pub use pod_routes::{ROUTE_METRIC, StaticRoute};
 pub use reason::{Reason, UndefinedCommunity};
-pub use session::{PeerType, Session};
+pub use session::{Identity, PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Options, Snapshot, TimerState};
+pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
 

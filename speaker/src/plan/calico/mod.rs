@@ -21,7 +21,7 @@ use ferrolb_source::{CalicoNode, Node};
 use ipnet::IpNet;
 use ring::digest::{SHA256, digest};
 
-use super::{BgpPlan, ForeignOrigin, Identity, Session, Snapshot, StaticRoute};
+use super::{ForeignOrigin, Identity, Session, Snapshot, StaticRoute};
 
 pub(crate) use install::IPIP_INTERFACE;
 pub use install::{InstallRules, Tunnel};
@@ -149,11 +149,14 @@ pub(crate) fn next_hop_interfaces(snapshot: &Snapshot) -> Interfaces {
 }
 
 /// The routes that this node originates and an export filter rejects: name of the peer and prefix, with the reason.
-pub fn rejected_routes<'a>(snapshot: &Snapshot, plan: &'a BgpPlan) -> BTreeMap<(&'a str, IpNet), String> {
+pub fn rejected_routes<'a>(
+    snapshot: &Snapshot,
+    sessions: &'a BTreeMap<Arc<str>, Session>,
+) -> BTreeMap<(&'a str, IpNet), String> {
     let calico = snapshot.config.as_ref().and_then(|config| config.calico.as_deref());
     let Some(local) = calico.and_then(|calico| Local::new(snapshot, calico)) else { return BTreeMap::new() };
     let (origins, mut rejected) = (origins::all(&local), BTreeMap::new());
-    for (name, session) in &plan.sessions {
+    for (name, session) in sessions {
         for (prefix, origin) in &origins {
             let (subject, attributes) = export::unfiltered(prefix, origin, session);
             let reason = session.policy.export.as_ref().and_then(|filter| filter.rejection(&subject, &attributes));

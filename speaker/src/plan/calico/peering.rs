@@ -212,7 +212,7 @@ fn session(local: &Local<'_>, neighbor: &Neighbor<'_>, exports: &Arc<[Rule]>) ->
         import,
         reflector_client: *asn == my_asn && cluster_id.is_some() && !same_cluster,
         cluster_id,
-        pass_on: true,
+        readvertise: true,
         export: Some(Filter(export)),
         next_hop: if options.keeps_external_next_hop && *asn != my_asn { NextHopMode::Keep } else { options.next_hop },
         allowed_local_asns: options.allowed_local_asns,

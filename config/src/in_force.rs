@@ -134,6 +134,9 @@ impl Config {
                 *peer = Arc::clone(complete);
             }
         }
+        if let Some((routes, before)) = self.route_distribution.as_mut().zip(before.route_distribution.as_ref()) {
+            routes.keep_password(before);
+        }
         if let Some((calico, before)) = self.calico.as_mut().zip(before.calico.as_deref()) {
             Arc::make_mut(calico).keep_complete(before);
         }

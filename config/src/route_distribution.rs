@@ -26,7 +26,7 @@ pub struct RouteDistribution {
 // === impl RouteDistribution ===
 
 impl RouteDistribution {
-    /// The BGP peer for the node at `address`, as seen from this node at `source`; `dual_stack`: both nodes have addresses of
+    /// The BGP peer for the node at `address`, as seen from this node at `source`; `dual_stack`: the session carries
     /// both families. The peer is named by its address, as in `calicoctl node status`.
     pub fn peer(&self, address: IpAddr, source: IpAddr, dual_stack: bool) -> Peer {
         let name = match (self.port, address) {
@@ -70,7 +70,19 @@ impl RouteDistribution {
 
     /// Whether the nodes form a BGP mesh: the mode is `mesh`, and a configured password is available.
     pub fn has_mesh(&self) -> bool {
-        self.mode == RouteMode::Mesh && !matches!(self.password, Password::Missing(_))
+        self.mode == RouteMode::Mesh && !self.lacks_password()
+    }
+
+    /// Whether the mesh has no sessions only because its password is missing.
+    pub fn lacks_password(&self) -> bool {
+        self.mode == RouteMode::Mesh && matches!(self.password, Password::Missing(_))
+    }
+
+    /// Keeps the password of `before` while the Secret is missing, so that no session ends and no route goes.
+    pub(crate) fn keep_password(&mut self, before: &Self) {
+        if self.lacks_password() && matches!(before.password, Password::Secret { .. }) {
+            self.password = before.password.clone();
+        }
     }
 }
 

@@ -60,3 +60,21 @@ fn a_missing_object_without_which_something_is_left_out_has_the_error_summary_of
     let elsewhere = parsed(&object("L2Advertisement", "ad", "{ipAddressPools: [none]}")).problems;
     assert!(!elsewhere[0].is_error(), "MetalLB takes a name without a pool for none");
 }
+
+#[test]
+fn the_mesh_keeps_its_password_when_the_secret_is_deleted() {
+    let config = |values: serde_json::Value, secrets: &str| {
+        let values = serde_json::json!({ "routeDistribution": values });
+        let mut resources = ferrolb_config::legacy::from_values(&values, "values.yaml").unwrap();
+        resources.secrets = support::resources(secrets).secrets;
+        ferrolb_config::parse(&resources).config
+    };
+    let values = serde_json::json!({ "enabled": true, "passwordSecret": "mesh" });
+    let whole = config(values.clone(), &secret("mesh", "kubernetes.io/basic-auth", "password: eA=="));
+    let mut without = config(values, &pool("a", "192.0.2.0/24"));
+    without.keep_complete(&config(serde_json::json!({ "enabled": true }), &pool("a", "192.0.2.0/24")));
+    assert!(!without.route_distribution.as_ref().unwrap().has_mesh(), "never a session without the password");
+    without.keep_complete(&whole);
+    assert_eq!(without.route_distribution, whole.route_distribution);
+    assert!(whole.route_distribution.unwrap().has_mesh());
+}

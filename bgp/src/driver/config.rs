@@ -31,7 +31,7 @@ pub struct PeerConfig {
     pub transport: Transport,
     /// Permanent addresses of this node, in order of preference. As next hops they take precedence over other addresses of the session's
     /// interface, which another program may have added temporarily. A change keeps the session.
-    pub own_addresses: Vec<IpAddr>,
+    pub preferred_addresses: Vec<IpAddr>,
     /// Configuration of the BGP session.
     pub session: Arc<session::Config>,
     /// Import and export policy.
@@ -94,7 +94,7 @@ impl Default for Config {
 impl PeerConfig {
     /// A peer with the default policy and no preferred next hop addresses.
     pub fn new(name: PeerName, transport: Transport, session: session::Config) -> Self {
-        Self { name, transport, own_addresses: Vec::new(), session: Arc::new(session), policy: Policy::default() }
+        Self { name, transport, preferred_addresses: Vec::new(), session: Arc::new(session), policy: Policy::default() }
     }
 }
 

@@ -10,6 +10,19 @@ use std::sync::Arc;
 use super::{PeerId, Route, Session};
 use crate::wire::{Attributes, Community};
 
+/// The best path to a prefix.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct BestPath {
+    /// The peer that advertises the path.
+    pub peer: PeerId,
+    /// Path identifier, 0 without ADD-PATH.
+    pub path_id: u32,
+    /// The attributes as they are in the peer's Adj-RIB-In.
+    pub attributes: Arc<Attributes>,
+    /// Equal-cost paths that carry traffic as well. Their own `multipath` is empty.
+    pub multipath: Box<[Self]>,
+}
+
 /// A path that takes part in the selection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
@@ -100,5 +113,12 @@ impl Candidate<'_> {
 
     fn address(&self) -> IpAddr {
         self.session.peer_address
+    }
+}
+
+impl From<Candidate<'_>> for BestPath {
+    fn from(path: Candidate<'_>) -> Self {
+        let Candidate { peer, path_id, attributes, .. } = path;
+        Self { peer, path_id, attributes: Arc::clone(attributes), multipath: Box::default() }
     }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
+use super::peer::is_global;
 use super::{NextHopMode, Policy, Route, RouteSet, Session};
 use crate::policy::Subject;
 use crate::wire::{
@@ -39,6 +40,8 @@ pub enum ExportRejection {
     Source,
     /// A well-known community keeps the route in this router or in the AS (RFC 1997).
     Community,
+    /// The routes of its source are re-advertised to no peer ([`Policy::no_advertise`]).
+    NoAdvertise,
     /// The route is long-lived stale (RFC 9494 section 4.3).
     LongLivedStale,
     /// Both peers are in this router's AS, and neither is a client of this reflector (RFC 4456 section 6).
@@ -223,9 +226,26 @@ pub(super) fn learned(
     match policy.next_hop {
         NextHopMode::Auto if external => attributes.next_hop = local_next_hop(to, Family::of(&subject.prefix))?,
         NextHopMode::Own => attributes.next_hop = local_next_hop(to, Family::of(&subject.prefix))?,
-        NextHopMode::Auto | NextHopMode::Keep => {}
+        NextHopMode::Auto | NextHopMode::Keep => {
+            attributes.next_hop = match kept_next_hop(attributes.next_hop, from, to) {
+                Some(next_hop) => next_hop,
+                None => local_next_hop(to, Family::of(&subject.prefix))?,
+            };
+        }
     }
     Ok(attributes)
+}
+
+/// The part of a received next hop that another peer can use: a link-local address stays on its link (RFC 2545 section 3).
+fn kept_next_hop(next_hop: NextHop, from: &Session, to: &Session) -> Option<NextHop> {
+    let link = |session: &Session| session.addresses.link_local.map(|_| session.addresses.interface);
+    let same_link = link(from).is_some() && link(from) == link(to);
+    let global = match next_hop {
+        _ if same_link => return Some(next_hop),
+        NextHop::Address(IpAddr::V4(_)) => return Some(next_hop),
+        NextHop::Address(IpAddr::V6(global)) | NextHop::LinkLocal { global, .. } => global,
+    };
+    is_global(global).then_some(NextHop::Address(global.into()))
 }
 
 /// Removes the attributes of a learned route that must not leave the AS.
@@ -314,6 +334,7 @@ impl fmt::Display for ExportRejection {
             Self::NoRoute => "there is no such route, or the session is down",
             Self::Source => "the peer itself advertises it",
             Self::Community => "it has the community NO_ADVERTISE, NO_EXPORT or NO_EXPORT_SUBCONFED",
+            Self::NoAdvertise => "the routes of its source are for this node alone",
             Self::LongLivedStale => "it is long-lived stale",
             Self::Internal => "both peers are internal, and neither is a client of this route reflector",
             Self::OnlyToCustomer => "it has Only To Customer, and the peer is not a customer",

@@ -23,6 +23,8 @@ pub enum ImportRejection {
     FirstAs,
     /// The next hop is a local address (RFC 4271 section 5.1.3).
     OwnNextHop,
+    /// The next hop is an IPv4-mapped IPv6 address, which needs MPLS (RFC 4798).
+    MappedNextHop,
     /// The import policy does not accept the route.
     Policy,
 }
@@ -67,6 +69,9 @@ fn check(
     // RFC 4271 section 5.1.3.
     if is_local(&attributes.next_hop, session) {
         return Some(ImportRejection::OwnNextHop);
+    }
+    if matches!(attributes.next_hop, NextHop::Address(IpAddr::V6(address)) if address.to_ipv4_mapped().is_some()) {
+        return Some(ImportRejection::MappedNextHop);
     }
     if session.parameters.external {
         // RFC 4271 section 6.3. A route server leaves itself out of the path (RFC 7947 section 2.2.2.1).
@@ -117,6 +122,7 @@ impl fmt::Display for ImportRejection {
             Self::RouteLeak => "it is a route leak (Only To Customer, RFC 9234)",
             Self::FirstAs => "its AS_PATH does not begin with the AS of the peer",
             Self::OwnNextHop => "its next hop is an address of this node",
+            Self::MappedNextHop => "its next hop is an IPv4-mapped address, which the kernel cannot use",
             Self::Policy => "the import policy does not accept it",
         })
     }

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::adj_in::AdjRibIn;
-use super::{BestPath, PeerId, Session};
+use super::best_path::BestPath;
+use super::peer::{PeerId, Session, is_global};
 use crate::wire::{Attributes, ExtendedCommunity, NextHop};
 
 /// Largest weight of a next hop, as in Linux.
@@ -64,7 +65,7 @@ pub(super) fn next_hop(attributes: &Attributes, session: Option<&Session>) -> (I
         interface.is_some() && addresses.is_some_and(|ours| ours.ipv6.is_none() || is_link_local(ours.local));
     let address = match attributes.next_hop {
         NextHop::Address(address) => address,
-        NextHop::LinkLocal { global, link_local } if unnumbered || global.is_unspecified() => link_local.into(),
+        NextHop::LinkLocal { global, link_local } if unnumbered || !is_global(global) => link_local.into(),
         NextHop::LinkLocal { global, .. } => global.into(),
     };
     (address, interface.filter(|_| is_link_local(address)))

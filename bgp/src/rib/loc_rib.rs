@@ -2,29 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use ferrolb_table::{PrefixSet, Table};
 use ipnet::IpNet;
 
 use super::PeerId;
 use super::adj_in::AdjRibIn;
-use super::best_path::{self, Candidate};
+use super::best_path::{self, BestPath, Candidate};
 use super::learned;
-use crate::wire::Attributes;
-
-/// The best path to a prefix.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct BestPath {
-    /// The peer that advertises the path.
-    pub peer: PeerId,
-    /// Path identifier, 0 without ADD-PATH.
-    pub path_id: u32,
-    /// The attributes as they are in the peer's Adj-RIB-In.
-    pub attributes: Arc<Attributes>,
-    /// Equal-cost paths that carry traffic as well. Their own `multipath` is empty.
-    pub multipath: Box<[Self]>,
-}
 
 /// Loc-RIB: the best path of each prefix.
 #[derive(Debug, Default)]
@@ -86,12 +71,5 @@ impl LocRib {
     /// Marks all prefixes as changed.
     pub(super) fn mark_all_changed(&mut self) {
         self.changed.extend(self.paths.prefixes());
-    }
-}
-
-impl From<Candidate<'_>> for BestPath {
-    fn from(path: Candidate<'_>) -> Self {
-        let Candidate { peer, path_id, attributes, .. } = path;
-        Self { peer, path_id, attributes: Arc::clone(attributes), multipath: Box::default() }
     }
 }

@@ -10,6 +10,7 @@
 mod adj_in;
 mod adj_out;
 mod best_path;
+mod deferral;
 mod delta;
 mod export;
 mod import;
@@ -25,17 +26,17 @@ mod transition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::BytesMut;
 use ipnet::IpNet;
 
 pub use adj_in::{ReceivedRoute, TooManyPrefixes};
 pub use adj_out::AdvertisedRoute;
+pub use best_path::BestPath;
 pub use export::ExportRejection;
 pub use import::ImportRejection;
 pub use learned::{LearnedRoute, WeightedNextHop};
-pub use loc_rib::BestPath;
 pub use peer::{Import, LocalAddresses, NextHopMode, PeerId, PeerName, Policy, PrefixLimit, Retention, Session};
 pub use route::{Route, RouteBandwidth};
 pub use route_set::RouteSet;
@@ -45,6 +46,7 @@ use crate::policy::Subject;
 use crate::wire::{Attributes, Family, PerFamily, Update};
 use adj_in::{AdjRibIn, AttributeCache};
 use adj_out::AdjRibsOut;
+use deferral::Deferral;
 use learned_out::LearnedRibsOut;
 use loc_rib::LocRib;
 
@@ -61,6 +63,7 @@ struct LocalRouter {
 
 /// The routes of all peers.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_field_names, reason = "Loc-RIB is the name of RFC 4271")]
 pub struct Rib {
     last_id: u32,
     local: LocalRouter,
@@ -78,21 +81,6 @@ pub struct Rib {
     /// Outputs: numbers of stale routes that were removed.
     swept: BTreeMap<(PeerId, Family), usize>,
 }
-
-/// Selection deferral (RFC 4724 section 4.1). Until the initial updates of the peers are complete, no End-of-RIB follows re-advertised
-/// routes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Deferral {
-    /// There was no session yet.
-    #[default]
-    Waiting,
-    /// Until all peers have sent End-of-RIB, or this time.
-    Until(Instant),
-    Over,
-}
-
-/// Longest selection deferral. A peer that is still down by then is not waited for.
-const MAX_DEFERRAL: Duration = Duration::from_secs(120);
 
 /// Number of prefixes in one round of best path selection, which takes about 10 ms in release builds. So the loss of a peer with 1,000,000
 /// routes delays no KEEPALIVE.
@@ -153,7 +141,7 @@ impl Rib {
         // The checks for loops and the first AS run on receipt only, so a change of their settings needs a refresh.
         let checks = |policy: &Policy| (policy.cluster_id, policy.allowed_local_asns, policy.any_first_as);
         let needs_refresh = needs_refresh || (policy.import.is_open() && checks(&adj_in.policy) != checks(&policy));
-        let (exports_differ, readvertises) = (!adj_in.policy.has_same_export(&policy), policy.pass_on);
+        let (exports_differ, readvertises) = (!adj_in.policy.has_same_export(&policy), policy.readvertise);
         let (removed, up) = (adj_in.set_policy(policy, &mut self.attributes, &self.local), adj_in.up);
         self.select(removed);
         if up && readvertises && !self.learned_out.contains(peer) {
@@ -217,7 +205,7 @@ impl Rib {
     /// Begins a session: the peer has none of the routes yet.
     pub fn established(&mut self, now: Instant, peer: PeerId, session: Session) {
         let policy = self.adj_in.get(&peer).map(|adj_in| &adj_in.policy);
-        let readvertises = policy.is_some_and(|policy| policy.pass_on);
+        let readvertises = policy.is_some_and(|policy| policy.readvertise);
         let cluster_id = policy.and_then(|policy| policy.cluster_id);
         self.local.identifiers.extend([Some(session.router_id), cluster_id].into_iter().flatten());
         self.adj_out.established(peer, &session, readvertises);
@@ -225,12 +213,11 @@ impl Rib {
         if readvertises {
             self.learned_out.begin(peer, &session, self.loc_rib.prefixes(), session.parameters.families);
         }
-        if self.deferral == Deferral::Waiting {
-            self.deferral = now.checked_add(MAX_DEFERRAL).map_or(Deferral::Over, Deferral::Until);
-        }
+        self.deferral.start(now);
         self.check_pending(peer);
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
             let removed = adj_in.established(now, Arc::new(session));
+            self.check_deferral();
             self.select(removed);
         }
     }
@@ -314,25 +301,24 @@ impl Rib {
         self.learned_out.replaced(peer, self.adj_out.take_changed(peer));
         let Self { adj_in, adj_out, attributes, loc_rib, learned_out, deferral, local, .. } = self;
         let desired = |prefix: &IpNet| {
-            let readvertises = adj_in.get(&peer).is_some_and(|adj_in| adj_in.policy.pass_on);
+            let readvertises = adj_in.get(&peer).is_some_and(|adj_in| adj_in.policy.readvertise);
             if !readvertises || adj_out.advertises(peer, prefix) {
                 return None;
             }
             export_to(adj_in, loc_rib, local, prefix, peer).ok().map(|route| attributes.intern(route))
         };
-        learned_out.pull(peer, out, *deferral == Deferral::Over, desired)
+        learned_out.pull(peer, out, deferral.is_over_for(adj_in.get(&peer)), desired)
     }
 
     /// Whether `pull` would write something.
     pub fn pending(&self, peer: PeerId) -> bool {
-        self.adj_out.pending(peer) || self.learned_out.pending(peer, self.deferral == Deferral::Over)
+        self.adj_out.pending(peer) || self.learned_out.pending(peer, self.deferral.is_over_for(self.adj_in.get(&peer)))
     }
 
     /// When [`handle_deadline`](Self::handle_deadline) is due.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let deferral = if let Deferral::Until(until) = self.deferral { Some(until) } else { None };
         // The deferral matters only if routes are re-advertised to some peer.
-        let deferral = deferral.filter(|_| self.learned_out.peers().next().is_some());
+        let deferral = self.deferral.deadline().filter(|_| self.learned_out.peers().next().is_some());
         self.adj_in.values().filter_map(AdjRibIn::next_deadline).chain(deferral).min()
     }
 
@@ -345,10 +331,9 @@ impl Rib {
         for (peer, family, removed) in changed {
             self.sweep(peer, family, removed);
         }
-        if let Deferral::Until(until) = self.deferral
-            && until <= now
-        {
-            self.end_deferral();
+        if self.deferral.deadline().is_some_and(|until| until <= now) {
+            self.deferral = Deferral::Over;
+            self.pending.extend(self.learned_out.peers());
         }
     }
 
@@ -364,13 +349,13 @@ impl Rib {
     }
 
     /// Marks all routes as changed, so that [`changed_routes`](Self::changed_routes) returns them again.
-    pub fn repeat_routes(&mut self) {
+    pub fn mark_all_changed(&mut self) {
         self.loc_rib.mark_all_changed();
     }
 
     /// Marks these prefixes as changed, so that [`changed_routes`](Self::changed_routes) returns each again, without next hops if it has no
     /// route.
-    pub fn repeat_prefixes(&mut self, prefixes: impl IntoIterator<Item = IpNet>) {
+    pub fn mark_changed(&mut self, prefixes: impl IntoIterator<Item = IpNet>) {
         self.loc_rib.changed.extend(prefixes);
     }
 
@@ -482,7 +467,7 @@ impl Rib {
     }
 
     /// Selects the best paths of these prefixes again: at once where they are few, else with [`select_next`](Self::select_next).
-    fn select(&mut self, mut prefixes: Vec<IpNet>) {
+    pub(crate) fn select(&mut self, mut prefixes: Vec<IpNet>) {
         if prefixes.len() > SELECTION_BATCH {
             self.unselected.append(&mut prefixes);
         } else {
@@ -499,17 +484,10 @@ impl Rib {
         }
     }
 
-    /// Ends the selection deferral once all peers whose routes are used have sent End-of-RIB.
     fn check_deferral(&mut self) {
-        let learns = |adj_in: &&AdjRibIn| adj_in.policy.import.is_open();
-        if self.deferral != Deferral::Over && self.adj_in.values().filter(learns).all(AdjRibIn::is_complete) {
-            self.end_deferral();
+        if self.deferral.advance(&self.adj_in) {
+            self.pending.extend(self.learned_out.peers());
         }
-    }
-
-    fn end_deferral(&mut self) {
-        self.deferral = Deferral::Over;
-        self.pending.extend(self.learned_out.peers());
     }
 
     fn check_pending(&mut self, peer: PeerId) {
@@ -540,6 +518,9 @@ fn export_to(
         return Err(ExportRejection::Source);
     }
     let from = adj_in.get(&best.peer).ok_or(ExportRejection::NoRoute)?;
+    if from.policy.no_advertise {
+        return Err(ExportRejection::NoAdvertise);
+    }
     let to = adj_in.get(&to).filter(|to| to.up).ok_or(ExportRejection::NoRoute)?;
     let (Some(source), Some(session)) = (&from.session, &to.session) else { return Err(ExportRejection::NoRoute) };
     if !session.parameters.families.get(Family::of(prefix)) {

@@ -31,7 +31,9 @@ pub struct Policy {
     /// Cluster ID of this route reflector (RFC 4456); `None`: its BGP Identifier.
     pub cluster_id: Option<Ipv4Addr>,
     /// Learned routes are re-advertised to the peer, where RFC 4271 section 9.1.3 and RFC 4456 allow it.
-    pub pass_on: bool,
+    pub readvertise: bool,
+    /// The routes of the peer are re-advertised to no other peer, as if they had NO_ADVERTISE (RFC 1997).
+    pub no_advertise: bool,
     /// Export filter for re-advertised routes; `None` accepts all.
     pub export: Option<Filter>,
     /// Next hop of re-advertised routes.
@@ -142,13 +144,19 @@ pub enum Retention {
     },
 }
 
+/// Whether an IPv6 next hop is valid beyond its link. Routers without a global address send `::`, the link-local address, or their IPv4
+/// address in mapped form.
+pub(super) fn is_global(address: Ipv6Addr) -> bool {
+    !address.is_unspecified() && !address.is_unicast_link_local() && address.to_ipv4_mapped().is_none()
+}
+
 // === impl Policy ===
 
 impl Policy {
     /// Whether both policies re-advertise learned routes in the same way.
     pub(super) fn has_same_export(&self, other: &Self) -> bool {
-        let of = |policy: &Self| (policy.reflector_client, policy.cluster_id, policy.pass_on, policy.next_hop);
-        of(self) == of(other) && self.export == other.export
+        let of = |policy: &Self| (policy.reflector_client, policy.cluster_id, policy.readvertise, policy.next_hop);
+        of(self) == of(other) && self.no_advertise == other.no_advertise && self.export == other.export
     }
 }
 

@@ -193,6 +193,9 @@ fn compare(family: AddressFamily, asn: u32) {
         (text.matches("not best: AS_PATH length").count() == 2).then_some(())
     };
     lab.wait_for("the speaker says why two paths lost", explains).unwrap();
+    let mrt = ferrolb(&lab, "node-1", &["bgp", "dump", "--mrt", "--rib=received", "--output=json"]).unwrap();
+    // FRR also sends the node's own network back.
+    assert!(matches!(serde_json::from_str::<Value>(&mrt).unwrap()["prefixes"].as_u64(), Some(7 | 8)), "{mrt}");
     assert_eq!(run(&lab, "node-6", &["birdc", "-s", "/run/lab/daemon-16/ctl", "disable", "p14"]).0, Some(0));
     kernels_agree(&lab, family, &[1, 1, 1, 2, 1, 2]);
     if asn == NODES_ASN {
@@ -201,6 +204,17 @@ fn compare(family: AddressFamily, asn: u32) {
         let other = BTreeSet::from([(format!("{link}115"), 1)]);
         let replaced = |lab: &Lab| (kernel(lab, family, "node-1").get(&prefix(65, 13)) == Some(&other)).then_some(());
         lab.wait_for("the path with a resolvable next hop is installed", replaced).unwrap();
+    }
+
+    // The node's own routes win: a route into a pool is rejected, and both commands say so.
+    let pool = prefix(65, 13);
+    lab.apply("values.yaml", &format!("{values}ipAddressPools: [{{name: own, addresses: ['{pool}']}}]\n")).unwrap();
+    let is_gone = |lab: &Lab| (!kernel(lab, family, "node-1").contains_key(&pool)).then_some(());
+    lab.wait_for("the route into the pool is removed", is_gone).unwrap();
+    let received = ferrolb(&lab, "node-1", &["bgp", "routes", "--received", "p13"]).unwrap();
+    let explanation = ferrolb(&lab, "node-1", &["explain-route", pool.split('/').next().unwrap()]).unwrap();
+    for text in [received, explanation] {
+        assert!(text.lines().any(|line| line.contains(&pool) && line.contains("import policy")), "{text}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Pods reach pods of other nodes by routes that speakers distribute and install, and nobody else.
+//! Pods reach pods of other nodes by routes that speakers distribute and install, and no other program.
 
 use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router};
 
@@ -37,8 +37,8 @@ fn pods_reach_pods_while_speakers_die_and_are_updated_and_a_dead_nodes_routes_go
         reaches(&lab, from, number);
     }
     assert_eq!(kernel(&lab, "node-1").len(), 6, "two of each node: {:?}", kernel(&lab, "node-1"));
-    let story = ferrolb(&lab, "node-1", &["explain-route", "10.244.2.7"]).unwrap();
-    assert!(story.contains("10.244.2.0/24: via 10.10.0.12 dev eth0, advertised by node-2"), "{story}");
+    let explanation = ferrolb(&lab, "node-1", &["explain-route", "10.244.2.7"]).unwrap();
+    assert!(explanation.contains("10.244.2.0/24: via 10.10.0.12 dev eth0, advertised by node-2"), "{explanation}");
 
     let pings: Vec<Ping> = [("pod-1", &pods(2)[0]), ("pod-1", &pods(3)[1]), ("pod-2", &pods(3)[0])]
         .map(|(from, to)| lab.ping(from, to, &[]).unwrap())
@@ -70,6 +70,13 @@ fn pods_reach_pods_while_speakers_die_and_are_updated_and_a_dead_nodes_routes_go
     lab.heal("node-2").unwrap();
     reaches(&lab, "pod-1", 2);
     assert_eq!(between_others.finish().unwrap().lost, 0, "between two other nodes");
+
+    // An orderly shutdown: the speaker ends first, so its routes are stale when the machine goes.
+    reaches(&lab, "pod-1", 3);
+    lab.stop("node-3").unwrap();
+    lab.kill("node-3").unwrap();
+    let gone = |lab: &Lab| (kernel(lab, "node-1").len() == 4).then_some(());
+    lab.wait_for("the stale routes of the node are gone, long before the restart time is over", gone).unwrap();
 }
 
 #[test]
@@ -78,8 +85,16 @@ fn nodes_on_one_link_reach_each_others_pods_without_bgp_and_all_routes_go_when_i
     reaches(&lab, "pod-1", 2);
     reaches(&lab, "pod-3", 1);
     assert!(ferrolb(&lab, "node-1", &["bgp", "summary"]).unwrap().contains("No BGP peer is configured"));
-    // A route of somebody else is left alone.
+    // A route of another program is left alone.
     run(&lab, "node-1", &["ip", "route", "add", "10.99.0.0/24", "via", "10.10.0.12"]);
+    run(&lab, "node-1", &["ip", "route", "add", "10.244.2.0/24", "via", "10.10.0.13", "proto", "static"]);
+    let in_the_way = "overridden by 10.244.2.0/24 via 10.10.0.13 dev eth0 proto static metric 0";
+    for command in [["bgp", "fib"], ["explain-route", "10.244.2.7"]] {
+        let text = ferrolb(&lab, "node-1", &command).unwrap();
+        assert_eq!(text.matches(in_the_way).count(), 1, "{text}");
+    }
+    let explanation = ferrolb(&lab, "node-1", &["explain-route", "10.99.0.1"]).unwrap();
+    assert!(explanation.contains("the kernel uses 10.99.0.0/24 via 10.10.0.12 dev eth0"), "{explanation}");
     let values = lab.read("values.yaml").unwrap().unwrap();
     assert!(values.contains("enabled: true"), "{values}");
     lab.apply("values.yaml", &values.replacen("enabled: true", "enabled: false", 1)).unwrap();
@@ -94,8 +109,20 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
     reaches(&lab, "pod-1", 3);
     let sessions = |node: &str| ferrolb(&lab, node, &["bgp", "summary"]).unwrap().matches("Established").count();
     assert_eq!((sessions("node-1"), sessions("node-2")), (2, 1));
-    let story = ferrolb(&lab, "node-2", &["explain-route", "10.244.3.2"]).unwrap();
-    assert!(story.contains("10.244.3.0/24: via 10.10.0.13 dev eth0, advertised by node-1"), "{story}");
+    let explanation = ferrolb(&lab, "node-2", &["explain-route", "10.244.3.2"]).unwrap();
+    assert!(explanation.contains("10.244.3.0/24: via 10.10.0.13 dev eth0, advertised by node-1"), "{explanation}");
+
+    let ping = lab.ping("pod-2", &pods(3)[0], &[]).unwrap();
+    kill_process(&lab, "speaker-node-1");
+    lab.wait_for("the lab saw it end", |lab| lab.start("node-1").ok()).unwrap();
+    for node in ["node-2", "node-3"] {
+        let is_fresh = |lab: &Lab| {
+            let routes = ferrolb(lab, node, &["bgp", "routes", "--received", "10.10.0.11"]).ok()?;
+            (routes.matches("best").count() == 4 && !routes.contains("stale")).then_some(())
+        };
+        lab.wait_for("the reflector has advertised all routes again", is_fresh).unwrap();
+    }
+    assert_eq!(ping.finish().unwrap().lost, 0, "while the reflector restarted");
 }
 
 #[test]
@@ -141,4 +168,31 @@ fn a_speaker_that_ends_with_an_error_leaves_the_kernels_routes() {
     let log = lab.logs("speaker-node-3").unwrap().unwrap();
     assert!(log.lines().any(|line| line.starts_with("ferrolb-speaker") && line.contains("10.10.0.23")), "{log}");
     assert_eq!(kernel(&lab, "node-3"), before);
+}
+
+#[test]
+fn a_mesh_with_a_password_carries_both_families_over_ipv4_addresses_and_survives_the_loss_of_its_secret() {
+    let Some(lab) = lab(RouteMode::Mesh) else { return };
+    let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: mesh}\ntype: kubernetes.io/basic-auth\ndata: {password: eA==}\n";
+    lab.apply("secret.yaml", secret).unwrap();
+    let (nodes, values) = (lab.read("nodes.yaml").unwrap().unwrap(), lab.read("values.yaml").unwrap().unwrap());
+    for node in ["node-1", "node-2", "node-3"] {
+        lab.stop(node).unwrap();
+        run(&lab, node, &["sh", "-c", "ip route flush proto 179; ip -6 route flush proto 179"]);
+    }
+    let is_ipv6_address = |line: &&str| line.contains("InternalIP, address: \"fd00");
+    let ipv4_only: String = nodes.split_inclusive('\n').filter(|line| !is_ipv6_address(line)).collect();
+    assert_ne!(ipv4_only, nodes);
+    lab.apply("nodes.yaml", &ipv4_only).unwrap();
+    lab.apply("values.yaml", &values.replacen("enabled: true", "enabled: true, passwordSecret: mesh", 1)).unwrap();
+    for node in ["node-1", "node-2"] {
+        lab.start(node).unwrap();
+    }
+    reaches(&lab, "pod-1", 2);
+
+    lab.remove("secret.yaml").unwrap();
+    let reports_it = |lab: &Lab| ferrolb(lab, "node-1", &["status"]).ok()?.contains("no Secret").then_some(());
+    lab.wait_for("the speaker reports the missing Secret", reports_it).unwrap();
+    assert!(ferrolb(&lab, "node-1", &["bgp", "summary"]).unwrap().contains("Established"));
+    assert_eq!(kernel(&lab, "node-1").len(), 4, "{:?}", kernel(&lab, "node-1"));
 }

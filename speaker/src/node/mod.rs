@@ -427,7 +427,7 @@ impl Node {
         let facts = Facts {
             interfaces,
             draining: self.snapshot.is_drained(),
-            heard: self.established.clone(),
+            established: self.established.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         if self.facts.as_ref() != Some(&facts) {

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ferrolb_bgp::policy::{Action, Condition, Filter, PrefixRange, Rule};
 use ferrolb_bgp::rib::{Import, Policy, Route, RouteSet};
+use ferrolb_config::addresses::AddressRange;
 use ferrolb_config::{Config, Peer, RouteDistribution, RouteMode};
 use ferrolb_source::Node;
 use ipnet::IpNet;
@@ -16,7 +18,7 @@ use super::session::{PeerType, Session};
 /// Label of the nodes that are route reflectors.
 const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
 
-/// Metric of the routes in the kernel. Connected networks, and routes that were added by hand, come before them.
+/// Metric of the routes in the kernel. Connected networks, and routes that were added by hand, have a lower one.
 pub const ROUTE_METRIC: u32 = 1790;
 
 /// A route that this node installs in its kernel whatever others advertise.
@@ -24,11 +26,11 @@ pub const ROUTE_METRIC: u32 = 1790;
 pub enum StaticRoute {
     /// Packets to a pod that is not there are dropped, and do not leave the node again by its default route.
     Blackhole,
-    /// To the node at this address.
+    /// Packets go to the node at this address.
     Via(IpAddr),
 }
 
-/// The networks of this node's pods; none: another program distributes routes.
+/// The networks of this node's pods; empty while routes are not distributed.
 pub(super) fn own_networks<'a>(snapshot: &'a Snapshot, config: &Config) -> &'a [IpNet] {
     let me = config.route_distribution.as_ref().and(snapshot.node(&snapshot.me));
     me.map(|me| &*me.pod_cidrs).unwrap_or_default()
@@ -39,17 +41,28 @@ fn others(snapshot: &Snapshot) -> impl Iterator<Item = (&String, &Arc<Node>)> {
     snapshot.cluster.nodes.iter().filter(|(name, _)| **name != *snapshot.me.as_str())
 }
 
-/// Whether a node is a route reflector (RFC 4456): it has the label, whatever its value.
+/// Whether a node is a route reflector (RFC 4456): the label counts, whatever its value.
 fn is_reflector(node: &Node) -> bool {
     node.labels.get(REFLECTOR_LABEL).is_some()
 }
 
-/// Policy towards a router: its routes are used as far as its options allow, where routes are distributed.
-pub(super) fn policy_of_router(peer: &Peer, config: &Config) -> Policy {
-    let allowed = Some(&peer.options.allowed_prefixes).filter(|_| config.route_distribution.is_some());
-    let import = allowed.filter(|allowed| !allowed.is_empty()).map(|allowed| Import::Within(Arc::clone(allowed)));
-    let allowed_local_asns = peer.options.allowed_local_asns;
-    Policy { import: import.unwrap_or_default(), allowed_local_asns, ..Policy::default() }
+/// Policy towards a router. Where routes are distributed, the router's routes are used as far as its options allow. The node's own routes
+/// win: none is accepted to an address of a pool or to `own`, the networks of the node's pods.
+pub(super) fn policy_of_router(peer: &Peer, config: &Config, own: &[IpNet]) -> Policy {
+    let allowed = &peer.options.allowed_prefixes;
+    let policy = Policy { allowed_local_asns: peer.options.allowed_local_asns, ..Policy::default() };
+    if config.route_distribution.is_none() || allowed.is_empty() {
+        return policy;
+    }
+    let within = |network: IpNet| [Condition::Prefix(PrefixRange::within(network))];
+    let overlaps = |own: &IpNet| allowed.iter().any(|network| network.contains(own) || own.contains(network));
+    let pools = config.pools.values().flat_map(|pool| &pool.ranges).flat_map(AddressRange::cidrs);
+    let reject = |network| Rule::reject(within(network), "it is within a pool, or a network of this node's pods");
+    let rejected = pools.chain(own.iter().copied()).filter(overlaps).map(reject);
+    let accepted = allowed.iter().map(|network| Rule::new(within(*network), Action::Accept));
+    let import = Import::Filtered(Filter(vec![rejected.chain(accepted).collect()]));
+    // The clients of a route reflector accept only routes to pods, but all others would count towards their prefix limit.
+    Policy { import, no_advertise: config.calico.is_none(), ..policy }
 }
 
 /// The BGP sessions with other nodes, by name of the peer: with all of them, or, once there are route reflectors, with these.
@@ -64,8 +77,10 @@ pub(super) fn mesh(snapshot: &Snapshot, config: &Config) -> BTreeMap<Arc<str>, S
     let advertised: RouteSet = own.iter().map(|network| (*network, Arc::<Route>::default())).collect();
     let advertised = Arc::new(advertised);
     let with_reflectors = snapshot.cluster.nodes.values().any(|node| is_reflector(node));
-    let i_reflect = is_reflector(me);
+    let node_reflects = is_reflector(me);
     let all_networks = || others(snapshot).flat_map(|(_, node)| node.pod_cidrs.iter().copied()).collect();
+    let pod_networks = || snapshot.cluster.nodes.values().flat_map(|node| &node.pod_cidrs);
+    let [pods_v4, pods_v6] = [true, false].map(|ipv4| pod_networks().any(|network| network.addr().is_ipv4() == ipv4));
     let session = |(name, node): (&String, &Arc<Node>)| {
         let both = [true, false].map(|ipv4| {
             let (here, there) =
@@ -74,13 +89,15 @@ pub(super) fn mesh(snapshot: &Snapshot, config: &Config) -> BTreeMap<Arc<str>, S
         });
         // One session carries both families, over IPv4 where both nodes have it.
         let (source, address) = both[0].or(both[1])?;
-        let peer = routes.peer(address, source, both.iter().all(Option::is_some));
-        let it_reflects = is_reflector(node);
+        // Without `--node-ip` a kubelet reports one InternalIP. The next hop of the other family is an address of the interface.
+        let dual_stack = both.iter().all(Option::is_some) || if address.is_ipv4() { pods_v6 } else { pods_v4 };
+        let peer = routes.peer(address, source, dual_stack);
+        let peer_reflects = is_reflector(node);
         let policy = Policy {
-            // A node speaks for its own pods only, and a route reflector for all.
-            import: Import::Within(if it_reflects { all_networks() } else { node.pod_cidrs.clone().into() }),
-            reflector_client: i_reflect && !it_reflects,
-            pass_on: i_reflect,
+            // A node may advertise the networks of its own pods only, a route reflector those of all nodes.
+            import: Import::Within(if peer_reflects { all_networks() } else { node.pod_cidrs.clone().into() }),
+            reflector_client: node_reflects && !peer_reflects,
+            readvertise: node_reflects,
             ..Policy::default()
         };
         let session = Session {
@@ -93,7 +110,7 @@ pub(super) fn mesh(snapshot: &Snapshot, config: &Config) -> BTreeMap<Arc<str>, S
         Some((Arc::from(session.peer.name.as_str()), session))
     };
     others(snapshot)
-        .filter(|(_, node)| !with_reflectors || i_reflect || is_reflector(node))
+        .filter(|(_, node)| !with_reflectors || node_reflects || is_reflector(node))
         .filter_map(session)
         .collect()
 }

@@ -110,7 +110,7 @@ impl Trial {
 
     /// The learned routes that are in use.
     pub fn learned(&mut self) -> Vec<LearnedRoute> {
-        self.rib.repeat_routes();
+        self.rib.mark_all_changed();
         self.rib.changed_routes(usize::MAX)
     }
 }

@@ -94,7 +94,7 @@ fn other_nodes_advertise_as_a_fallback_while_no_node_with_endpoints_has_a_sessio
     let codes = |world: &World| ["node-a", "node-b"].map(|node| code(world, node));
     let set_session = |world: &mut World, node: &str, ipv4| {
         let established = [("tor".to_owned(), BgpFamilies { ipv4, ipv6: true })].into();
-        world.view.facts.insert(name(node), Arc::new(Facts { heard: established, ..Facts::default() }));
+        world.view.facts.insert(name(node), Arc::new(Facts { established, ..Facts::default() }));
     };
     set_session(&mut world, "node-b", false);
     set_session(&mut world, "node-c", false);

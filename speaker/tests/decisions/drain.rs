@@ -184,7 +184,7 @@ fn only_a_node_whose_session_carries_the_service_counts_as_another_path() {
     until_withdrawn(&mut node, &web());
     let mut reports = |sessions: &[(&str, BgpFamilies)]| {
         let established = sessions.iter().map(|(peer, families)| ((*peer).to_owned(), *families)).collect();
-        world.view.facts.insert(name("node-b"), Arc::new(Facts { heard: established, ..Facts::default() }));
+        world.view.facts.insert(name("node-b"), Arc::new(Facts { established, ..Facts::default() }));
         world.view.version += 1;
         world.send_view(&mut node, now + Duration::from_secs(60));
         flags(node.plan())

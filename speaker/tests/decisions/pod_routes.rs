@@ -1,6 +1,6 @@
 //! Routes to pods in clusters of any shape: the plan of each node makes its sessions, and a RIB carries them out. Nodes become route reflectors and
 //! stop being some, links fail, speakers restart, routers come and go. At rest each kernel has exactly the routes that follow from the
-//! graph of sessions. Each of these leads to an origin of its prefix in one hop, so no packet loops.
+//! graph of sessions, and no packet loops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use ferrolb_bgp::rib::{Import, LocalAddresses, PeerId, Policy, Retention, Rib, RouteSet, Session};
+use ferrolb_bgp::rib::{Import, ImportRejection, LocalAddresses, PeerId, Policy, Retention, Rib, RouteSet, Session};
 use ferrolb_bgp::wire::{Message, Parameters, PerFamily, decode};
 use ferrolb_config::{Labels, legacy, parse};
 use ipnet::IpNet;
@@ -141,7 +141,7 @@ impl Graph {
         if node < ROUTERS {
             let routes = [network(node), BEHIND_ROUTERS.parse().unwrap()].map(|prefix| (prefix, Arc::default()));
             let routes = Arc::new(routes.into_iter().collect());
-            let policy = Policy { import: Import::Everything, pass_on: true, ..Policy::default() };
+            let policy = Policy { import: Import::Everything, readvertise: true, ..Policy::default() };
             return (ROUTERS..self.speakers.len()).map(|peer| (peer, (policy.clone(), Arc::clone(&routes)))).collect();
         }
         let plan = self.world.plan(&format!("node-{node}"));
@@ -153,13 +153,13 @@ impl Graph {
     }
 
     fn configure(&mut self, node: usize) {
-        let wanted = self.peers_of(node);
+        let desired = self.peers_of(node);
         let Speaker { rib, peers, .. } = &mut self.speakers[node];
-        let gone: Vec<usize> = peers.keys().filter(|peer| !wanted.contains_key(peer)).copied().collect();
+        let gone: Vec<usize> = peers.keys().filter(|peer| !desired.contains_key(peer)).copied().collect();
         for peer in gone {
             rib.remove(peers.remove(&peer).unwrap());
         }
-        for (peer, (policy, routes)) in wanted {
+        for (peer, (policy, routes)) in desired {
             let id = *peers.entry(peer).or_insert_with(|| rib.add(policy.clone()));
             rib.set_policy(id, policy);
             rib.set_routes(id, routes);
@@ -301,27 +301,55 @@ impl Graph {
                 }
             }
             let sessions = &self.sessions;
-            let hears = |one: usize, other: usize| sessions.contains(&pair(one, other));
+            let has_session = |one: usize, other: usize| sessions.contains(&pair(one, other));
             // A route reflector passes on what comes from a client or goes to one; two of them only from a client to a client.
             let is_client = |node: usize| !self.reflectors.contains(&node);
             let reflected = |other: usize| {
-                self.reflectors.iter().filter(|first| hears(node, **first)).any(|first| {
-                    let second =
-                        || self.reflectors.iter().any(|second| hears(*first, *second) && hears(*second, other));
-                    (hears(*first, other) && (is_client(node) || is_client(other)))
+                self.reflectors.iter().filter(|first| has_session(node, **first)).any(|first| {
+                    let second = || {
+                        self.reflectors.iter().any(|second| has_session(*first, *second) && has_session(*second, other))
+                    };
+                    (has_session(*first, other) && (is_client(node) || is_client(other)))
                         || (is_client(node) && is_client(other) && second())
                 })
             };
             let mut expected: BTreeMap<IpNet, Vec<IpAddr>> = (0..count)
                 .filter(|other| {
-                    *other != node && (hears(node, *other) || (node.min(*other) >= ROUTERS && reflected(*other)))
+                    *other != node && (has_session(node, *other) || (node.min(*other) >= ROUTERS && reflected(*other)))
                 })
                 .map(|other| (network(other), vec![address(other).into()]))
                 .collect();
-            for router in (0..ROUTERS).filter(|router| hears(node, *router)) {
+            for router in (0..ROUTERS).filter(|router| has_session(node, *router)) {
                 expected.entry(BEHIND_ROUTERS.parse().unwrap()).or_default().push(address(router).into());
             }
             assert_eq!(speaker.kernel, expected, "node-{node}, reflectors {:?}", self.reflectors);
+            // Rejected routes count towards the prefix limit, too.
+            for (other, peer) in speaker.peers.range(ROUTERS..).filter(|_| node >= ROUTERS) {
+                let rejected = speaker
+                    .rib
+                    .received(*peer)
+                    .into_iter()
+                    .find(|route| route.rejected == Some(ImportRejection::Policy) && route.prefix != network(node));
+                assert_eq!(rejected, None, "node-{node} from node-{other}");
+            }
+        }
+        self.assert_no_loop();
+    }
+
+    /// Forwards a packet from each kernel along each next hop, until it reaches an origin or a kernel without a route.
+    fn assert_no_loop(&self) {
+        let number = |hop: &IpAddr| (0..self.speakers.len()).find(|node| *hop == address(*node)).unwrap();
+        for (node, speaker) in self.speakers.iter().enumerate() {
+            for prefix in speaker.kernel.keys() {
+                let mut paths = vec![vec![node]];
+                while let Some(path) = paths.pop() {
+                    let next_hops = self.speakers[*path.last().unwrap()].kernel.get(prefix);
+                    for next in next_hops.into_iter().flatten().map(number) {
+                        assert!(!path.contains(&next), "{prefix} loops: {path:?}");
+                        paths.push([&path[..], &[next]].concat());
+                    }
+                }
+            }
         }
     }
 }

@@ -12,6 +12,7 @@ use ferrolb_source::CalicoNode;
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::{BgpCommand, BgpConfig, Input, Observation, Output};
 use ferrolb_speaker::plan::plan;
+use serde_json::json;
 
 use crate::bgp::{resource, world};
 use crate::world::{World, resources, start, take_outputs};
@@ -88,7 +89,7 @@ fn forwarding_outlives_a_session_even_if_the_node_was_just_started() {
 fn kernel_routes_are_updated_before_the_sessions_close() {
     let mut world = World::new();
     let set = |world: &mut World, enabled: bool| {
-        let values = serde_json::json!({ "routeDistribution": { "enabled": enabled } });
+        let values = json!({ "routeDistribution": { "enabled": enabled } });
         world.cluster.resources = legacy::from_values(&values, "values.yaml").unwrap().into();
     };
     set(&mut world, true);
@@ -128,4 +129,50 @@ fn bird_gets_the_routes_of_nodes_without_the_label_only() {
     assert_eq!(found(&world), (false, true));
     world.node("node-a", |node| node.labels.insert("ferrolb.io/bgp-daemon", "ferrolb"));
     assert_eq!(found(&world), (true, false));
+}
+
+/// Two nodes with IPv4 addresses and dual-stack pod networks, with these values.
+fn distributing(values: &serde_json::Value) -> World {
+    let mut world = World::new();
+    world.cluster.resources = legacy::from_values(values, "values.yaml").unwrap().into();
+    world.config = Arc::new(parse(&world.cluster.resources).config);
+    for (number, name) in (1..).zip(["node-a", "node-b"]) {
+        world.node(name, |node| {
+            node.internal_ips = vec![Ipv4Addr::new(192, 0, 2, number).into()];
+            node.pod_cidrs =
+                [format!("10.244.{number}.0/24"), format!("fd00:{number}::/64")].map(|net| net.parse().unwrap()).into();
+        });
+    }
+    world
+}
+
+#[test]
+fn the_mesh_carries_ipv6_pod_networks_between_nodes_that_report_only_ipv4_addresses() {
+    let world = distributing(&json!({ "routeDistribution": { "enabled": true } }));
+    let peer = Arc::clone(&world.plan("node-a").bgp.sessions["192.0.2.2"].peer);
+    assert!(peer.carries_ipv4() && peer.carries_ipv6());
+}
+
+#[test]
+fn a_speaker_that_starts_without_the_meshs_password_does_not_remove_stale_routes_at_once() {
+    let world = distributing(&json!({ "routeDistribution": { "enabled": true, "passwordSecret": "mesh" } }));
+    let (mut node, _) = world.machine("node-a", start());
+    node.observe(start(), links());
+    let complete = |output| if let Output::KernelRoutes(routes) = output { Some(routes.complete) } else { None };
+    assert_eq!(take_outputs(&mut node).into_iter().filter_map(complete).collect::<Vec<_>>(), [false]);
+}
+
+#[test]
+fn routers_keep_the_pods_of_a_drained_node_without_a_mesh_while_its_speaker_restarts() {
+    let mut world = distributing(&json!({
+        "routeDistribution": { "enabled": true, "mode": "host-gw" },
+        "bgpPeers": [{ "name": "tor", "myASN": 64512, "peerASN": 64513, "peerAddress": "198.51.100.1" }],
+    }));
+    world.node("node-a", |node| node.drained = true);
+    let (mut node, _) = world.machine("node-a", start());
+    node.observe(start(), links());
+    node.handle(start(), Input::Shutdown);
+    let stop = |output| if let Output::Bgp(BgpCommand::End(stop)) = output { Some(stop) } else { None };
+    let stop = take_outputs(&mut node).into_iter().find_map(stop);
+    assert!(matches!(stop, Some(session::Stop::Shutdown { .. })), "{stop:?}");
 }

@@ -12,6 +12,7 @@ use super::{PeerSpec, Task};
 use crate::rib::LocalAddresses;
 use crate::session::{Change, ConnectionId, Endpoints, Input, Stop};
 use crate::wire::Family;
+use crate::wire::PerFamily;
 
 impl Task {
     pub(super) fn apply_spec(&mut self) {
@@ -89,6 +90,10 @@ impl Task {
         let old = std::mem::replace(&mut self.bfd, bfd);
         let failed = bfd.failures != old.failures;
         if let Some(failure) = bfd.last_failure.filter(|_| failed) {
+            // RFC 5882 section 4.3.1: the peer's forwarding has failed, so a graceful restart that is under way ends.
+            if failure.control_plane_independent && self.session.is_none() {
+                self.down(PerFamily::default());
+            }
             self.input(Input::BfdDown(failure));
         }
         if bfd.up && (!old.up || failed) {
@@ -116,7 +121,7 @@ impl Task {
     /// The local next hop addresses of a session between these endpoints; `current` are the ones in use.
     pub(super) fn local_addresses(&self, endpoints: &Endpoints, current: Option<&LocalAddresses>) -> LocalAddresses {
         let on_link = matches!(self.config.transport.ttl, Ttl::Adjacent | Ttl::Security(1));
-        interface::local_addresses(&self.interfaces, &self.config.own_addresses, current, endpoints, on_link)
+        interface::local_addresses(&self.interfaces, &self.config.preferred_addresses, current, endpoints, on_link)
     }
 
     /// Updates the next hops of the session after a change of the interfaces or the preferred addresses.

@@ -139,7 +139,7 @@ impl Task {
         self.shared.with_rib(|rib| rib.established(now(), self.id, for_rib));
     }
 
-    fn down(&mut self, retention: PerFamily<Retention>) {
+    pub(super) fn down(&mut self, retention: PerFamily<Retention>) {
         self.session = None;
         self.has_routes = false;
         self.shared.with_rib(|rib| rib.down(now(), self.id, retention));

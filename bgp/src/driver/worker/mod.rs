@@ -118,7 +118,11 @@ impl Worker {
                 Wake::Accepted(accepted) => self.accept(accepted),
                 Wake::Discovery(true) => self.update_peers(),
                 Wake::Status => self.changed = true,
-                Wake::Selecting => self.shared.with_rib(Rib::select_next),
+                Wake::Selecting => {
+                    self.shared.with_rib(Rib::select_next);
+                    // The next slice is ready at once, and the peers' tasks share this thread.
+                    tokio::task::yield_now().await;
+                }
                 Wake::Discovery(false) | Wake::Timer => {}
             }
             self.handle_deadlines();
@@ -172,5 +176,33 @@ impl Worker {
         if timeout(SHUTDOWN_TIMEOUT, self.tracker.wait()).await.is_err() {
             tracing::warn!("the sessions of some BGP peers did not end in time");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn other_tasks_run_between_the_slices_of_a_large_selection() {
+        let (shared, stop) = (Arc::new(SharedState::default()), CancellationToken::new());
+        let ((_spec, spec), (_commands, commands)) = (watch::channel(Spec::default()), mpsc::channel(1));
+        let config = Config { listen_port: 0, listen_addresses: Vec::new(), restarted: false, seed: 0 };
+        let worker = Worker::new(config, Arc::clone(&shared), spec, watch::Sender::default(), commands, stop.clone());
+        let prefixes = (0..50_000).map(|number| IpAddr::V4(Ipv4Addr::from_bits(number)).into());
+        shared.with_rib(|rib| rib.select(prefixes.collect()));
+        let other = async {
+            let mut turns = 0;
+            while shared.with_rib(|rib| rib.is_selecting()) {
+                turns += 1;
+                tokio::task::yield_now().await;
+            }
+            stop.cancel();
+            turns
+        };
+        let ((), turns) = tokio::join!(worker.run(), other);
+        assert!(turns >= 3, "{turns} turns beside five slices");
     }
 }

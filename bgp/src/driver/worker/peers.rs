@@ -212,8 +212,7 @@ fn is_from(config: &PeerConfig, remote: SocketAddr, device: Option<&str>, interf
     }
 }
 
-/// FNV-1a hash of a peer's name. It is part of the random seed, so that the timers of peers have different jitter.
+/// Hash of a peer's name. It is part of the random seed, so that the timers of peers have different jitter.
 fn hash(name: &str) -> u64 {
-    name.bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |hash: u64, octet| (hash ^ u64::from(octet)).wrapping_mul(0x0100_0000_01b3))
+    std::hash::BuildHasher::hash_one(&foldhash::fast::FixedState::default(), name)
 }

@@ -131,7 +131,7 @@ impl Harness {
         match step {
             Step::Routes(number, assignment) => self.set(usize::from(*number), assignment.clone()),
             Step::AllRoutes(assignment) => {
-                (0..self.peers.len()).for_each(|number| self.set(number, assignment.clone()))
+                (0..self.peers.len()).for_each(|number| self.set(number, assignment.clone()));
             }
             Step::Change(prefix, route) => {
                 for number in 0..self.peers.len() {

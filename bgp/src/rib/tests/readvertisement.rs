@@ -28,7 +28,7 @@ enum Step {
     Client {
         peer: usize,
         client: bool,
-        pass_on: bool,
+        readvertise: bool,
     },
     /// The interface of the session has another IPv6 address.
     Address {
@@ -56,7 +56,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => peer.clone().prop_map(|peer| Step::Pull { peer }),
         1 => peer.clone().prop_map(|peer| Step::Refresh { peer }),
         1 => (peer.clone(), any::<bool>(), any::<bool>())
-            .prop_map(|(peer, client, pass_on)| Step::Client { peer, client, pass_on }),
+            .prop_map(|(peer, client, readvertise)| Step::Client { peer, client, readvertise }),
         1 => (peer.clone(), 91..94_u8).prop_map(|(peer, last)| Step::Address { peer, last }),
         1 => peer.clone().prop_map(|peer| Step::Down { peer }),
         3 => peer.prop_map(|peer| Step::Up { peer }),
@@ -118,9 +118,9 @@ impl Harness {
             Step::Refresh { peer } => {
                 self.rib.refresh(self.peers[peer].0, Family::Ipv4);
             }
-            Step::Client { peer, client, pass_on } => {
-                self.rib.set_policy(self.peers[peer].0, Policy { pass_on, ..policy(client) });
-                self.peers[peer].3 = pass_on;
+            Step::Client { peer, client, readvertise } => {
+                self.rib.set_policy(self.peers[peer].0, Policy { readvertise, ..policy(client) });
+                self.peers[peer].3 = readvertise;
             }
             Step::Address { peer, last } => {
                 let (id, session, ..) = &mut self.peers[peer];
@@ -176,7 +176,7 @@ impl Harness {
             );
             while self.pull(peer) {}
         }
-        for (id, session, receiver, pass_on) in &self.peers {
+        for (id, session, receiver, readvertise) in &self.peers {
             let receiver = receiver.as_ref().unwrap();
             assert!(receiver.ends.iter().all(|(_, ends)| *ends >= 1), "no End-of-RIB");
             assert!(receiver.again.iter().all(|(_, again)| again.is_none()), "a refresh has no end");
@@ -189,7 +189,7 @@ impl Harness {
                         (usize::from(session.parameters.external), None)
                     );
                 } else {
-                    let learned = self.rib.export(&prefix, *id).ok().filter(|_| *pass_on);
+                    let learned = self.rib.export(&prefix, *id).ok().filter(|_| *readvertise);
                     assert_eq!(known, learned.as_ref(), "{prefix}");
                 }
             }
@@ -202,7 +202,7 @@ impl Harness {
 }
 
 fn policy(reflector_client: bool) -> Policy {
-    Policy { import: Import::Everything, pass_on: true, reflector_client, ..Policy::default() }
+    Policy { import: Import::Everything, readvertise: true, reflector_client, ..Policy::default() }
 }
 
 fn route(session: &Session, hops: usize, prefix: usize) -> Attributes {
@@ -288,4 +288,61 @@ fn a_route_that_grows_too_long_for_a_message_is_withdrawn() {
         assert_eq!(receiver.known.keys().copied().collect::<Vec<_>>(), expected);
         attributes.communities = (1..100).map(Community).collect();
     }
+}
+
+/// A RIB with an established session for each policy and session.
+fn rib_with<const N: usize>(peers: [(Policy, &Session); N]) -> (Rib, [PeerId; N]) {
+    let mut rib = Rib::new();
+    let ids = peers.clone().map(|(policy, _)| rib.add(policy));
+    for (id, (_, session)) in ids.iter().zip(peers) {
+        rib.established(start(), *id, session.clone());
+    }
+    (rib, ids)
+}
+
+#[test]
+fn two_route_reflectors_do_not_wait_for_each_others_end_of_rib() {
+    let sessions = [0, 1, 3].map(session_of);
+    let of_router = Policy { import: Import::Everything, no_advertise: true, ..Policy::default() };
+    let (mut rib, [client, reflector, _silent_router]) =
+        rib_with([(policy(true), &sessions[0]), (policy(false), &sessions[1]), (of_router, &sessions[2])]);
+    let ends = |rib: &mut Rib, from: Option<PeerId>| {
+        for (from, family) in from.into_iter().flat_map(|from| Family::ALL.map(|family| (from, family))) {
+            let mut octets = BytesMut::new();
+            encode_end_of_rib(family, &mut octets);
+            receive(rib, from, &sessions[0], &octets).unwrap();
+        }
+        [client, reflector].map(|peer| Receiver::new(&sessions[0]).read(&drain(rib, peer, 4096)))
+    };
+    assert_eq!(ends(&mut rib, None), [0, 0]);
+    assert_eq!(ends(&mut rib, Some(client)), [0, 2], "the client waits for the other reflector's clients");
+    assert_eq!(ends(&mut rib, Some(reflector)), [2, 0]);
+}
+
+#[test]
+fn a_link_local_next_hop_is_not_readvertised_beyond_its_link() {
+    let on = |number, interface| {
+        let session = session_of(number);
+        Session { addresses: LocalAddresses { interface: Some(interface), ..session.addresses }, ..session }
+    };
+    let sessions = [on(3, 1), on(0, 1), on(1, 2)];
+    let (mut rib, [router, near, far]) = rib_with(sessions.each_ref().map(|session| (policy(false), session)));
+    let both = |global, link_local| NextHop::LinkLocal { global: parse(global), link_local: parse(link_local) };
+    let own = both("2001:db8::1", "fe80::1");
+    for (received, beyond) in [
+        (both("2001:db8::5", "fe80::5"), NextHop::Address(parse("2001:db8::5"))),
+        (both("fe80::5", "fe80::5"), own),
+        (both("::ffff:10.0.0.5", "fe80::5"), own),
+    ] {
+        let attributes = Attributes { next_hop: received, ..route(&sessions[0], 0, 3) };
+        let octets = Sender::new(&sessions[0]).announces(&[(PREFIXES[3], 0)], &attributes);
+        receive(&mut rib, router, &sessions[0], &octets).unwrap();
+        let next_hop = |peer| rib.export(&parse(PREFIXES[3]), peer).unwrap().next_hop;
+        assert_eq!([near, far].map(next_hop), [received, beyond]);
+    }
+    assert_eq!(rib.changed_routes(1)[0].next_hops[0].address, parse::<IpAddr>("fe80::5"), "not the mapped address");
+    let attributes = Attributes { next_hop: NextHop::Address(parse("::ffff:10.0.0.5")), ..route(&sessions[0], 0, 3) };
+    let octets = Sender::new(&sessions[0]).announces(&[(PREFIXES[3], 0)], &attributes);
+    receive(&mut rib, router, &sessions[0], &octets).unwrap();
+    assert_eq!(rib.received(router)[0].rejected, Some(ImportRejection::MappedNextHop));
 }

@@ -104,7 +104,7 @@ pub(super) fn policy(peer: &Peer, planned: &Policy) -> Policy {
 pub(super) fn peer(peer: &Peer, node: &LocalNode, links: &Links) -> PeerConfig {
     let name = PeerName::from(peer.name.as_str());
     PeerConfig {
-        own_addresses: node.internal_ips.clone(),
+        preferred_addresses: node.internal_ips.clone(),
         ..PeerConfig::new(name, transport(peer, node, links), session(peer, node, links))
     }
 }

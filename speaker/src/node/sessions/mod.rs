@@ -18,7 +18,7 @@ use ferrolb_bfd::driver::{ObservedState as BfdStatus, Parameters, Peer as BfdPee
 use ferrolb_bgp::driver::{self as bgp, Bfd, Interface, PeerConfig, PeerStatus, Removal, Status};
 use ferrolb_bgp::rib::{Interfaces, PeerName, RouteSet};
 use ferrolb_bgp::session::{BfdFailure, DownReason, State, Stop};
-use ferrolb_config::{Bfd as BfdOption, PeerEndpoint};
+use ferrolb_config::{Bfd as BfdOption, PeerEndpoint, RouteDistribution};
 use ferrolb_fib::links::{Link, Links};
 use ferrolb_gossip::{BgpFamilies, NodeName};
 use ipnet::IpNet;
@@ -401,11 +401,13 @@ impl Sessions {
         if self.links.is_empty() {
             return;
         }
+        let distribution = snapshot.config.as_ref().and_then(|config| config.route_distribution.as_ref());
         let routes = OwnRoutes {
             static_routes: self.static_routes.clone(),
             of_bird: self.routes_of_bird,
             install_rules: self.install_rules.clone(),
-            complete: self.is_complete(|_| true),
+            // Without the password there are no sessions to wait for, but the routes of the earlier process are still right.
+            complete: self.is_complete(|_| true) && !distribution.is_some_and(RouteDistribution::lacks_password),
         };
         if self.routes != routes {
             self.routes = routes;
@@ -452,7 +454,7 @@ impl Sessions {
             return;
         }
         // The pods of a drained node need their routes as long as they run.
-        let drained = drained && self.planned.values().all(|session| session.node.is_none());
+        let drained = drained && self.static_routes.is_none();
         let mut notice = false;
         for peer in &mut self.peers {
             let loses_routes = |peer: &PeerStatus| peer.session.session.is_some() && (drained || !keeps_routes(peer));

@@ -270,7 +270,7 @@ impl<'a> Advertiser<'a> {
                     routes: Arc::clone(&routes),
                     node: None,
                     peer_type: if peer.node_selectors.is_empty() { PeerType::GlobalPeer } else { PeerType::NodePeer },
-                    policy: pod_routes::policy_of_router(peer, config),
+                    policy: pod_routes::policy_of_router(peer, config, networks),
                 };
                 let is_same = |other: &Session| other.peer.endpoint == peer.endpoint && other.peer.port == peer.port;
                 let by_calico = sessions.iter().find(|(_, other)| is_same(other) && peer.vrf.is_none());

@@ -84,7 +84,7 @@ impl<'a> OtherNodes<'a> {
         let peers = self.config.peers.values().filter(|peer| peer.covers_node(&node.labels) && peer.is_complete());
         let facts = self.snapshot.view.facts.get(name);
         let families = |peer: &Arc<Peer>| {
-            let reported = facts.map(|facts| facts.heard.get(&peer.name).copied().unwrap_or_default());
+            let reported = facts.map(|facts| facts.established.get(&peer.name).copied().unwrap_or_default());
             // A node of an earlier version reports nothing.
             let established =
                 reported.map_or(AddressFamilies::ALL, |on| AddressFamilies { ipv4: on.ipv4, ipv6: on.ipv6 });

@@ -110,6 +110,7 @@ bench: setup kubernetes ## Figures: gaps and moves in the lab (keepalived beside
 	$(CARGO) run --release --locked --quiet -p ferrolb-gossip --example junk
 	$(CARGO) run --release --locked --quiet -p ferrolb-bfd --example detect
 	$(CARGO) run --release --locked --quiet -p ferrolb-bgp --example rib
+	ulimit -n hard && $(CARGO) run --release --locked --quiet -p ferrolb-bgp --example mesh
 	$(CARGO) run --release --locked --quiet -p ferrolb-bgp --example deliver
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- apibench
 	@lab/setup.sh cluster

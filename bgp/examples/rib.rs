@@ -137,7 +137,7 @@ fn main() {
     ] {
         rows(name, runs, count, peers, attributes, ipv6);
     }
-    going();
+    peer_loss();
     mesh();
 }
 
@@ -202,19 +202,19 @@ fn mesh() {
 }
 
 /// Prints the longest time for which a router that goes with all of its routes keeps others from the RIB.
-fn going() {
+fn peer_loss() {
     let count = 1_000_000;
-    let (mut teller, mut rib) = (Rib::new(), Rib::new());
+    let (mut router, mut rib) = (Rib::new(), Rib::new());
     let (from, to) =
-        (teller.add(Policy::default()), rib.add(Policy { import: Import::Everything, ..Policy::default() }));
+        (router.add(Policy::default()), rib.add(Policy { import: Import::Everything, ..Policy::default() }));
     let addresses = LocalAddresses { local: Ipv4Addr::new(10, 0, 0, 2).into(), ..session().addresses };
     let there = Session { asn: 64_513, router_asn: 64_513, peer_asn: 64_512, addresses, ..session() };
-    teller.set_routes(from, routes(count, 10_000, false));
-    teller.established(Instant::now(), from, there);
+    router.set_routes(from, routes(count, 10_000, false));
+    router.established(Instant::now(), from, there);
     rib.established(Instant::now(), to, session());
     let (mut out, mut longest, begin) = (BytesMut::new(), Duration::ZERO, Instant::now());
     loop {
-        let more = teller.pull(from, &mut out, 65_536);
+        let more = router.pull(from, &mut out, 65_536);
         while let Ok(Some((message, length))) = decode(&out, &session().parameters) {
             if let Message::Update(update) = message {
                 rib.receive(to, &update).unwrap();
@@ -225,7 +225,7 @@ fn going() {
             break;
         }
     }
-    drop((teller, out));
+    drop((router, out));
     println!("\n{count} routes are received in {:?}, resident KiB: {}", begin.elapsed(), memory("VmRSS:"));
     let begin = Instant::now();
     while rib.has_changed_routes() {

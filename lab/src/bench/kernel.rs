@@ -19,7 +19,7 @@ use crate::usage::{Usage, by_argument};
 const ROUTES: u32 = 100_000;
 const FULL_TABLE: u32 = 1_000_000;
 const DEADLINE: Duration = Duration::from_secs(300);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which the speaker has returned what it needed while it read the table.
 const REST: Duration = Duration::from_secs(12);
 
@@ -114,7 +114,7 @@ fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(100, 64, 0, 0).to_bits() + number.wrapping_mul(2_654_435_761) % (1 << 22))
 }
 
-/// Has all routers advertise these routes, and no others. Returns when they began.
+/// Makes all routers advertise these routes, and no others. Returns when they began.
 fn advertise(lab: &Lab, routes: Range<u32>) -> Result<Instant, Error> {
     let mut statics = String::new();
     for number in routes {
@@ -202,7 +202,7 @@ fn restart(report: &mut Report, lab: &Lab) -> Result<(), Error> {
 /// How long after `began` a condition holds on each node.
 fn both(began: Instant, holds: impl Fn(&str) -> Option<bool>) -> Result<[Duration; 2], Error> {
     let mut took = [None; 2];
-    clock::until("both nodes are done", DEADLINE, LOOK_EVERY, || {
+    clock::until("both nodes are done", DEADLINE, POLL_INTERVAL, || {
         for ((node, _), took) in NODES.iter().zip(&mut took).filter(|(_, took)| took.is_none()) {
             *took = (holds(node) == Some(true)).then(|| began.elapsed());
         }

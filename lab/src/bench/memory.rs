@@ -1,4 +1,4 @@
-//! Memory of a speaker that starts with many Services and announces all of them alone.
+//! Memory and processor time of a speaker that starts with many Services and announces all of them alone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use crate::clock;
 use crate::error::Error;
 use crate::lab::Lab;
 use crate::options::{Api, Options};
-use crate::report::{Report, mebibytes};
+use crate::report::{Report, mebibytes, millis};
 use crate::usage::{self, Usage};
 
 /// Services; one is what every lab starts with.
 const COUNTS: [usize; 3] = [1, 1_000, 10_000];
-/// Objects of a manifest: what is applied in one go.
+/// Services in one manifest.
 const TOGETHER: usize = 500;
-/// Room for as many.
+/// A pool with room for the most Services.
 const VALUES: &str = "\
 configInline:
   address-pools:
@@ -27,11 +27,13 @@ configInline:
     - 10.10.64.0/18
 ";
 const NODE: &str = "node-1";
-/// The bound of a hang, and how often is looked.
+/// Timeout and interval of polling.
 const DEADLINE: Duration = Duration::from_secs(300);
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A process is idle when it takes less than this part of a processor: a fiftieth.
 const REST: u32 = 50;
+/// Time over which the processor time of an idle speaker is measured.
+const IDLE: Duration = Duration::from_secs(20);
 
 /// Measures and prints, on a directory and, where there is one, on an API server.
 pub(super) fn measure(report: &mut Report, options: &BenchOptions) -> Result<(), Error> {
@@ -74,24 +76,28 @@ fn on(report: &mut Report, options: &BenchOptions, api: Api) -> Result<(), Error
 fn everything_is_announced(lab: &Lab, count: usize, begin: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     let capture = lab.capture("client", false)?;
     begin()?;
-    clock::until("every address is announced", DEADLINE, LOOK_EVERY, || {
-        let heard: BTreeSet<_> = capture.seen().into_iter().map(|announcement| announcement.address).collect();
-        (heard.len() >= count).then_some(())
+    clock::until("every address is announced", DEADLINE, POLL_INTERVAL, || {
+        let announced: BTreeSet<_> = capture.seen().into_iter().map(|announcement| announcement.address).collect();
+        (announced.len() >= count).then_some(())
     })
 }
 
 /// The speaker's usage once it has no more work.
 fn at_rest(lab: &Lab) -> Result<String, Error> {
     let mut before = Duration::MAX;
-    clock::until("the speaker is at rest", DEADLINE, LOOK_EVERY, || {
+    clock::until("the speaker is at rest", DEADLINE, POLL_INTERVAL, || {
         let now = usage(lab, NODE).ok()?.cpu;
-        let rests = now.checked_sub(before).is_some_and(|used| used < LOOK_EVERY / REST);
+        let rests = now.checked_sub(before).is_some_and(|used| used < POLL_INTERVAL / REST);
         before = now;
         rests.then_some(())
     })?;
-    let Usage { peak, resident, anonymous, .. } = usage(lab, NODE)?;
+    let Usage { peak, resident, anonymous, cpu, .. } = usage(lab, NODE)?;
+    clock::pause(IDLE);
+    let (idle, cpu) = (millis(usage(lab, NODE)?.cpu.saturating_sub(cpu)), millis(cpu));
     let [peak, resident, anonymous] = [peak, resident, anonymous].map(mebibytes);
-    Ok(format!("peak {peak}, at rest {resident}, of it its own {anonymous}"))
+    Ok(format!(
+        "peak {peak}, at rest {resident}, without files {anonymous}; processor time {cpu}, then {idle} in {IDLE:?}"
+    ))
 }
 
 /// Processor time and memory that the speaker of a node has used.

@@ -25,7 +25,7 @@ struct Reviews {
 }
 
 impl Handle for Reviews {
-    fn largest_body(&self, _path: &str) -> u64 {
+    fn max_body_size(&self, _path: &str) -> u64 {
         1 << 20
     }
 

@@ -31,7 +31,7 @@ struct Echo {
 }
 
 impl Handle for Echo {
-    fn largest_body(&self, _path: &str) -> u64 {
+    fn max_body_size(&self, _path: &str) -> u64 {
         LIMIT
     }
 

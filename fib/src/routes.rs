@@ -113,7 +113,9 @@ impl fmt::Display for Installation {
         match self {
             Self::Installed => f.write_str("installed"),
             Self::Stale => f.write_str("stale"),
-            Self::Refused(EXISTS) => f.write_str("refused: another program has a route to the prefix with the same metric"),
+            Self::Refused(EXISTS) => {
+                f.write_str("refused: another program has a route to the prefix with the same metric")
+            }
             // ENETUNREACH, EHOSTUNREACH.
             Self::Refused(101 | 113) => f.write_str("refused: a next hop is on no link of this node"),
             Self::Refused(error) => write!(f, "refused: {}", std::io::Error::from_raw_os_error(*error)),

@@ -41,8 +41,8 @@ pub struct Facts {
     pub draining: bool,
     /// BGP peers with an established session, by name. At most [`Facts::MAX_PEERS`], with names of at most
     /// [`Facts::MAX_PEER_LEN`] bytes; others are left out.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub heard: BTreeMap<String, BgpFamilies>,
+    #[serde(default, rename = "heard", skip_serializing_if = "BTreeMap::is_empty")]
+    pub established: BTreeMap<String, BgpFamilies>,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -73,7 +73,7 @@ impl Facts {
     /// Truncates the facts to their limits.
     pub(crate) fn bounded(mut self) -> Self {
         self.interfaces = first_by_name(self.interfaces, Self::MAX_INTERFACES, Self::MAX_NAME_LEN);
-        self.heard = first_by_name(self.heard, Self::MAX_PEERS, Self::MAX_PEER_LEN);
+        self.established = first_by_name(self.established, Self::MAX_PEERS, Self::MAX_PEER_LEN);
         self.version.truncate(truncate(&self.version, Self::MAX_VERSION_LEN).len());
         self
     }
@@ -87,7 +87,7 @@ impl Facts {
         if self.draining {
             tlv::write(&mut out, DRAINING, &[1]);
         }
-        for (name, BgpFamilies { ipv4, ipv6 }) in &self.heard {
+        for (name, BgpFamilies { ipv4, ipv6 }) in &self.established {
             let families = u8::from(*ipv4) | (u8::from(*ipv6) << 1);
             tlv::write(&mut out, BGP_PEER, &[&[families], name.as_bytes()].concat());
         }
@@ -111,7 +111,7 @@ impl Facts {
                 BGP_PEER => {
                     let families = |bits| BgpFamilies { ipv4: bits & 1 != 0, ipv6: bits & 2 != 0 };
                     let peer = item.split_first().and_then(|(bits, name)| Some((text(name)?, families(*bits))));
-                    facts.heard.extend(peer);
+                    facts.established.extend(peer);
                 }
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
@@ -137,7 +137,7 @@ mod tests {
         Facts {
             interfaces: [("eth0".to_owned(), [2, 0, 0, 0, 0, 1]), ("bond0.100".to_owned(), [2, 0, 0, 0, 0, 2])].into(),
             draining: true,
-            heard: [
+            established: [
                 ("tor-1".to_owned(), BgpFamilies { ipv4: false, ipv6: true }),
                 ("tor-2".to_owned(), BgpFamilies::default()),
             ]
@@ -167,7 +167,7 @@ mod tests {
         let facts = Facts {
             interfaces: (0..100).map(|number| (name(number), [2; 6])).collect(),
             draining: true,
-            heard: (0..100)
+            established: (0..100)
                 .map(|number| {
                     (format!("{number:0width$}", width = Facts::MAX_PEER_LEN), BgpFamilies { ipv4: true, ipv6: true })
                 })
@@ -176,7 +176,7 @@ mod tests {
         };
         let bounded = facts.bounded();
         assert_eq!(bounded.interfaces.len(), Facts::MAX_INTERFACES);
-        assert_eq!(bounded.heard.len(), Facts::MAX_PEERS);
+        assert_eq!(bounded.established.len(), Facts::MAX_PEERS);
         assert_eq!(bounded.version.len(), Facts::MAX_VERSION_LEN);
         assert!(bounded.encode().len() <= MAX_LEN / 4 * 3, "later versions need room too");
         assert_eq!(Facts::decode(&bounded.encode()), bounded);
@@ -187,12 +187,14 @@ mod tests {
         let facts = Facts {
             interfaces: [(String::new(), [1; 6]), ("sixteen-letters!".to_owned(), [2; 6]), ("lan".to_owned(), [3; 6])]
                 .into(),
-            heard: [String::new(), "p".repeat(64), "tor".to_owned()].map(|name| (name, BgpFamilies::default())).into(),
+            established: [String::new(), "p".repeat(64), "tor".to_owned()]
+                .map(|name| (name, BgpFamilies::default()))
+                .into(),
             ..Facts::default()
         };
         let bounded = facts.bounded();
         assert_eq!(bounded.interfaces, [("lan".to_owned(), [3; 6])].into());
-        assert_eq!(bounded.heard, [("tor".to_owned(), BgpFamilies::default())].into());
+        assert_eq!(bounded.established, [("tor".to_owned(), BgpFamilies::default())].into());
     }
 
     proptest! {

@@ -168,7 +168,7 @@ impl KeyRing {
     }
 
     /// Whether the ring contains the key with which `other` encrypts.
-    pub fn has_first_of(&self, other: &Self) -> bool {
+    pub fn contains_primary_of(&self, other: &Self) -> bool {
         other.keys.first().is_none_or(|first| self.keys.contains(first))
     }
 

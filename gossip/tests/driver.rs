@@ -47,7 +47,7 @@ async fn nodes_join_claim_and_leave() {
     let facts = Facts {
         interfaces: [("eth0".to_owned(), [2, 0, 0, 0, 0, 1])].into(),
         draining: true,
-        heard: [("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: false })].into(),
+        established: [("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: false })].into(),
         version: "0.1.0".to_owned(),
     };
     a.send(Input::Publish(facts.clone())).await.unwrap();
@@ -157,7 +157,7 @@ fn errors_name_a_port_in_use_and_a_foreign_address_with_a_remedy() {
 
     let bind: SocketAddr = "192.0.2.1:7946".parse().unwrap();
     let error = spawn(Config { advertise: bind, ..config("a") }).unwrap_err();
-    assert!(matches!(error, Error::NotOurs { .. }));
+    assert!(matches!(error, Error::AddressNotLocal { .. }));
     assert!(error.to_string().contains("192.0.2.1:7946 is not an address of this node"), "{error}");
     assert!(error.source().is_some());
 }

@@ -48,7 +48,7 @@ impl StatusRequest {
 }
 
 /// A block of Pod addresses that Calico has given to a node.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Block {
     /// The node.
     pub node: String,

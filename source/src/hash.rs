@@ -1,6 +1,10 @@
 //! FNV-1a, a hash that is the same in every build.
 
+use std::hash::Hasher as _;
+
 /// The hash of a text.
 pub(crate) fn fnv1a(text: &str) -> u64 {
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(text.as_bytes());
+    hasher.finish()
 }

@@ -45,7 +45,7 @@ fn code(error: &RunError) -> u8 {
         | RunError::NoAddress(_)
         | RunError::Admin(_)
         | RunError::Http(_)
-        | RunError::Gossip(ferrolb_gossip::Error::InUse { .. } | ferrolb_gossip::Error::NotOurs { .. }) => 2,
+        | RunError::Gossip(ferrolb_gossip::Error::InUse { .. } | ferrolb_gossip::Error::AddressNotLocal { .. }) => 2,
         RunError::Gossip(_)
         | RunError::Renumbered { .. }
         | RunError::L2(_)

@@ -51,7 +51,7 @@ pub fn is_named(path: &Path) -> bool {
 }
 
 /// Whether a file name has a YAML or JSON extension followed by other text, as in `pool.yaml.txt`, which Windows shows as `pool.yaml`.
-pub fn is_nearly_named(path: &Path) -> bool {
+pub fn has_misplaced_extension(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let mut parts = name.split('.').skip(1).map(|part| part.trim_end_matches(|c: char| !c.is_ascii_alphabetic()));
     !is_named(path) && parts.any(|part| EXTENSIONS.contains(&part))

@@ -85,7 +85,7 @@ impl Webhooks {
 }
 
 impl Handle for Webhooks {
-    fn largest_body(&self, path: &str) -> u64 {
+    fn max_body_size(&self, path: &str) -> u64 {
         if path == CONVERT { LARGEST_LIST } else { LARGEST_REVIEW }
     }
 

@@ -95,7 +95,7 @@ impl ApiServer {
 struct Answers(Arc<watch::Sender<State>>);
 
 impl Handle for Answers {
-    fn largest_body(&self, _path: &str) -> u64 {
+    fn max_body_size(&self, _path: &str) -> u64 {
         1 << 20
     }
 

@@ -30,7 +30,7 @@ const DISCARD_FACTOR: u64 = 4;
 /// Handler of requests.
 pub trait Handle: Send + Sync + 'static {
     /// Largest body of a request to this path, in bytes. With 0 (default) a body is not read.
-    fn largest_body(&self, _path: &str) -> u64 {
+    fn max_body_size(&self, _path: &str) -> u64 {
         0
     }
 
@@ -158,7 +158,7 @@ impl<H: Handle> Server<H> {
             async move {
                 let answer = async {
                     let (head, body) = request.into_parts();
-                    let body = match handler.largest_body(head.uri.path()) {
+                    let body = match handler.max_body_size(head.uri.path()) {
                         0 => Ok(Bytes::new()),
                         limit => read_body(body, limit).await,
                     };

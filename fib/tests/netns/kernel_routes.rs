@@ -96,7 +96,8 @@ fn routes_stay_over_a_restart_until_they_are_swept_and_come_back_after_their_lin
     let hop = || via(10, &[("192.0.2.2", 1)]);
     open().set([(kept, hop()), (gone, via(10, &[("2001:db8::2", 1)]))]).expect("set");
     let mut routes = open();
-    let stale = |routes: &KernelRoutes| routes.fib().iter().filter(|(_, _, state)| *state == Installation::Stale).count();
+    let stale =
+        |routes: &KernelRoutes| routes.fib().iter().filter(|(_, _, state)| *state == Installation::Stale).count();
     assert_eq!(stale(&routes), 2);
     lab.batch("link set v0 down\nlink set v0 up\naddr add 2001:db8::1/64 dev v0 nodad\n");
     assert_eq!((routes.repair().expect("a dump"), stale(&routes)), (2, 2), "back, and stale as before");

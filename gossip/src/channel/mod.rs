@@ -149,7 +149,7 @@ impl Channel {
     pub(crate) fn set_keys(&mut self, now: Instant, ring: KeyRing) {
         let encrypts_at = now.checked_add(KeyRing::STEP).unwrap_or(now);
         let ends_at = encrypts_at.checked_add(KeyRing::STEP).unwrap_or(now);
-        let first = if ring.has_first_of(&self.ring) { ring.first() } else { self.ring.first() };
+        let first = if ring.contains_primary_of(&self.ring) { ring.first() } else { self.ring.first() };
         self.put_in_force(first.with(&ring).with(&self.ring));
         self.rotation = Some(Rotation { ring, encrypts_at, encrypts: false, ends_at });
     }

@@ -26,7 +26,7 @@ pub enum Error {
         "gossip address {addr} is not an address of this node: advertise the node's internal IP \
          and run the speaker in the host's network"
     )]
-    NotOurs {
+    AddressNotLocal {
         /// The address.
         addr: SocketAddr,
         /// The system's error.
@@ -95,7 +95,7 @@ impl Error {
         if source.kind() == io::ErrorKind::AddrInUse {
             Self::InUse { addr, source }
         } else if source.kind() == io::ErrorKind::AddrNotAvailable {
-            Self::NotOurs { addr, source }
+            Self::AddressNotLocal { addr, source }
         } else {
             Self::Socket { addr, source }
         }

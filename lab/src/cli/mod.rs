@@ -122,7 +122,7 @@ enum Verb {
     /// were met.
     Apibench(ApiBenchOptions),
     /// Check every change of a Service while clients modify Services and controllers and API server are killed: no address may
-    /// be assigned twice, lost or changed without cause. Needs no lab, and no root. About an hour.
+    /// be assigned twice, lost or changed without cause. Needs no lab, and no root. About half an hour.
     Churn {
         /// Seed of the workload and the faults; default: random. It is printed.
         #[arg(long, env = "SEED")]

@@ -424,7 +424,7 @@ impl<'a> Scan<'a> {
                 }
             } else if metadata.is_file() && yaml::is_named(Path::new(&name)) {
                 self.found.insert(name, Some(FileVersion::from(&metadata)));
-            } else if metadata.is_file() && yaml::is_nearly_named(Path::new(&name)) && !is_status(&name) {
+            } else if metadata.is_file() && yaml::has_misplaced_extension(Path::new(&name)) && !is_status(&name) {
                 self.misnamed.push(name);
             }
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{CopyOnWrite, Labels, Problem, Resources};
 use ferrolb_gossip::{BgpFamilies, Facts, Identity, LostMember, NodeName, View, WinningClaim};
-use ferrolb_source::{Cluster, Endpoint, Node, ObjectKey, Service, SkippedObject};
+use ferrolb_source::{Block, Cluster, Endpoint, Node, ObjectKey, Service, SkippedObject};
 use serde::{Deserialize, Serialize};
 
 use super::delta::MapDelta;
@@ -58,6 +58,10 @@ pub(super) struct ClusterDelta {
     skipped: Option<Vec<SkippedObject>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     authoritative: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocks: Option<Vec<Block>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    awaits_bgp: Option<bool>,
 }
 
 /// Problems with all fields, for a record.
@@ -173,6 +177,8 @@ impl ClusterDelta {
             problems: changed(&before.problems, &after.problems).map(Problems),
             skipped: changed(&before.skipped, &after.skipped),
             authoritative: changed(&before.authoritative, &after.authoritative),
+            blocks: changed(&before.blocks, &after.blocks),
+            awaits_bgp: changed(&before.awaits_bgp, &after.awaits_bgp),
         }
     }
 
@@ -189,6 +195,8 @@ impl ClusterDelta {
             problems: self.problems.map_or(cluster.problems, |Problems(problems)| problems),
             skipped: self.skipped.unwrap_or(cluster.skipped),
             authoritative: self.authoritative.unwrap_or(cluster.authoritative),
+            blocks: self.blocks.unwrap_or(cluster.blocks),
+            awaits_bgp: self.awaits_bgp.unwrap_or(cluster.awaits_bgp),
             ..cluster
         }
     }
@@ -266,4 +274,17 @@ fn listed(lists: &[(&str, Vec<String>)]) -> impl Iterator<Item = String> {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         format!("{what} {}{more}", shown.join(", "))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_has_the_blocks_of_calico() {
+        let block = Block { node: "node-1".to_owned(), network: "10.65.0.0/26".parse().unwrap(), kept: true };
+        let cluster = Cluster { blocks: vec![block], awaits_bgp: true, ..Cluster::default() };
+        let line = serde_json::to_string(&ClusterDelta::between(&Cluster::default(), &cluster)).unwrap();
+        assert_eq!(serde_json::from_str::<ClusterDelta>(&line).unwrap().apply(Cluster::default()), cluster);
+    }
 }

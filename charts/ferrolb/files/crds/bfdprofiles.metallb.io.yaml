@@ -40,22 +40,22 @@ spec:
             description: Parameters of BFD for the sessions whose `BGPPeer` names this profile.
             properties:
               detectMultiplier:
-                description: 'After how many intervals without a packet the router takes this node for dead, 2 to 255; absent: 3.'
+                description: 'Detection multiplier: number of missed packets after which the router declares the session down, 2 to 255; absent: 3.'
                 format: int32
                 maximum: 255
                 minimum: 2
                 type: integer
               echoInterval:
-                description: 'Interval of echo packets, in milliseconds, 10 to 60000. Without effect: there are none.'
+                description: 'Interval of echo packets, in milliseconds, 10 to 60000. No effect: ferrolb sends none.'
                 format: int32
                 maximum: 60000
                 minimum: 10
                 type: integer
               echoMode:
-                description: 'Whether to use the echo function (RFC 5880 section 6.4). Without effect: it is not used.'
+                description: 'Whether to use the echo function (RFC 5880 section 6.4). No effect: ferrolb does not implement it.'
                 type: boolean
               minimumTtl:
-                description: 'Lowest TTL accepted in control packets over several hops (RFC 5883), 1 to 254; absent: 254.'
+                description: 'Lowest TTL accepted in multihop control packets (RFC 5883), 1 to 254; absent: 254.'
                 format: int32
                 maximum: 254
                 minimum: 1
@@ -64,20 +64,20 @@ spec:
                 description: 'Whether to wait for the peer''s first control packet before sending any; absent: no.'
                 type: boolean
               receiveInterval:
-                description: 'Shortest interval at which we can receive control packets, in milliseconds, 10 to 60000; absent: 300.'
+                description: 'Required minimum receive interval of control packets, in milliseconds, 10 to 60000; absent: 300.'
                 format: int32
                 maximum: 60000
                 minimum: 10
                 type: integer
               transmitInterval:
-                description: 'Shortest interval at which we want to send control packets, in milliseconds, 10 to 60000; absent: 300.'
+                description: 'Desired minimum transmit interval of control packets, in milliseconds, 10 to 60000; absent: 300.'
                 format: int32
                 maximum: 60000
                 minimum: 10
                 type: integer
             type: object
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true

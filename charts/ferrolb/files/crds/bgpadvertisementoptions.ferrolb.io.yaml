@@ -25,7 +25,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: What the routes of some `BGPAdvertisement`s carry beyond the fields of a `BGPAdvertisement`.
+        description: Additional route attributes for the named `BGPAdvertisement`s.
         properties:
           apiVersion:
             type: string
@@ -34,10 +34,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the routes of some `BGPAdvertisement`s carry beyond the fields of a `BGPAdvertisement`.
+            description: Additional route attributes for the named `BGPAdvertisement`s.
             properties:
               advertisements:
-                description: '`BGPAdvertisement`s that this is for, by name. A `BGPAdvertisement` has the options of one object.'
+                description: Names of the `BGPAdvertisement`s that these options apply to. At most one options object may name each.
                 items:
                   type: string
                 minItems: 1
@@ -52,22 +52,21 @@ spec:
               fallbackToAllNodes:
                 default: false
                 description: |-
-                  Has the other nodes announce a Service with `externalTrafficPolicy: Local` while no node with an endpoint has a session
-                  with a router. Only for clusters whose nodes forward such traffic all the same: kube-proxy drops it.
+                  Whether the other nodes advertise a Service with `externalTrafficPolicy: Local` while no node with an endpoint has a
+                  session with a router. Only for clusters whose nodes forward such traffic anyway: kube-proxy drops it.
                 type: boolean
               linkBandwidth:
                 description: |-
-                  Tells routers how many endpoints of a Service with `externalTrafficPolicy: Local` a node has, so that each node gets its
-                  share of the connections (link bandwidth, RFC 10005). `Transitive` is understood by FRR and Junos, `NonTransitive` by
-                  Cisco's routers.
+                  Link bandwidth community (RFC 10005) that carries the number of a node's endpoints of a Service with `externalTrafficPolicy:
+                  Local`, so that routers weight ECMP by it. FRR and Junos understand `Transitive`, Cisco's routers `NonTransitive`.
                 enum:
                 - NonTransitive
                 - Transitive
                 type: string
               med:
                 description: |-
-                  MULTI_EXIT_DISC: of routes of one AS that are equal otherwise, routers prefer the lowest. Absent: none is sent, which
-                  most routers take for 0.
+                  MULTI_EXIT_DISC: among otherwise equal routes from one AS, routers prefer the lowest. Absent: none is sent, which most
+                  routers treat as 0.
                 format: int64
                 maximum: 4294967295
                 minimum: 0

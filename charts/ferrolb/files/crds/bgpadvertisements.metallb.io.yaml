@@ -29,7 +29,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Announces the addresses of some pools by BGP from every node that may.
+        description: Advertises the addresses of the selected pools over BGP from every eligible node.
         properties:
           apiVersion:
             type: string
@@ -38,23 +38,21 @@ spec:
           metadata:
             type: object
           spec:
-            description: Announces the addresses of some pools by BGP from every node that may.
+            description: Advertises the addresses of the selected pools over BGP from every eligible node.
             properties:
               aggregationLength:
                 default: 32
-                description: Length of the IPv4 prefixes that are announced, 1 to 32; 32 announces each address on its own.
+                description: Length of the advertised IPv4 prefixes, 1 to 32; 32 advertises a host route for each address.
                 format: int32
                 minimum: 1
                 type: integer
               aggregationLengthV6:
                 default: 128
-                description: Length of the IPv6 prefixes that are announced, 1 to 128; 128 announces each address on its own.
+                description: Length of the advertised IPv6 prefixes, 1 to 128; 128 advertises a host route for each address.
                 format: int32
                 type: integer
               asPathPrepend:
-                description: |-
-                  How often the local AS number is put in front of the AS_PATH towards the peer, 1 to 10; absent: not at all
-                  beyond what eBGP itself does.
+                description: 'Number of times that the local AS number is prepended to the AS_PATH, in addition to what eBGP adds, 1 to 10; absent: none.'
                 maximum: 10
                 minimum: 1
                 type: integer
@@ -64,7 +62,7 @@ spec:
                   type: string
                 type: array
               ipAddressPoolSelectors:
-                description: Pools by label; any selector will do.
+                description: Label selectors of the pools to advertise; any one has to match.
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -100,7 +98,7 @@ spec:
                   x-kubernetes-map-type: atomic
                 type: array
               ipAddressPools:
-                description: 'Pools by name; with `ipAddressPoolSelectors` the union. Neither: all pools.'
+                description: 'Names of the pools to advertise, in addition to those of `ipAddressPoolSelectors`. If both are empty: all pools.'
                 items:
                   type: string
                 type: array
@@ -109,7 +107,7 @@ spec:
                 format: int32
                 type: integer
               nodeSelectors:
-                description: 'Nodes that announce; any selector will do, none: all nodes.'
+                description: 'Label selectors of the nodes that advertise; any one has to match. Empty: all nodes.'
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -145,12 +143,12 @@ spec:
                   x-kubernetes-map-type: atomic
                 type: array
               peers:
-                description: '`BGPPeer`s to announce to, by name; none: all of them.'
+                description: 'Names of the `BGPPeer`s to advertise to. Empty: all peers.'
                 items:
                   type: string
                 type: array
               serviceSelectors:
-                description: 'Services by label; any selector will do, none: all Services. Only where each address is announced on its own.'
+                description: 'Label selectors of the Services to advertise; any one has to match. Empty: all Services. Requires the default aggregation lengths.'
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -190,7 +188,7 @@ spec:
             - message: serviceSelectors and aggregationLength are mutually exclusive, can only be used together with default aggregationLength (32) and aggregationLengthV6 (128)
               rule: '!has(self.serviceSelectors) || self.serviceSelectors.size() == 0 || ((!has(self.aggregationLength) || self.aggregationLength == 32) && (!has(self.aggregationLengthV6) || self.aggregationLengthV6 == 128))'
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true

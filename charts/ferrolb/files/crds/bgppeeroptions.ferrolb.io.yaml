@@ -25,7 +25,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: What the sessions of some `BGPPeer`s do beyond the fields of a `BGPPeer`.
+        description: Additional session settings for the named `BGPPeer`s.
         properties:
           apiVersion:
             type: string
@@ -34,30 +34,30 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the sessions of some `BGPPeer`s do beyond the fields of a `BGPPeer`.
+            description: Additional session settings for the named `BGPPeer`s.
             properties:
               addPath:
                 default: false
-                description: Gives each route a path identifier (RFC 7911), for route reflectors that ask for it.
+                description: Whether to send a path identifier with each route (ADD-PATH, RFC 7911), for route reflectors that ask for it.
                 type: boolean
               allowedLocalASNumbers:
                 description: |-
-                  How often the nodes' own AS number may be in the AS path of a route that is installed, as racks that share one need it (`allowas-in`
-                  of other routers). For `allowedPrefixes`.
+                  Number of times that the nodes' own AS number may occur in the AS path of an installed route (`allowas-in` on other
+                  routers), for racks that share an AS number. For `allowedPrefixes`.
                 maximum: 255
                 minimum: 0
                 type: integer
               allowedPrefixes:
                 description: |-
-                  Networks to which the nodes install the router's routes, in whole or in part, such as `10.0.0.0/8`; `0.0.0.0/0` and `::/0` are all.
-                  Absent: none. For `routeDistribution`.
+                  Networks within which the nodes install routes received from the router, such as `10.0.0.0/8`; `0.0.0.0/0` and `::/0`
+                  allow all. Absent: none are installed. For `routeDistribution`.
                 items:
                   type: string
                 type: array
               connectionMode:
                 description: |-
-                  Who opens the connection: `Active` (the speaker, as without this field), `Passive` (the router) or `Both`. For the last two
-                  speakers listen on port 179, which needs `speaker.bgp.listen` of the chart.
+                  The side that opens the TCP connection: `Active` (the speaker, the default), `Passive` (the router) or `Both`. For the last
+                  two speakers listen on port 179, which needs `speaker.bgp.listen` of the chart.
                 enum:
                 - Active
                 - Passive
@@ -65,13 +65,13 @@ spec:
                 type: string
               gracefulRestartTime:
                 description: |-
-                  How long the router keeps the routes while a speaker restarts, `1s` to `4095s` (RFC 4724), in place of 120 s. For
-                  peers with `enableGracefulRestart`.
+                  Restart time (RFC 4724): how long the router keeps the routes while a speaker restarts, `1s` to `4095s`; absent: `120s`.
+                  For peers with `enableGracefulRestart`.
                 type: string
               longLivedStaleTime:
                 description: |-
-                  How long after that the router still uses them where it has no others, `1s` to `16777215s` (RFC 9494). For peers with
-                  `enableGracefulRestart`.
+                  Long-lived stale time (RFC 9494): how long after the restart time the router keeps the routes as a last resort, `1s` to
+                  `16777215s`. For peers with `enableGracefulRestart`.
                 type: string
               maximumPrefixes:
                 description: |-
@@ -80,15 +80,13 @@ spec:
                 minimum: 1
                 type: integer
               peers:
-                description: '`BGPPeer`s that this is for, by name. A `BGPPeer` has the options of one object.'
+                description: Names of the `BGPPeer`s that these options apply to. At most one options object may name each.
                 items:
                   type: string
                 minItems: 1
                 type: array
               role:
-                description: |-
-                  What the nodes are to a router of another AS (RFC 9234), as a rule its `Customer`. The router has to have the counterpart, or
-                  none.
+                description: BGP role of the nodes towards an eBGP peer (RFC 9234), usually `Customer`. The router has to have the matching role, or none.
                 enum:
                 - Customer
                 - Provider
@@ -98,12 +96,12 @@ spec:
                 type: string
               strictRole:
                 default: false
-                description: Refuses a router that has no role.
+                description: Whether to refuse a router that advertises no role (strict mode).
                 type: boolean
               ttlSecurityHops:
                 description: |-
-                  GTSM (RFC 5082): takes packets of the router only if they came over at most so many hops, 1 to 254; 1 is a router on
-                  the link. The router has to send with TTL 255 (most say `ttl-security`). In place of `ebgpMultiHop`.
+                  GTSM (RFC 5082): maximum number of hops that the router's packets may have travelled, 1 to 254; 1 is a directly connected
+                  router. The router has to send with TTL 255 (`ttl-security` on most routers). Replaces `ebgpMultiHop`.
                 maximum: 254
                 minimum: 1
                 type: integer

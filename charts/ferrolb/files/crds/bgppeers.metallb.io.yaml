@@ -30,7 +30,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: A router that the nodes speak BGP with, in the older form.
+        description: 'A router that the nodes peer with over BGP. Deprecated: use v1beta2.'
         properties:
           apiVersion:
             type: string
@@ -39,30 +39,30 @@ spec:
           metadata:
             type: object
           spec:
-            description: A router that the nodes speak BGP with, in the older form.
+            description: 'A router that the nodes peer with over BGP. Deprecated: use v1beta2.'
             properties:
               bfdProfile:
                 description: '`BFDProfile` by name; absent: no BFD.'
                 type: string
               ebgpMultiHop:
-                description: Whether the router, in another AS, may be more than one hop away.
+                description: Whether an eBGP router may be more than one hop away.
                 type: boolean
               holdTime:
-                description: 'Hold time (RFC 4271 section 4.2) in Go''s notation of durations, such as `90s`; absent: the default.'
+                description: 'Hold time (RFC 4271 section 4.2) as a Go duration, such as `90s`; absent: the default.'
                 type: string
               keepaliveTime:
-                description: 'Interval of KEEPALIVE messages in Go''s notation of durations, such as `30s`; absent: a third of the hold time.'
+                description: 'Interval of KEEPALIVE messages as a Go duration, such as `30s`; absent: a third of the hold time.'
                 type: string
               myASN:
-                description: AS number of this side, 1 to 4294967295.
+                description: Local AS number, 1 to 4294967295.
                 format: int64
                 maximum: 4294967295
                 minimum: 0
                 type: integer
               nodeSelectors:
-                description: 'Nodes that speak with the router; any selector will do, none: all nodes.'
+                description: 'Label selectors of the nodes that peer with the router; any one has to match. Empty: all nodes.'
                 items:
-                  description: Selects nodes by label; all of it has to match.
+                  description: Selects nodes by label; all labels and expressions have to match.
                   properties:
                     matchExpressions:
                       description: Conditions on labels.
@@ -76,7 +76,7 @@ spec:
                             description: '`In`, `NotIn`, `Exists` or `DoesNotExist`.'
                             type: string
                           values:
-                            description: Values to compare with. The schema wants at least one; where a selector came from `v1beta2` there may be none.
+                            description: Values to compare with. The schema requires at least one; a selector converted from `v1beta2` may have none.
                             items:
                               type: string
                             minItems: 1
@@ -112,10 +112,10 @@ spec:
                 minimum: 0
                 type: integer
               routerID:
-                description: 'BGP identifier, written as an IPv4 address; absent: made from the node.'
+                description: 'BGP identifier, written as an IPv4 address; absent: derived from the node.'
                 type: string
               sourceAddress:
-                description: 'Address to connect from; absent: what the routing table says.'
+                description: 'Source address of the session; absent: chosen by the kernel.'
                 type: string
             required:
             - myASN
@@ -123,7 +123,7 @@ spec:
             - peerAddress
             type: object
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true
@@ -146,7 +146,7 @@ spec:
     name: v1beta2
     schema:
       openAPIV3Schema:
-        description: A router that the nodes speak BGP with.
+        description: A router that the nodes peer with over BGP.
         properties:
           apiVersion:
             type: string
@@ -155,15 +155,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: A router that the nodes speak BGP with.
+            description: A router that the nodes peer with over BGP.
             properties:
               bfdProfile:
                 description: '`BFDProfile` by name; absent: no BFD.'
                 type: string
               connectTime:
-                description: |-
-                  Longest time between attempts to connect, which begins with `1s` and doubles; whole seconds from `1s` to `65535s` in Go's notation of
-                  durations.
+                description: Maximum connect retry time as a Go duration, whole seconds from `1s` to `65535s`. The retry time starts at `1s` and doubles.
                 type: string
                 x-kubernetes-validations:
                 - message: connect time should be between 1 seconds to 65535
@@ -179,43 +177,45 @@ spec:
                 description: Whether to negotiate both IPv4 and IPv6 unicast on the session, whichever family it runs over (RFC 4760).
                 type: boolean
               dynamicASN:
-                description: Which AS numbers of the router will do.
+                description: The AS numbers that are accepted from the router.
                 enum:
                 - internal
                 - external
                 type: string
               ebgpMultiHop:
-                description: Whether the router, in another AS, may be more than one hop away.
+                description: Whether an eBGP router may be more than one hop away.
                 type: boolean
               enableGracefulRestart:
-                description: Whether the router keeps its routes to us while the session restarts (RFC 4724). Once set, it can only be removed.
+                description: |-
+                  Whether the router keeps the node's routes while the speaker restarts (graceful restart, RFC 4724). Once set, it can only
+                  be removed.
                 type: boolean
                 x-kubernetes-validations:
                 - message: EnableGracefulRestart cannot be changed after creation
                   rule: self == oldSelf
               holdTime:
-                description: 'Hold time (RFC 4271 section 4.2) in Go''s notation of durations, such as `90s`; absent: the default.'
+                description: 'Hold time (RFC 4271 section 4.2) as a Go duration, such as `90s`; absent: the default.'
                 type: string
               interface:
-                description: Interface whose only IPv6 neighbour is the router (peering by link-local address). Instead of `peerAddress`.
+                description: Interface whose only IPv6 neighbour is the router (BGP unnumbered). Mutually exclusive with `peerAddress`.
                 type: string
               keepaliveTime:
-                description: 'Interval of KEEPALIVE messages in Go''s notation of durations, such as `30s`; absent: a third of the hold time.'
+                description: 'Interval of KEEPALIVE messages as a Go duration, such as `30s`; absent: a third of the hold time.'
                 type: string
               localASN:
-                description: AS number to show to this router in place of `myASN`, 1 to 4294967295.
+                description: AS number to present to this router instead of `myASN`, 1 to 4294967295.
                 format: int64
                 maximum: 4294967295
                 minimum: 1
                 type: integer
               myASN:
-                description: AS number of this side, 1 to 4294967295.
+                description: Local AS number, 1 to 4294967295.
                 format: int64
                 maximum: 4294967295
                 minimum: 0
                 type: integer
               nodeSelectors:
-                description: 'Nodes that speak with the router; any selector will do, none: all nodes.'
+                description: 'Label selectors of the nodes that peer with the router; any one has to match. Empty: all nodes.'
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -251,7 +251,7 @@ spec:
                   x-kubernetes-map-type: atomic
                 type: array
               password:
-                description: Password of TCP MD5 signatures (RFC 2385). Instead of `passwordSecret`.
+                description: Password of TCP MD5 signatures (RFC 2385). Mutually exclusive with `passwordSecret`.
                 type: string
               passwordSecret:
                 description: Secret of type `kubernetes.io/basic-auth` whose key `password` holds the password.
@@ -265,13 +265,13 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               peerASN:
-                description: AS number of the router, 1 to 4294967295; 0 or absent where `dynamicASN` says it.
+                description: AS number of the router, 1 to 4294967295; 0 or absent with `dynamicASN`.
                 format: int64
                 maximum: 4294967295
                 minimum: 0
                 type: integer
               peerAddress:
-                description: Address of the router. Instead of `interface`.
+                description: Address of the router. Mutually exclusive with `interface`.
                 type: string
               peerPort:
                 default: 179
@@ -280,19 +280,19 @@ spec:
                 minimum: 1
                 type: integer
               routerID:
-                description: 'BGP identifier, written as an IPv4 address; absent: made from the node.'
+                description: 'BGP identifier, written as an IPv4 address; absent: derived from the node.'
                 type: string
               sourceAddress:
-                description: 'Address to connect from; absent: what the routing table says, and for a router that is on no link of the node its InternalIP.'
+                description: 'Source address of the session; absent: chosen by the kernel, or the node''s InternalIP if the router is not directly connected.'
                 type: string
               vrf:
-                description: 'Linux VRF device that the session lives in; absent: the default VRF.'
+                description: 'Linux VRF device of the session; absent: the default VRF.'
                 type: string
             required:
             - myASN
             type: object
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true

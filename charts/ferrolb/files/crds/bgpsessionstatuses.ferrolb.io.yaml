@@ -48,7 +48,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Nothing is configured here.
+            description: 'Empty: this kind has only a status.'
             type: object
           status:
             description: State of the BGP session between a node and a peer.
@@ -68,7 +68,7 @@ spec:
                       description: '`ipv4` or `ipv6`.'
                       type: string
                     received:
-                      description: Number of prefixes received from the peer; none is installed.
+                      description: Number of prefixes received from the peer.
                       format: int64
                       type: integer
                     sent:
@@ -85,7 +85,7 @@ spec:
                 description: Problem that prevents the session, else the last error; kept when the session is up again.
                 type: string
               node:
-                description: The node.
+                description: Name of the node.
                 type: string
               peer:
                 description: Name of the `BGPPeer`.

@@ -15,7 +15,7 @@ spec:
   - name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Gives names to BGP communities. All objects of this kind share one space of names.
+        description: Names for BGP communities. A name has to be unique across all objects of this kind.
         properties:
           apiVersion:
             type: string
@@ -24,10 +24,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: Gives names to BGP communities. All objects of this kind share one space of names.
+            description: Names for BGP communities. A name has to be unique across all objects of this kind.
             properties:
               communities:
-                description: The names and what they stand for.
+                description: The names and their community values.
                 items:
                   description: A name for a community.
                   properties:
@@ -41,7 +41,7 @@ spec:
                 type: array
             type: object
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true

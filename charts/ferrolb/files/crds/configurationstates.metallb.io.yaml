@@ -25,7 +25,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Whether a component could take over the configuration as it stands.
+        description: Whether a component has accepted the current configuration.
         properties:
           apiVersion:
             type: string
@@ -34,7 +34,7 @@ spec:
           metadata:
             type: object
           status:
-            description: What became of the configuration in one component.
+            description: Result of validating the configuration in one component.
             properties:
               conditions:
                 description: One condition for each part of the component that reads configuration.
@@ -77,7 +77,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               errorSummary:
-                description: The messages of all conditions that hold an error, one a line.
+                description: The messages of all conditions that hold an error, one per line.
                 type: string
               result:
                 description: Whether a configuration is in force.

@@ -25,7 +25,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Addresses that may be given to Services of type `LoadBalancer`.
+        description: Addresses that may be assigned to Services of type `LoadBalancer`.
         properties:
           apiVersion:
             type: string
@@ -34,7 +34,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Addresses that may be given to Services of type `LoadBalancer`.
+            description: Addresses that may be assigned to Services of type `LoadBalancer`.
             properties:
               addresses:
                 description: |-
@@ -45,17 +45,17 @@ spec:
                 type: array
               autoAssign:
                 default: true
-                description: Whether Services that ask for nothing in particular may be served from this pool.
+                description: Whether the pool is used for Services that request neither a pool nor an address.
                 type: boolean
               avoidBuggyIPs:
                 default: false
-                description: Leave out IPv4 addresses that end in .0 or .255.
+                description: Whether to skip IPv4 addresses that end in .0 or .255.
                 type: boolean
               serviceAllocation:
-                description: 'Which Services may use the pool, and how much it is preferred; absent: all of them.'
+                description: 'The Services that may use the pool, and its priority; absent: all Services.'
                 properties:
                   namespaceSelectors:
-                    description: Namespaces by label; any selector will do, and so will `namespaces`.
+                    description: Label selectors of further such namespaces; any one has to match.
                     items:
                       description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                       properties:
@@ -91,15 +91,15 @@ spec:
                       x-kubernetes-map-type: atomic
                     type: array
                   namespaces:
-                    description: Namespaces by name.
+                    description: Names of the namespaces whose Services may use the pool.
                     items:
                       type: string
                     type: array
                   priority:
-                    description: 'Smaller numbers first; 0 or absent: last.'
+                    description: 'Priority of the pool: smaller numbers first; 0 or absent: last.'
                     type: integer
                   serviceSelectors:
-                    description: Services by label; any selector will do.
+                    description: Label selectors of the Services that may use the pool; any one has to match.
                     items:
                       description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                       properties:
@@ -139,7 +139,7 @@ spec:
             - addresses
             type: object
           status:
-            description: How much of a pool is in use. An address shared by several Services counts once.
+            description: Usage of the pool. An address shared by several Services counts once.
             properties:
               assignedIPv4:
                 description: IPv4 addresses in use.

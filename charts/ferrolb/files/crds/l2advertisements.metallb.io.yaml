@@ -29,7 +29,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Announces the addresses of some pools by ARP and NDP from one node at a time.
+        description: Announces the addresses of the selected pools by ARP and NDP from one node at a time.
         properties:
           apiVersion:
             type: string
@@ -38,15 +38,15 @@ spec:
           metadata:
             type: object
           spec:
-            description: Announces the addresses of some pools by ARP and NDP from one node at a time.
+            description: Announces the addresses of the selected pools by ARP and NDP from one node at a time.
             properties:
               interfaces:
-                description: 'Interfaces to announce on, by exact name; none: all of them.'
+                description: 'Exact names of the interfaces to announce on. Empty: all interfaces.'
                 items:
                   type: string
                 type: array
               ipAddressPoolSelectors:
-                description: Pools by label; any selector will do.
+                description: Label selectors of the pools to announce; any one has to match.
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -82,12 +82,12 @@ spec:
                   x-kubernetes-map-type: atomic
                 type: array
               ipAddressPools:
-                description: 'Pools by name; with `ipAddressPoolSelectors` the union. Neither: all pools.'
+                description: 'Names of the pools to announce, in addition to those of `ipAddressPoolSelectors`. If both are empty: all pools.'
                 items:
                   type: string
                 type: array
               nodeSelectors:
-                description: 'Nodes that may announce; any selector will do, none: all nodes.'
+                description: 'Label selectors of the nodes that may announce; any one has to match. Empty: all nodes.'
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -161,7 +161,7 @@ spec:
                       type: object
                       x-kubernetes-map-type: atomic
                     weight:
-                      description: Added up over all matching preferences; the node with the highest sum announces.
+                      description: Weight of the preference, 1 to 100. The node with the highest sum of matching weights announces.
                       format: int32
                       maximum: 100
                       minimum: 1
@@ -172,7 +172,7 @@ spec:
                   type: object
                 type: array
               serviceSelectors:
-                description: 'Services by label; any selector will do, none: all Services.'
+                description: 'Label selectors of the Services to announce; any one has to match. Empty: all Services.'
                 items:
                   description: A label selector is a label query over a set of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector matches no objects.
                   properties:
@@ -209,7 +209,7 @@ spec:
                 type: array
             type: object
           status:
-            description: Nothing is reported here.
+            description: 'Empty: this kind reports no status.'
             type: object
         type: object
     served: true

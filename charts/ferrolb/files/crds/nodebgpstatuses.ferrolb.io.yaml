@@ -28,7 +28,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Nothing is configured here.
+            description: 'Empty: this kind has only a status.'
             type: object
           status:
             description: The Services that a node announces over BGP.

@@ -36,20 +36,20 @@ spec:
               unreachable:
                 default: []
                 description: |-
-                  Nodes that are gone from gossip and whose address does not answer; each for at most a minute, for by then
-                  Kubernetes knows by itself.
+                  Nodes that gossip considers down and whose address does not answer. Each is listed for at most a minute, by which time
+                  Kubernetes has detected the failure itself.
                 items:
                   description: A node that a speaker considers dead.
                   properties:
                     checked:
-                      description: When its address was last tried, by the same clock. It is tried every 5 s, so a report that nobody renews is old.
+                      description: Time of the last probe of the node's address, by the same clock. Probes run every 5 s, so an older time marks a stale report.
                       format: date-time
                       type: string
                     node:
                       description: Name of the node.
                       type: string
                     since:
-                      description: Since when, by the clock of the one who reports.
+                      description: Time since which the node is unreachable, by the reporting speaker's clock.
                       format: date-time
                       type: string
                   required:

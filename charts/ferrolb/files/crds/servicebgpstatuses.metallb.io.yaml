@@ -25,7 +25,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: The peers that a node announces a Service's addresses to.
+        description: The peers that a node advertises a Service's addresses to.
         properties:
           apiVersion:
             type: string
@@ -34,10 +34,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: Nothing is configured here.
+            description: 'Empty: this kind has only a status.'
             type: object
           status:
-            description: The peers that a node announces a Service's addresses to.
+            description: The peers that a node advertises a Service's addresses to.
             properties:
               node:
                 description: The node that announces.

@@ -34,13 +34,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Nothing is configured here.
+            description: 'Empty: this kind has only a status.'
             type: object
           status:
             description: The node that answers ARP and NDP for a Service's addresses.
             properties:
               interfaces:
-                description: 'Interfaces that are announced on; absent: all of them.'
+                description: 'Interfaces that the Service is announced on; absent: all interfaces.'
                 items:
                   description: An interface that a Service is announced on.
                   properties:

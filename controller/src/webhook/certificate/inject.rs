@@ -22,7 +22,7 @@ pub enum Injection {
     /// A webhook got the CA, so the object has to be written.
     Changed,
     /// No webhook calls this Service.
-    NotOurs,
+    Foreign,
 }
 
 /// Puts `bundle` (base64) into every webhook of an object that calls `service`.
@@ -34,13 +34,13 @@ pub fn inject(target: Target, object: &mut Value, service: &ServiceName, bundle:
         }
         Target::Conversion => object.pointer_mut("/spec/conversion/webhook/clientConfig").into_iter().collect(),
     };
-    let mut injection = Injection::NotOurs;
+    let mut injection = Injection::Foreign;
     for client in clients.into_iter().filter(|client| calls(client, service)) {
         let Some(client) = client.as_object_mut() else { continue };
         if client.get("caBundle").and_then(Value::as_str) != Some(bundle) {
             client.insert("caBundle".to_owned(), Value::String(bundle.to_owned()));
             injection = Injection::Changed;
-        } else if injection == Injection::NotOurs {
+        } else if injection == Injection::Foreign {
             injection = Injection::Unchanged;
         }
     }
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn the_webhooks_of_another_installation_are_left_alone() {
         let mut object = configuration("elsewhere", [None, None]);
-        assert_eq!(inject(Target::Admission, &mut object, &service(), "bmV3"), Injection::NotOurs);
+        assert_eq!(inject(Target::Admission, &mut object, &service(), "bmV3"), Injection::Foreign);
         assert_eq!(object, configuration("elsewhere", [None, None]));
     }
 
@@ -116,6 +116,6 @@ mod tests {
         assert_eq!(inject(Target::Conversion, &mut crd, &service(), "bmV3"), Injection::Changed);
         assert_eq!(crd.pointer("/spec/conversion/webhook/clientConfig/caBundle"), Some(&json!("bmV3")));
         let mut none = json!({"spec": {"conversion": {"strategy": "None"}}});
-        assert_eq!(inject(Target::Conversion, &mut none, &service(), "bmV3"), Injection::NotOurs);
+        assert_eq!(inject(Target::Conversion, &mut none, &service(), "bmV3"), Injection::Foreign);
     }
 }

@@ -161,7 +161,7 @@ impl CertRotator {
             return Ok(());
         };
         match inject(target, &mut object.data, &self.service, bundle) {
-            Injection::NotOurs => self.log_once(target, "calls webhooks of another Service; left alone"),
+            Injection::Foreign => self.log_once(target, "calls webhooks of another Service; left alone"),
             Injection::Unchanged => {
                 self.logged.remove(&target);
             }

@@ -41,8 +41,10 @@ impl Configuration {
         } else {
             return;
         };
-        self.config_maps.insert(name);
-        self.add(resources);
+        if resources.is_ok() || data.is_certain() || is_read_by_metallb {
+            self.config_maps.insert(name);
+            self.add(resources);
+        }
     }
 
     fn add(&mut self, read: Result<Resources, Vec<Problem>>) {
@@ -96,7 +98,7 @@ mod tests {
         assert_eq!(read("metallb", &format!("  {pools}"), true), (1, 0, 1));
         assert_eq!(read("metallb", "peers: []", true), (0, 1, 1), "ferrolb would not read it");
         for other in ["log: debug", "["] {
-            assert_eq!(read("config", other, false), (0, 1, 1), "{other}: the controller would refuse it");
+            assert_eq!(read("config", other, false), (0, 0, 0), "{other}: of another product");
             assert_eq!(read("config", other, true), (0, 1, 1), "{other}");
             assert_eq!(read("other", other, false), (0, 0, 0), "{other}");
         }

@@ -37,10 +37,11 @@ impl<'t> ConfigMapData<'t> {
         self.config.is_none() && self.values.is_none() && self.route_distribution.is_none()
     }
 
-    /// Whether the data is certainly ferrolb's: it has a key that only its configuration has. Other products have a ConfigMap
-    /// `config` too.
+    /// Whether the data is certainly ferrolb's: it has a key that only its configuration has, perhaps misspelt. Other products have
+    /// a ConfigMap `config` too.
     pub fn is_certain(&self) -> bool {
-        self.config.is_some_and(|text| CONFIG_KEYS.iter().any(|key| has_key(text, key)))
+        let is_misspelt = |text| yaml::document(text).is_ok_and(|document| super::misspelt_key(&document).is_some());
+        self.config.is_some_and(|text| CONFIG_KEYS.iter().any(|key| has_key(text, key)) || is_misspelt(text))
             || self.values.is_some_and(|text| Kind::in_values().any(|(key, _)| has_key(text, key)))
             || self.route_distribution.is_some()
     }

@@ -94,8 +94,9 @@ pub(super) fn config_map(map: &core::ConfigMap) -> Option<Object> {
     if text.is_empty() && !data.contains_key("config") {
         return None;
     }
-    let suspect = text.is_empty();
-    let read = if suspect { Err(vec![ConfigMapData::without_pools(&reference)]) } else { text.read(&reference) };
+    let read =
+        if text.is_empty() { Err(vec![ConfigMapData::without_pools(&reference)]) } else { text.read(&reference) };
+    let suspect = read.is_err() && !text.is_certain();
     Some(Object::Config(Box::new(ConfigObject { suspect, ..config_object(reference, &map.metadata, read, None) })))
 }
 
@@ -224,13 +225,19 @@ mod tests {
     }
 
     #[test]
-    fn the_config_map_named_config_is_ignored_without_our_keys_and_a_problem_with_invalid_text() {
+    fn a_foreign_config_map_is_ignored_or_suspect_and_an_invalid_one_of_ours_is_a_problem() {
         for foreign in ["", "other: text"] {
             assert_eq!(read(foreign), None, "{foreign}");
         }
-        for wrong in
-            ["values: 'ipAddressPools: 5'", "values: 'bgpPeers: ['", "config: 'adress-pools: []'", "config: '['"]
-        {
+        for foreign in ["config: 'log: debug'", "values: 'log: debug'", "config: '['"] {
+            assert!(read(foreign).unwrap().suspect, "{foreign}");
+        }
+        for wrong in [
+            "values: 'ipAddressPools: 5'",
+            "values: 'bgpPeers: ['",
+            "config: 'adress-pools: []'",
+            "config: 'address-pools: 5'",
+        ] {
             let configured = read(wrong).unwrap();
             assert_eq!((configured.problems.len(), configured.suspect), (1, false), "{wrong}");
             assert_eq!(configured.problems[0].object, configured.object, "{wrong}");

@@ -13,6 +13,8 @@ use crate::output::Failure;
 
 /// Time for the speaker to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest list of routes in octets, about 200,000 routes. A table takes 30 times as much memory, and that in the speaker's container.
+const MAX_ROUTE_LIST: u64 = 32 << 20;
 
 /// Sends a request and returns the response.
 pub(crate) fn request(socket: &Path, request: &Request) -> Result<Value, Failure> {
@@ -104,10 +106,40 @@ fn send(socket: &Path, request: &Request) -> Result<(Value, BufReader<UnixStream
     stream.write_all((text + "\n").as_bytes()).map_err(failed)?;
     let mut line = String::new();
     let mut reader = BufReader::new(stream);
-    reader.read_line(&mut line).map_err(failed)?;
+    let is_list = matches!(request, Request::KernelRoutes | Request::BgpRoutes { .. });
+    let mut limited = (&mut reader).take(if is_list { MAX_ROUTE_LIST } else { u64::MAX });
+    limited.read_line(&mut line).map_err(failed)?;
+    if limited.limit() == 0 {
+        return Err(Failure::Failed(format!(
+            "the list of routes is longer than {} MiB; look up one with `ferrolb explain-route`, or save all with \
+             `ferrolb bgp dump --mrt --rib received` or `ip route show proto 179`",
+            MAX_ROUTE_LIST >> 20
+        )));
+    }
     match serde_json::from_str(&line) {
         Ok(Response::Ok(value)) => Ok((value, reader)),
         Ok(Response::Error(message)) => Err(Failure::BadInput(message)),
         Err(error) => Err(Failure::Failed(format!("the speaker's answer is not understood: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_list_of_routes_past_the_limit_is_refused_with_what_to_use_instead() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("speaker.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let speaker = std::thread::spawn(move || {
+            // Ends when the client disconnects.
+            std::io::copy(&mut std::io::repeat(b' '), &mut listener.accept().unwrap().0).unwrap_err();
+        });
+        let message = request(&socket, &Request::KernelRoutes).unwrap_err().to_string();
+        assert!(message.contains("longer than 32 MiB") && message.contains("explain-route"), "{message}");
+        speaker.join().unwrap();
     }
 }

@@ -11,12 +11,13 @@ use bytes::BytesMut;
 use ferrolb_bgp::rib::{Import, ImportRejection, LocalAddresses, PeerId, Policy, Retention, Rib, RouteSet, Session};
 use ferrolb_bgp::wire::{Message, Parameters, PerFamily, decode};
 use ferrolb_config::{Labels, legacy, parse};
+use ferrolb_gossip::Identity;
 use ipnet::IpNet;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::RngSeed;
 
-use crate::world::{World, start};
+use crate::world::{World, name, start};
 
 /// Number of routers. They are the first speakers, and peers of all nodes.
 const ROUTERS: usize = 2;
@@ -103,6 +104,10 @@ impl Graph {
         world.config = Arc::new(parse(&world.cluster.resources).config);
         world.cluster.services.clear();
         world.cluster.nodes.clear();
+        // Only a member of gossip has sessions with routers.
+        let member = |node| Identity::new(name(&format!("node-{node}")), (address(node), 7946).into(), 1);
+        world.view.members =
+            (ROUTERS..ROUTERS + nodes).map(member).map(|member| (member.name.clone(), member)).collect();
         let speakers = (0..ROUTERS + nodes).map(|_| Speaker::default()).collect();
         let (cut, sessions) = (BTreeSet::new(), BTreeSet::new());
         let mut graph = Self {
@@ -409,6 +414,7 @@ proptest! {
     ) {
         let mut graph = Graph::new(nodes, reflectors.min(nodes));
         graph.connect();
+        prop_assert!((ROUTERS..ROUTERS + nodes).all(|node| (0..ROUTERS).all(|router| graph.sessions.contains(&(router, node)))));
         for steps in [steps, rest] {
             for step in &steps {
                 graph.step(step);

@@ -119,7 +119,7 @@ fn a_config_map_that_may_have_pools_stops_the_controller_only_while_an_address_i
         write("map.yaml", &map);
         write("web.yaml", WEB);
         assert_eq!(once(folder.path()).status.code(), Some(0));
-        write("map.yaml", &map.replace("address-pools", "adress-pools"));
+        write("map.yaml", &map.replace("address-pools", "pools"));
         let output = once(folder.path());
         assert_eq!(output.status.code(), Some(2), "{name}: {}", stderr(&output));
         assert!(stderr(&output).contains(&format!("ConfigMap lb/{name}")), "{}", stderr(&output));

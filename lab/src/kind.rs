@@ -67,6 +67,9 @@ impl KindCluster {
     pub(crate) fn ask(&self, request: &Request) -> Result<Reply, Error> {
         match request {
             Request::State => return Ok(Reply::State { state: Box::new(self.state()?) }),
+            Request::Get { path } => {
+                return Ok(Reply::Text { text: Some(output("kubectl", &["get", "--raw", path])?) });
+            }
             Request::Fault(Fault::Kill { node }) => {
                 docker(&["kill", node])?;
                 // The container's network namespace ends with it, and so do the rules there.
@@ -154,12 +157,17 @@ impl KindCluster {
 
 /// Output of docker.
 fn docker(arguments: &[&str]) -> Result<String, Error> {
-    let output = Command::new("docker").args(arguments).output().map_err(system("run docker"))?;
+    output("docker", arguments)
+}
+
+/// Output of a program that has to succeed.
+fn output(program: &str, arguments: &[&str]) -> Result<String, Error> {
+    let output = Command::new(program).args(arguments).output().map_err(system(format!("run {program}")))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(Error::Command { command: format!("docker {}", arguments.join(" ")), message })
+    Err(Error::Command { command: format!("{program} {}", arguments.join(" ")), message })
 }
 
 /// Parses a line of [`FACTS`] into a node and whether it runs. A stopped node has no addresses.

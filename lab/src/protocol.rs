@@ -49,6 +49,8 @@ pub(crate) enum Request {
     Remove { name: String },
     /// Read a file of the manifest directory.
     Read { path: String },
+    /// Get a path of the API server.
+    Get { path: String },
     /// Read what a process wrote.
     Logs { name: String },
     /// Choose the nodes that have ready endpoints of the default service.

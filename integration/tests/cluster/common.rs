@@ -128,7 +128,8 @@ impl Stage {
             .wait_for("every speaker is a member", |cluster| {
                 let pods = cluster.get(&["daemonset", "ferrolb-speaker", "--namespace", NAMESPACE]).ok()?;
                 let ready = pods["status"]["numberReady"] == nodes.len();
-                let updated = pods["status"]["updatedNumberScheduled"] == nodes.len();
+                let observed = pods["status"]["observedGeneration"] == pods["metadata"]["generation"];
+                let updated = observed && pods["status"]["updatedNumberScheduled"] == nodes.len();
                 let whole = || -> Option<bool> {
                     let members = cluster.members().ok()?;
                     Some(members.len() == nodes.len() && members.values().all(|seen| seen.len() == nodes.len()))

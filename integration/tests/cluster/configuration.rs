@@ -42,7 +42,8 @@ fn the_api_server_has_peers_converted_between_their_versions() {
     let Some(stage) = stage() else { return };
     let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "10.10.0.1", "holdTime": "30s" });
     stage.cluster.apply(&resource("v1beta2", "BGPPeer", "router", &peer)).unwrap();
-    let old = stage.cluster.get(&["bgppeers.v1beta1.metallb.io", "router", "--namespace", NAMESPACE]).unwrap();
+    let old = ["get", "bgppeers.v1beta1.metallb.io", "router", "--namespace", NAMESPACE, "--output=json"];
+    let old: serde_json::Value = serde_json::from_str(&stage.cluster.kubectl(&old).unwrap()).unwrap();
     stage.cluster.kubectl(&["delete", "bgppeers.metallb.io", "router", "--namespace", NAMESPACE]).unwrap();
     assert_eq!(old.pointer("/apiVersion"), Some(&json!("metallb.io/v1beta1")));
     assert_eq!(old.pointer("/spec/peerAddress"), Some(&json!("10.10.0.1")));

@@ -34,7 +34,7 @@ fn a_dead_node_gets_no_new_connections_before_kubernetes_has_noticed_and_a_dead_
     stage.speakers_are_whole();
     let nodes = stage.nodes();
     let reports = |cluster: &Cluster| {
-        let reports = cluster.get(&["nodehealthreports.ferrolb.io", "--namespace", NAMESPACE]).ok()?;
+        let reports = cluster.get(&["nodehealthreports", "--namespace", NAMESPACE]).ok()?;
         (reports["items"].as_array()?.len() == nodes.len()).then_some(())
     };
     stage.cluster.wait_for("every speaker reports", reports).unwrap();

@@ -49,4 +49,5 @@ pub(crate) use self::folder::remove_after_stdin;
 pub use self::process::Process;
 pub(crate) use self::process::become_tethered;
 pub use self::programs::{available, cluster_programs, helm, metallb};
+pub(crate) use self::readiness::get;
 pub use self::webhooks::{call_conversion_at, call_webhooks_at, loopback_service};

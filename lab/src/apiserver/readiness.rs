@@ -46,8 +46,7 @@ pub(super) async fn ready(admin: &Path, api_server: &mut Process, etcd: Option<&
 }
 
 async fn check(client: &Client) -> Result<(), String> {
-    let request = http_get("/readyz")?;
-    let answer = client.request_text(request).await.map_err(|error| chain(&error))?;
+    let answer = get(client, "/readyz").await?;
     if answer != "ok" {
         return Err(answer);
     }
@@ -56,6 +55,8 @@ async fn check(client: &Client) -> Result<(), String> {
     Ok(())
 }
 
-fn http_get(path: &str) -> Result<http::Request<Vec<u8>>, String> {
-    http::Request::get(path).body(Vec::new()).map_err(|error| error.to_string())
+/// The body of the response to a GET of `path`, or the reason of the failure.
+pub(crate) async fn get(client: &Client, path: &str) -> Result<String, String> {
+    let request = http::Request::get(path).body(Vec::new()).map_err(|error| error.to_string())?;
+    client.request_text(request).await.map_err(|error| chain(&error))
 }

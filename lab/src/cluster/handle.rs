@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ProxyMode, helm, kubectl, machine_folder};
+use super::{ProxyMode, helm, kubectl, machine_folder, query};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::lab::Lab;
@@ -153,13 +153,12 @@ impl Cluster {
         self.kubectl_with(&["apply", "-f", "-"], manifests).map(drop)
     }
 
-    /// Gets an object or a list with kubectl: `&["service", "web"]`, `&["nodes"]`.
+    /// Gets an object or a list by the arguments of `kubectl get`: `&["service", "web"]`, `&["pods", "--selector", "app=web"]`.
     ///
     /// # Errors
-    /// As [`kubectl`](Self::kubectl), and [`Error::Protocol`] when it prints no JSON.
-    pub fn get(&self, what: &[&str]) -> Result<Value, Error> {
-        let arguments: Vec<&str> = ["get", "-o", "json"].into_iter().chain(what.iter().copied()).collect();
-        Ok(serde_json::from_str(&self.kubectl(&arguments)?)?)
+    /// [`Error::Refused`] for an unknown resource, and when the API server refuses or does not answer.
+    pub fn get(&self, arguments: &[&str]) -> Result<Value, Error> {
+        Ok(serde_json::from_str(&self.lab.get(&query::path(arguments)?)?)?)
     }
 
     /// Runs helm and returns its output.

@@ -25,6 +25,7 @@ mod images;
 mod leader;
 mod machine;
 mod proxies;
+mod query;
 mod requirements;
 mod tools;
 

@@ -335,6 +335,11 @@ impl Lab {
         Ok(announcements)
     }
 
+    /// The API server's response to a GET of `path`.
+    pub(crate) fn get(&self, path: &str) -> Result<String, Error> {
+        self.text(&Request::Get { path: path.to_owned() })?.ok_or_else(unexpected)
+    }
+
     fn ask(&self, request: &Request) -> Result<Reply, Error> {
         match &self.kind {
             Some(kind) => kind.ask(request),

@@ -13,7 +13,7 @@ use super::Supervisor;
 use super::apiserver::{ApiServer, requests};
 use super::manifests::Manifests;
 use super::processes::Spec;
-use crate::apiserver;
+use crate::apiserver::{self, get};
 use crate::cluster;
 use crate::error::{Error, chain, system};
 use crate::layout::Layout;
@@ -25,6 +25,8 @@ pub(super) const CONTROL: &str = "control";
 const READY_DEADLINE: Duration = Duration::from_secs(180);
 /// Timeout of one check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a GET for a caller; only a hang reaches it.
+const GET_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval of the checks.
 const POLL: Duration = Duration::from_millis(50);
 
@@ -78,6 +80,15 @@ impl Supervisor {
         Ok(())
     }
 
+    /// The API server's response to a GET of `path`.
+    pub(super) async fn get(&self, path: &str) -> Result<String, Error> {
+        let (_, client) = self.api()?;
+        let response = timeout(GET_TIMEOUT, get(&client, path)).await;
+        let response =
+            response.map_err(|_elapsed| Error::TimedOut { what: format!("GET {path}"), after: GET_TIMEOUT })?;
+        response.map_err(|reason| Error::Refused { reason: format!("GET {path}: {reason}") })
+    }
+
     fn api(&self) -> Result<(SocketAddr, Client), Error> {
         let cluster = self.store.api_server();
         let cluster = cluster.ok_or_else(|| Error::Refused { reason: "this lab has no API server".to_owned() })?;
@@ -115,8 +126,7 @@ impl Supervisor {
 }
 
 async fn api_server_is_ready(client: &Client) -> Result<(), String> {
-    let request = http::Request::get("/readyz").body(Vec::new()).map_err(|error| error.to_string())?;
-    let answer = client.request_text(request).await.map_err(|error| chain(&error))?;
+    let answer = get(client, "/readyz").await?;
     if answer == "ok" { Ok(()) } else { Err(answer) }
 }
 

@@ -262,6 +262,7 @@ impl Supervisor {
             Request::Apply { name, text } => self.store.apply(&name, &text).await?,
             Request::Remove { name } => self.store.remove(&name).await?,
             Request::Read { path } => return Ok(Reply::Text { text: self.store.read(&path).await? }),
+            Request::Get { path } => return Ok(Reply::Text { text: Some(self.get(&path).await?) }),
             Request::Logs { name } => return Ok(Reply::Text { text: self.log(&name)? }),
             Request::EndpointsOn { nodes } => self.endpoints_on(&nodes).await?,
             Request::Fault(fault) => return self.inject(fault).await,

@@ -5,7 +5,7 @@
 mod support;
 
 use ferrolb_config::{Class, ObjectRef, Resources, check_deletion, new_problems};
-use support::{object, pool, resources, sentences};
+use support::{object, pool, problem_texts, resources};
 
 const PEER: &str = "{myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1, bfdProfile: fast}";
 
@@ -85,7 +85,7 @@ fn of_two_definitions_of_a_profile_one_may_go() {
 #[test]
 fn removing_an_object_removes_its_problems() {
     let mut all = support::try_resources(&(pool("a", "10.0.0.0/24") + &object("IPAddressPool", "b", "{adresses: []}")));
-    assert!(!all.problems.is_empty(), "{:?}", sentences(&all.problems));
+    assert!(!all.problems.is_empty(), "{:?}", problem_texts(&all.problems));
     all.remove(&ObjectRef::new("IPAddressPool", "lb", "b"));
     assert_eq!((all.problems.len(), all.pools.len()), (0, 1));
     all.remove(&ObjectRef::new("IPAddressPool", "lb", "a"));

@@ -7,7 +7,7 @@ mod support;
 use ferrolb_config::{ConfigMapData, ObjectRef, Problem, Resources, Scope, UnknownFields, legacy, parse, read};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use support::sentences;
+use support::problem_texts;
 
 const FULL: &str = "
 peers:
@@ -53,7 +53,8 @@ fn converted(resources: &Resources) -> Resources {
     for object in resources.to_objects("lb").unwrap() {
         let kind = object["kind"].as_str().unwrap();
         all.extend(
-            read(kind, &object, UnknownFields::Refuse).unwrap_or_else(|problems| panic!("{:?}", sentences(&problems))),
+            read(kind, &object, UnknownFields::Refuse)
+                .unwrap_or_else(|problems| panic!("{:?}", problem_texts(&problems))),
         );
     }
     all
@@ -115,9 +116,9 @@ fn every_key_becomes_a_field_of_a_resource() {
 
 /// Expects a problem of the speakers in this field.
 fn expect(yaml: &str, field: &str, text: &str) {
-    let parsed = parse(&config(yaml).unwrap_or_else(|problems| panic!("{yaml}: {:?}", sentences(&problems))));
+    let parsed = parse(&config(yaml).unwrap_or_else(|problems| panic!("{yaml}: {:?}", problem_texts(&problems))));
     let found = parsed.problems.iter().find(|problem| problem.field == field && problem.message.contains(text));
-    let found = found.unwrap_or_else(|| panic!("{field}: {text}\n{yaml}: {:#?}", sentences(&parsed.problems)));
+    let found = found.unwrap_or_else(|| panic!("{field}: {text}\n{yaml}: {:#?}", problem_texts(&parsed.problems)));
     assert_eq!(found.scope, Scope::Announcement, "{found}");
     assert!(parsed.unless(Problem::forbids_allocation).is_ok() && !found.to_string().contains("5553"), "{found}");
 }
@@ -234,7 +235,7 @@ fn problems_of_pool_advertisements_name_their_legacy_path() {
         let parsed = parse(&config(&yaml).unwrap());
         let field = format!("data.config.address-pools[0].bgp-advertisements[0].{key}");
         let found = parsed.problems.iter().find(|problem| problem.field == field && problem.message.contains(text));
-        assert!(found.is_some(), "{field}: {text}: {:#?}", sentences(&parsed.problems));
+        assert!(found.is_some(), "{field}: {text}: {:#?}", problem_texts(&parsed.problems));
         assert!(parsed.unless(Problem::forbids_allocation).is_ok());
     }
     let two = "{address-pools: [{name: a, protocol: bgp, addresses: [10.0.0.0/24], bgp-advertisements: [{localpref: 1}, {localpref: 2}]}]}";

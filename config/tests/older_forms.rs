@@ -8,7 +8,7 @@ use ferrolb_config::{
     Class, ConfigMapData, Kind, ObjectRef, ParseResult, Problem, Resources, Scope, UnknownFields, not_understood,
     parse, read,
 };
-use support::{object, pool, resources, sentences};
+use support::{object, pool, problem_texts, resources};
 
 fn address_pool(version: &str, name: &str, spec: &str) -> String {
     format!("---\napiVersion: metallb.io/{version}\nkind: AddressPool\nmetadata: {{name: {name}}}\nspec: {spec}\n")
@@ -50,7 +50,7 @@ fn an_address_pool_is_a_pool_and_the_advertisements_that_its_protocol_asks_for()
         let older = parse(&resources(&address_pool(version, "a", spec)));
         let advertisements = advertisements.iter().map(|(kind, name, spec)| object(kind, name, spec));
         let newer = object("IPAddressPool", "a", pool) + &advertisements.collect::<String>();
-        assert_eq!(sentences(&older.problems), Vec::<String>::new(), "{spec}");
+        assert_eq!(problem_texts(&older.problems), Vec::<String>::new(), "{spec}");
         assert_eq!(older.config, parse(&resources(&newer)).config, "{spec}");
     }
 }
@@ -74,7 +74,7 @@ fn what_is_wrong_with_an_address_pool_is_named_by_its_own_fields() {
     ] {
         let parsed = support::parsed(&address_pool("v1beta1", "a", spec));
         let found = parsed.problems.iter().find(|problem| problem.field == field);
-        let found = found.unwrap_or_else(|| panic!("{spec}: {:?}", sentences(&parsed.problems)));
+        let found = found.unwrap_or_else(|| panic!("{spec}: {:?}", problem_texts(&parsed.problems)));
         assert_eq!((&found.object, found.scope), (&ObjectRef::new("AddressPool", "lb", "a"), scope));
         assert_eq!(parsed.unless(Problem::forbids_allocation).is_ok(), scope == Scope::Announcement, "{spec}");
     }
@@ -88,7 +88,7 @@ fn an_address_pool_applies_until_newer_resources_replace_it_completely() {
 
     let beside = both(&older, &(pool("a", "10.1.0.0/24") + &advertised));
     assert_eq!(
-        (sentences(&beside.problems), beside.config.pools.len()),
+        (problem_texts(&beside.problems), beside.config.pools.len()),
         (Vec::new(), 2),
         "it has addresses of its own"
     );
@@ -129,7 +129,7 @@ fn a_config_map_of_any_name_is_legacy_configuration_if_it_has_pools() {
     assert_eq!(parse(&all).config.pools.len(), 1);
     all.extend(resources(&(pool("a", "10.0.0.0/16") + &object("L2Advertisement", "lan", "{}"))));
     let parsed = parse(&all);
-    assert!(parsed.strict().is_ok(), "a leftover of a migration: {:?}", sentences(&parsed.problems));
+    assert!(parsed.strict().is_ok(), "a leftover of a migration: {:?}", problem_texts(&parsed.problems));
     assert_eq!(parsed.config.pools["a"].size(true), 1 << 16);
 }
 
@@ -149,7 +149,7 @@ fn the_peers_of_a_config_map_count_until_each_has_an_object() {
         let mut all = old.clone();
         all.extend(resources(&(newer.clone() + &more)));
         let parsed = parse(&all);
-        assert_eq!(parsed.strict().is_ok(), replaced, "{:?}", sentences(&parsed.problems));
+        assert_eq!(parsed.strict().is_ok(), replaced, "{:?}", problem_texts(&parsed.problems));
     }
 }
 

@@ -7,7 +7,7 @@ mod support;
 use ferrolb_config::{Class, ObjectRef, Problem, Scope, SecretInfo, UnknownFields, is_configuration, parse, read};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use support::sentences;
+use support::problem_texts;
 
 #[test]
 fn fields_that_no_schema_has_are_refused_in_manifests_and_ignored_from_an_api_server() {
@@ -83,7 +83,7 @@ fn a_problem_names_field_value_and_scope() {
         let document = json!({"metadata": {"name": "x"}, "spec": spec});
         let problems = read(kind, &document, UnknownFields::Refuse).unwrap_err();
         let found = problems.iter().find(|problem| problem.to_string().contains(expected));
-        let found = found.unwrap_or_else(|| panic!("{kind} {spec}: {:?}", sentences(&problems)));
+        let found = found.unwrap_or_else(|| panic!("{kind} {spec}: {:?}", problem_texts(&problems)));
         assert_eq!(found.scope, scope);
     }
     let labels = json!({"metadata": {"name": "x", "labels": {"a": 1}}, "spec": {"addresses": []}});

@@ -34,7 +34,7 @@ fn parsed(pools: &[(&str, &str)], advertisements: &[(&str, &str)]) -> ParseResul
     })
 }
 
-fn sentences(parsed: &ParseResult) -> Vec<String> {
+fn problem_texts(parsed: &ParseResult) -> Vec<String> {
     parsed.problems.iter().map(ToString::to_string).collect()
 }
 
@@ -42,13 +42,13 @@ fn sentences(parsed: &ParseResult) -> Vec<String> {
 fn overlapping_pools_name_both_prefixes_and_pools() {
     let both = parsed(&[("b", "addresses: [10.0.0.128-10.0.0.140]"), ("a", "addresses: [10.0.0.0/24]")], &[]);
     assert_eq!(
-        sentences(&both),
+        problem_texts(&both),
         ["IPAddressPool ferrolb-system/b: spec.addresses[0] = 10.0.0.128-10.0.0.140: CIDR \"10.0.0.128/29\" in pool \
           \"b\" overlaps with already defined CIDR \"10.0.0.0/24\" of pool \"a\"; take it out of one of them"]
     );
     assert!(both.unless(Problem::forbids_allocation).is_err());
     let within = parsed(&[("a", "addresses: [10.0.0.0/24, 10.0.0.7/32]")], &[]);
-    assert!(sentences(&within)[0].contains("of this pool"), "{:?}", sentences(&within));
+    assert!(problem_texts(&within)[0].contains("of this pool"), "{:?}", problem_texts(&within));
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn wrong_pools_are_refused() {
     ] {
         let refused = parsed(&[("p", yaml)], &[]);
         assert!(refused.unless(Problem::forbids_allocation).is_err(), "{yaml}");
-        assert!(sentences(&refused).iter().any(|s| s.contains(expected)), "{yaml}: {:?}", sentences(&refused));
+        assert!(problem_texts(&refused).iter().any(|s| s.contains(expected)), "{yaml}: {:?}", problem_texts(&refused));
     }
 }
 
@@ -77,7 +77,7 @@ fn the_label_of_a_pool_sets_its_partition_policy() {
     assert_eq!(with("available").config.pools["a"].partition_policy, Some(PartitionPolicy::Available));
     assert_eq!(parsed(&[("a", "addresses: [10.0.0.0/24]")], &[]).config.pools["a"].partition_policy, None);
     assert_eq!(
-        sentences(&with("majority")),
+        problem_texts(&with("majority")),
         ["IPAddressPool ferrolb-system/a: metadata.labels[ferrolb.io/partition-policy] = majority: unknown partition \
           policy \"majority\"; known are available and quorum"]
     );
@@ -122,7 +122,7 @@ fn the_same_name_twice_names_both_places() {
     resources.extend(legacy::from_values(&values, "values.yaml").unwrap());
     let refused = parse(&resources);
     assert_eq!(
-        sentences(&refused),
+        problem_texts(&refused),
         [
             "Values values.yaml: configInline.address-pools[0].name = a: the name \"a\" is given twice, to IPAddressPool \
           ferrolb-system/a and to configInline.address-pools[0] of Values values.yaml; names must be unique, change one \
@@ -149,7 +149,7 @@ fn generated_names_never_collide() {
     resources.extend(legacy::from_config(&inner, object, "data.config").unwrap());
     let announced = |resources: &Resources| -> Vec<(String, Vec<String>)> {
         let parsed = parse(resources);
-        assert!(parsed.problems.is_empty(), "{:?}", sentences(&parsed));
+        assert!(parsed.problems.is_empty(), "{:?}", problem_texts(&parsed));
         let advertisements = parsed.config.l2_advertisements.into_iter();
         advertisements.map(|ad| (ad.name, ad.pools.into_iter().collect())).collect()
     };

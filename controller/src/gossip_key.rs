@@ -59,7 +59,7 @@ async fn follow(secrets: &Api<Secret>, name: &str, key: &str) {
         let mut backoff = DefaultBackoff::default();
         while let Err(error) = reconcile(secrets, name, key, &mut known).await {
             if !matches!(error, CallError::Conflict { .. }) {
-                let error = ferrolb_daemon::sentence(&error);
+                let error = ferrolb_daemon::error_chain(&error);
                 tracing::warn!(
                     error,
                     secret = name,

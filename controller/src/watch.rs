@@ -24,7 +24,7 @@ where
         ready(match event {
             Ok(event) => Some(event),
             Err(error) => {
-                let error = ferrolb_daemon::sentence(&error);
+                let error = ferrolb_daemon::error_chain(&error);
                 if failed_before {
                     tracing::debug!(%kind, error, "watch failed again");
                 } else {

@@ -4,8 +4,8 @@ use std::error::Error;
 
 use crate::logging;
 
-/// Text of an error and its causes, separated by colons.
-pub fn sentence(error: &dyn Error) -> String {
+/// Formats an error and its chain of sources, separated by colons.
+pub fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {
@@ -22,7 +22,7 @@ pub fn sentence(error: &dyn Error) -> String {
 
 /// Prints on stderr the error with which the program `name` fails, and a line for each detail.
 pub fn print_error(name: &str, error: &dyn Error, details: impl IntoIterator<Item = String>) {
-    let mut text = format!("{name}: {}", sentence(error));
+    let mut text = format!("{name}: {}", error_chain(error));
     for detail in details {
         text.push_str("\n  ");
         text.push_str(&detail);

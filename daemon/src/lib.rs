@@ -27,7 +27,7 @@ mod watchdog;
 pub use allocator::trim_memory;
 pub use authorization::{Access, Authorize, SecureServing, SecureServingArgs, SecureServingError, secure_serving};
 use clap::Args;
-pub use error::{print_error, print_remarks, sentence};
+pub use error::{error_chain, print_error, print_remarks};
 pub use http::{HttpError, Probes, Readiness, serve, serve_secure};
 pub use logging::{LogLevel, init as init_logging};
 pub use observable_counter::observable_counter;

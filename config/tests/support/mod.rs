@@ -67,7 +67,7 @@ pub(crate) fn secret(name: &str, secret_type: &str, data: &str) -> String {
     format!("---\napiVersion: v1\nkind: Secret\nmetadata: {{name: {name}}}\ntype: {secret_type}\ndata: {{{data}}}\n")
 }
 
-pub(crate) fn sentences(problems: &[Problem]) -> Vec<String> {
+pub(crate) fn problem_texts(problems: &[Problem]) -> Vec<String> {
     problems.iter().map(ToString::to_string).collect()
 }
 
@@ -87,7 +87,7 @@ pub(crate) enum Verdict {
 /// Checks one case, whose problems must affect only speakers.
 pub(crate) fn check(yaml: &str, verdict: Verdict) {
     let parsed = parsed(yaml);
-    let all = sentences(&parsed.problems);
+    let all = problem_texts(&parsed.problems);
     let expect = |class: Class, field: &str, text: &str| {
         let found = parsed.problems.iter().find(|problem| problem.field == field && problem.message.contains(text));
         let found = found.unwrap_or_else(|| panic!("expected {field}: {text}\n{yaml}\nfound {all:#?}"));

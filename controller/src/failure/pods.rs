@@ -134,7 +134,7 @@ impl PodUpdater {
         if !self.authority.is_valid() {
             return Err("another controller is the leader now".to_owned());
         }
-        timed(call, limit, request).await.map_err(|error| ferrolb_daemon::sentence(&error))
+        timed(call, limit, request).await.map_err(|error| ferrolb_daemon::error_chain(&error))
     }
 }
 

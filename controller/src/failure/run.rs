@@ -133,7 +133,7 @@ impl FailureContext {
                     }
                 }
                 Err(error) => {
-                    let error = ferrolb_daemon::sentence(&error);
+                    let error = ferrolb_daemon::error_chain(&error);
                     tracing::warn!(error, "cannot look up the node of the leader; retrying");
                     tokio::time::sleep(LOOKUP_RETRY).await;
                 }
@@ -235,7 +235,7 @@ impl FailureController {
         let object = ObjectRef::new("Node", "", node.as_str());
         let event = Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT };
         if let Err(error) = self.context.writer.event(&event) {
-            tracing::debug!(error = ferrolb_daemon::sentence(&error), "Kubernetes event not published");
+            tracing::debug!(error = ferrolb_daemon::error_chain(&error), "Kubernetes event not published");
         }
     }
 }

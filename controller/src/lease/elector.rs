@@ -72,7 +72,7 @@ impl Elector {
                 biased;
                 () = release.cancelled() => break,
                 result = self.round() => if let Err(error) = result {
-                    tracing::warn!(lease = self.name, error = ferrolb_daemon::sentence(&error), "Lease not updated");
+                    tracing::warn!(lease = self.name, error = ferrolb_daemon::error_chain(&error), "Lease not updated");
                 },
             }
             self.publish();
@@ -174,7 +174,7 @@ impl Elector {
         };
         match timed(format!("release Lease {}", self.name), RELEASE_TIMEOUT, release).await {
             Ok(()) => tracing::info!(lease = self.name, "Lease released"),
-            Err(error) => tracing::warn!(error = ferrolb_daemon::sentence(&error), "Lease not released"),
+            Err(error) => tracing::warn!(error = ferrolb_daemon::error_chain(&error), "Lease not released"),
         }
     }
 }

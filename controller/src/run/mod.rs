@@ -297,7 +297,7 @@ impl Controller {
         self.reconciler.reconcile(cluster, now());
         self.publish_events();
         if let Err(error) = clean_up(&self.reconciler, &self.source.writer, cluster) {
-            tracing::error!(error = ferrolb_daemon::sentence(&error), "statuses of deleted objects not removed");
+            tracing::error!(error = ferrolb_daemon::error_chain(&error), "statuses of deleted objects not removed");
             self.reconciler.metrics.update_errors.inc();
             self.reconciler.backoff.failed(None, now());
         }
@@ -306,7 +306,7 @@ impl Controller {
     fn publish_events(&mut self) {
         for event in self.reconciler.take_events() {
             if let Err(error) = self.source.writer.event(&event) {
-                tracing::debug!(error = ferrolb_daemon::sentence(&error), "Kubernetes event not published");
+                tracing::debug!(error = ferrolb_daemon::error_chain(&error), "Kubernetes event not published");
                 self.reconciler.metrics.update_errors.inc();
             }
         }

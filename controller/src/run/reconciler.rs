@@ -337,7 +337,7 @@ impl Reconciler {
     }
 
     fn log_failure(&self, error: &WriteError) {
-        let reason = ferrolb_daemon::sentence(error);
+        let reason = ferrolb_daemon::error_chain(error);
         match error.class {
             WriteErrorClass::Failed | WriteErrorClass::Refused => {
                 tracing::error!(error = reason, "status not written");

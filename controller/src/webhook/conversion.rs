@@ -26,7 +26,7 @@ pub fn convert(body: &[u8]) -> Result<Answer, ReviewError> {
     let (response, verdict) = match converted {
         Ok(converted) => (response.success(converted), "converted"),
         Err(error) => {
-            let message = ferrolb_daemon::sentence(&error);
+            let message = ferrolb_daemon::error_chain(&error);
             tracing::warn!(message, "BGPPeer not converted");
             (response.failure(Status::failure(&message, "Invalid")), "not_converted")
         }

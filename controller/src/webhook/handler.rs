@@ -117,12 +117,12 @@ impl Handle for Webhooks {
                 response
             }
             Err(error @ ReviewError::Answer(_)) => {
-                response(StatusCode::INTERNAL_SERVER_ERROR, ferrolb_daemon::sentence(&error))
+                response(StatusCode::INTERNAL_SERVER_ERROR, ferrolb_daemon::error_chain(&error))
             }
             Err(error @ ReviewError::NotYet) => response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
             Err(error) => {
-                tracing::warn!(path, error = ferrolb_daemon::sentence(&error), "review not understood");
-                response(StatusCode::BAD_REQUEST, ferrolb_daemon::sentence(&error))
+                tracing::warn!(path, error = ferrolb_daemon::error_chain(&error), "review not understood");
+                response(StatusCode::BAD_REQUEST, ferrolb_daemon::error_chain(&error))
             }
         }
     }

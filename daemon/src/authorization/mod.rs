@@ -167,7 +167,7 @@ where
             Err(error) => {
                 tracing::warn!(
                     path,
-                    error = crate::sentence(&error),
+                    error = crate::error_chain(&error),
                     "cannot check the token of a request for metrics"
                 );
                 Access::Unanswered

@@ -75,10 +75,10 @@ impl Reloader {
     }
 
     fn log(&mut self, error: &FileError) {
-        let sentence = crate::sentence(error);
-        if sentence != self.logged {
+        let text = crate::error_chain(error);
+        if text != self.logged {
             tracing::warn!(error = error as &dyn std::error::Error, "cannot load a new certificate");
-            self.logged = sentence;
+            self.logged = text;
         }
     }
 }

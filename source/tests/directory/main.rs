@@ -44,7 +44,7 @@ fn load(folder: &TempDir) -> Cluster {
     directory::load(folder.path(), None).unwrap()
 }
 
-fn sentences(cluster: &Cluster) -> Vec<String> {
+fn problem_texts(cluster: &Cluster) -> Vec<String> {
     cluster.problems.iter().map(ToString::to_string).collect()
 }
 
@@ -70,7 +70,7 @@ fn manifests_lists_and_values_are_read_and_the_rest_is_named() {
         (".hidden.yaml", "not yaml: ["),
     ]);
     let cluster = load(&folder);
-    assert_eq!(sentences(&cluster), Vec::<String>::new());
+    assert_eq!(problem_texts(&cluster), Vec::<String>::new());
     assert_eq!(cluster.nodes.keys().collect::<Vec<_>>(), ["n1"]);
     assert!(cluster.services.contains_key(&web()));
     let mut pools: Vec<&str> = cluster.resources.pools.iter().map(|pool| pool.name.as_str()).collect();
@@ -101,7 +101,7 @@ fn what_is_wrong_names_place_and_field() {
         ("configInline: {}\nspeakers: {}", "unknown key \"speakers\""),
     ] {
         let cluster = load(&directory(&[("bad.yaml", text)]));
-        let found = sentences(&cluster);
+        let found = problem_texts(&cluster);
         assert!(found.iter().any(|sentence| sentence.contains(expected)), "{text}: {found:?}");
     }
 }
@@ -115,7 +115,7 @@ fn objects_that_are_not_for_us_are_skipped_whatever_their_names() {
         ("job.yaml", "apiVersion: batch/v1\nkind: Job\nmetadata: {generateName: x-}"),
         ("empty.yaml", "apiVersion: v1\nkind: List\nitems: []"),
     ]));
-    assert_eq!(sentences(&cluster), Vec::<String>::new());
+    assert_eq!(problem_texts(&cluster), Vec::<String>::new());
     assert_eq!(cluster.skipped.len(), 4);
 }
 
@@ -143,7 +143,7 @@ fn configuration_in_any_form_is_read_or_refused_and_never_left_out() {
         format!("configInline: {{{legacy}}}"),
     ] {
         let cluster = load(&directory(&[("a.yaml", &text)]));
-        assert_eq!((sentences(&cluster), cluster.resources.pools.len()), (Vec::new(), 1), "{text}");
+        assert_eq!((problem_texts(&cluster), cluster.resources.pools.len()), (Vec::new(), 1), "{text}");
         assert_eq!((cluster.resources.l2_advertisements.len(), cluster.skipped.len()), (1, 0), "{text}");
     }
     for (text, instead) in [
@@ -164,18 +164,22 @@ fn configuration_in_any_form_is_read_or_refused_and_never_left_out() {
         (object("v1beta1", "service", "{}"), "write apiVersion: v1 and kind: Service"),
     ] {
         let cluster = load(&directory(&[("a.yaml", &text)]));
-        assert!(sentences(&cluster).iter().any(|sentence| sentence.contains(instead)), "{:?}", sentences(&cluster));
+        assert!(
+            problem_texts(&cluster).iter().any(|sentence| sentence.contains(instead)),
+            "{:?}",
+            problem_texts(&cluster)
+        );
         assert!(!cluster.is_complete_for_allocation(), "{text}");
     }
     let operator = load(&directory(&[("a.yaml", &object("metallb.io/v1beta1", "MetalLB", "{}"))]));
-    assert_eq!((sentences(&operator).len(), operator.skipped.len()), (0, 1), "it says nothing of addresses");
+    assert_eq!((problem_texts(&operator).len(), operator.skipped.len()), (0, 1), "it says nothing of addresses");
 }
 
 #[test]
 fn leftovers_of_metallb_do_not_determine_the_namespace() {
     let left = POOL.replace("IPAddressPool", "AddressPool").replace("lb}", "metallb-system}");
     let cluster = load(&directory(&[("new.yaml", POOL), ("old.yaml", &left.replace("{addr", "{protocol: bgp, addr"))]));
-    assert_eq!((sentences(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
+    assert_eq!((problem_texts(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
     assert!(cluster.skipped[0].reason.contains("read from namespace lb"), "{:?}", cluster.skipped);
 }
 
@@ -187,7 +191,7 @@ fn an_older_pool_in_another_namespace_is_refused_unless_newer_pools_have_its_add
                data: {config: 'address-pools: [{name: a, protocol: layer2, addresses: [10.0.0.0/24]}]'}\n";
     for older in [pool, map] {
         let folder = directory(&[("new.yaml", POOL), ("old.yaml", older)]);
-        let found = sentences(&load(&folder)).concat();
+        let found = problem_texts(&load(&folder)).concat();
         assert!(found.contains("old/old: metadata.namespace = old: has addresses that no pool"), "{found}");
         assert_eq!(directory::load(folder.path(), Some("lb")).unwrap().problems, []);
     }
@@ -201,7 +205,7 @@ fn missing_or_invalid_names_are_reported_with_their_position() {
         ("{name: a, namespace: A_B}", "metadata.namespace = A_B: must be a DNS name"),
     ] {
         let cluster = load(&directory(&[("x.yaml", &format!("apiVersion: v1\nkind: Service\nmetadata: {metadata}"))]));
-        assert!(sentences(&cluster)[0].contains(expected), "{:?}", sentences(&cluster));
+        assert!(problem_texts(&cluster)[0].contains(expected), "{:?}", problem_texts(&cluster));
     }
 }
 
@@ -210,7 +214,7 @@ fn odd_files_are_read_as_their_owners_mean_them() {
     let folder = directory(&[("bom.yaml", &format!("\u{feff}{WEB}")), ("crlf.yaml", &POOL.replace('\n', "\r\n"))]);
     std::os::unix::fs::symlink(".", folder.path().join("loop")).unwrap();
     let cluster = load(&folder);
-    assert_eq!(sentences(&cluster), Vec::<String>::new());
+    assert_eq!(problem_texts(&cluster), Vec::<String>::new());
     assert!(cluster.services.contains_key(&web()) && cluster.resources.pools.len() == 1);
 }
 
@@ -218,7 +222,7 @@ fn odd_files_are_read_as_their_owners_mean_them() {
 fn the_same_object_twice_names_both_places() {
     let cluster = load(&directory(&[("a.yaml", WEB), ("b.yaml", WEB)]));
     assert_eq!(
-        sentences(&cluster),
+        problem_texts(&cluster),
         ["Service default/web: metadata.name = web: stands in a.yaml and again in b.yaml; remove one of the two"]
     );
 }
@@ -227,7 +231,7 @@ fn the_same_object_twice_names_both_places() {
 fn configuration_of_several_namespaces_needs_a_choice() {
     let other = POOL.replace("name: default, namespace: lb", "name: other, namespace: lb2");
     let folder = directory(&[("a.yaml", POOL), ("b.yaml", &other)]);
-    assert!(sentences(&load(&folder))[0].contains("several namespaces (lb, lb2)"));
+    assert!(problem_texts(&load(&folder))[0].contains("several namespaces (lb, lb2)"));
     let chosen = directory::load(folder.path(), Some("lb2")).unwrap();
     assert!(chosen.problems.is_empty());
     assert_eq!(chosen.resources.pools.len(), 1);
@@ -361,7 +365,7 @@ fn every_kind_of_configuration_is_read_and_kinds_of_status_are_not() {
         + "---\napiVersion: ferrolb.io/v1alpha1\nkind: BGPSessionStatus\nmetadata: {name: n1.router, namespace: lb}\n"
         + "---\napiVersion: v1\nkind: Node\nmetadata: {name: n1, labels: {rack: a}}\n";
     let cluster = load(&directory(&[("all.yaml", &all), ("again/all.yaml", &object("ServiceL2Status", "s", "{}"))]));
-    assert_eq!((sentences(&cluster), cluster.skipped.len()), (Vec::new(), 0), "{:?}", cluster.skipped);
+    assert_eq!((problem_texts(&cluster), cluster.skipped.len()), (Vec::new(), 0), "{:?}", cluster.skipped);
     let resources = &cluster.resources;
     assert_eq!(
         (resources.pools.len(), resources.l2_advertisements.len(), resources.bgp_advertisements.len()),
@@ -379,7 +383,7 @@ fn every_kind_of_configuration_is_read_and_kinds_of_status_are_not() {
 fn secrets_count_in_the_namespace_of_the_configuration_only_and_do_not_choose_it() {
     let elsewhere = SESSION.replace("namespace: lb", "namespace: shop");
     let cluster = load(&directory(&[("peer.yaml", PEER), ("secret.yaml", &elsewhere)]));
-    assert_eq!((sentences(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
+    assert_eq!((problem_texts(&cluster), cluster.namespace.as_str()), (Vec::new(), "lb"));
     assert!(cluster.resources.secrets.is_empty());
     let problems = ferrolb_config::parse(&cluster.resources).problems;
     assert_eq!(problems[0].field, "spec.passwordSecret.name");

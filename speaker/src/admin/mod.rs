@@ -291,7 +291,7 @@ async fn serve(
                 () = shutdown.cancelled() => {}
                 served = client(stream, sender) => {
                     if let Err(error) = served {
-                        tracing::debug!(error = ferrolb_daemon::sentence(&error), "admin client disconnected");
+                        tracing::debug!(error = ferrolb_daemon::error_chain(&error), "admin client disconnected");
                     }
                 }
             }

@@ -46,7 +46,7 @@ impl Speaker {
                 };
                 if let Err(error) = writer.calico_node_status(&name, &status).await {
                     tracing::warn!(
-                        error = ferrolb_daemon::sentence(&error),
+                        error = ferrolb_daemon::error_chain(&error),
                         "the CalicoNodeStatus could not be updated"
                     );
                 }

@@ -107,7 +107,7 @@ impl KeySource {
                     Err(error) if !reported => {
                         reported = true;
                         tracing::error!(
-                            error = ferrolb_daemon::sentence(&error),
+                            error = ferrolb_daemon::error_chain(&error),
                             "the gossip keys cannot be read; the last valid ones stay"
                         );
                     }

@@ -124,7 +124,7 @@ async fn report(node: String, writer: Writer, mut nodes: watch::Receiver<Unreach
             Err(error) => {
                 if !std::mem::replace(&mut broken, true) {
                     tracing::warn!(
-                        error = ferrolb_daemon::sentence(&error),
+                        error = ferrolb_daemon::error_chain(&error),
                         "the report of unreachable nodes could not be written; trying again"
                     );
                 }

@@ -57,7 +57,10 @@ impl Queue {
         tasks.spawn_blocking(move || {
             while let Some(report) = queued.blocking_recv() {
                 if let Err(error) = write(&runtime, &writer, &node, &report) {
-                    tracing::error!(error = ferrolb_daemon::sentence(&error), "status or event could not be written");
+                    tracing::error!(
+                        error = ferrolb_daemon::error_chain(&error),
+                        "status or event could not be written"
+                    );
                     outcome.lose(report);
                 }
                 if queued.is_empty() {

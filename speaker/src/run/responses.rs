@@ -184,7 +184,7 @@ fn interfaces(links: &LocalLinks) -> Vec<Interface> {
         let error = links.layer2().interfaces.get(&interface.name).and_then(|status| status.error.as_ref());
         let reason = match (&interface.usable, error) {
             (Err(reason), _) => reason.clone(),
-            (Ok(_), Some(error)) => ferrolb_daemon::sentence(error.as_ref()),
+            (Ok(_), Some(error)) => ferrolb_daemon::error_chain(error.as_ref()),
             (Ok(_), None) => String::new(),
         };
         let (name, mac) = (interface.name.clone(), interface.mac.clone());

@@ -42,7 +42,7 @@ impl Speaker {
             routes.end().await;
         }
         if let Err(error) = self.hand_over_addresses().await {
-            tracing::error!(error = ferrolb_daemon::sentence(&error), "the remaining addresses are not handed over");
+            tracing::error!(error = ferrolb_daemon::error_chain(&error), "the remaining addresses are not handed over");
         }
         if let Some(end) = self.bgp_end.take()
             && tokio::time::timeout(BGP_END_TIMEOUT, end).await.is_err()
@@ -88,7 +88,7 @@ impl Speaker {
         drop(routes);
         l2.shutdown().await;
         if let Err(error) = gossip.shutdown().await {
-            tracing::error!(error = ferrolb_daemon::sentence(&error), "gossip ended with an error");
+            tracing::error!(error = ferrolb_daemon::error_chain(&error), "gossip ended with an error");
         }
         drop(reports);
         if let Some(recorder) = recorder {

@@ -74,14 +74,14 @@ impl CertRotator {
                 }
                 Err(RoundError::Call(error @ CallError::Conflict { .. })) => {
                     tracing::debug!(
-                        error = ferrolb_daemon::sentence(&error),
+                        error = ferrolb_daemon::error_chain(&error),
                         "write conflict; reading the webhook certificate again"
                     );
                     backoff.next().unwrap_or(LONGEST_WAIT)
                 }
                 Err(error) => {
                     let wait = backoff.next().unwrap_or(LONGEST_WAIT);
-                    tracing::warn!(error = ferrolb_daemon::sentence(&error), retry = ?wait, "certificate of the webhooks not checked");
+                    tracing::warn!(error = ferrolb_daemon::error_chain(&error), retry = ?wait, "certificate of the webhooks not checked");
                     wait
                 }
             };
@@ -116,7 +116,7 @@ impl CertRotator {
                     after
                 }
                 Err(error) => {
-                    let error = ferrolb_daemon::sentence(&error);
+                    let error = ferrolb_daemon::error_chain(&error);
                     tracing::warn!(error, ?reason, "certificate not renewed; making a new CA");
                     create(&before, &self.service, now)?
                 }

@@ -329,7 +329,7 @@ impl Reports {
     pub(super) fn observed(&mut self, observed: &ObservedState, plan: &NodePlan, name: impl Fn(MacAddr) -> String) {
         let errors = observed.interfaces.iter().filter_map(|(name, status)| {
             let error = status.error.as_ref()?;
-            Some((name.clone(), ferrolb_daemon::sentence(error.as_ref())))
+            Some((name.clone(), ferrolb_daemon::error_chain(error.as_ref())))
         });
         let errors: BTreeMap<String, String> = errors.collect();
         for (interface, error) in errors.iter().filter(|(name, error)| self.interface_errors.get(*name) != Some(error))

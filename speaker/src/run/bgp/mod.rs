@@ -90,7 +90,7 @@ impl BgpSpeaker {
                     self.bfd = Some((handle, status));
                 }
                 Err(error) => {
-                    let error = ferrolb_daemon::sentence(&error);
+                    let error = ferrolb_daemon::error_chain(&error);
                     tracing::error!(error, "BFD cannot be started; failures are detected by hold timers only");
                 }
             }

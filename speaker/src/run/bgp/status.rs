@@ -186,7 +186,7 @@ fn bfd(session: &SessionStatus, clock: Clock) -> BfdSession {
         since: clock.text(status.since),
         cause: (status.diagnostic != ferrolb_bfd::Diagnostic::None).then(|| status.diagnostic.to_string()),
         detection_ms: status.negotiated.and_then(millis),
-        problem: session.problem.as_ref().map(|problem| ferrolb_daemon::sentence(problem.as_ref())),
+        problem: session.problem.as_ref().map(|problem| ferrolb_daemon::error_chain(problem.as_ref())),
     }
 }
 

@@ -103,7 +103,7 @@ impl Conversion<'_> {
             self.take_namespace(&object);
             data.read(&object)
         } else if !version.is_empty() {
-            remark(format_args!("left out: {object} is no legacy configuration"));
+            remark(format_args!("left out: {object} is not legacy configuration"));
             return Ok(());
         } else if legacy::is_bare(document) {
             legacy::from_config(document, ObjectRef::new("File", "", self.file), "config")

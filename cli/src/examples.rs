@@ -25,7 +25,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Collect from a host without Kubernetes", "support-bundle --source dir=/etc/ferrolb/manifests"),
     ("Show what a node would announce", "plan manifests/ --node node-1"),
     ("The same with only two nodes alive", "plan manifests/ --node node-1 --members node-1,node-2"),
-    ("Find where this build decides otherwise", "replay /var/lib/ferrolb/record --differences"),
+    ("Find where this build's outputs differ from a record", "replay /var/lib/ferrolb/record --differences"),
     ("Print configInline as custom resources", "convert values.yaml --namespace ferrolb-system"),
     ("Show what replacing MetalLB would change", "migrate metallb"),
     ("Apply these changes", "migrate metallb --apply"),

@@ -55,7 +55,7 @@ fn summary(explanation: &Explanation, all: &[(&str, Explanation)]) -> String {
     match &explanation.bgp {
         Some(bgp) if all.len() > 1 && explanation.summary == bgp.summary => {
             match all.iter().filter(|(_, of_node)| of_node.bgp.as_ref().is_some_and(is_announced)).count() {
-                0 => "announced over BGP from nowhere".to_owned(),
+                0 => "not announced over BGP from any node".to_owned(),
                 nodes => format!("announced over BGP from {nodes} of {} nodes", all.len()),
             }
         }

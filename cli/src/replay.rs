@@ -40,8 +40,8 @@ pub fn replay(path: &Path, only_differences: bool, printer: Printer) -> Result<(
         let first = steps.iter().find(|step| !step.differences.is_empty());
         let place = first.map(|step| step.place.as_str()).unwrap_or_default();
         return Err(Failure::Failed(format!(
-            "this build decides otherwise after {differing} of {count} steps, first at {place}; the inputs after it followed from the \
-             recorded decisions"
+            "this build's outputs differ from the record after {differing} of {count} steps, first at \
+             {place}; the inputs after it followed from the recorded outputs"
         )));
     }
     Ok(())

@@ -174,7 +174,7 @@ fn parse_allocation(
             problems.push(origin.problem(
                 &field,
                 namespace,
-                "this namespace stands in the list already; remove one of the two",
+                "this namespace is already in the list; remove one of the two",
             ));
         }
     }

@@ -88,7 +88,7 @@ pub(crate) fn without_duplicates<'a>(
         if seen.insert(text.as_str()) {
             first.push((index, text.as_str()));
         } else {
-            let message = format!("duplicate: {text:?} stands in the list already; remove one of the two");
+            let message = format!("duplicate: {text:?} is already in the list; remove one of the two");
             problems.push(origin.problem(&format!("{field}[{index}]"), text, message));
         }
     }

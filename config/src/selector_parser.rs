@@ -20,11 +20,7 @@ pub(crate) fn parse_list(
         let field = format!("{field}[{index}]");
         let Some(selector) = parse(origin, &field, selector, problems) else { continue };
         if parsed.contains(&selector) {
-            problems.push(origin.problem(
-                &field,
-                "",
-                "this selector stands in the list already; remove one of the two",
-            ));
+            problems.push(origin.problem(&field, "", "this selector is already in the list; remove one of the two"));
         } else {
             parsed.push(selector);
         }
@@ -166,7 +162,7 @@ mod tests {
             ("[{matchExpressions: [{key: a, operator: In, values: [b, b]}]}]", "duplicate value"),
             (
                 "[{matchLabels: {a: b}}, {matchExpressions: [{key: a, operator: In, values: [b]}]}]",
-                "in the list already",
+                "already in the list",
             ),
             ("[{matchLabels: {'a b': c}}]", "invalid label key"),
             ("[{matchLabels: {a: '-c'}}]", "invalid label value"),

@@ -93,7 +93,7 @@ fn options_of_advertisements_are_validated_field_by_field() {
 #[test]
 fn two_objects_that_name_one_peer_are_a_problem_that_names_both() {
     let yaml = peer("p", EXTERNAL) + &options("first", "peers: [p], role: Customer") + &options("second", "peers: [p]");
-    let both = "BGPPeer \"p\" has two objects of options, BGPPeerOptions lb/first and BGPPeerOptions lb/second";
+    let both = "BGPPeer \"p\" has two options objects, BGPPeerOptions lb/first and BGPPeerOptions lb/second";
     check(&yaml, Invalid("spec.peers[0]", both));
     let yaml = pool("a", "10.0.0.0/24")
         + &object("BGPAdvertisement", "ad", "{}")

@@ -87,7 +87,7 @@ fn options_of_peers_are_validated_field_by_field() {
         ("connectTime: 0s", Invalid("spec.connectTime", "connect time should be between 1 seconds to 65535")),
         ("connectTime: 1500ms", Invalid("spec.connectTime", "connect time should contain a whole number of seconds")),
         ("nodeSelectors: [{matchLabels: {rack: a}}]", Accepted),
-        ("nodeSelectors: [{}, {}]", Invalid("spec.nodeSelectors[1]", "in the list already")),
+        ("nodeSelectors: [{}, {}]", Invalid("spec.nodeSelectors[1]", "already in the list")),
         (
             "nodeSelectors: [{matchExpressions: [{key: a, operator: Is}]}]",
             Invalid("spec.nodeSelectors[0].matchExpressions[0].operator", "unknown operator"),

@@ -57,8 +57,8 @@ fn wrong_pools_are_refused() {
         ("addresses: []", "no prefixes"),
         ("addresses: [10.0.0.1]", "10.0.0.1/32"),
         ("addresses: [10.0.0.5-10.0.0.1]", "must not be above"),
-        ("addresses: [10.0.0.0/24]\nserviceAllocation: {namespaces: [a, a]}", "in the list already"),
-        ("addresses: [10.0.0.0/24]\nserviceAllocation: {serviceSelectors: [{}, {}]}", "in the list already"),
+        ("addresses: [10.0.0.0/24]\nserviceAllocation: {namespaces: [a, a]}", "already in the list"),
+        ("addresses: [10.0.0.0/24]\nserviceAllocation: {serviceSelectors: [{}, {}]}", "already in the list"),
     ] {
         let refused = parsed(&[("p", yaml)], &[]);
         assert!(refused.unless(Problem::forbids_allocation).is_err(), "{yaml}");

@@ -50,7 +50,7 @@ impl Metrics {
         let requests =
             Opts::new("ferrolb_webhook_requests_total", "Admission and conversion reviews from the API server");
         Ok(Self {
-            updates: counter("metallb_k8s_client_updates_total", "States of the source that were worked on")?,
+            updates: counter("metallb_k8s_client_updates_total", "States of the source that were processed")?,
             update_errors: counter("metallb_k8s_client_update_errors_total", "Writes that failed")?,
             config_loaded: gauge("metallb_k8s_client_config_loaded_bool", "1 if a configuration is in force")?,
             config_stale: gauge("metallb_k8s_client_config_stale_bool", "1 if the newest configuration was refused")?,

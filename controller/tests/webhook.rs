@@ -277,8 +277,8 @@ async fn a_malformed_review_is_refused_with_a_sentence() {
     let deep = "[".repeat(100_000).into_bytes();
     let conversion = br#"{"apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview"}"#.to_vec();
     for (path, body, expected) in [
-        (POOL, b"hello".to_vec(), "this is no AdmissionReview"),
-        (POOL, Vec::new(), "this is no AdmissionReview"),
+        (POOL, b"hello".to_vec(), "this is not a valid AdmissionReview"),
+        (POOL, Vec::new(), "this is not a valid AdmissionReview"),
         (POOL, b"[]".to_vec(), "only AdmissionReview is answered here"),
         (POOL, deep, "recursion limit"),
         (POOL, without("/request"), "this AdmissionReview has no request"),

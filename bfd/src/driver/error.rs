@@ -7,7 +7,7 @@ use std::net::IpAddr;
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
     /// A thread could not be started.
-    #[error("cannot start a thread of BFD")]
+    #[error("cannot start a BFD thread")]
     Thread(#[source] io::Error),
     /// The eventfd that wakes the thread could not be created.
     #[error("cannot create the eventfd of the BFD thread")]

@@ -73,7 +73,7 @@ pub enum Problem {
         other: PeerName,
     },
     /// The peer is passive, and the listening socket cannot be opened.
-    #[error("the session is passive, and port {port} cannot be listened on: {error}")]
+    #[error("the session is passive, and the speaker cannot listen on port {port}: {error}")]
     NotListening {
         /// TCP port to listen on.
         port: u16,

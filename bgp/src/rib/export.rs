@@ -334,7 +334,7 @@ impl fmt::Display for ExportRejection {
             Self::NoRoute => "there is no such route, or the session is down",
             Self::Source => "the peer itself advertises it",
             Self::Community => "it has the community NO_ADVERTISE, NO_EXPORT or NO_EXPORT_SUBCONFED",
-            Self::NoAdvertise => "the routes of its source are for this node alone",
+            Self::NoAdvertise => "routes from its source are not re-advertised",
             Self::LongLivedStale => "it is long-lived stale",
             Self::Internal => "both peers are internal, and neither is a client of this route reflector",
             Self::OnlyToCustomer => "it has Only To Customer, and the peer is not a customer",

@@ -139,7 +139,7 @@ impl fmt::Display for DownReason {
             Self::Received(notification) => write!(f, "the peer sent NOTIFICATION {notification}"),
             Self::Sent(notification) => write!(f, "sent NOTIFICATION {notification}"),
             Self::HoldTimer => f.write_str("hold timer expired: no message from the peer"),
-            Self::SendHoldTimer => f.write_str("send hold timer expired: the peer reads nothing"),
+            Self::SendHoldTimer => f.write_str("send hold timer expired: the peer does not read from the connection"),
             Self::Bfd(BfdFailure { control_plane_independent: true }) => f.write_str("BFD session down"),
             Self::Bfd(BfdFailure { control_plane_independent: false }) => {
                 f.write_str("BFD session down, which may be a restart of the peer")

@@ -171,7 +171,7 @@ async fn follow(
             });
             let followed = match max_duration {
                 Some(max_duration) => tokio::time::timeout(max_duration, followed).await.unwrap_or_else(|_elapsed| {
-                    Err(ExecError::Failed("it did not end in time; the messages that came are kept".to_owned()))
+                    Err(ExecError::Failed("it did not end in time; the messages received so far are kept".to_owned()))
                 }),
                 None => followed.await,
             };

@@ -145,7 +145,7 @@ fn summary_cells(peer: &BgpPeer, printer: Printer) -> Vec<String> {
 fn listener_errors(bgp: &Bgp) -> String {
     let line = |listener: &BgpListener| {
         let error = listener.error.as_ref()?;
-        Some(format!("\n{}: port {} cannot be listened on: {error}\n", bgp.node, listener.port))
+        Some(format!("\n{}: cannot listen on port {}: {error}\n", bgp.node, listener.port))
     };
     bgp.listeners.iter().filter_map(line).collect()
 }
@@ -242,7 +242,7 @@ mod tests {
         let rows = rows(&text);
         assert_eq!(rows[1], "a tor 192.0.2.1:179 - 64601 4 3 Established 2026-01-01T00:00:00Z 0 2 - -");
         assert_eq!(rows[2], "b tor 192.0.2.1:179 - external 0 0 Active - 0 0 - cannot connect: refused");
-        assert!(text.ends_with("b: port 179 cannot be listened on: in use\n"), "{text}");
+        assert!(text.ends_with("b: cannot listen on port 179: in use\n"), "{text}");
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub(super) fn collect(args: &SpeakerArgs, invocation: &Invocation, bundle: &mut 
             Ok(client) => client,
             Err(failure) if invocation.kubeconfig_given || args.api_server.context.is_some() => return Err(failure),
             Err(failure) => {
-                bundle.add_missing("everything of the API server", failure.to_string());
+                bundle.add_missing("all objects from the API server", failure.to_string());
                 return Ok(());
             }
         };
@@ -48,7 +48,7 @@ pub(super) fn collect(args: &SpeakerArgs, invocation: &Invocation, bundle: &mut 
         match reader.value("/version").await {
             Ok(version) => bundle.add_data("kubernetes-version.yaml", version),
             Err(why) => {
-                bundle.add_missing("everything of the API server", why);
+                bundle.add_missing("all objects from the API server", why);
                 return Ok(());
             }
         }

@@ -53,7 +53,7 @@ impl Plan {
     pub(super) fn rollback(inventory: &Inventory, options: &Options<'_>) -> Result<Self, Failure> {
         let namespace = &inventory.namespace;
         let Some(backup) = &inventory.backup else {
-            let message = format!("there is nothing to put back: no Secret {namespace}/{}", backup::NAME);
+            let message = format!("there is nothing to restore: no Secret {namespace}/{}", backup::NAME);
             return Err(Failure::BadInput(message));
         };
         let mut problems = Vec::new();

@@ -119,7 +119,7 @@ fn on_node(all: Vec<Speaker>, node: Option<&str>) -> Result<Vec<Speaker>, Failur
     if chosen.is_empty() {
         let nodes: Vec<String> = others.into_iter().map(|speaker| speaker.node).collect();
         let nodes = nodes.join(", ");
-        return Err(Failure::BadInput(format!("no speaker is on node {node:?}; there are some on: {nodes}")));
+        return Err(Failure::BadInput(format!("no speaker is on node {node:?}; speakers run on: {nodes}")));
     }
     Ok(chosen)
 }
@@ -314,6 +314,6 @@ pub(crate) mod tests {
         assert_eq!(on_node(speakers(), None).unwrap().len(), 2);
         assert_eq!(on_node(speakers(), Some("b")).unwrap()[0].node, "b");
         let missing = on_node(speakers(), Some("c")).unwrap_err();
-        assert_eq!(missing.to_string(), "no speaker is on node \"c\"; there are some on: a, b");
+        assert_eq!(missing.to_string(), "no speaker is on node \"c\"; speakers run on: a, b");
     }
 }

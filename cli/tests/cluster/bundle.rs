@@ -106,7 +106,7 @@ fn parts_that_an_api_server_does_not_return_are_named_and_no_failure() {
     let output = cluster.ferrolb(&["support-bundle", "--timeout", "3", "--file", file.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let files = unpacked(&file);
-    assert!(files["missing.txt"].contains("everything of the API server: cannot get it: not here"), "{files:?}");
+    assert!(files["missing.txt"].contains("all objects from the API server: cannot get it: not here"), "{files:?}");
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn json_has_the_answer_of_each_node_and_one_node_can_be_asked_alone() {
     assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap().as_array().unwrap().len(), 1);
     let output = cluster.ferrolb(&["members", "--node", "node-9"]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stderr).contains("there are some on: node-1, node-2"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("speakers run on: node-1, node-2"), "{}", text(&output.stderr));
 }
 
 /// The line that a speaker's pod prints for one KEEPALIVE.

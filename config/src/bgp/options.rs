@@ -76,7 +76,7 @@ fn check_fit(resource: &Resource<BGPPeerOptionsSpec>, peer: &Peer, problems: &mu
     for (field, time) in restarts {
         if let Some(time) = time.as_ref().filter(|_| !peer.graceful_restart) {
             let message =
-                format!("has no effect on BGPPeer {name:?}, which is without enableGracefulRestart; set that there");
+                format!("has no effect on BGPPeer {name:?}, which does not set enableGracefulRestart; set it there");
             problems.push(origin.problem(field, time, message).without_effect());
         }
     }
@@ -117,7 +117,7 @@ impl<'a> Targets<'a> {
                 problems.push(not_found(origin, &place, name, kind, field, self.known));
             } else if let Some(first) = self.claimed.get(name) {
                 let message = format!(
-                    "{kind} {name:?} has two objects of options, {first} and {origin}; take it out of one of them"
+                    "{kind} {name:?} has two options objects, {first} and {origin}; take it out of one of them"
                 );
                 problems.push(origin.problem(&place, name, message));
             } else {

@@ -206,7 +206,7 @@ impl Reader<'_> {
     fn peer(mut self) -> Option<CalicoPeer> {
         let spec = &self.resource.spec;
         if let Some(selector) = non_empty(spec.local_workload_selector.as_ref()) {
-            let message = "ferrolb has no sessions with workloads; this object is passed over";
+            let message = "ferrolb has no sessions with workloads; this object is ignored";
             let problem = self.resource.origin.problem("localWorkloadSelector", selector, message);
             self.problems.push(problem.without_effect());
             return None;

@@ -49,7 +49,7 @@ impl<'t> ConfigMapData<'t> {
     /// The problem of a ConfigMap that has the key `config` and yet [is empty](Self::is_empty) for ferrolb. The ConfigMap
     /// is damaged or belongs to another product.
     pub fn without_pools(object: &ObjectRef) -> Problem {
-        let message = "is no text with address-pools; correct it, or delete the ConfigMap if that is meant";
+        let message = "is not a string with address-pools; correct it, or delete the ConfigMap if that is intended";
         Problem::new(object.clone(), "data.config", "", message)
     }
 

@@ -85,7 +85,7 @@ pub async fn once(args: &ControllerArgs) -> Result<Vec<String>, RunError> {
 /// A flag is invalid, a port is in use, or the source cannot be used.
 pub async fn run(args: &ControllerArgs, tasks: &TaskTracker, shutdown: CancellationToken) -> Result<(), RunError> {
     for (name, value) in args.ignored.given() {
-        tracing::info!(name, value, "accepted, but it has no meaning here");
+        tracing::info!(name, value, "MetalLB flag accepted and ignored");
     }
     match args.source.parse()? {
         Location::Directory(path) => on_directory(args, &path, tasks, &shutdown).await,
@@ -144,7 +144,7 @@ async fn on_kubernetes(
     let source =
         ferrolb_source::open_kubernetes(&client, component, identity, namespace.clone(), tasks, shutdown.clone());
     let failures = source.failure_count();
-    let help = "Watches that failed and were begun anew";
+    let help = "Watches that failed and were restarted";
     registry.register(ferrolb_daemon::observable_counter("ferrolb_watch_failures_total", help, failures)?)?;
     if let (true, Some(leader), Some(tenure)) = (args.failure.fail_endpoints, leader, tenure.clone()) {
         let context = FailureContext {

@@ -9,7 +9,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ReviewError {
     /// The body is not JSON, or fields are missing or of a wrong type.
-    #[error("this is no {expected}: {source}")]
+    #[error("this is not a valid {expected}: {source}")]
     Json {
         /// Kind of the review that the path is for.
         expected: &'static str,

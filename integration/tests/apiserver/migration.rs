@@ -314,7 +314,7 @@ async fn everything_can_be_put_back_and_helm_owns_metallb_again() {
     let before = check().await;
     let (code, _, complaint) = fixture.migrate(&["--rollback", "--apply"]).await;
     assert_eq!(code, 2);
-    assert!(complaint.contains("there is nothing to put back"), "{complaint}");
+    assert!(complaint.contains("there is nothing to restore"), "{complaint}");
 
     fixture.migrated(&["--apply"]).await;
     fixture.install_ferrolb().await;

@@ -91,7 +91,7 @@ fn replacements(stage: &Stage) -> BTreeMap<String, usize> {
     let names = stage.cluster.kubectl(&[&["get", "--output=name"][..], &SPEAKERS].concat()).unwrap();
     let times = |pod: &str| {
         let log = stage.cluster.kubectl(&["logs", "--namespace", NAMESPACE, pod]).unwrap();
-        log.matches("group keys replaced").count()
+        log.matches("gossip encryption keys replaced").count()
     };
     names.lines().map(|pod| (pod.to_owned(), times(pod))).collect()
 }

@@ -38,7 +38,9 @@ pub(crate) fn says(lab: &Lab, node: &str, what: &str) -> usize {
 
 /// Replaces the file of group keys that all nodes read, and waits until every speaker has taken it over.
 fn set_keys(lab: &Lab, keys: &[&str]) {
-    let taken = |lab: &Lab| nodes(lab).iter().map(|node| says(lab, node, "group keys replaced")).collect::<Vec<_>>();
+    let taken = |lab: &Lab| {
+        nodes(lab).iter().map(|node| says(lab, node, "gossip encryption keys replaced")).collect::<Vec<_>>()
+    };
     let before = taken(lab);
     let script =
         format!("printf '{}\\n' > /run/lab/new.key && mv /run/lab/new.key /run/lab/gossip.key", keys.join("\\n"));

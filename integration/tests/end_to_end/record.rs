@@ -62,13 +62,13 @@ fn a_run_with_a_crash_a_drain_and_other_endpoints_is_played_back_to_the_same_dec
         assert!(replay.steps > 5, "{node}: {replay:#?}");
         assert_eq!((replay.identical, replay.differing), (replay.steps, 0), "{node}: {replay:#?}");
         assert_eq!(replay.lost, 0, "{node}");
-        assert!(mentions(&replay, "the program ended on purpose"), "{node}: {replay:#?}");
+        assert!(mentions(&replay, "the process shut down cleanly"), "{node}: {replay:#?}");
         let ferrolb = binary("ferrolb").display().to_string();
         let (code, timeline) = run(&lab, &node, &[&ferrolb, "replay", &format!("{RECORD}/{node}")]);
         assert_eq!(code, Some(0), "{timeline}");
         assert!(timeline.contains("endpoints ~default/web"), "{timeline}");
     }
-    assert!(mentions(&played(&lab, &first), "the program before ended without a word"));
+    assert!(mentions(&played(&lab, &first), "the previous process ended without a clean shutdown"));
     assert!(mentions(&played(&lab, &second), &format!("claim {vip}")));
     assert!(mentions(&played(&lab, &second), &format!("nodes ~{second}")));
     assert!(mentions(&played(&lab, &third), &format!("default/web {vip}: announced: this node owns the address")));
@@ -82,7 +82,8 @@ fn a_run_with_a_crash_a_drain_and_other_endpoints_is_played_back_to_the_same_dec
     let replay = [ferrolb.as_str(), "replay", "--differences", &format!("{RECORD}/{second}")];
     let (code, output) = run(&lab, &second, &replay);
     assert_eq!(code, Some(1), "{output}");
-    for what in ["this build decides otherwise after", "verdicts default/web", "\"owner\":\"somebody\""] {
+    for what in ["this build's outputs differ from the record after", "verdicts default/web", "\"owner\":\"somebody\""]
+    {
         assert!(output.contains(what), "{what}: {output}");
     }
 }

@@ -72,7 +72,7 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
             || !matches!(manifest.content, Content::Skipped(_) | Content::Suspect(_) | Content::Nothing);
         let named = !manifest.object.name.is_empty() && counts;
         if named && let Some(first) = seen.insert(&manifest.object, &manifest.position) {
-            let message = format!("stands in {first} and again in {}; remove one of the two", manifest.position);
+            let message = format!("is defined in {first} and again in {}; remove one of the two", manifest.position);
             cluster.problems.push(Problem::new(
                 manifest.object.clone(),
                 "metadata.name",

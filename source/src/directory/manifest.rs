@@ -88,7 +88,7 @@ impl Manifest {
             && let Content::Skipped(skipped) = &self.content
         {
             let reason = &skipped.reason;
-            let message = format!("was configuration before; {reason}. Remove the file if that is meant");
+            let message = format!("had configuration before; {reason}. Remove the file if that is intended");
             self.problem = Some(Box::new(Problem::new(self.object.clone(), "", "", message)));
         }
         if was_config && let Content::Suspect(problem) = &self.content {

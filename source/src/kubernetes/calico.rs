@@ -20,7 +20,7 @@ pub(super) async fn resource(client: &Client, kind: Kind) -> ApiResource {
         Ok(service) => service.is_some_and(|service| service.spec.is_some_and(|spec| spec.service.is_none())),
         Err(error) => {
             let error = &error as &dyn std::error::Error;
-            tracing::debug!(error, "{API_SERVICE} cannot be read: Calico's resources are taken to be in {VERSION}");
+            tracing::debug!(error, "{API_SERVICE} cannot be read: assuming that Calico's resources are in {VERSION}");
             false
         }
     };

@@ -327,7 +327,7 @@ impl Store {
         for (kind, table) in &self.tables {
             cluster.problems.extend(Some(*kind).filter(|_| table.unknown).and_then(not_installed));
             if table.denied && *kind == Kind::AddressPool {
-                let message = "RBAC forbids to list and watch its objects; apply the roles of this release";
+                let message = "RBAC forbids listing and watching its objects; apply the roles of this release";
                 cluster.suspects.push(Problem::new(definition(*kind), "", "", message));
             }
             for (key, object) in &table.objects {

@@ -223,7 +223,7 @@ fn the_same_object_twice_names_both_places() {
     let cluster = load(&directory(&[("a.yaml", WEB), ("b.yaml", WEB)]));
     assert_eq!(
         problem_texts(&cluster),
-        ["Service default/web: metadata.name = web: stands in a.yaml and again in b.yaml; remove one of the two"]
+        ["Service default/web: metadata.name = web: is defined in a.yaml and again in b.yaml; remove one of the two"]
     );
 }
 

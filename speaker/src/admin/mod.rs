@@ -250,9 +250,9 @@ pub async fn listen(
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".{}", std::process::id()));
     drop(fs::remove_file(&new));
-    let listener = UnixListener::bind(&new).map_err(failed("cannot be listened on"))?;
+    let listener = UnixListener::bind(&new).map_err(failed("cannot listen on it"))?;
     fs::set_permissions(&new, fs::Permissions::from_mode(0o600)).map_err(failed("cannot be protected"))?;
-    let inode = fs::symlink_metadata(&new).map_err(failed("cannot be listened on"))?.ino();
+    let inode = fs::symlink_metadata(&new).map_err(failed("cannot listen on it"))?.ino();
     fs::rename(&new, path).map_err(failed("the existing file cannot be replaced"))?;
     let (sender, receiver) = mpsc::channel(MAX_PENDING);
     let (path, clients) = (path.to_owned(), tasks.clone());

@@ -86,7 +86,7 @@ const BGP_METRICS: [BgpMetric; 19] = [
     }),
     (
         "ferrolb_bgp_connections_refused_total",
-        "Connections of the peer that were refused",
+        "Connections from the peer that were refused",
         MetricType::COUNTER,
         |peer| peer.session.counters.refused,
     ),
@@ -125,9 +125,9 @@ const BFD_METRICS: [BfdMetric; 6] = [
     }),
 ];
 
-const REALTIME: (&str, &str) = ("ferrolb_bfd_realtime", "1 if the thread of BFD has real-time priority");
+const REALTIME: (&str, &str) = ("ferrolb_bfd_realtime", "1 if the BFD thread has real-time priority");
 const UNKNOWN_SOURCES: (&str, &str) =
-    ("ferrolb_bgp_unknown_sources_total", "BGP connections from addresses that are no peer's; they were closed");
+    ("ferrolb_bgp_unknown_sources_total", "BGP connections that were closed because they match no peer");
 
 /// A peer and its labels.
 #[derive(Debug, Clone)]

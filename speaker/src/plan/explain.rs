@@ -99,7 +99,7 @@ fn over_l2(
     explanation: &mut Explanation,
 ) -> String {
     if let Some(reason) = &eligibility.nowhere {
-        return format!("announced from nowhere: {reason}");
+        return format!("not announced from any node: {reason}");
     }
     let mine = plan.verdicts.iter().find(|v| v.protocol == Protocol::Layer2 && v.service == *key);
     let owner = mine.and_then(|verdict| verdict.owner.as_ref());
@@ -111,7 +111,7 @@ fn over_l2(
     names.sort_unstable();
     names.dedup();
     explanation.nodes = names.iter().map(|node| verdict(node, eligibility, owner)).collect();
-    let Some(verdict) = mine else { return format!("announced from nowhere: {}", Reason::NoEligibleNode) };
+    let Some(verdict) = mine else { return format!("not announced from any node: {}", Reason::NoEligibleNode) };
     match owner {
         Some(owner) if *owner != snapshot.me || verdict.announce => {
             let how = match (snapshot.options.strategy, explanation.epoch) {
@@ -128,14 +128,14 @@ fn over_l2(
                     format!("it moves to {to}, which owns fewer addresses, once the cluster is stable")
                 }
                 (None, Strategy::Balanced) => {
-                    "it stays there until the node fails, leaves, is drained or may no longer".to_owned()
+                    "it stays there until the node fails, leaves, is drained or becomes ineligible".to_owned()
                 }
                 (None, Strategy::Metallb) => "it stays there while no better ranked node is alive".to_owned(),
             };
             format!("announced from {owner}: alive, eligible, {how}; {until}")
         }
         None if verdict.announce => format!("announced from here: {}", verdict.reason),
-        Some(_) | None => format!("announced from nowhere right now: {}", verdict.reason),
+        Some(_) | None => format!("not announced from any node right now: {}", verdict.reason),
     }
 }
 

@@ -220,7 +220,7 @@ impl Player {
         let mut inputs = match (&before, continued) {
             (_, Some(_)) => vec!["the record continues in another file".to_owned()],
             (Some(comparison), None) if comparison.header.run != header.run && !comparison.ended => {
-                vec!["the program before ended without a word".to_owned(), flags(&header)]
+                vec!["the previous process ended without a clean shutdown".to_owned(), flags(&header)]
             }
             (_, None) => vec![flags(&header)],
         };
@@ -232,7 +232,7 @@ impl Player {
         if let Some(comparison) = continued.filter(|comparison| comparison.differences.is_empty()) {
             let ours = Start::new(&comparison.node.checkpoint(), comparison.node.plan(), comparison.node.next_time());
             if encode(&Line::Start(Box::new(ours))).map_err(|source| self.invalid(source))? != text {
-                differences.push("the state here is not the one that the file before leads to".to_owned());
+                differences.push("the state here differs from the state at the end of the previous file".to_owned());
             }
         }
         let mut recorded = RecordedPlan::default();
@@ -276,7 +276,7 @@ impl Player {
         if let Some(comparison) = &mut self.comparison {
             comparison.ended = true;
         }
-        self.remark("the program ended on purpose");
+        self.remark("the process shut down cleanly");
     }
 
     fn remark(&mut self, what: &str) {
@@ -317,9 +317,9 @@ impl Comparison {
             }
             RecordedInput::PodsUnreachable(true) => vec!["routes to the pods of other nodes are missing".to_owned()],
             RecordedInput::PodsUnreachable(false) => vec!["the pods of other nodes are reachable".to_owned()],
-            RecordedInput::Stalled(_) => vec!["ARP and NDP are silent after a stall".to_owned()],
+            RecordedInput::Stalled(_) => vec!["ARP and NDP are suspended after a stall".to_owned()],
             RecordedInput::Shutdown => vec!["shutdown requested".to_owned()],
-            RecordedInput::Deadline => vec!["a deadline has come".to_owned()],
+            RecordedInput::Deadline => vec!["a timer expired".to_owned()],
         }
     }
 

@@ -307,8 +307,7 @@ impl SpeakerArgs {
 fn seed(text: &str) -> Result<SocketAddr, String> {
     let address = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 0));
     address.or_else(|_| text.parse()).map_err(|_neither| {
-        "must be an IP address, with a port where it is another one: 192.0.2.1, 192.0.2.1:7946, [2001:db8::1]:7946"
-            .to_owned()
+        "must be an IP address, optionally with a port: 192.0.2.1, 192.0.2.1:7946, [2001:db8::1]:7946".to_owned()
     })
 }
 

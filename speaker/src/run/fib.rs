@@ -39,7 +39,7 @@ impl MainTable {
             Target::Unicast(next_hops) => ("unicast", &next_hops[..]),
         };
         let state = match (state, self.others.competing_with(&prefix, route.metric)) {
-            (Installation::Refused(_), Some(other)) => format!("{state}; in the way: {other}"),
+            (Installation::Refused(_), Some(other)) => format!("{state}; conflicts with {other}"),
             // The network of the node's pods is meant to win over its blackhole.
             (_, Some(other)) if !next_hops.is_empty() => format!("{state}, but overridden by {other}"),
             _ => state.to_string(),

@@ -69,7 +69,7 @@ impl Speaker {
         if explanation.owner.as_ref() == Some(&self.args.node_name)
             && let Some(reason) = explanation.addresses.iter().find_map(|address| self.in_use(*address))
         {
-            explanation.summary = format!("announced from nowhere right now: {reason}");
+            explanation.summary = format!("not announced from any node right now: {reason}");
             for verdict in explanation.nodes.iter_mut().filter(|verdict| verdict.node == self.args.node_name) {
                 verdict.reason = reason.to_string();
             }

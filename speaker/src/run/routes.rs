@@ -319,7 +319,7 @@ impl Installer {
         if of_bird {
             let routes = kernel.give(BIRD)?;
             if routes > 0 {
-                tracing::info!(routes, "BIRD has the routes from now on");
+                tracing::info!(routes, "routes handed over to BIRD");
             }
         } else {
             let removed = kernel.clear()?;

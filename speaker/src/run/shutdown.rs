@@ -47,7 +47,7 @@ impl Speaker {
         if let Some(end) = self.bgp_end.take()
             && tokio::time::timeout(BGP_END_TIMEOUT, end).await.is_err()
         {
-            tracing::warn!("a BGP peer did not receive the end of its session in time");
+            tracing::warn!("a BGP session did not close in time");
         }
     }
 

@@ -99,7 +99,7 @@ fn an_explanation_names_the_owner_and_the_reason_of_each_node() {
     assert_eq!(explanation.pool.as_deref(), Some("default"));
     assert_eq!(explanation.advertisements, ["all"]);
     let reasons: Vec<&str> = explanation.nodes.iter().map(|node| node.reason.as_str()).collect();
-    assert_eq!(reasons, ["stands by", "announces it", "the node is not among the living members"]);
+    assert_eq!(reasons, ["stands by", "announces it", "the node is not a live gossip member"]);
     assert!(explain(&world.snapshot("node-a"), &ObjectKey::new("x", "y")).is_none());
 }
 

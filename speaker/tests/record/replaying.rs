@@ -23,13 +23,9 @@ fn a_replayed_scenario_leads_to_the_same_decisions_octet_for_octet() {
     assert!(replayed.steps > 12, "{replayed:#?}");
     assert_eq!((replayed.identical, replayed.differing, replayed.lost), (replayed.steps, 0, 0), "{replayed:#?}");
     let has_input = |what: &str| replayed.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
-    for what in [
-        "node-a: --strategy balanced",
-        "-node-b",
-        "10.0.0.1 claimed by node-b",
-        "a deadline has come",
-        "ended on purpose",
-    ] {
+    for what in
+        ["node-a: --strategy balanced", "-node-b", "10.0.0.1 claimed by node-b", "a timer expired", "shut down cleanly"]
+    {
         assert!(has_input(what), "{what}: {replayed:#?}");
     }
     let decided = |what: &str| replayed.acts.iter().any(|step| step.decided.iter().any(|line| line.contains(what)));
@@ -117,7 +113,7 @@ fn a_missing_step_shows_where_the_next_file_begins() {
     fs::write(&files[0], before.to_owned() + "\n").unwrap();
     let replayed = replayed(folder.path());
     let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
-    assert_eq!(differences, ["the state here is not the one that the file before leads to"]);
+    assert_eq!(differences, ["the state here differs from the state at the end of the previous file"]);
 }
 
 #[test]
@@ -193,6 +189,6 @@ fn a_program_that_ended_without_a_clean_shutdown_is_reported() {
     fs::write(&second, text.replacen("\"run\":", "\"run\":9", 1)).unwrap();
     let replayed = replayed(folder.path());
     let has_input = |what: &str| replayed.acts.iter().any(|step| step.told.iter().any(|line| line.contains(what)));
-    assert!(has_input("the program before ended without a word"), "{replayed:#?}");
+    assert!(has_input("the previous process ended without a clean shutdown"), "{replayed:#?}");
     assert_eq!(replayed.differing, 0);
 }

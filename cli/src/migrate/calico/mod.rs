@@ -242,7 +242,7 @@ impl Calico {
         let mut problems = Vec::new();
         if agent::has_operator(&inventory.agent) {
             problems.push(
-                "Tigera's operator restores the agent's DaemonSet, so that nodes cannot leave BIRD one by one. All at once they can: set \
+                "Tigera's operator restores the agent's DaemonSet, so that nodes cannot migrate from BIRD one by one. To migrate all at once, set \
                  calicoNetwork.bgp: Disabled in the Installation, and upgrade ferrolb with routeDistribution.enabled=true and \
                  routeDistribution.compat=calico"
                     .to_owned(),

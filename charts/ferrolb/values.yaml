@@ -152,7 +152,7 @@ speaker:
   # Empty: the UID of the namespace kube-system.
   clusterId: ""
   gossip:
-    # How fast a dead node is noticed, and how long a living one may stall: fast, default, relaxed or safe.
+    # How fast a dead node is noticed, and how long a live one may stall: fast, default, relaxed or safe.
     profile: ""
     # A Secret of your own with the key ring; else the controller makes one, and leaves it alone from then on.
     existingSecret: ""
@@ -241,7 +241,7 @@ tls:
 # --- Who looks ---------------------------------------------------------------------------------------------------------
 prometheus:
   scrapeAnnotations: false
-  # HTTPS, for whoever may get /metrics; 0: none.
+  # HTTPS, for clients that may get /metrics; 0: none.
   metricsPort: 9120
   rbacPrometheus: true
   # Prometheus' ServiceAccount and its namespace: needed with a monitor and rbacPrometheus.

@@ -24,7 +24,7 @@ spec:
         - alert: MetalLBStaleConfig
           annotations:
             summary: The configuration is refused
-            description: '{{ "{{ $labels.pod }}" }} goes on with the last configuration that was right; kubectl get configurationstates names the object that is wrong.'
+            description: '{{ "{{ $labels.pod }}" }} keeps the last valid configuration; kubectl get configurationstates names the invalid object.'
           expr: metallb_k8s_client_config_stale_bool == 1
           for: 1m
           {{- with $rule.staleConfig.labels }}
@@ -36,7 +36,7 @@ spec:
         - alert: MetalLBConfigNotLoaded
           annotations:
             summary: No configuration is in force
-            description: '{{ "{{ $labels.pod }}" }} has had no configuration that is right since it began.'
+            description: '{{ "{{ $labels.pod }}" }} has had no valid configuration since it started.'
           expr: metallb_k8s_client_config_loaded_bool == 0
           for: 1m
           {{- with $rule.configNotLoaded.labels }}
@@ -97,7 +97,7 @@ spec:
         - alert: FerrolbBFDSessionDown
           annotations:
             summary: A BFD session is down
-            description: 'The BFD session of {{ "{{ $labels.pod }}" }} with {{ "{{ $labels.peer }}" }} has been down for a minute: until it is up only the hold time notices that one of the two is dead. ferrolb bgp peers says why.'
+            description: 'The BFD session of {{ "{{ $labels.pod }}" }} with {{ "{{ $labels.peer }}" }} has been down for a minute: until it is up, only the BGP hold timer detects a failure. ferrolb bgp peers says why.'
           expr: metallb_bfd_session_up == 0
           for: 1m
           {{- with $rule.bfdSessionDown.labels }}
@@ -108,8 +108,8 @@ spec:
         {{- if $rule.addressInUse.enabled }}
         - alert: FerrolbAddressInUse
           annotations:
-            summary: Somebody else answers for an address
-            description: '{{ "{{ $labels.pod }}" }} does not announce {{ "{{ $value }}" }} addresses, as others hold them; ferrolb l2 names their hardware addresses.'
+            summary: Another host answers for an address
+            description: '{{ "{{ $labels.pod }}" }} does not announce {{ "{{ $value }}" }} addresses, because other hosts use them; ferrolb l2 shows the MAC addresses of those hosts.'
           expr: ferrolb_l2_addresses_in_use > 0
           for: 1m
           {{- with $rule.addressInUse.labels }}
@@ -132,8 +132,8 @@ spec:
         {{- if $rule.memberFlapping.enabled }}
         - alert: FerrolbMemberFlapping
           annotations:
-            summary: A node comes and goes
-            description: '{{ "{{ $labels.pod }}" }} has declared {{ "{{ $value }}" }} nodes down again and again; their links drop packets, or their processors are overloaded.'
+            summary: A node is flapping
+            description: '{{ "{{ $labels.pod }}" }} has declared {{ "{{ $value }}" }} nodes down repeatedly; their links drop packets, or their processors are overloaded.'
           expr: ferrolb_members_flapping > 0
           for: 1m
           {{- with $rule.memberFlapping.labels }}
@@ -145,7 +145,7 @@ spec:
         - alert: FerrolbMembersDisagree
           annotations:
             summary: Speakers do not see the same nodes
-            description: 'Some speakers of namespace {{ "{{ $labels.namespace }}" }} see {{ "{{ $value }}" }} nodes less than others; the network between them is split, or their keys differ (ferrolb_gossip_datagrams_total, result foreign_key).'
+            description: 'Some speakers of namespace {{ "{{ $labels.namespace }}" }} see {{ "{{ $value }}" }} fewer nodes than others; the network between them is split, or their keys differ (ferrolb_gossip_datagrams_total, result foreign_key).'
           expr: max by (cluster, namespace) (ferrolb_members) - min by (cluster, namespace) (ferrolb_members) > 0
           for: 2m
           {{- with $rule.membersDisagree.labels }}
@@ -156,8 +156,8 @@ spec:
         {{- if $rule.standstill.enabled }}
         - alert: FerrolbStandstill
           annotations:
-            summary: A speaker stood still
-            description: '{{ "{{ $labels.pod }}" }} did not run for longer than others wait for it: its node is overloaded, or was suspended.'
+            summary: A speaker stalled
+            description: '{{ "{{ $labels.pod }}" }} stalled for longer than its gossip profile tolerates: its node is overloaded, or was suspended.'
           expr: increase(ferrolb_l2_standstills_total[15m]) > 2
           {{- with $rule.standstill.labels }}
           labels:
@@ -167,8 +167,8 @@ spec:
         {{- if $rule.watchesFail.enabled }}
         - alert: FerrolbWatchesFail
           annotations:
-            summary: The API server cannot be followed
-            description: '{{ "{{ $labels.pod }}" }} loses its watches again and again; what it knows of Services may be old.'
+            summary: Watches of the API server keep failing
+            description: '{{ "{{ $labels.pod }}" }} loses its watches repeatedly; its view of Services may be stale.'
           expr: rate(ferrolb_watch_failures_total[5m]) > 0.05
           for: 10m
           {{- with $rule.watchesFail.labels }}
@@ -179,7 +179,7 @@ spec:
         {{- if $rule.speakerMissing.enabled }}
         - alert: FerrolbSpeakerMissing
           annotations:
-            summary: Nodes are without a speaker
+            summary: Nodes have no ready speaker
             description: '{{ "{{ $value }}" }} nodes have no speaker that is ready, and announce nothing.'
           expr: >-
             kube_daemonset_status_desired_number_scheduled{namespace={{ quote .Release.Namespace }},daemonset="{{ $name }}-speaker"}

@@ -26,10 +26,10 @@ What the schema cannot say. All that is wrong is told at once.
 {{- $wrong = append $wrong "prometheus.serviceAccount and prometheus.namespace: name Prometheus' ServiceAccount, so that it may list what the monitors look for; or set prometheus.rbacPrometheus to false" }}
 {{- end }}
 {{- if and $monitored (not $prometheus.metricsPort) }}
-{{- $wrong = append $wrong "prometheus.metricsPort: 0 leaves the monitors nothing to ask for; set a port, or remove the monitors" }}
+{{- $wrong = append $wrong "prometheus.metricsPort: 0 leaves the monitors nothing to scrape; set a port, or remove the monitors" }}
 {{- end }}
 {{- if and .Values.speaker.secretName .Values.speaker.gossip.existingSecret }}
-{{- $wrong = append $wrong "speaker.secretName and speaker.gossip.existingSecret: both name the Secret with the keys of gossip; keep one of them" }}
+{{- $wrong = append $wrong "speaker.secretName and speaker.gossip.existingSecret: both name the Secret with the gossip encryption keys; keep one of them" }}
 {{- end }}
 {{- if and .Values.tls.cipherSuites (ne .Values.tls.minVersion "VersionTLS12") }}
 {{- $wrong = append $wrong "tls.cipherSuites: only TLS 1.2 has suites to choose from; set tls.minVersion to VersionTLS12, or remove it" }}
@@ -41,7 +41,7 @@ What the schema cannot say. All that is wrong is told at once.
 {{- end }}
 {{- end }}
 {{- if eq (int .Values.controller.replicas) 0 }}
-{{- $wrong = append $wrong "controller.replicas: 0 assigns no addresses; set controller.enabled to false if that is meant" }}
+{{- $wrong = append $wrong "controller.replicas: 0 assigns no addresses; set controller.enabled to false if that is intended" }}
 {{- end }}
 {{- if $wrong }}
 {{- fail (printf "the values cannot be used:\n- %s\n" (join "\n- " $wrong)) }}

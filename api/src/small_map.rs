@@ -1,4 +1,4 @@
-//! Labels and annotations in little memory: clusters have tens of thousands of Services, most with one or two of them,
+//! A compact map for labels and annotations: clusters have tens of thousands of Services, most with one or two of them,
 //! and a `BTreeMap` takes half a kilobyte for its first entry.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-/// A sorted map of strings in one piece of memory, for few entries: looking one up is cheap, adding one is not.
+/// A sorted map of strings in one slice, for few entries: looking one up is cheap, adding one is not.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(from = "BTreeMap<String, String>")]
 pub struct SmallMap(Box<[(Box<str>, Box<str>)]>);

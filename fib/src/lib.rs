@@ -10,7 +10,7 @@
 //! | [`routes::OtherRoute`] | a route that another program made, such as the network plugin for a pod | |
 //! | `driver::Fib` | the routes of this program, each installed, stale or refused | `ip route show proto 179` |
 //! | `driver::KernelRoutes` | writes the `Fib` under a protocol number of its own | |
-//! | `driver::CompetingRoutes` | the routes of other programs as text, to name one that is in the way | `ip route` |
+//! | `driver::CompetingRoutes` | the routes of other programs as text, to name one that conflicts | `ip route` |
 //! | `driver::LoopPrevention` | refuses packets to networks of Services that a router sends back | `ip rule`, `ip route show table 179` |
 //!
 //! `driver` follows these tables by rtnetlink: dump, apply notifications, dump again when some were lost. The rest does no

@@ -18,7 +18,7 @@ pub(crate) struct Reader {
     pub(crate) problems: Vec<Problem>,
 }
 
-/// A mapping and its path.
+/// A part of the configuration: a YAML mapping and its path.
 #[derive(Clone, Copy)]
 pub(crate) struct Part<'v> {
     pub(crate) path: &'v str,
@@ -94,7 +94,7 @@ impl Reader {
         }
     }
 
-    /// The texts in the list under a key.
+    /// The strings in the list under a key.
     pub(crate) fn texts(&mut self, part: Part<'_>, key: &str, example: &str) -> Vec<String> {
         let mut texts = Vec::new();
         for (field, value) in self.list(part, key, &format!("[{example}]")) {
@@ -107,7 +107,7 @@ impl Reader {
         texts
     }
 
-    /// The text under a key. A number counts as the text that it is written as, since few users quote texts that look like numbers.
+    /// The string under a key. A number is read as written, since few users quote strings that look like numbers.
     pub(crate) fn text(&mut self, part: Part<'_>, key: &str, example: &str) -> Option<String> {
         match part.get(key)? {
             Value::String(text) => Some(text.clone()),

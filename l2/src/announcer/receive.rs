@@ -28,7 +28,7 @@ impl Announcer {
         let requested = frame.requested(state.interface.mac).filter(answers);
         let claim = frame.claim().filter(|(vip, _)| self.vips.contains_key(vip) || self.watched.contains(vip));
         state.counters.ignored += u64::from(requested.is_none() && claim.is_none());
-        // A lost node that probes for an address is running, and may announce the address too.
+        // A node that was declared down but probes for an address is running, and may announce the address too.
         if let Some(vip) = requested
             && frame.is_probe()
             && self.peers.older.contains(&frame.source())
@@ -62,7 +62,8 @@ impl Announcer {
         let mut defended = false;
         if announced && let Some(desired) = self.vips.get_mut(&vip) {
             desired.counters().conflicts += 1;
-            // A younger node that was lost yields as soon as it receives a frame from this node.
+            // A node that was declared down, and that started after this one, yields as soon as it receives a frame
+            // from this node.
             let yields = member || self.peers.older.contains(&mac);
             defended = !yields && !detecting && state.defences.request(now, vip);
         }

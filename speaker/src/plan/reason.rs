@@ -186,7 +186,7 @@ impl fmt::Display for Reason {
                 "{owner} has taken the address, although this node considers it ineligible; one of the two has a stale \
                  state of the cluster, and this node waits before it claims the address again"
             ),
-            Self::NotReady => f.write_str("this speaker is still learning the owners of addresses from the other nodes"),
+            Self::NotReady => f.write_str("this speaker is still learning address owners from the other nodes"),
             Self::NotAMember => f.write_str("the node is not a live gossip member"),
             Self::NodeUnknown => f.write_str("there is no Node object for this member"),
             Self::IpNotAllowed => f.write_str("no pool holds all of the service's addresses"),
@@ -223,7 +223,8 @@ impl fmt::Display for Reason {
             Self::NoEligibleNode => f.write_str("no live node may announce the service"),
             Self::Eligible => f.write_str("this node is one of those that announce the address"),
             Self::StandingIn => f.write_str(
-                "no node with an endpoint has a session with a router, so this node announces instead (fallbackToAllNodes)",
+                "no node with an endpoint has a session with a router, so this node announces instead \
+                 (fallbackToAllNodes)",
             ),
             Self::Draining => {
                 f.write_str("this node is draining: announced with GRACEFUL_SHUTDOWN until routers use other nodes")

@@ -90,12 +90,15 @@ impl KeySource {
                     Ok(ring) => {
                         let (encrypts, accepted) = (KeyRing::STEP.as_secs(), 2 * KeyRing::STEP.as_secs());
                         if previous.is_none_or(|previous| ring.contains_primary_of(&previous)) {
-                            tracing::info!(keys = ring.len(), "gossip encryption keys replaced; removed ones are accepted for {accepted} s more");
+                            tracing::info!(
+                                keys = ring.len(),
+                                "gossip encryption keys replaced; removed ones are accepted for {accepted} s more"
+                            );
                         } else {
                             tracing::info!(
                                 keys = ring.len(),
-                                "gossip encryption keys replaced; the old one encrypts for {encrypts} s more and is accepted for {accepted} s, \
-                                 so that all nodes get the new one meanwhile"
+                                "gossip encryption keys replaced; the old one encrypts for {encrypts} s more and \
+                                 is accepted for {accepted} s, so that all nodes get the new one meanwhile"
                             );
                         }
                         (known, reported, previous) = (found, false, Some(ring.clone()));

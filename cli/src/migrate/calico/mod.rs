@@ -242,9 +242,9 @@ impl Calico {
         let mut problems = Vec::new();
         if agent::has_operator(&inventory.agent) {
             problems.push(
-                "Tigera's operator restores the agent's DaemonSet, so that nodes cannot migrate from BIRD one by one. To migrate all at once, set \
-                 calicoNetwork.bgp: Disabled in the Installation, and upgrade ferrolb with routeDistribution.enabled=true and \
-                 routeDistribution.compat=calico"
+                "Tigera's operator restores the agent's DaemonSet, so that nodes cannot migrate from BIRD one by one. \
+                 To migrate all at once, set calicoNetwork.bgp: Disabled in the Installation, and upgrade ferrolb with \
+                 routeDistribution.enabled=true and routeDistribution.compat=calico"
                     .to_owned(),
             );
         }

@@ -81,7 +81,8 @@ impl CertRotator {
                 }
                 Err(error) => {
                     let wait = backoff.next().unwrap_or(LONGEST_WAIT);
-                    tracing::warn!(error = ferrolb_daemon::error_chain(&error), retry = ?wait, "certificate of the webhooks not checked");
+                    let error = ferrolb_daemon::error_chain(&error);
+                    tracing::warn!(error, retry = ?wait, "certificate of the webhooks not checked");
                     wait
                 }
             };

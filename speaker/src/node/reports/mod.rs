@@ -339,7 +339,8 @@ impl Reports {
         self.interface_errors = errors;
         for other in self.conflicts.in_use(&observed.in_use) {
             let message = format!(
-                "address {} is in use by {} on interface {} of node \"{}\"; the node does not announce it until the conflict ends",
+                "address {} is in use by {} on interface {} of node \"{}\"; the node does not announce it until \
+                 the conflict ends",
                 other.vip,
                 name(other.mac),
                 other.interface,

@@ -522,7 +522,8 @@ impl Sessions {
     pub fn last_error(&self, peer: &PeerConfig) -> Option<String> {
         let reason = &self.status.peers.get(&peer.name)?.session.last_error.as_ref()?.reason;
         if matches!(reason, DownReason::ConnectFailed(_)) && config::needs_multi_hop(peer, &self.links) {
-            let cause = "the router is on no link of this node, and its BGPPeer does not set ebgpMultiHop: the TTL expires at the first hop";
+            let cause = "the router is on no link of this node, and its BGPPeer does not set ebgpMultiHop: \
+                the TTL expires at the first hop";
             return Some(format!("{reason}; {cause}"));
         }
         Some(reason.to_string())

@@ -123,8 +123,13 @@ impl HeartbeatRing {
     }
 
     /// Time at which the next heartbeat may be missed.
-    fn next_due(&self) -> Option<Instant> {
+    pub(super) fn next_due(&self) -> Option<Instant> {
         self.successors.iter().filter(|successor| successor.probe.is_none()).map(|successor| successor.due).min()
+    }
+
+    /// The earlier of `at` and the next heartbeat after `now`. A periodic task that runs then needs no wake-up of its own.
+    pub(super) fn align(&self, now: Instant, at: Instant) -> Instant {
+        if now < self.next_heartbeat { at.min(self.next_heartbeat) } else { at }
     }
 
     /// Notes that this node did not run for `late`. Answers to its pings of that time may have been lost.
@@ -179,14 +184,7 @@ impl Gossip {
     }
 
     /// Probes the successors that missed a heartbeat.
-    pub(super) fn check_successors(&mut self, now: Instant) {
-        self.probe_overdue(now);
-        let timeout = self.ring.timeout(&self.profile);
-        let next = self.ring.next_due().map_or(timeout, |due| due.saturating_duration_since(now).min(timeout));
-        self.schedule(now, next, Task::CheckSuccessors);
-    }
-
-    fn probe_overdue(&mut self, now: Instant) {
+    pub(super) fn probe_overdue(&mut self, now: Instant) {
         for member in self.ring.begin_probes(now) {
             self.counters.checks += 1;
             self.probe_successor(now, member, now, 0);

@@ -167,7 +167,9 @@ impl Gossip {
                 }
             }
             while let Some((after, timer)) = effects.to_schedule() {
-                self.schedule(now, after, Task::Swim(timer));
+                let at = now.checked_add(after).unwrap_or(now);
+                let at = if matches!(timer, Timer::PeriodicGossip(_)) { self.ring.align(now, at) } else { at };
+                self.timers.add(at, Task::Swim(timer));
             }
             if !notifications.is_empty() {
                 self.update_members(now);

@@ -280,12 +280,17 @@ impl Gossip {
         while let Some(task) = self.timers.pop(now) {
             self.run(now, task);
         }
+        if !self.left {
+            self.probe_overdue(now);
+        }
         self.apply_effects(now);
     }
 
     /// Time at which [`handle_deadline`](Self::handle_deadline) must be called next.
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.timers.next_deadline()
+        // Not a timer: every heartbeat that arrives postpones it.
+        let missed_heartbeat = self.ring.next_due().filter(|_| !self.left);
+        self.timers.next_deadline().into_iter().chain(missed_heartbeat).min()
     }
 
     /// The next output, or `None`. A new view comes before the datagrams of the same moment: the node can act on it
@@ -329,7 +334,6 @@ impl Gossip {
         self.schedule(now, seed, Task::AnnounceToSeeds);
         let heartbeat = self.jitter(self.profile.probe_period);
         self.schedule(now, heartbeat, Task::Heartbeat);
-        self.schedule(now, heartbeat, Task::CheckSuccessors);
         self.schedule(now, CLEANUP_INTERVAL, Task::Cleanup);
         self.schedule(now, readiness::ALONE_TIMEOUT, Task::CheckReadiness);
     }
@@ -342,7 +346,6 @@ impl Gossip {
             Task::Swim(timer) => self.handle_swim_timer(now, timer),
             Task::RemindSuspect { suspect, left } => self.remind_suspect(now, suspect, left),
             Task::Heartbeat => self.send_heartbeat(now),
-            Task::CheckSuccessors => self.check_successors(now),
             Task::ProbeSuccessor { member, since, sent } => self.probe_successor(now, member, since, sent),
             Task::RotateKeys => self.channel.rotate(now),
             Task::CompareDigests => self.compare_digests(now),

@@ -35,7 +35,7 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
 impl Gossip {
     /// Detects that this node did not run when it should have.
     pub(super) fn detect_stall(&mut self, now: Instant) {
-        let due = self.timers.next_deadline().map_or(now, |due| due.max(self.last_run));
+        let due = self.next_deadline().map_or(now, |due| due.max(self.last_run));
         let late = now.saturating_duration_since(due);
         self.last_run = self.last_run.max(now);
         self.stalled(now, late);

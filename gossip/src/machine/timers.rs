@@ -22,8 +22,6 @@ pub(super) enum Task {
     },
     /// Sends a heartbeat to a predecessor in the heartbeat ring.
     Heartbeat,
-    /// Probes the successors in the heartbeat ring whose heartbeats are overdue.
-    CheckSuccessors,
     /// Pings a successor again, or declares it down, unless it has answered.
     ProbeSuccessor {
         /// The successor.

@@ -315,11 +315,13 @@ fn the_idle_cost_of_a_node_does_not_depend_on_the_number_of_nodes() {
     for size in [3, 16, 64] {
         let mut sim = Sim::cluster(u64::from(size), size);
         sim.run_for(secs(20));
-        let sums = |sim: &Sim| (sim.packets, sim.total(|counters| counters.sent_bytes));
+        let sums = |sim: &Sim| (sim.packets, sim.total(|counters| counters.sent_bytes), sim.wake_ups);
         let before = sums(&sim);
         sim.run_for(secs(60));
         let after = sums(&sim);
-        let (packets, bytes) = (after.0 - before.0, after.1 - before.1);
+        let (packets, bytes, wake_ups) = (after.0 - before.0, after.1 - before.1, after.2 - before.2);
+        // Each second has 20 heartbeats, and 5 probes with a timeout each.
+        assert!(wake_ups < u64::from(size) * 60 * 35, "{size} nodes: {wake_ups} wake-ups in a minute");
         assert!(packets < u64::from(size) * 60 * 33, "{size} nodes: {packets} packets in a minute");
         // With the headers of IPv4 and UDP.
         let bytes = bytes + 28 * packets;

@@ -107,6 +107,8 @@ pub(crate) struct Sim {
     pub(crate) configs: Vec<Config>,
     pub(crate) largest: usize,
     pub(crate) packets: u64,
+    /// Number of times that a deadline woke a node.
+    pub(crate) wake_ups: u64,
     /// Running nodes that another node declared down: time, that node, and the name of the running one.
     pub(crate) false_downs: Vec<(Duration, Node, NodeName)>,
     machines: BTreeMap<Node, Machine>,
@@ -143,6 +145,7 @@ impl Sim {
             configs: Vec::new(),
             largest: 0,
             packets: 0,
+            wake_ups: 0,
             false_downs: Vec::new(),
             machines: BTreeMap::new(),
             all: BTreeSet::new(),
@@ -368,6 +371,7 @@ impl Sim {
                     return false;
                 }
                 if machine.gossip.next_deadline().is_some_and(|due| due <= now) {
+                    self.wake_ups += 1;
                     machine.gossip.handle_deadline(now);
                 }
                 self.flush(node)

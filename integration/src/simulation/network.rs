@@ -115,6 +115,10 @@ impl Network {
 
     /// The connected groups by frames. A group that some frames reach or leave is missing, unless it is the largest.
     pub fn segments(&self, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
+        // The checker asks after every step, mostly of a network without a cut.
+        if !self.is_cut() && !nodes.is_empty() {
+            return vec![nodes.clone()];
+        }
         let passes = |from, to| self.passes_frames(from, to);
         let segments = groups(nodes, passes);
         let largest = |group: &BTreeSet<Node>| segments.iter().all(|other| other == group || other.len() < group.len());

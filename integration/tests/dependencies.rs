@@ -44,6 +44,28 @@ fn metadata() -> Metadata {
     MetadataCommand::new().current_dir(root()).no_deps().other_options(["--locked".to_owned()]).exec().unwrap()
 }
 
+/// The crates of `cargo tree`, each with its version and features.
+fn tree(arguments: &[&str]) -> BTreeSet<String> {
+    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
+    let tree = ["tree", "--locked", "--prefix", "none", "--format", "{p} {f}"];
+    let output = Command::new(cargo).args(tree).args(arguments).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn any_crate_selected_beside_this_package_has_the_features_of_the_workspace() {
+    let all = tree(&["--workspace"]);
+    for (name, _) in ALLOWED {
+        let selected = tree(&["--package", "ferrolb-integration", "--package", &format!("ferrolb-{name}")]);
+        let others: Vec<&String> = selected.difference(&all).collect();
+        assert!(
+            others.is_empty(),
+            "`make check` of {name} would build {others:?}: add features to integration/Cargo.toml"
+        );
+    }
+}
+
 #[test]
 fn crates_depend_only_on_those_they_may() {
     let allowed: BTreeMap<&str, &[&str]> = ALLOWED.into();
@@ -60,26 +82,7 @@ fn crates_depend_only_on_those_they_may() {
 #[test]
 fn protocol_crates_without_their_driver_have_no_runtime_and_no_socket() {
     for name in ["gossip", "l2", "bgp", "bfd", "fib"] {
-        let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-        let package = format!("ferrolb-{name}");
-        let output = Command::new(cargo)
-            .args([
-                "tree",
-                "--locked",
-                "--no-default-features",
-                "--edges",
-                "normal",
-                "--prefix",
-                "none",
-                "-p",
-                &package,
-            ])
-            .current_dir(root())
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let tree = String::from_utf8(output.stdout).unwrap();
-        for line in tree.lines() {
+        for line in tree(&["--no-default-features", "--edges", "normal", "--package", &format!("ferrolb-{name}")]) {
             let dependency = line.split_whitespace().next().unwrap_or_default();
             // ring asks libc about the processor; no socket comes with it.
             let excused = dependency == "libc";

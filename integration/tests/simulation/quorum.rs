@@ -20,7 +20,7 @@ const SPLIT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The first violation: the nodes that answered for an address, and the time.
-pub fn split_with_quorum(seed: u64) -> Result<(), String> {
+pub(crate) fn split_with_quorum(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed, Log::default(), |rng| {
         let nodes = rng.random_range(2..=9);
         KubernetesState::plain(rng, nodes, ADDRESSES).with_quorum()

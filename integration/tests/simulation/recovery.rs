@@ -19,7 +19,7 @@ const MAX_RECOVERY: Duration = Duration::from_secs(60);
 
 /// Kind of recovery that is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Recovery {
+pub(crate) enum Recovery {
     /// An owner dies: until all its addresses are answered for, by one node each.
     Crash,
     /// Two owners die within 100 ms: from the first crash until all their addresses are answered for.
@@ -38,10 +38,10 @@ pub enum Recovery {
 
 impl Recovery {
     /// All kinds.
-    pub const ALL: [Self; 6] = [Self::Crash, Self::TwoCrashes, Self::Stop, Self::Leave, Self::Start, Self::Heal];
+    pub(crate) const ALL: [Self; 6] = [Self::Crash, Self::TwoCrashes, Self::Stop, Self::Leave, Self::Start, Self::Heal];
 
     /// Injects the event `rounds` times in a cluster of `nodes`, and returns each recovery time.
-    pub fn measure(self, nodes: u8, loss: f64, seed: u64, rounds: u32) -> Vec<Duration> {
+    pub(crate) fn measure(self, nodes: u8, loss: f64, seed: u64, rounds: u32) -> Vec<Duration> {
         let mut simulation = Simulation::new(seed, Log::default(), |rng| KubernetesState::plain(rng, nodes, ADDRESSES));
         simulation.network.loss = loss;
         for node in simulation.kubernetes.nodes().clone() {
@@ -132,7 +132,7 @@ fn at_rest(simulation: &Simulation) -> bool {
 }
 
 /// Some of the nodes, at least one and not all.
-pub(super) fn some_nodes(simulation: &mut Simulation) -> BTreeSet<Node> {
+pub(crate) fn some_nodes(simulation: &mut Simulation) -> BTreeSet<Node> {
     let all = simulation.kubernetes.nodes().clone();
     let size = simulation.rng().random_range(1..all.len().max(2));
     let mut some = BTreeSet::new();
@@ -144,7 +144,7 @@ pub(super) fn some_nodes(simulation: &mut Simulation) -> BTreeSet<Node> {
 
 /// Waits until the cluster has converged, and for a random time after that, so that the next event comes at any moment of a
 /// probe.
-pub(super) fn rest(simulation: &mut Simulation) {
+pub(crate) fn rest(simulation: &mut Simulation) {
     until(simulation, at_rest);
     let more = ms(simulation.rng(), 500..1_500);
     pass(simulation, more);
@@ -152,7 +152,7 @@ pub(super) fn rest(simulation: &mut Simulation) {
 }
 
 /// Lets time pass.
-pub(super) fn pass(simulation: &mut Simulation, time: Duration) {
+pub(crate) fn pass(simulation: &mut Simulation, time: Duration) {
     let end = simulation.now().checked_add(time).unwrap_or(simulation.now());
     while simulation.next().is_some_and(|at| at <= end) {
         simulation.step();

@@ -38,7 +38,7 @@ const WATCH_US: std::ops::Range<u64> = 500..20_000;
 
 /// A change that the checker has to look at.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// The view of a node has changed.
     View(Node),
     /// The addresses for which a node answers have changed.
@@ -63,17 +63,17 @@ pub enum Change {
 }
 
 /// A simulated cluster in virtual time.
-pub struct Simulation {
+pub(crate) struct Simulation {
     now: Instant,
     start: Instant,
     rng: StdRng,
     /// The network between the nodes.
-    pub network: Network,
+    pub(crate) network: Network,
     /// The resources in Kubernetes.
-    pub kubernetes: KubernetesState,
+    pub(crate) kubernetes: KubernetesState,
     /// The log.
-    pub log: Log,
-    pub(super) processes: BTreeMap<Node, Process>,
+    pub(crate) log: Log,
+    pub(crate) processes: BTreeMap<Node, Process>,
     queue: BinaryHeap<Reverse<(Instant, u64, Event)>>,
     events: u64,
     starts: u32,
@@ -98,7 +98,7 @@ enum Event {
 impl Simulation {
     /// A simulation in which nothing runs yet. Everything that will happen follows from `seed` and from what is done to it.
     #[expect(clippy::disallowed_methods, reason = "an arbitrary origin of virtual time; only differences are used")]
-    pub fn new(seed: u64, log: Log, kubernetes: impl FnOnce(&mut StdRng) -> KubernetesState) -> Self {
+    pub(crate) fn new(seed: u64, log: Log, kubernetes: impl FnOnce(&mut StdRng) -> KubernetesState) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let start = Instant::now();
         Self {
@@ -118,22 +118,22 @@ impl Simulation {
     }
 
     /// The current virtual time.
-    pub const fn now(&self) -> Instant {
+    pub(crate) const fn now(&self) -> Instant {
         self.now
     }
 
     /// Virtual time since the start.
-    pub fn elapsed(&self) -> Duration {
+    pub(crate) fn elapsed(&self) -> Duration {
         self.now.saturating_duration_since(self.start)
     }
 
     /// Source of everything random.
-    pub const fn rng(&mut self) -> &mut StdRng {
+    pub(crate) const fn rng(&mut self) -> &mut StdRng {
         &mut self.rng
     }
 
     /// Logs a line about the whole cluster.
-    pub fn say(&mut self, what: impl FnOnce() -> String) {
+    pub(crate) fn say(&mut self, what: impl FnOnce() -> String) {
         self.log.add(self.now.saturating_duration_since(self.start), None, what);
     }
 
@@ -142,12 +142,12 @@ impl Simulation {
     }
 
     /// Returns the changes since the last call.
-    pub fn changes(&mut self) -> Vec<Change> {
+    pub(crate) fn changes(&mut self) -> Vec<Change> {
         std::mem::take(&mut self.changes)
     }
 
     /// Starts the process of a node that has none. Its clock is off by `skew_ms`.
-    pub fn start_process(&mut self, node: Node, skew_ms: i64) {
+    pub(crate) fn start_process(&mut self, node: Node, skew_ms: i64) {
         if self.processes.contains_key(&node) {
             return;
         }
@@ -178,7 +178,7 @@ impl Simulation {
     }
 
     /// A node does not reach the router for a while.
-    pub fn lose_router(&mut self, node: Node) {
+    pub(crate) fn lose_router(&mut self, node: Node) {
         let time = Duration::from_micros(self.rng.random_range(ROUTER_US));
         let now = self.now;
         if let Some(process) = self.processes.get_mut(&node) {
@@ -189,7 +189,7 @@ impl Simulation {
     }
 
     /// Crashes a node, as by a power loss.
-    pub fn crash(&mut self, node: Node) {
+    pub(crate) fn crash(&mut self, node: Node) {
         if self.processes.remove(&node).is_some() {
             self.log_of(node, || "crashes".to_owned());
             self.changes.push(Change::Answers(node));
@@ -197,7 +197,7 @@ impl Simulation {
     }
 
     /// Stops the process for a while (SIGSTOP, SIGCONT).
-    pub fn pause(&mut self, node: Node, time: Duration) {
+    pub(crate) fn pause(&mut self, node: Node, time: Duration) {
         let until = self.after(time);
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
         process.pause(self.now);
@@ -208,7 +208,7 @@ impl Simulation {
     }
 
     /// Takes the gossip address from a node, or gives it back.
-    pub fn set_address(&mut self, node: Node, present: bool) {
+    pub(crate) fn set_address(&mut self, node: Node, present: bool) {
         self.network.set_address(node, present);
         self.log_of(node, || (if present { "has its address again" } else { "loses its address" }).to_owned());
         if let Some(process) = self.processes.get_mut(&node) {
@@ -218,7 +218,7 @@ impl Simulation {
     }
 
     /// Gives a node another gossip key.
-    pub fn replace_key(&mut self, node: Node, byte: u8) {
+    pub(crate) fn replace_key(&mut self, node: Node, byte: u8) {
         self.keys.insert(node, byte);
         if let Some(process) = self.processes.get_mut(&node) {
             process.command(Input::Keys(Key::from_bytes([byte; Key::LEN]).into()));
@@ -227,12 +227,12 @@ impl Simulation {
     }
 
     /// Whether a node has its gossip address.
-    pub fn has_address(&self, node: Node) -> bool {
+    pub(crate) fn has_address(&self, node: Node) -> bool {
         self.processes.get(&node).is_none_or(Process::has_address)
     }
 
     /// Asks the process of a node to shut down (SIGTERM).
-    pub fn leave(&mut self, node: Node) {
+    pub(crate) fn leave(&mut self, node: Node) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         process.end();
         self.log_of(node, || "gets SIGTERM".to_owned());
@@ -240,7 +240,7 @@ impl Simulation {
     }
 
     /// Publishes the present resources. Each node receives them after a delay of its own.
-    pub fn publish(&mut self) {
+    pub(crate) fn publish(&mut self) {
         for node in self.processes() {
             let delay = self.rng.random_range(WATCH_US);
             let at = self.after(Duration::from_micros(delay));
@@ -259,17 +259,17 @@ impl Simulation {
     // --- how time passes
 
     /// Time of the next event.
-    pub fn next(&self) -> Option<Instant> {
+    pub(crate) fn next(&self) -> Option<Instant> {
         self.queue.peek().map(|Reverse((at, ..))| *at)
     }
 
     /// Advances the clock to a time before the next event.
-    pub fn wait_until(&mut self, at: Instant) {
+    pub(crate) fn wait_until(&mut self, at: Instant) {
         self.now = self.now.max(at);
     }
 
     /// Advances the clock to the next event and handles it.
-    pub fn step(&mut self) {
+    pub(crate) fn step(&mut self) {
         let Some(Reverse((at, _, event))) = self.queue.pop() else { return };
         self.now = self.now.max(at);
         match event {

@@ -19,7 +19,7 @@ const LEVELLED: Duration = Duration::from_secs(15);
 ///
 /// # Errors
 /// An address has another owner afterwards.
-pub fn split_in_halves(seed: u64) -> Result<(), String> {
+pub(crate) fn split_in_halves(seed: u64) -> Result<(), String> {
     let mut simulation = start(seed, u8::try_from(2 + seed % 4 * 2).unwrap_or(2));
     let (all, before) = (simulation.working(), owners(&simulation));
     let mut apart = BTreeSet::new();
@@ -37,7 +37,7 @@ pub fn split_in_halves(seed: u64) -> Result<(), String> {
 ///
 /// # Errors
 /// The node stayed a member, and an address has another owner afterwards.
-pub fn stall(seed: u64) -> Result<bool, String> {
+pub(crate) fn stall(seed: u64) -> Result<bool, String> {
     let mut simulation = start(seed, u8::try_from(2 + seed % 4).unwrap_or(2));
     let (all, before) = (simulation.working(), owners(&simulation));
     let node = pick(simulation.rng(), &all).ok_or("no node works")?;

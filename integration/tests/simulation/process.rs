@@ -33,9 +33,9 @@ const INTERFACE: u32 = 1;
 const INTERFACE_NAME: &str = "eth0";
 
 /// A running speaker.
-pub(super) struct Process {
+pub(crate) struct Process {
     /// Distinguishes the events of this process from those of the node's earlier ones.
-    pub(super) start_number: u32,
+    pub(crate) start_number: u32,
     gossip: Gossip,
     node: Node,
     /// Time at which the process was stopped; `None`: it runs.
@@ -66,27 +66,27 @@ pub(super) struct Process {
     /// Addresses that other hosts use, while the task has not seen them.
     seen: VecDeque<AddressClaim>,
     /// Time at which the thread runs next.
-    pub(super) thread_at: Option<Instant>,
+    pub(crate) thread_at: Option<Instant>,
     /// Time at which the task runs next.
-    pub(super) task_at: Option<Instant>,
+    pub(crate) task_at: Option<Instant>,
     /// Time until which the task is busy.
-    pub(super) busy_until: Option<Instant>,
+    pub(crate) busy_until: Option<Instant>,
     /// Time at which the announcer runs next.
-    pub(super) announcer_at: Option<Instant>,
+    pub(crate) announcer_at: Option<Instant>,
 }
 
 /// Output of one run of the gossip thread.
 #[derive(Default)]
-pub(super) struct ThreadOutput {
-    pub(super) datagrams: Vec<(SocketAddr, Vec<u8>)>,
+pub(crate) struct ThreadOutput {
+    pub(crate) datagrams: Vec<(SocketAddr, Vec<u8>)>,
     /// The views that were published, oldest first.
-    pub(super) views: Vec<Arc<View>>,
+    pub(crate) views: Vec<Arc<View>>,
 }
 
 // === impl Process ===
 
 impl Process {
-    pub(super) fn new(start_number: u32, gossip: Gossip, mac: MacAddr, router: RouterSessions) -> Self {
+    pub(crate) fn new(start_number: u32, gossip: Gossip, mac: MacAddr, router: RouterSessions) -> Self {
         let view = gossip.view();
         let address = view.me.addr;
         Self {
@@ -117,26 +117,26 @@ impl Process {
     }
 
     /// The newest view that was published.
-    pub(super) fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         self.gossip.view()
     }
 
-    pub(super) const fn gossip(&self) -> &Gossip {
+    pub(crate) const fn gossip(&self) -> &Gossip {
         &self.gossip
     }
 
     /// Whether the process is stopped.
-    pub(super) const fn is_paused(&self) -> bool {
+    pub(crate) const fn is_paused(&self) -> bool {
         self.paused.is_some()
     }
 
     /// Pauses the process.
-    pub(super) const fn pause(&mut self, now: Instant) {
+    pub(crate) const fn pause(&mut self, now: Instant) {
         self.paused = Some(now);
     }
 
     /// Resumes the process. After a long pause the announcer is silent until the claims are confirmed, as with its real driver.
-    pub(super) fn resume(&mut self, now: Instant) {
+    pub(crate) fn resume(&mut self, now: Instant) {
         let Some(since) = self.paused.take() else { return };
         if now.saturating_duration_since(since) > STALL_TOLERANCE && !self.node.plan().l2.is_empty() {
             self.stalls = (self.stalls.0.saturating_add(1), true);
@@ -145,34 +145,34 @@ impl Process {
     }
 
     /// Whether the announcer's claims were confirmed after a stall since the last call.
-    pub(super) const fn take_confirmed(&mut self) -> bool {
+    pub(crate) const fn take_confirmed(&mut self) -> bool {
         std::mem::replace(&mut self.confirmed, 0) > 0
     }
 
     /// The phase of the process: running or shutting down.
-    pub(super) fn phase(&self) -> Phase {
+    pub(crate) fn phase(&self) -> Phase {
         self.node.phase()
     }
 
     /// A datagram arrives; what the socket cannot hold is lost.
-    pub(super) fn receive(&mut self, from: SocketAddr, bytes: Vec<u8>) {
+    pub(crate) fn receive(&mut self, from: SocketAddr, bytes: Vec<u8>) {
         if self.socket.len() < SOCKET {
             self.socket.push_back((from, bytes));
         }
     }
 
     /// Delivers resources from the source; the task sees the newest only.
-    pub(super) fn supply(&mut self, resources: Arc<Cluster>) {
+    pub(crate) fn supply(&mut self, resources: Arc<Cluster>) {
         self.resources = Some(resources);
     }
 
     /// The task has an input for gossip.
-    pub(super) fn command(&mut self, input: Input<'static>) {
+    pub(crate) fn command(&mut self, input: Input<'static>) {
         self.commands.push_back(input);
     }
 
     /// The gossip address goes or comes back.
-    pub(super) const fn set_address(&mut self, present: bool) {
+    pub(crate) const fn set_address(&mut self, present: bool) {
         (self.has_address, self.links_changed) = (present, true);
     }
 
@@ -190,37 +190,37 @@ impl Process {
     }
 
     /// Whether the node has reported what it announces.
-    pub(super) fn reports_truly(&self, now: Instant) -> bool {
+    pub(crate) fn reports_truly(&self, now: Instant) -> bool {
         self.statuses.are_true(now, self.node.plan())
     }
 
     /// The BGP and BFD sessions with the router.
-    pub(super) const fn router(&self) -> &RouterSessions {
+    pub(crate) const fn router(&self) -> &RouterSessions {
         &self.router
     }
 
     /// The router is out of reach for this time.
-    pub(super) fn lose_router(&mut self, now: Instant, time: Duration) {
+    pub(crate) fn lose_router(&mut self, now: Instant, time: Duration) {
         self.router.lose_router(now, time);
     }
 
     /// Whether the node has its gossip address.
-    pub(super) const fn has_address(&self) -> bool {
+    pub(crate) const fn has_address(&self) -> bool {
         self.has_address
     }
 
     /// A frame arrives.
-    pub(super) fn receive_frame(&mut self, now: Instant, bytes: &[u8]) {
+    pub(crate) fn receive_frame(&mut self, now: Instant, bytes: &[u8]) {
         self.announcer.handle(now, l2::Input::Frame { index: INTERFACE, bytes });
     }
 
     /// The announcer's next deadline.
-    pub(super) fn announcer_due(&self) -> Option<Instant> {
+    pub(crate) fn announcer_due(&self) -> Option<Instant> {
         self.announcer.next_deadline()
     }
 
     /// The announcer runs; returns the frames that it sends.
-    pub(super) fn run_announcer(&mut self, now: Instant) -> Vec<Vec<u8>> {
+    pub(crate) fn run_announcer(&mut self, now: Instant) -> Vec<Vec<u8>> {
         self.announcer.handle_deadline(now);
         let mut frames = Vec::new();
         while let Some(output) = self.announcer.poll() {
@@ -240,38 +240,38 @@ impl Process {
     }
 
     /// Whether the task has not seen all that other hosts announce.
-    pub(super) fn has_seen_addresses(&self) -> bool {
+    pub(crate) fn has_seen_addresses(&self) -> bool {
         !self.seen.is_empty()
     }
 
     /// Whether the node answers for an address.
-    pub(super) fn answers(&self, address: IpAddr) -> bool {
+    pub(crate) fn answers(&self, address: IpAddr) -> bool {
         self.announcer.announces(INTERFACE, address)
     }
 
     /// The addresses that the node announces by these claims.
-    pub(super) fn announced_by(&self, claims: &[IpAddr]) -> BTreeSet<IpAddr> {
+    pub(crate) fn announced_by(&self, claims: &[IpAddr]) -> BTreeSet<IpAddr> {
         let by = |announcement: &&Announcement| claims.contains(&announcement.claim);
         self.node.plan().l2.iter().filter(by).map(|announcement| announcement.vip).collect()
     }
 
     /// The addresses for which the node answers.
-    pub(super) fn answered(&self) -> BTreeSet<IpAddr> {
+    pub(crate) fn answered(&self) -> BTreeSet<IpAddr> {
         self.node.plan().l2.iter().map(|announcement| announcement.vip).filter(|vip| self.answers(*vip)).collect()
     }
 
     /// The thread's next deadline.
-    pub(super) fn thread_due(&self) -> Option<Instant> {
+    pub(crate) fn thread_due(&self) -> Option<Instant> {
         self.gossip.next_deadline()
     }
 
     /// The task's next deadline.
-    pub(super) fn task_due(&self) -> Option<Instant> {
+    pub(crate) fn task_due(&self) -> Option<Instant> {
         self.node.next_deadline().into_iter().chain(self.router.next_deadline()).min()
     }
 
     /// The thread runs: socket, commands, deadlines, then it sends and publishes.
-    pub(super) fn run_thread(&mut self, now: Instant) -> ThreadOutput {
+    pub(crate) fn run_thread(&mut self, now: Instant) -> ThreadOutput {
         while let Some((from, bytes)) = self.socket.pop_front() {
             self.gossip.handle(now, Input::Datagram { from, bytes: &bytes });
         }
@@ -295,7 +295,7 @@ impl Process {
     }
 
     /// The task runs; returns its inputs for gossip.
-    pub(super) fn run_task(&mut self, now: Instant, seeds: &[SocketAddr]) -> Vec<Input<'static>> {
+    pub(crate) fn run_task(&mut self, now: Instant, seeds: &[SocketAddr]) -> Vec<Input<'static>> {
         let mut commands = Vec::new();
         // One thing after the other, as the select! of the real task takes them.
         if std::mem::take(&mut self.ends) {
@@ -368,7 +368,7 @@ impl Process {
     }
 
     /// Asks the process to shut down, as SIGTERM does.
-    pub(super) const fn end(&mut self) {
+    pub(crate) const fn end(&mut self) {
         self.ends = true;
     }
 }

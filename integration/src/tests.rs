@@ -1,15 +1,14 @@
 //! Tests of the container image: programs that need no library and reveal nothing of the machine that built them, and a
 //! bill of what is in them.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ferrolb_integration::image::{Build, Error, PACKAGES, build, sbom};
 use ferrolb_lab::image::NAMES;
 use tempfile::TempDir;
+
+use super::{Build, Error, PACKAGES, build, sbom};
 
 #[test]
 fn the_dockerfile_makes_the_same_image() {

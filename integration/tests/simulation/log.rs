@@ -7,39 +7,39 @@ use super::Node;
 
 /// Log of a simulation, which stays empty unless it is enabled.
 #[derive(Clone, Debug, Default)]
-pub struct Log {
+pub(crate) struct Log {
     enabled: bool,
     lines: Vec<Line>,
 }
 
 /// Event in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub(crate) struct Line {
     /// Virtual time since the start.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The node; `None` for the whole cluster.
-    pub node: Option<Node>,
+    pub(crate) node: Option<Node>,
     /// Description of the event.
-    pub what: String,
+    pub(crate) what: String,
 }
 
 // === impl Log ===
 
 impl Log {
     /// A log that keeps lines if `enabled`.
-    pub const fn new(enabled: bool) -> Self {
+    pub(crate) const fn new(enabled: bool) -> Self {
         Self { enabled, lines: Vec::new() }
     }
 
     /// Adds a line; `what` is called only if the log is enabled.
-    pub fn add(&mut self, at: Duration, node: Option<Node>, what: impl FnOnce() -> String) {
+    pub(crate) fn add(&mut self, at: Duration, node: Option<Node>, what: impl FnOnce() -> String) {
         if self.enabled {
             self.lines.push(Line { at, node, what: what() });
         }
     }
 
     /// All lines so far.
-    pub fn lines(&self) -> &[Line] {
+    pub(crate) fn lines(&self) -> &[Line] {
         &self.lines
     }
 }

@@ -12,7 +12,7 @@ use super::{KubernetesState, Simulation};
 ///
 /// # Errors
 /// A node owns more than its share, or an address does not have one owner.
-pub fn shares_after_start(seed: u64, gap: Duration, end: Duration) -> Result<(), String> {
+pub(crate) fn shares_after_start(seed: u64, gap: Duration, end: Duration) -> Result<(), String> {
     let mut simulation = Simulation::new(seed, Log::default(), |rng| {
         let nodes = rng.random_range(2..=9);
         let services = rng.random_range(nodes..=40);

@@ -13,15 +13,15 @@ const FLAGS: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pac
 
 /// Settings of a build.
 #[derive(Debug, Clone)]
-pub struct Build {
+pub(crate) struct Build {
     /// The workspace.
-    pub root: PathBuf,
+    pub(crate) root: PathBuf,
     /// Cargo's target directory, for these programs alone, as their flags differ from those of other builds.
-    pub directory: PathBuf,
+    pub(crate) directory: PathBuf,
     /// Target of the compiler, e.g. `x86_64-unknown-linux-gnu`.
-    pub target: String,
+    pub(crate) target: String,
     /// Packages whose programs are built.
-    pub packages: Vec<String>,
+    pub(crate) packages: Vec<String>,
 }
 
 /// Cargo, as the one that runs this process where there is one.
@@ -33,7 +33,7 @@ fn cargo() -> OsString {
 ///
 /// # Errors
 /// Cargo cannot be run or fails; it says why.
-pub fn build(build: &Build) -> Result<PathBuf, Error> {
+pub(crate) fn build(build: &Build) -> Result<PathBuf, Error> {
     let root = build.root.canonicalize().map_err(file(&build.root))?;
     std::fs::create_dir_all(&build.directory).map_err(file(&build.directory))?;
     let directory = build.directory.canonicalize().map_err(file(&build.directory))?;

@@ -26,18 +26,18 @@ const UNNOTICED: Duration = Duration::from_millis(1);
 
 /// Violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
+pub(crate) struct Violation {
     /// Virtual time since the start.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The invariant.
-    pub invariant: Invariant,
+    pub(crate) invariant: Invariant,
     /// Nodes and addresses that violated the invariant, in a sentence.
-    pub what: String,
+    pub(crate) what: String,
 }
 
 /// Invariant of the cluster. A connected group is a set of nodes that get each other's frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Invariant {
+pub(crate) enum Invariant {
     /// In a connected group, at most one node answers for an address.
     AtMostOne,
     /// In a connected group, some node answers for every address that one of its nodes may announce.
@@ -67,7 +67,7 @@ pub enum Invariant {
 
 /// Cause for which a node may lose its addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Disturbance {
+pub(crate) enum Disturbance {
     /// The node hands over: it shuts down, or may no longer announce.
     Planned,
     /// The node crashed, restarted, stalled, was partitioned or was declared down.
@@ -76,7 +76,7 @@ pub enum Disturbance {
 
 /// Checks the invariants of a [`Simulation`].
 #[derive(Debug)]
-pub struct Checker {
+pub(crate) struct Checker {
     limits: Limits,
     lossless: bool,
     /// For each address, the nodes that answered when the cluster had last converged: one in each connected group.
@@ -94,14 +94,14 @@ pub struct Checker {
     /// Deadline by which the cluster must have converged.
     convergence_deadline: Instant,
     /// Number of running nodes that were declared down by mistake.
-    pub false_deaths: u32,
+    pub(crate) false_deaths: u32,
 }
 
 // === impl Checker ===
 
 impl Checker {
     /// Returns a checker for a simulation that has just begun.
-    pub fn new(simulation: &Simulation) -> Self {
+    pub(crate) fn new(simulation: &Simulation) -> Self {
         let mut checker = Self {
             limits: Limits::at(simulation.network.loss),
             lossless: simulation.network.loss <= 0.0,
@@ -119,22 +119,22 @@ impl Checker {
     }
 
     /// The limits for the network's loss.
-    pub const fn limits(&self) -> Limits {
+    pub(crate) const fn limits(&self) -> Limits {
         self.limits
     }
 
     /// Deadline by which the cluster must have converged.
-    pub const fn convergence_deadline(&self) -> Instant {
+    pub(crate) const fn convergence_deadline(&self) -> Instant {
         self.convergence_deadline
     }
 
     /// Whether some node may lose its addresses at present.
-    pub fn is_disturbed(&self) -> bool {
+    pub(crate) fn is_disturbed(&self) -> bool {
         !self.disturbed.is_empty() || !self.ineligible.is_empty()
     }
 
     /// Permits a node to lose its addresses. Call this before the fault or change.
-    pub fn touch(&mut self, simulation: &Simulation, node: Node, touch: Disturbance) {
+    pub(crate) fn touch(&mut self, simulation: &Simulation, node: Node, touch: Disturbance) {
         let first = self.disturbed.is_empty() && self.ineligible.is_empty();
         let addresses = simulation.answered_by(node);
         let touch = self.disturbed.get(&node).map_or(touch, |(known, _)| (*known).max(touch));
@@ -145,7 +145,7 @@ impl Checker {
     }
 
     /// Permits a node to lose these addresses. Call this before the node ceases to be eligible for them.
-    pub fn touch_for(&mut self, simulation: &Simulation, node: Node, addresses: &BTreeSet<IpAddr>) {
+    pub(crate) fn touch_for(&mut self, simulation: &Simulation, node: Node, addresses: &BTreeSet<IpAddr>) {
         let first = self.disturbed.is_empty() && self.ineligible.is_empty();
         self.ineligible.extend(addresses.iter().map(|address| ((node, *address), simulation.now())));
         self.expect_no_gap(simulation, first, node, addresses);
@@ -154,7 +154,7 @@ impl Checker {
     }
 
     /// Gives the cluster time to converge after a node, a link or a label has come back.
-    pub fn returns(&mut self, simulation: &Simulation) {
+    pub(crate) fn returns(&mut self, simulation: &Simulation) {
         self.gapless.clear();
         self.silent.clear();
         self.extend_deadline(simulation, self.limits.repair);
@@ -162,14 +162,14 @@ impl Checker {
 
     /// Permits a node to hand over its addresses. Call this before its speaker gets SIGTERM: it answers for up to
     /// `HAND_OVER_WITHIN` while no other node takes over.
-    pub fn leaves(&mut self, simulation: &Simulation, node: Node) {
+    pub(crate) fn leaves(&mut self, simulation: &Simulation, node: Node) {
         self.extend_deadline(simulation, HAND_OVER_WITHIN.saturating_add(self.limits.detection));
         self.touch(simulation, node, Disturbance::Planned);
     }
 
     /// Gives the cluster time to converge after a process was paused for `time`. The addresses stay during a short pause, and
     /// no node answers for them.
-    pub fn stopped(&mut self, simulation: &Simulation, time: Duration) {
+    pub(crate) fn stopped(&mut self, simulation: &Simulation, time: Duration) {
         self.gapless.clear();
         self.silent.clear();
         self.extend_deadline(simulation, time.min(STALL_TOLERANCE).saturating_add(self.limits.detection));
@@ -213,7 +213,7 @@ impl Checker {
     }
 
     /// Records the owners of all addresses in a cluster that has converged, and removes the causes whose time is over.
-    pub fn at_rest(&mut self, simulation: &Simulation) {
+    pub(crate) fn at_rest(&mut self, simulation: &Simulation) {
         self.disturbed.retain(|_, (_, until)| *until > simulation.now());
         self.ineligible.retain(|_, until| *until > simulation.now());
         self.gapless.clear();
@@ -226,7 +226,7 @@ impl Checker {
     ///
     /// # Errors
     /// The violated invariant.
-    pub fn observe(&mut self, simulation: &Simulation, changes: &[Change]) -> Result<(), Violation> {
+    pub(crate) fn observe(&mut self, simulation: &Simulation, changes: &[Change]) -> Result<(), Violation> {
         for change in changes {
             match change {
                 Change::Lost { by, lost } => self.declared_down(simulation, *by, *lost)?,
@@ -273,7 +273,7 @@ impl Checker {
     }
 
     /// Gives a node time to claim addresses. A node without contact to others waits for [`READY_ALONE`] first.
-    pub fn readiness(&mut self, simulation: &Simulation, node: Node) {
+    pub(crate) fn readiness(&mut self, simulation: &Simulation, node: Node) {
         let working = simulation.working();
         let alone = simulation.network.groups(&working).iter().any(|group| group.len() == 1 && group.contains(&node));
         let ready = simulation.view(node).is_some_and(|view| view.ready);
@@ -282,7 +282,7 @@ impl Checker {
     }
 
     /// Gives a node that is connected again time to listen for others before it claims addresses.
-    pub fn listens(&mut self, simulation: &Simulation) {
+    pub(crate) fn listens(&mut self, simulation: &Simulation) {
         self.extend_deadline(simulation, READY_ALONE.saturating_add(self.limits.detection));
     }
 
@@ -365,7 +365,7 @@ impl Checker {
     ///
     /// # Errors
     /// The violated invariant.
-    pub fn check_converged(&self, simulation: &Simulation) -> Result<(), Violation> {
+    pub(crate) fn check_converged(&self, simulation: &Simulation) -> Result<(), Violation> {
         let running = simulation.running();
         let working = simulation.working();
         for group in simulation.network.segments(&running) {
@@ -426,7 +426,7 @@ fn check(
 
 /// Checks [`Invariant::Agreement`]: all nodes have the same members with the same boot stamps, and the same owner of each
 /// address.
-pub(super) fn agreement(simulation: &Simulation) -> Result<(), Violation> {
+pub(crate) fn agreement(simulation: &Simulation) -> Result<(), Violation> {
     let views: BTreeMap<Node, _> =
         simulation.processes().into_iter().filter_map(|node| Some((node, simulation.view(node)?))).collect();
     let alive: BTreeMap<_, _> = views.values().map(|view| (view.me.name.clone(), view.me.clone())).collect();

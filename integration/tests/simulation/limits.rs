@@ -4,31 +4,31 @@
 use std::time::Duration;
 
 /// A successor that does not claim is passed over after this time.
-pub const SKIP: Duration = Duration::from_millis(300);
+pub(crate) const SKIP: Duration = Duration::from_millis(300);
 
 /// A stall of less than this is tolerated by the default profile.
-pub const STALL_TOLERANCE: Duration = Duration::from_millis(250);
+pub(crate) const STALL_TOLERANCE: Duration = Duration::from_millis(250);
 
 /// A speaker that shuts down goes on answering for this time while no successor has claimed its addresses.
-pub const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
 /// A node without contact to others is ready after this time.
-pub const READY_ALONE: Duration = Duration::from_secs(3);
+pub(crate) const READY_ALONE: Duration = Duration::from_secs(3);
 
 /// Bounds that every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub(crate) struct Limits {
     /// Time from a crash until the first successor in line answers.
-    pub detection: Duration,
+    pub(crate) detection: Duration,
     /// Time from the return of a node, a link or a label until all nodes agree.
-    pub repair: Duration,
+    pub(crate) repair: Duration,
 }
 
 // === impl Limits ===
 
 impl Limits {
     /// The limits at a probability of loss.
-    pub fn at(loss: f64) -> Self {
+    pub(crate) fn at(loss: f64) -> Self {
         let (detection, repair) = match loss {
             loss if loss <= 0.0 => (1_000, 2_500),
             loss if loss <= 0.01 => (1_200, 3_000),

@@ -11,7 +11,7 @@ use super::{Node, Simulation};
 
 /// A fault, or its repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub(crate) enum Fault {
     /// The node loses power.
     Crash(Node),
     /// The process dies and starts again after this time.
@@ -54,7 +54,7 @@ pub enum Fault {
 
 impl Fault {
     /// A random fault for the simulation as it is; `None` when the drawn one makes no sense there.
-    pub fn draw(simulation: &mut Simulation) -> Option<Self> {
+    pub(crate) fn draw(simulation: &mut Simulation) -> Option<Self> {
         let working = simulation.working();
         let node = victim(simulation, &working)?;
         let several = working.len() >= 2;
@@ -100,7 +100,7 @@ fn victim(simulation: &mut Simulation, working: &BTreeSet<Node>) -> Option<Node>
 }
 
 /// One of the nodes.
-pub(super) fn pick(rng: &mut StdRng, nodes: &BTreeSet<Node>) -> Option<Node> {
+pub(crate) fn pick(rng: &mut StdRng, nodes: &BTreeSet<Node>) -> Option<Node> {
     if nodes.is_empty() {
         return None;
     }
@@ -108,7 +108,7 @@ pub(super) fn pick(rng: &mut StdRng, nodes: &BTreeSet<Node>) -> Option<Node> {
 }
 
 /// A random duration in a range of milliseconds, with microsecond resolution, so that events do not coincide.
-pub(super) fn ms(rng: &mut StdRng, range: std::ops::Range<u64>) -> Duration {
+pub(crate) fn ms(rng: &mut StdRng, range: std::ops::Range<u64>) -> Duration {
     Duration::from_micros(rng.random_range(range.start.saturating_mul(1_000)..range.end.saturating_mul(1_000)))
 }
 

@@ -23,21 +23,21 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Result of a run.
 #[derive(Debug)]
-pub struct Report {
+pub(crate) struct Report {
     /// The seed.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Size and loss of the cluster, as text.
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Faults and repairs, in order.
-    pub faults: Vec<Fault>,
+    pub(crate) faults: Vec<Fault>,
     /// Number of running nodes that were declared down by mistake; always 0 without loss.
-    pub false_deaths: u32,
+    pub(crate) false_deaths: u32,
     /// Virtual time that passed.
-    pub time: Duration,
+    pub(crate) time: Duration,
     /// The violated invariant.
-    pub violation: Option<Violation>,
+    pub(crate) violation: Option<Violation>,
     /// The log, if it was to be kept.
-    pub log: Vec<Line>,
+    pub(crate) log: Vec<Line>,
 }
 
 struct Run {
@@ -51,7 +51,7 @@ struct Run {
 }
 
 /// Runs a seed; `log`: whether a log is kept.
-pub fn run(seed: u64, log: bool) -> Report {
+pub(crate) fn run(seed: u64, log: bool) -> Report {
     let mut simulation = Simulation::new(seed, Log::new(log), |rng| {
         let nodes = rng.random_range(2..=9);
         let services = rng.random_range(1..=8);

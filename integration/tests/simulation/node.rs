@@ -11,45 +11,45 @@ const PORT: u16 = 7946;
 
 /// A node, counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Node(pub u8);
+pub(crate) struct Node(pub(crate) u8);
 
 // === impl Node ===
 
 impl Node {
     /// The node's name in Kubernetes.
-    pub fn name(self) -> NodeName {
+    pub(crate) fn name(self) -> NodeName {
         NodeName::from(self.to_string())
     }
 
     /// The node's `InternalIP`.
-    pub const fn ip(self) -> IpAddr {
+    pub(crate) const fn ip(self) -> IpAddr {
         IpAddr::V4(Ipv4Addr::new(10, 0, 0, self.0.saturating_add(1)))
     }
 
     /// The node's gossip address.
-    pub const fn addr(self) -> SocketAddr {
+    pub(crate) const fn addr(self) -> SocketAddr {
         SocketAddr::new(self.ip(), PORT)
     }
 
     /// Hardware address of the node's interface.
-    pub const fn mac(self) -> MacAddr {
+    pub(crate) const fn mac(self) -> MacAddr {
         MacAddr(2, 0, 0, 0, 0, self.0)
     }
 
     /// Whether an Ethernet frame is for this node, or for all of them.
-    pub fn receives(self, frame: &[u8]) -> bool {
+    pub(crate) fn receives(self, frame: &[u8]) -> bool {
         frame.first().is_some_and(|first| first & 1 == 1) || frame.get(..6) == Some(&self.mac().octets())
     }
 
     /// The node with that gossip address.
-    pub fn at(addr: SocketAddr) -> Option<Self> {
+    pub(crate) fn at(addr: SocketAddr) -> Option<Self> {
         let IpAddr::V4(ip) = addr.ip() else { return None };
         let [10, 0, 0, last] = ip.octets() else { return None };
         last.checked_sub(1).map(Self)
     }
 
     /// The node of that name.
-    pub fn named(name: &NodeName) -> Option<Self> {
+    pub(crate) fn named(name: &NodeName) -> Option<Self> {
         name.as_str().strip_prefix("node-")?.parse().ok().map(Self)
     }
 }

@@ -19,26 +19,26 @@ use super::Node;
 const NAMESPACE: &str = "ferrolb-system";
 
 /// Name of the router that every node has a BGP session with.
-pub(super) const ROUTER: &str = "router";
+pub(crate) const ROUTER: &str = "router";
 
 /// Address of the router.
-pub(super) const ROUTER_ADDRESS: [u8; 4] = [10, 0, 255, 254];
+pub(crate) const ROUTER_ADDRESS: [u8; 4] = [10, 0, 255, 254];
 
 /// AS number of the router.
-pub(super) const ROUTER_ASN: u32 = 64513;
+pub(crate) const ROUTER_ASN: u32 = 64513;
 
 /// Options of the router.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RouterOptions {
+pub(crate) struct RouterOptions {
     /// The sessions have a BFD profile.
-    pub(super) bfd: bool,
+    pub(crate) bfd: bool,
     /// The router accepts BGP only while BFD is up (BFD strict mode).
-    pub(super) strict: bool,
+    pub(crate) strict: bool,
 }
 
 /// The resources of the simulated cluster.
 #[derive(Clone, Debug, Default)]
-pub struct KubernetesState {
+pub(crate) struct KubernetesState {
     nodes: BTreeSet<Node>,
     excluded: BTreeSet<Node>,
     drained: BTreeSet<Node>,
@@ -62,7 +62,7 @@ struct LoadBalancer {
 
 impl KubernetesState {
     /// Services with one or two addresses each, a third of them with `externalTrafficPolicy: Local`.
-    pub fn random(rng: &mut StdRng, nodes: u8, services: u8) -> Self {
+    pub(crate) fn random(rng: &mut StdRng, nodes: u8, services: u8) -> Self {
         let nodes: BTreeSet<Node> = (0..nodes).map(Node).collect();
         let [a, b] = rng.random::<[u8; 2]>();
         let bfd = rng.random_bool(0.5);
@@ -87,7 +87,7 @@ impl KubernetesState {
     }
 
     /// Services of one address each that every node may announce.
-    pub fn plain(rng: &mut StdRng, nodes: u8, services: u8) -> Self {
+    pub(crate) fn plain(rng: &mut StdRng, nodes: u8, services: u8) -> Self {
         let mut kubernetes = Self::random(rng, nodes, services);
         for service in kubernetes.services.values_mut() {
             service.addresses.truncate(1);
@@ -98,22 +98,22 @@ impl KubernetesState {
 
     /// Sets the pool's partition policy to quorum: only a part of the cluster that sees most of the nodes announces.
     #[must_use]
-    pub fn with_quorum(self) -> Self {
+    pub(crate) fn with_quorum(self) -> Self {
         Self { partition_policy: PartitionPolicy::Quorum, ..self }
     }
 
     /// All nodes, whether they run or not.
-    pub const fn nodes(&self) -> &BTreeSet<Node> {
+    pub(crate) const fn nodes(&self) -> &BTreeSet<Node> {
         &self.nodes
     }
 
     /// Options of the router.
-    pub const fn router(&self) -> RouterOptions {
+    pub(crate) const fn router(&self) -> RouterOptions {
         self.router
     }
 
     /// Every address, and the nodes that may announce it if they live.
-    pub fn addresses(&self) -> impl Iterator<Item = (IpAddr, BTreeSet<Node>)> {
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (IpAddr, BTreeSet<Node>)> {
         self.services.values().flat_map(|service| {
             let eligible = self.eligible(service);
             service.addresses.iter().map(move |address| (*address, eligible.clone()))
@@ -134,13 +134,13 @@ impl KubernetesState {
     }
 
     /// Every address that the router has to reach while these nodes have a session with it.
-    pub fn routed_by(&self, nodes: &BTreeSet<Node>) -> BTreeSet<IpAddr> {
+    pub(crate) fn routed_by(&self, nodes: &BTreeSet<Node>) -> BTreeSet<IpAddr> {
         let reachable = self.services.values().filter(|service| self.able(service).any(|node| nodes.contains(&node)));
         reachable.flat_map(|service| service.addresses.iter().copied()).collect()
     }
 
     /// Drains a node (`kubectl drain`), or returns it to service.
-    pub fn drain(&mut self, node: Node, drained: bool) {
+    pub(crate) fn drain(&mut self, node: Node, drained: bool) {
         if drained {
             self.drained.insert(node);
         } else {
@@ -149,17 +149,17 @@ impl KubernetesState {
     }
 
     /// The drained nodes.
-    pub const fn drained(&self) -> &BTreeSet<Node> {
+    pub(crate) const fn drained(&self) -> &BTreeSet<Node> {
         &self.drained
     }
 
     /// Sets or removes the label that excludes a node from load balancers; whether that changed anything.
-    pub fn exclude(&mut self, node: Node, excluded: bool) -> bool {
+    pub(crate) fn exclude(&mut self, node: Node, excluded: bool) -> bool {
         if excluded { self.excluded.insert(node) } else { self.excluded.remove(&node) }
     }
 
     /// Adds or removes the endpoints on a node of all Services with `externalTrafficPolicy: Local`; returns the affected addresses.
-    pub fn endpoints(&mut self, node: Node, present: bool) -> BTreeSet<IpAddr> {
+    pub(crate) fn endpoints(&mut self, node: Node, present: bool) -> BTreeSet<IpAddr> {
         let mut concerned = BTreeSet::new();
         for service in self.services.values_mut().filter(|service| service.policy == TrafficPolicy::Local) {
             let changed = if present { service.endpoints.insert(node) } else { service.endpoints.remove(&node) };
@@ -171,12 +171,12 @@ impl KubernetesState {
     }
 
     /// Nodes with the exclude label.
-    pub const fn excluded(&self) -> &BTreeSet<Node> {
+    pub(crate) const fn excluded(&self) -> &BTreeSet<Node> {
         &self.excluded
     }
 
     /// All objects, as a source delivers them.
-    pub fn cluster(&self) -> Arc<Cluster> {
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
         let mut cluster =
             Cluster { resources: self.resources().into(), namespace: NAMESPACE.to_owned(), ..Cluster::default() };
         for node in &self.nodes {

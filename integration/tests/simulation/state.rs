@@ -19,54 +19,54 @@ const ESTABLISHED_WITHIN: Duration = Duration::from_secs(12);
 
 impl Simulation {
     /// The processes that exist, stopped ones included.
-    pub fn processes(&self) -> BTreeSet<Node> {
+    pub(crate) fn processes(&self) -> BTreeSet<Node> {
         self.processes.keys().copied().collect()
     }
 
     /// The processes that run at this moment.
-    pub fn running(&self) -> BTreeSet<Node> {
+    pub(crate) fn running(&self) -> BTreeSet<Node> {
         self.processes.iter().filter(|(_, process)| !process.is_paused()).map(|(node, _)| *node).collect()
     }
 
     /// The processes that run and are not shutting down.
-    pub fn working(&self) -> BTreeSet<Node> {
+    pub(crate) fn working(&self) -> BTreeSet<Node> {
         let works = |process: &Process| !process.is_paused() && process.phase() == Phase::Working;
         self.processes.iter().filter(|(_, process)| works(process)).map(|(node, _)| *node).collect()
     }
 
     /// The latest view that a process has published.
-    pub fn view(&self, node: Node) -> Option<Arc<View>> {
+    pub(crate) fn view(&self, node: Node) -> Option<Arc<View>> {
         self.processes.get(&node).map(Process::view)
     }
 
     /// Counts of a process.
-    pub fn counters(&self, node: Node) -> Option<Counters> {
+    pub(crate) fn counters(&self, node: Node) -> Option<Counters> {
         self.processes.get(&node).map(|process| process.gossip().counters())
     }
 
     /// Whether a node answers for an address at this moment; one that is stopped does not.
-    pub fn answers(&self, node: Node, address: IpAddr) -> bool {
+    pub(crate) fn answers(&self, node: Node, address: IpAddr) -> bool {
         self.processes.get(&node).is_some_and(|process| !process.is_paused() && process.answers(address))
     }
 
     /// The nodes that answer for an address at this moment.
-    pub fn answering(&self, address: IpAddr) -> BTreeSet<Node> {
+    pub(crate) fn answering(&self, address: IpAddr) -> BTreeSet<Node> {
         self.processes.keys().copied().filter(|node| self.answers(*node, address)).collect()
     }
 
     /// The addresses for which a node would answer if it is not stopped.
-    pub fn answered_by(&self, node: Node) -> BTreeSet<IpAddr> {
+    pub(crate) fn answered_by(&self, node: Node) -> BTreeSet<IpAddr> {
         self.processes.get(&node).map(Process::answered).unwrap_or_default()
     }
 
     /// The nodes with an Established BGP session.
-    pub fn connected(&self) -> BTreeSet<Node> {
+    pub(crate) fn connected(&self) -> BTreeSet<Node> {
         let connected = self.processes.iter().filter(|(_, process)| process.router().is_established());
         connected.map(|(node, _)| *node).collect()
     }
 
     /// The working nodes that should have a BGP session and have none, or have one although BFD has failed.
-    pub fn wrongly_connected(&self) -> BTreeSet<Node> {
+    pub(crate) fn wrongly_connected(&self) -> BTreeSet<Node> {
         let wrong = |node: &Node| {
             let Some(router) = self.processes.get(node).map(Process::router) else { return false };
             let late = self.now().saturating_duration_since(router.reachable_from()) > ESTABLISHED_WITHIN;
@@ -76,13 +76,13 @@ impl Simulation {
     }
 
     /// The working nodes whose Services have other statuses than they should.
-    pub fn wrongly_reported(&self) -> BTreeSet<Node> {
+    pub(crate) fn wrongly_reported(&self) -> BTreeSet<Node> {
         let wrong = |node: &Node| self.processes.get(node).is_some_and(|process| !process.reports_truly(self.now()));
         self.working().into_iter().filter(wrong).collect()
     }
 
     /// The addresses that the router can reach.
-    pub fn routed(&self) -> BTreeSet<IpAddr> {
+    pub(crate) fn routed(&self) -> BTreeSet<IpAddr> {
         self.processes.values().flat_map(|process| process.router().routed()).collect()
     }
 }

@@ -13,7 +13,7 @@ use super::error::{Error, file};
 ///
 /// # Errors
 /// Cargo fails, or there is no such package.
-pub fn sbom(root: &Path, packages: &[&str], target: &str) -> Result<Value, Error> {
+pub(crate) fn sbom(root: &Path, packages: &[&str], target: &str) -> Result<Value, Error> {
     let options = ["--locked", "--filter-platform", target].map(str::to_owned);
     let metadata = MetadataCommand::new().current_dir(root).other_options(options).exec().map_err(Box::new)?;
     let lock = root.join("Cargo.lock");

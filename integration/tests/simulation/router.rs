@@ -23,7 +23,7 @@ const BFD_COMES_UP: Duration = Duration::from_millis(300);
 const BFD_ENDS_SESSION: Duration = Duration::from_millis(50);
 
 /// The sessions of a node with the router.
-pub(super) struct RouterSessions {
+pub(crate) struct RouterSessions {
     options: RouterOptions,
     seed: u64,
     /// Time from which the router answers.
@@ -46,7 +46,7 @@ struct BfdSession {
 
 impl RouterSessions {
     /// Sessions with a router that answers from `reachable_from` on.
-    pub(super) const fn new(options: RouterOptions, seed: u64, reachable_from: Instant) -> Self {
+    pub(crate) const fn new(options: RouterOptions, seed: u64, reachable_from: Instant) -> Self {
         Self {
             options,
             seed,
@@ -59,7 +59,7 @@ impl RouterSessions {
     }
 
     /// Executes a command of the node.
-    pub(super) fn handle(&mut self, now: Instant, command: BgpCommand) {
+    pub(crate) fn handle(&mut self, now: Instant, command: BgpCommand) {
         match command {
             BgpCommand::Configure(config) => self.configure(now, &config),
             BgpCommand::SetBfd(sessions) => {
@@ -143,7 +143,7 @@ impl RouterSessions {
     }
 
     /// Lets time pass. Returns the next observation for the node.
-    pub(super) fn poll(&mut self, now: Instant) -> Option<Observation> {
+    pub(crate) fn poll(&mut self, now: Instant) -> Option<Observation> {
         if self.next_deadline().is_some_and(|at| at <= now) {
             if self.bfd_deadline().is_some_and(|at| at <= now)
                 && let Some(session) = &mut self.bfd
@@ -166,7 +166,7 @@ impl RouterSessions {
     }
 
     /// Time at which to call [`poll`](Self::poll).
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let peer = self.peer.as_ref().and_then(|(_, peer)| peer.next_deadline());
         self.bfd_deadline().into_iter().chain(peer).min()
     }
@@ -197,7 +197,7 @@ impl RouterSessions {
     }
 
     /// The router is out of reach for this time. BFD detects that, where there is a session; otherwise the connection breaks.
-    pub(super) fn lose_router(&mut self, now: Instant, time: Duration) {
+    pub(crate) fn lose_router(&mut self, now: Instant, time: Duration) {
         self.reachable_from = now.checked_add(time).unwrap_or(now);
         if let Some(session) = self.bfd.as_mut().filter(|session| session.up) {
             (session.up, session.since) = (false, now);
@@ -211,24 +211,24 @@ impl RouterSessions {
     }
 
     /// Whether the BGP session is Established.
-    pub(super) fn is_established(&self) -> bool {
+    pub(crate) fn is_established(&self) -> bool {
         self.peer.as_ref().is_some_and(|(_, peer)| peer.is_established())
     }
 
     /// Whether the BGP session outlives a failure that BFD has detected, and that lasts.
-    pub(super) fn outlives_failure(&self, now: Instant) -> bool {
+    pub(crate) fn outlives_failure(&self, now: Instant) -> bool {
         let failed = self.bfd.as_ref().filter(|session| !session.up && self.reachable_from > now);
         let late = failed.is_some_and(|session| now.saturating_duration_since(session.since) > BFD_ENDS_SESSION);
         late && self.is_established()
     }
 
     /// Time from which the router has answered.
-    pub(super) const fn reachable_from(&self) -> Instant {
+    pub(crate) const fn reachable_from(&self) -> Instant {
         self.reachable_from
     }
 
     /// The addresses that the router can reach through this node.
-    pub(super) fn routed(&self) -> impl Iterator<Item = IpAddr> {
+    pub(crate) fn routed(&self) -> impl Iterator<Item = IpAddr> {
         self.advertised.iter().copied().filter(|_| self.is_established())
     }
 }

@@ -13,9 +13,9 @@ const LATENCY_US: std::ops::Range<u64> = 100..500;
 
 /// Network that delivers, delays or loses datagrams.
 #[derive(Clone, Debug, Default)]
-pub struct Network {
+pub(crate) struct Network {
     /// Probability that a datagram is lost.
-    pub loss: f64,
+    pub(crate) loss: f64,
     /// The part of a partition in which a node is; those that are not listed are in part 0.
     part: BTreeMap<Node, u8>,
     /// Pairs of which the first does not reach the second.
@@ -30,7 +30,7 @@ pub struct Network {
 
 impl Network {
     /// Whether datagrams get from one node to the other at all.
-    pub fn reaches(&self, from: Node, to: Node) -> bool {
+    pub(crate) fn reaches(&self, from: Node, to: Node) -> bool {
         let cut_off = |node| self.without_address.contains(&node) || self.port_blocked.contains(&node);
         self.passes_frames(from, to) && (from == to || !cut_off(from) && !cut_off(to))
     }
@@ -41,64 +41,64 @@ impl Network {
     }
 
     /// Whether all nodes reach each other.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         !self.is_cut() && self.without_address.is_empty() && self.port_blocked.is_empty()
     }
 
     /// Whether a partition or a one-way link is to be repaired.
-    pub fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         !self.part.is_empty() || !self.cut.is_empty()
     }
 
     /// Whether some link carries datagrams in one direction only.
-    pub fn has_one_way_links(&self) -> bool {
+    pub(crate) fn has_one_way_links(&self) -> bool {
         !self.cut.is_empty()
     }
 
     /// Separates these nodes from all others.
-    pub fn split(&mut self, apart: &BTreeSet<Node>) {
+    pub(crate) fn split(&mut self, apart: &BTreeSet<Node>) {
         let next = self.part.values().max().map_or(1, |part| part.saturating_add(1));
         self.part.extend(apart.iter().map(|node| (*node, next)));
     }
 
     /// Loses everything that `from` sends to `to`.
-    pub fn cut(&mut self, from: Node, to: Node) {
+    pub(crate) fn cut(&mut self, from: Node, to: Node) {
         self.cut.insert((from, to));
     }
 
     /// Loses all datagrams of a node, whose gossip address goes or comes back.
-    pub fn set_address(&mut self, node: Node, present: bool) {
+    pub(crate) fn set_address(&mut self, node: Node, present: bool) {
         set(&mut self.without_address, node, !present);
     }
 
     /// Loses all datagrams of a node, whose gossip port is blocked or open again.
-    pub fn block_port(&mut self, node: Node, blocked: bool) {
+    pub(crate) fn block_port(&mut self, node: Node, blocked: bool) {
         set(&mut self.port_blocked, node, blocked);
     }
 
     /// Repairs partitions and links. Missing addresses, blocked ports and the probability of loss stay.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.part.clear();
         self.cut.clear();
     }
 
     /// Whether a node has its gossip address.
-    pub fn has_address(&self, node: Node) -> bool {
+    pub(crate) fn has_address(&self, node: Node) -> bool {
         !self.without_address.contains(&node)
     }
 
     /// Nodes whose gossip port is blocked.
-    pub const fn port_blocked(&self) -> &BTreeSet<Node> {
+    pub(crate) const fn port_blocked(&self) -> &BTreeSet<Node> {
         &self.port_blocked
     }
 
     /// Draws the latency of a datagram; `None`: it is lost.
-    pub fn carry(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
+    pub(crate) fn carry(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
         self.latency(rng).filter(|_| self.reaches(from, to))
     }
 
     /// Draws the latency of a frame; `None`: it is lost.
-    pub fn carry_frame(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
+    pub(crate) fn carry_frame(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
         self.latency(rng).filter(|_| self.passes_frames(from, to))
     }
 
@@ -109,12 +109,12 @@ impl Network {
     }
 
     /// The connected groups of the given nodes: in each, every node reaches every other one, directly or through others.
-    pub fn groups(&self, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
+    pub(crate) fn groups(&self, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
         groups(nodes, |from, to| self.reaches(from, to))
     }
 
     /// The connected groups by frames. A group that some frames reach or leave is missing, unless it is the largest.
-    pub fn segments(&self, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
+    pub(crate) fn segments(&self, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
         // The checker asks after every step, mostly of a network without a cut.
         if !self.is_cut() && !nodes.is_empty() {
             return vec![nodes.clone()];

@@ -1,4 +1,4 @@
-//! The container image: static programs and nothing else, written without a container engine.
+//! `image`: builds static programs and writes them as a container image, without a container engine.
 //!
 //! ```text
 //!   cargo build (static)  ──programs──┐
@@ -7,17 +7,24 @@
 //! ```
 //!
 //! The same source gives the same bytes: files have fixed owners, times and order, and the programs are built with the paths of
-//! source and registry remapped ([`build`]).
+//! source and registry remapped ([`mod@build`]).
 
 mod build;
 mod cli;
 mod error;
 mod sbom;
+#[cfg(test)]
+mod tests;
 
-pub use self::build::{Build, build};
-pub use self::cli::main;
-pub use self::error::Error;
-pub use self::sbom::sbom;
+use std::process::ExitCode;
+
+use self::build::{Build, build};
+use self::error::Error;
+use self::sbom::sbom;
 
 /// The packages whose programs are in the image; a program has its package's name, but for the command line tool.
-pub const PACKAGES: [&str; 3] = ["ferrolb-cli", "ferrolb-controller", "ferrolb-speaker"];
+const PACKAGES: [&str; 3] = ["ferrolb-cli", "ferrolb-controller", "ferrolb-speaker"];
+
+fn main() -> ExitCode {
+    cli::main()
+}

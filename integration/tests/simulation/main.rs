@@ -1,17 +1,60 @@
-//! Gossip and election under random faults in virtual time: `SEEDS=100000` runs more seeds (`make simulation`: 1,000),
-//! `SEED=17 cargo test -p ferrolb-integration --test simulation replay -- --nocapture` runs one of them and prints what
-//! happens.
+//! A simulated cluster in virtual time: the real gossip and the real decisions of every node on a network that loses,
+//! delays and cuts.
+//!
+//! * `Simulation`: event queue, processes and network; everything follows from one seed;
+//! * `Process`: one speaker, wired as the real program wires it;
+//! * `RouterSessions`: its BGP and BFD sessions with a router;
+//! * `KubernetesState`: Nodes, Services, endpoints and configuration;
+//! * `Fault`: what happens to the cluster;
+//! * `Checker`: the invariants that hold all the same;
+//! * `run`: one random run with its checker;
+//! * `Recovery::measure`: how long recovery takes;
+//! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;
+//! * `split_in_halves`, `stall`: whether owners keep their addresses over an interruption;
+//! * `shares_after_start`: how many addresses each node owns when speakers start one after the other.
+//!
+//! `SEEDS=100000` runs more seeds (`make simulation`: 1,000); `SEED=17 cargo test -p ferrolb-integration --test simulation replay --
+//! --nocapture` runs one of them and prints what happens.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
+
+mod checker;
+mod cluster;
+mod fault;
+mod interruption;
+mod kubernetes;
+mod limits;
+mod log;
+mod network;
+mod node;
+mod process;
+mod quorum;
+mod recovery;
+mod router;
+mod run;
+mod shares;
+mod state;
+mod statuses;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ferrolb_integration::simulation::{
-    Recovery, Report, run, shares_after_start, split_in_halves, split_with_quorum, stall,
-};
 use ferrolb_lab::Durations;
+
+use self::checker::{Checker, Disturbance, Invariant, Violation};
+use self::cluster::{Change, Simulation};
+use self::fault::Fault;
+use self::interruption::{split_in_halves, stall};
+use self::kubernetes::KubernetesState;
+use self::limits::Limits;
+use self::log::{Line, Log};
+use self::network::Network;
+use self::node::Node;
+use self::quorum::split_with_quorum;
+use self::recovery::Recovery;
+use self::run::{Report, run};
+use self::shares::shares_after_start;
 
 /// Default number of seeds; `SEEDS` overrides it.
 const SEEDS: u64 = 100;

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 
 /// Error of building a container image.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// A file cannot be read or written.
     #[error("{path}", path = .path.display())]
     File {
@@ -56,7 +56,7 @@ pub enum Error {
 }
 
 /// An error about this file.
-pub(super) fn file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
+pub(crate) fn file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
     let path = path.into();
     move |source| Error::File { path, source }
 }

@@ -14,7 +14,7 @@ const REPEATED_WITHIN: Duration = Duration::from_secs(6);
 
 /// The statuses of one node.
 #[derive(Debug, Default)]
-pub(super) struct Statuses {
+pub(crate) struct Statuses {
     written: BTreeSet<Key>,
     reports: u64,
     /// Refused reports that the node does not know of yet.
@@ -26,7 +26,7 @@ pub(super) struct Statuses {
 
 impl Statuses {
     /// Writes a report, or refuses it.
-    pub(super) fn write(&mut self, now: Instant, report: Report) {
+    pub(crate) fn write(&mut self, now: Instant, report: Report) {
         self.reports = self.reports.saturating_add(1);
         if self.reports.is_multiple_of(REFUSED) {
             self.refused_at = Some(now);
@@ -44,12 +44,12 @@ impl Statuses {
     }
 
     /// The refused reports that the node does not know of yet.
-    pub(super) fn take_unwritten(&mut self) -> Option<Vec<Report>> {
+    pub(crate) fn take_unwritten(&mut self) -> Option<Vec<Report>> {
         (!self.unwritten.is_empty()).then(|| std::mem::take(&mut self.unwritten))
     }
 
     /// Whether the statuses are those of the Services that a plan announces. False ones may stay for a while after a refusal.
-    pub(super) fn are_true(&self, now: Instant, plan: &NodePlan) -> bool {
+    pub(crate) fn are_true(&self, now: Instant, plan: &NodePlan) -> bool {
         let layer2 = plan.l2.iter().flat_map(|announcement| &announcement.services);
         let bgp = plan.bgp.services.iter().filter(|(_, advertised)| !advertised.peers.is_empty());
         let layer2 = layer2.map(|service| (service.clone(), Protocol::Layer2));

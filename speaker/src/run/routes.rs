@@ -26,6 +26,8 @@ const SLICE: usize = 1000;
 const REPAIR_EVERY: Duration = Duration::from_secs(5);
 /// Ratio of that interval to the time that a comparison takes, where there are many routes.
 const REPAIR_SHARE: u32 = 500;
+/// Pause after a failure of netlink.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Time after which stale routes are removed, even if a peer has not sent End-of-RIB.
 const SWEEP_AFTER: Duration = Duration::from_secs(120);
 /// Requests that may wait for the thread.
@@ -129,7 +131,7 @@ pub(super) async fn changed(routes: &mut Option<Routes>) -> RouteCounts {
 
 /// The state of the thread that installs routes.
 struct Installer {
-    /// The writer of the main table; `None` until the kernel's routes are read.
+    /// The writer of the main table; `None` while no routes are installed, and after a failure.
     kernel: Option<KernelRoutes>,
     /// The writer of the table against loops; `None` until its routes are read.
     loop_prevention: Option<LoopPrevention>,
@@ -142,6 +144,8 @@ struct Installer {
     /// The directly connected next hop for each BGP next hop; `None`: unreachable.
     resolved: HashMap<IpAddr, Option<NextHop>>,
     counts: watch::Sender<RouteCounts>,
+    /// Time of the next comparison with the kernel's routes, or of the retry after a failure; `None` while no routes are installed.
+    repair_at: Option<Instant>,
     /// Time at which stale routes are removed; `None` afterwards.
     sweep_at: Option<Instant>,
 }
@@ -164,31 +168,14 @@ impl Installer {
             requests,
             resolved: HashMap::new(),
             counts: watch::Sender::default(),
+            repair_at: None,
             sweep_at: Some(now() + SWEEP_AFTER),
         }
     }
 
     /// Runs until the speaker drops its handle.
     async fn run(mut self) {
-        let mut repair_at = now() + REPAIR_EVERY;
-        loop {
-            let rib = self.desired.borrow().rib.clone();
-            let learned = async {
-                match &rib {
-                    Some(rib) => rib.changed().await,
-                    None => std::future::pending().await,
-                }
-            };
-            let mut repair = false;
-            tokio::select! {
-                biased;
-                changed = self.desired.changed() => if changed.is_err() { return },
-                Ok(()) = self.links.changed() => repair = true,
-                () = sleep_until(Some(repair_at)) => repair = true,
-                () = sleep_until(self.sweep_at), if self.sweep_at.is_some() => {}
-                Some(reply) = self.requests.recv() => drop(reply.send(self.kernel.as_ref().map(|kernel| kernel.fib().clone()))),
-                () = learned => {}
-            }
+        while let Some(repair) = self.next_work().await {
             let began = now();
             if let Err(error) = self.install(repair) {
                 tracing::error!(
@@ -197,10 +184,37 @@ impl Installer {
                 );
                 // The kernel's state is unknown now.
                 (self.kernel, self.loop_prevention) = (None, None);
-                repair_at = now() + Duration::from_secs(1);
-            } else if repair {
-                let ended = now();
-                repair_at = ended + REPAIR_EVERY.max(ended.saturating_duration_since(began) * REPAIR_SHARE);
+                self.repair_at = Some(now() + RETRY_AFTER);
+            } else if self.kernel.is_none() {
+                self.repair_at = None;
+            } else if repair || self.repair_at.is_none() {
+                let took = if repair { now().saturating_duration_since(began) } else { Duration::ZERO };
+                self.repair_at = Some(now() + REPAIR_EVERY.max(took * REPAIR_SHARE));
+            }
+        }
+    }
+
+    /// Answers requests until routes have to be installed. Returns whether the kernel's routes are to be compared with the desired ones,
+    /// too; `None`: the speaker has dropped its handle.
+    async fn next_work(&mut self) -> Option<bool> {
+        let rib = self.desired.borrow().rib.clone();
+        // Otherwise the routes are BIRD's or the last attempt failed. Changed routes stay marked then, and would wake the thread at once.
+        let installs = self.kernel.is_some();
+        loop {
+            let learned = async {
+                match &rib {
+                    Some(rib) => rib.changed().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                changed = self.desired.changed() => return changed.is_ok().then_some(false),
+                Ok(()) = self.links.changed(), if installs => return Some(true),
+                () = sleep_until(self.repair_at), if self.repair_at.is_some() => return Some(true),
+                () = sleep_until(self.sweep_at), if installs && self.sweep_at.is_some() => return Some(false),
+                Some(reply) = self.requests.recv() => drop(reply.send(self.kernel.as_ref().map(|kernel| kernel.fib().clone()))),
+                () = learned, if installs => return Some(false),
             }
         }
     }
@@ -435,10 +449,11 @@ mod tests {
 
     use super::*;
 
+    /// A protocol number that no route has.
+    const UNUSED: u8 = 251;
+
     /// Returns the prefixes that are still marked as changed after `work`, which writes no route.
     fn left_after(work: impl FnOnce(&mut Installer, &mut KernelRoutes, &RibHandle)) -> Vec<IpNet> {
-        /// A protocol number that no route has.
-        const UNUSED: u8 = 251;
         let bgp = spawn(Config { listen_port: 0, listen_addresses: Vec::new(), restarted: false, seed: 0 }).unwrap();
         let desired = watch::Sender::new(RouteSpec { own: OwnRoutes::default(), rib: Some(Arc::new(bgp.rib())) });
         let mut installer =
@@ -456,6 +471,21 @@ mod tests {
             assert!(!installer.install_learned(kernel, rib).unwrap(), "stale routes must not be swept yet");
         });
         assert_eq!(left, [withdrawn]);
+    }
+
+    #[test]
+    fn learned_routes_do_not_wake_a_thread_that_installs_none() {
+        left_after(|installer, _, rib| {
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+            let next_work = |installer: &mut Installer| {
+                runtime.block_on(async { tokio::time::timeout(REPAIR_EVERY, installer.next_work()).await.ok() })
+            };
+            rib.mark_changed(["192.0.2.0/24".parse().unwrap()]);
+            assert_eq!(next_work(installer), None);
+            installer.kernel = Some(KernelRoutes::open(UNUSED).unwrap());
+            assert_eq!(next_work(installer), Some(Some(false)));
+        });
     }
 
     #[test]

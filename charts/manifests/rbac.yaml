@@ -43,7 +43,7 @@ rules:
     resources: [customresourcedefinitions]
     resourceNames: [bgppeers.metallb.io]
     verbs: [get, list, watch, update]
-  # Whether whoever asks for metrics may get them.
+  # Authenticates and authorizes clients of the metrics.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
@@ -72,7 +72,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
-  # Whether whoever asks for metrics may get them.
+  # Authenticates and authorizes clients of the metrics.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
@@ -154,7 +154,7 @@ rules:
     resources: [secrets]
     resourceNames: [metallb-webhook-cert]
     verbs: [update]
-  # Whoever removes the owners of an object needs the right to delete it where OwnerReferencesPermissionEnforcement is on.
+  # Removing the owners of an object needs the right to delete it where OwnerReferencesPermissionEnforcement is on.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [ferrolb-gossip]

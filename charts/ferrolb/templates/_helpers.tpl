@@ -53,7 +53,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- default (default "" .root.Values.image.pullPolicy) (default dict (index .root.Values .component).image).pullPolicy }}
 {{- end }}
 
-{{/* Pod labels that nobody may change. */}}
+{{/* Pod labels that values cannot override. */}}
 {{- define "ferrolb.componentLabels" -}}
 {{ include "ferrolb.selectorLabels" .root }}
 app.kubernetes.io/component: {{ .component }}

@@ -36,7 +36,7 @@ rules:
     resourceNames: [bgppeers.metallb.io]
     verbs: [get, list, watch, update]
   {{- end }}
-  # Whether whoever asks for metrics may get them.
+  # Authenticates and authorizes clients of the metrics.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
@@ -80,7 +80,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
-  # Whether whoever asks for metrics may get them.
+  # Authenticates and authorizes clients of the metrics.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
@@ -162,7 +162,7 @@ rules:
     resources: [secrets]
     resourceNames: [{{ include "ferrolb.webhookSecret" . }}]
     verbs: [update]
-  # Whoever removes the owners of an object needs the right to delete it where OwnerReferencesPermissionEnforcement is on.
+  # Removing the owners of an object needs the right to delete it where OwnerReferencesPermissionEnforcement is on.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "ferrolb.gossipSecret" . }}]

@@ -1,5 +1,5 @@
 {{- /*
-What the schema cannot say. All that is wrong is told at once.
+What the schema cannot say. All errors are reported at once.
 */}}
 {{- $wrong := list }}
 {{- range $place := list "image" "controller.image" "speaker.image" }}

@@ -23,7 +23,21 @@ pub(crate) fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// Calls `check` every `between` until it returns a value.
+/// Pause before the next poll of a wait that has lasted for `waited`: a tenth of that, from 10 to 500 ms. A short wait ends soon after
+/// its event, and a long one leaves the processors to the programs that it waits for.
+pub fn polling_interval(waited: Duration) -> Duration {
+    (waited / 10).clamp(Duration::from_millis(10), Duration::from_millis(500))
+}
+
+/// Calls `check` at the [`polling_interval`] until it returns a value.
+///
+/// # Errors
+/// As [`until`].
+pub(crate) fn eventually<T>(what: &str, deadline: Duration, check: impl FnMut() -> Option<T>) -> Result<T, Error> {
+    poll(what, deadline, polling_interval, check)
+}
+
+/// Calls `check` every `between` until it returns a value, for waits whose duration is measured.
 ///
 /// # Errors
 /// [`Error::TimedOut`] naming `what` when nothing was found within `deadline`.
@@ -31,6 +45,15 @@ pub(crate) fn until<T>(
     what: &str,
     deadline: Duration,
     between: Duration,
+    check: impl FnMut() -> Option<T>,
+) -> Result<T, Error> {
+    poll(what, deadline, |_| between, check)
+}
+
+fn poll<T>(
+    what: &str,
+    deadline: Duration,
+    interval: impl Fn(Duration) -> Duration,
     mut check: impl FnMut() -> Option<T>,
 ) -> Result<T, Error> {
     let began = now();
@@ -41,6 +64,6 @@ pub(crate) fn until<T>(
         if began.elapsed() > deadline {
             return Err(Error::TimedOut { what: what.to_owned(), after: deadline });
         }
-        pause(between);
+        pause(interval(began.elapsed()));
     }
 }

@@ -73,6 +73,7 @@ mod up;
 mod usage;
 
 pub use self::binaries::lab as program;
+pub use self::clock::polling_interval;
 pub use self::error::Error;
 pub use self::lab::{Capture, Lab, Packets, Ping, Probe};
 pub use self::layout::{Family, Host, HostKind, Layout, Mac, Pod, RouteMode, Router};

@@ -43,6 +43,8 @@ pub(crate) struct Setup {
 pub(crate) enum Request {
     /// Get the state of the lab.
     State,
+    /// Get the first process of the lab, whose namespaces lead to a place.
+    Enter { place: String },
     /// Write a manifest.
     Apply { name: String, text: String },
     /// Remove a manifest.
@@ -198,6 +200,8 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "kebab-case")]
 pub(crate) enum Reply {
+    /// The id of a process.
+    Pid { pid: u32 },
     /// The request succeeded and has no result.
     Done,
     /// Reply to [`Request::State`].

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use ferrolb_lab::polling_interval;
 use tokio::time::{Instant, sleep};
 
 use crate::common::SOON;
-
-/// Polling interval: short compared with the waits, long compared with one check on a busy machine.
-const PAUSE: Duration = Duration::from_millis(20);
 
 /// Polls until `check` succeeds. Fails the test with the last error after a timeout.
 pub(crate) async fn eventually<T>(what: &str, check: impl AsyncFnMut() -> Result<T, String>) -> T {
@@ -22,12 +20,12 @@ pub(crate) async fn within<T>(
     deadline: Duration,
     mut check: impl AsyncFnMut() -> Result<T, String>,
 ) -> Result<T, String> {
-    let until = Instant::now() + deadline;
+    let began = Instant::now();
     loop {
         match check().await {
             Ok(found) => return Ok(found),
-            Err(last) if Instant::now() >= until => return Err(last),
-            Err(_not_yet) => sleep(PAUSE).await,
+            Err(last) if began.elapsed() >= deadline => return Err(last),
+            Err(_not_yet) => sleep(polling_interval(began.elapsed())).await,
         }
     }
 }

@@ -4,10 +4,12 @@ use std::io::{self, BufRead};
 
 use serde::de::DeserializeOwned;
 
+use crate::client;
 use crate::error::{Error, system};
-use crate::lab::Lab;
+use crate::lab::unexpected;
 use crate::missing::Missing;
 use crate::namespaces::enter_and_run;
+use crate::protocol::{Reply, Request};
 use crate::report::print;
 
 /// The options that a program writes as the first line of standard input.
@@ -19,13 +21,10 @@ pub(super) fn options_of_program<T: DeserializeOwned>() -> Result<T, Error> {
 
 /// Runs `command` in the network namespace of `place`; the exit code.
 pub(super) fn exec(name: &str, place: &str, command: &[String]) -> Result<u8, Error> {
-    let lab = Lab::attach(name)?;
-    let places = lab.layout().places();
-    if !places.iter().any(|known| known == place) {
-        let reason = format!("there is no place {place}: choose one of {}", places.join(", "));
-        return Err(Error::Refused { reason });
-    }
-    enter_and_run(lab.state()?.init_pid, place, command)
+    let Reply::Pid { pid } = client::ask(name, &Request::Enter { place: place.to_owned() })? else {
+        return Err(unexpected());
+    };
+    enter_and_run(pid, place, command)
 }
 
 /// Prints what the machine lacks to run `what`; the exit code.

@@ -20,8 +20,6 @@ use crate::layout::{Family, Router, SWITCH};
 const MAX_NODES: i64 = 9;
 /// Timeout of [`Cluster::wait_for`]; only a hang reaches it.
 const WAIT_DEADLINE: Duration = Duration::from_secs(120);
-/// Polling interval of [`Cluster::wait_for`].
-const WAIT_POLL: Duration = Duration::from_millis(50);
 /// Timeout of a request to a speaker, in seconds: a speaker on a failed node never answers.
 const SPEAKER_TIMEOUT: &str = "5";
 /// Path of the Helm chart.
@@ -317,8 +315,10 @@ impl Cluster {
     /// As [`kubectl`](Self::kubectl), and [`Error::TimedOut`].
     pub fn serve_from<S: AsRef<str>>(&self, services: &[S], nodes: &[String]) -> Result<(), Error> {
         for node in self.lab.layout().nodes() {
-            let label = if nodes.contains(&node.name) { "web=yes" } else { "web-" };
-            self.kubectl(&["label", "node", &node.name, label, "--overwrite"])?;
+            let serves = nodes.contains(&node.name);
+            if self.get(&["node", &node.name])?.pointer("/metadata/labels/web").is_some() != serves {
+                self.kubectl(&["label", "node", &node.name, if serves { "web=yes" } else { "web-" }])?;
+            }
         }
         let desired: BTreeSet<&str> = nodes.iter().map(String::as_str).collect();
         let selectors: Vec<String> =
@@ -352,7 +352,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::TimedOut`] naming `what` after two minutes.
     pub fn wait_for<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
-        clock::until(what, WAIT_DEADLINE, WAIT_POLL, || condition(self))
+        clock::eventually(what, WAIT_DEADLINE, || condition(self))
     }
 
     fn run(&self, begin: &[String], arguments: &[&str], stdin: &str) -> Result<Output, Error> {

@@ -69,7 +69,8 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, target: &Target<'_>) -> Resul
     report.step(&format!("{node} crashes: the routes to its pods go"))?;
     lab.kill(node)?;
     let began = clock::now();
-    lab.wait_for("the route is gone", |_| routes().is_ok_and(|routes| !routes.contains(network)).then_some(()))?;
+    let is_gone = || routes().is_ok_and(|routes| !routes.contains(network)).then_some(());
+    clock::until("the route is gone", Duration::from_secs(30), Duration::from_millis(10), is_gone)?;
     let took = began.elapsed();
     report.say(&format!("$ ip route show proto 179        (on {other})"))?;
     report.quote(routes()?.trim())?;

@@ -31,8 +31,6 @@ use crate::protocol::{Announcements, Event, Reply, Request, State};
 
 /// Timeout of [`Lab::wait_for`]; only a hang reaches it.
 const WAIT_DEADLINE: Duration = Duration::from_secs(30);
-/// Polling interval of [`Lab::wait_for`].
-const WAIT_POLL: Duration = Duration::from_millis(10);
 
 /// A running lab. Dropping a lab that this process started takes it down.
 #[derive(Debug)]
@@ -324,7 +322,7 @@ impl Lab {
     /// # Errors
     /// [`Error::TimedOut`] naming `what` after 30 s.
     pub fn wait_for<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
-        clock::until(what, WAIT_DEADLINE, WAIT_POLL, || condition(self))
+        clock::eventually(what, WAIT_DEADLINE, || condition(self))
     }
 
     /// Addresses that the speakers announce, by their own status.
@@ -370,7 +368,7 @@ fn unique_name() -> String {
 }
 
 /// The error for a reply that does not fit the request: the lab was started by another build.
-fn unexpected() -> Error {
+pub(crate) fn unexpected() -> Error {
     Error::Refused { reason: "the lab answers another question: was it started by another build?".to_owned() }
 }
 

@@ -259,6 +259,14 @@ impl Supervisor {
     async fn answer(&self, request: Request) -> Result<Reply, Error> {
         match request {
             Request::State => return Ok(Reply::State { state: Box::new(self.state().await?) }),
+            Request::Enter { place } => {
+                let places = self.layout.places();
+                if !places.contains(&place) {
+                    let reason = format!("there is no place {place}: choose one of {}", places.join(", "));
+                    return Err(Error::Refused { reason });
+                }
+                return Ok(Reply::Pid { pid: self.init_pid });
+            }
             Request::Apply { name, text } => self.store.apply(&name, &text).await?,
             Request::Remove { name } => self.store.remove(&name).await?,
             Request::Read { path } => return Ok(Reply::Text { text: self.store.read(&path).await? }),

@@ -7,14 +7,13 @@ use nix::sched::{CloneFlags, setns};
 use tokio::time::{sleep, timeout};
 
 use super::command::Runner;
+use crate::clock;
 use crate::error::{Error, system};
 use crate::layout::{INTERFACE, Mac};
 use crate::namespaces::netns;
 
 /// Timeout of an address resolution. The kernel repeats its request after one second; an answer to that still counts.
 const RESOLUTION: Duration = Duration::from_millis(1500);
-/// Polling interval for an entry that is being resolved.
-const POLL: Duration = Duration::from_millis(5);
 /// Discard (RFC 863): the packet is only there to make the kernel ask.
 const DISCARD_PORT: u16 = 9;
 
@@ -35,12 +34,13 @@ pub(super) async fn forget(runner: &Runner, place: &str, interface: &str, addres
 pub(super) async fn resolve(runner: &Runner, place: &str, address: IpAddr) -> Result<Option<Mac>, Error> {
     forget(runner, place, INTERFACE, address).await;
     send_one(place, address)?;
+    let began = clock::now();
     let resolved = async {
         loop {
             if let Some(mac) = entry(runner, place, address).await? {
                 return Ok(Some(mac));
             }
-            sleep(POLL).await;
+            sleep(clock::polling_interval(began.elapsed())).await;
         }
     };
     timeout(RESOLUTION, resolved).await.unwrap_or(Ok(None))

@@ -2,11 +2,13 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 CARGO ?= cargo
+# `cargo lab` with the features of the workspace: nothing is built a second time.
+LAB = $(CARGO) run --quiet --locked --bin lab --
 # Installs conda-forge's build of a tool (name, version) below target/tools; fails without micromamba.
 FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1 --override-channels --channel conda-forge $1=$2; } >/dev/null
 export PATH := $(PATH):$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
 
-.PHONY: help setup demo cluster-demo kind check test build-tests test-cluster test-others test-computing test-fuzz-others test-fuzz-of-any-kind simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
+.PHONY: help setup demo cluster-demo kind check test test-packages test-kubernetes test-programs test-metallb test-build test-cluster test-others test-computing test-fuzz simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
 
 help: ## Show this
 	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -18,13 +20,13 @@ demo: setup ## A tour of the lab: assignment, owner, crash, the gap a client see
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh routers
 	@echo "building (the first time takes a few minutes) ..."
 	@$(CARGO) build --quiet --locked --workspace
-	@$(CARGO) lab demo --api $(or $(API),dir)
+	@$(LAB) demo --api $(or $(API),dir)
 
 cluster-demo: setup kubernetes ## The same on a real Kubernetes cluster in namespaces: helm install, address, crash, routers, upgrade under load, removal
 	@lab/setup.sh cluster routers
 	@echo "building (the first time takes a few minutes) ..."
 	@$(CARGO) build --quiet --locked --workspace
-	@$(CARGO) lab cluster demo
+	@$(LAB) cluster demo
 
 kind: image ## The cluster tests' crashes, moves and updates on kind, with the image of `make image` (needs docker, kind, kubectl, helm)
 	$(CARGO) build --locked --workspace
@@ -33,21 +35,17 @@ kind: image ## The cluster tests' crashes, moves and updates on kind, with the i
 
 test: setup ## Every test that can run here, and how long each part took: fmt, unit, simulation, namespaces, API server, cluster, fuzzers, lints
 	@$(CARGO) fmt --all --check
-	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh cluster bgp
-	@$(MAKE) --no-print-directory --jobs=2 kubernetes build-tests
 	@integration/step.sh --begin
-	@$(MAKE) --no-print-directory --jobs=3 --keep-going test-cluster test-others test-computing test-fuzz-others test-fuzz-of-any-kind; \
+	@echo "each part prints a line when it ends; logs are in target/test (the first build takes about ten minutes) ..."
+	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going test-cluster test-others test-computing test-fuzz; \
 	  integration/step.sh --summary
 
-# Beside Kubernetes' programs on a new machine: of both there are long stretches with work for one core only.
-build-tests:
-	$(CARGO) test --locked --workspace --no-run
-
-# Tests wait for networks and clusters most of their time, so three rows of them run side by side: the cluster's, which is one test after
-# the other; all others; and what only computes, in the processor time that the first two leave. The fuzzers follow whichever ends first.
-# Always of the whole workspace: with the features of one crate alone, much would be built anew.
+# Tests wait for networks and clusters most of their time, so three rows run side by side: the cluster's tests, which are the longest and
+# start as soon as the programs are built; all other tests, then the fuzzers; and what only computes, in the processor time that is left.
+# GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
 STEP = integration/step.sh
-IN_IDLE_TIME = $(STEP) $$step nice -n 19 $(MAKE) --no-print-directory $$step
+AFTER_THE_CLUSTER = nice -n 10
+IN_IDLE_TIME = chrt --idle 0
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
 TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
 LONG = apiserver chart consistency end_to_end interop lab netns scenarios
@@ -59,27 +57,38 @@ ifneq ($(RELEASED),)
 export FERROLB_RELEASED ?= $(RELEASED)
 endif
 
-test-cluster:
+test-packages:
+	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh cluster bgp lint
+test-kubernetes:
+	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm'
+test-programs:
+	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test cluster
+test-metallb: test-kubernetes test-programs
+	@$(STEP) metallb $(AFTER_THE_CLUSTER) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+test-build: test-packages test-kubernetes test-programs
+	@$(STEP) --await cluster
+	@$(STEP) build-tests $(AFTER_THE_CLUSTER) $(RUN) --no-run --tests
+test-cluster: test-packages test-kubernetes test-programs
 	@$(STEP) cluster $(RUN) --test cluster -- --show-output
-test-others:
-	@failed=0; \
-	$(STEP) unit $(RUN) --lib --bins $(addprefix --test ,$(sort $(filter-out cluster $(LONG) $(COMPUTING),$(TESTS)))) -- --show-output || failed=1; \
-	for test in $(LONG); do $(STEP) $$test $(RUN) --test $$test -- --show-output || failed=1; done; \
-	$(STEP) documentation $(RUN) --doc || failed=1; exit $$failed
-test-computing:
-	@failed=0; for step in simulation lint; do $(IN_IDLE_TIME) || failed=1; done; exit $$failed
-test-fuzz-others test-fuzz-of-any-kind:
-	@step=$(@:test-%=%); $(IN_IDLE_TIME)
+test-others: test-packages test-metallb test-build
+	@$(STEP) unit $(RUN) --lib --bins $(addprefix --test ,$(sort $(filter-out cluster $(LONG) $(COMPUTING),$(TESTS)))) -- --show-output; \
+	for test in $(LONG); do $(STEP) $$test $(RUN) --test $$test -- --show-output; done; \
+	$(STEP) documentation $(RUN) --doc; true
+test-computing: test-packages test-build
+	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step; done; true
+test-fuzz: test-others
+	@for step in fuzz-others fuzz-of-any-kind; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
 CHANGED = $(sort $(foreach file,$(shell git diff --name-only "$$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)"; \
   git ls-files --others --exclude-standard),$(firstword $(subst /, ,$(file)))))
 CRATES = $(filter $(CHANGED),$(patsubst %/src/lib.rs,%,$(wildcard */src/lib.rs)))
 
+# With the package `integration`, which has no library, the crates have the features of the workspace: nothing else is built anew.
 check: ## While one works, in less than two minutes: fmt, clippy, the unit tests of the crates that were changed
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
-	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%),@echo "no crate was changed: no unit tests")
+	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
 simulation: ## Gossip and election under random faults in virtual time: 1,000 runs (SEEDS)
 	SEEDS=$${SEEDS:-1000} $(CARGO) test --locked --quiet --workspace --test simulation -- --nocapture
@@ -94,8 +103,9 @@ fuzz-others:
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --skip of_any_kind --nocapture
 
+PROGRAMS = cluster helm metallb
 kubernetes: ## Get Kubernetes' programs, etcd, helm and MetalLB for the tests (once per user; faster with micromamba)
-	@(for what in cluster helm metallb; do lab/kubernetes/get.sh $$what || exit; done) >/dev/null || { code=$$?; \
+	@(for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what || exit; done) >/dev/null || { code=$$?; \
 	  [ $$code = 3 ] || exit $$code; echo "kubernetes: the tests that need an API server, a cluster or Helm will be skipped" >&2; }
 
 bench: setup kubernetes ## Figures: gaps and moves in the lab (keepalived beside it), ARP and NDP, gossip, BGP's routes, BFD beside FRR, the allocator, an API server, a cluster
@@ -163,12 +173,14 @@ fmt: ## Format the code
 
 # Cargo locks its directory while it checks, and the tests beside the lints would wait for minutes.
 LINTS = --target-dir target/lint
+# Features that only tests turn on: with them, the documentation reuses the crates that clippy has checked.
+TEST_FEATURES = --features nix/ptrace,tokio/io-std,tokio/test-util
 
 lint: tools ## fmt, clippy (also of each leaf without its driver), documentation, dependencies, scripts (where shellcheck is)
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(LINTS) --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy $(LINTS) --locked --no-default-features -p ferrolb-gossip -p ferrolb-l2 -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-fib --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LINTS) --locked --workspace --no-deps --quiet
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LINTS) --locked --workspace --no-deps --quiet $(TEST_FEATURES)
 	$(CARGO) deny --log-level error check bans licenses sources
 	! command -v shellcheck >/dev/null || shellcheck .ci/run integration/*.sh lab/*.sh lab/kubernetes/*.sh lab/kind/run.sh lab/kind/stand-in/* release/*.sh release/debian/p*
 

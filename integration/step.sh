@@ -2,6 +2,7 @@
 # One part of `make test`, or the summary of all parts.
 #   step.sh NAME COMMAND...   runs COMMAND with its output in target/test/NAME.log; prints one line when it ends, and what failed
 #   step.sh --begin           forgets the parts of the last run
+#   step.sh --await NAME      returns once cargo runs the tests of part NAME, and so has released its lock
 #   step.sh --summary         prints how long each part took, what was skipped and why, and how many tests passed; fails if a part failed
 set -uo pipefail
 logs=target/test
@@ -19,6 +20,8 @@ failures() {
 case "$1" in
   --begin)
     rm -rf "$logs" && mkdir -p "$logs" && date +%s >"$logs/began" ;;
+  --await)
+    until grep -qs '^ *Running ' "$logs/$2.log" || [ -e "$logs/$2.time" ]; do sleep 1; done ;;
   --summary)
     echo
     # The causes once more: of a long output, often only the end is kept.

@@ -18,10 +18,6 @@ mod tests;
 
 use std::process::ExitCode;
 
-use self::build::{Build, build};
-use self::error::Error;
-use self::sbom::sbom;
-
 /// The packages whose programs are in the image; a program has its package's name, but for the command line tool.
 const PACKAGES: [&str; 3] = ["ferrolb-cli", "ferrolb-controller", "ferrolb-speaker"];
 

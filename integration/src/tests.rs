@@ -8,7 +8,10 @@ use std::process::Command;
 use ferrolb_lab::image::NAMES;
 use tempfile::TempDir;
 
-use super::{Build, Error, PACKAGES, build, sbom};
+use crate::PACKAGES;
+use crate::build::{Build, build};
+use crate::error::Error;
+use crate::sbom::sbom;
 
 #[test]
 fn the_dockerfile_makes_the_same_image() {

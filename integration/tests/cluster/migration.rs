@@ -11,7 +11,7 @@ use ferrolb_lab::cluster::{Cluster, Options, web};
 use ferrolb_lab::{Family, ProbeOptions, apiserver};
 use serde_json::{Value, json};
 
-use crate::common::{Stage, WEB, say, stage};
+use crate::common::{Stage, WEB, can_run, say};
 
 /// Namespace of MetalLB, in which ferrolb is installed.
 const NAMESPACE: &str = "metallb-system";
@@ -172,7 +172,9 @@ impl Before {
 
 #[test]
 fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no_resource_lost() {
-    let Some(_others_wait) = stage() else { return };
+    if !can_run() {
+        return;
+    }
     let Some(metallb) = apiserver::metallb().unwrap() else { return };
     let before = before(&metallb.join("chart"));
     let stage = &before.stage;

@@ -118,11 +118,6 @@ impl Checker {
         checker
     }
 
-    /// The limits for the network's loss.
-    pub(crate) const fn limits(&self) -> Limits {
-        self.limits
-    }
-
     /// Deadline by which the cluster must have converged.
     pub(crate) const fn convergence_deadline(&self) -> Instant {
         self.convergence_deadline

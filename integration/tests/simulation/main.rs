@@ -42,13 +42,10 @@ use std::time::Duration;
 
 use ferrolb_lab::Durations;
 
-use self::checker::{Checker, Disturbance, Invariant, Violation};
 use self::cluster::{Change, Simulation};
-use self::fault::Fault;
 use self::interruption::{split_in_halves, stall};
 use self::kubernetes::KubernetesState;
 use self::limits::Limits;
-use self::log::{Line, Log};
 use self::network::Network;
 use self::node::Node;
 use self::quorum::split_with_quorum;

@@ -121,10 +121,6 @@ impl Process {
         self.gossip.view()
     }
 
-    pub(crate) const fn gossip(&self) -> &Gossip {
-        &self.gossip
-    }
-
     /// Whether the process is stopped.
     pub(crate) const fn is_paused(&self) -> bool {
         self.paused.is_some()

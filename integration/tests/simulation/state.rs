@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_gossip::{Counters, View};
+use ferrolb_gossip::View;
 use ferrolb_speaker::node::Phase;
 
 use super::cluster::Simulation;
@@ -37,11 +37,6 @@ impl Simulation {
     /// The latest view that a process has published.
     pub(crate) fn view(&self, node: Node) -> Option<Arc<View>> {
         self.processes.get(&node).map(Process::view)
-    }
-
-    /// Counts of a process.
-    pub(crate) fn counters(&self, node: Node) -> Option<Counters> {
-        self.processes.get(&node).map(|process| process.gossip().counters())
     }
 
     /// Whether a node answers for an address at this moment; one that is stopped does not.

@@ -1,5 +1,5 @@
 {{- /*
-What the Prometheus operator is to scrape: pods themselves, or Services made for it. Metrics are served over TLS to whoever
+What the Prometheus operator is to scrape: pods themselves, or Services made for it. Metrics are served over TLS to clients that
 may get /metrics, so the chart makes an account that may, whose token the operator hands to Prometheus.
 */}}
 {{- $pod := .Values.prometheus.podMonitor }}

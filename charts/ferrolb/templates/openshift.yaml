@@ -1,5 +1,5 @@
 {{- /*
-The right that OpenShift wants of whoever runs pods with the node's network, user 0 and a raw socket. It lets the speakers' pods in,
+The right that OpenShift requires for pods with the node's network, user 0 and a raw socket. It lets the speakers' pods in,
 and labels the namespace for Pod Security by itself.
 */}}
 {{- if and (.Values.openshift).enabled .Values.rbac.create .Values.speaker.enabled }}

@@ -203,7 +203,7 @@ spec:
         - name: gossip-keys
           secret:
             secretName: {{ include "ferrolb.gossipSecret" . }}
-            # Whose user is root, and nobody else.
+            # Readable by root only.
             defaultMode: 256
         {{- if $excludes }}
         - name: exclude-interfaces

@@ -475,8 +475,10 @@ fn a_node_that_stalled_is_silent_until_the_others_have_answered() {
     let mut sim = Sim::cluster(10, 3);
     sim.claim(Node(0), &[vip(1)]);
     sim.run_for(secs(1));
-    sim.pause(Node(0), ms(275));
-    sim.run_for(ms(275));
+    // Later than the tolerance of 250 ms, and before the others declare it down, 260 ms after a heartbeat was due.
+    let stall = sim.until_deadline(Node(0)) + ms(255);
+    sim.pause(Node(0), stall);
+    sim.run_for(stall);
     assert_eq!(owners(&sim, vip(1)), []);
     let silent = sim.run_until_or(secs(1), |sim| owners(sim, vip(1)) == [Node(0)]);
     assert!(silent.expect("it owns the address") <= ms(41), "{silent:?}");

@@ -221,6 +221,11 @@ impl Sim {
         self.machines.remove(&node);
     }
 
+    /// Time until a deadline wakes a node.
+    pub(crate) fn until_deadline(&self, node: Node) -> Duration {
+        self.machines.get(&node).unwrap().gossip.next_deadline().unwrap() - self.now
+    }
+
     /// Pauses the process on a node; datagrams wait in its socket.
     pub(crate) fn pause(&mut self, node: Node, pause: Duration) {
         let until = self.now + pause;

@@ -4,6 +4,7 @@
 
 mod change;
 mod classes;
+mod model;
 mod pick;
 mod reconcile;
 mod recreated_pool;

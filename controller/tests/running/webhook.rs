@@ -1,11 +1,10 @@
 //! Reviews of the API server and their answers, over real TLS.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests")]
 
-mod support;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::support::{NAMESPACE, ask, object, pool, review};
 use ferrolb_config::{UnknownFields, read};
 use ferrolb_controller::metrics::Metrics;
 use ferrolb_controller::webhook::Webhooks;
@@ -18,7 +17,6 @@ use hyper::StatusCode;
 use jiff::Timestamp;
 use prometheus::{IntCounterVec, Registry};
 use serde_json::{Value, json};
-use support::{NAMESPACE, ask, object, pool, review};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -2,13 +2,10 @@
 //! client.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests")]
 
-#[path = "support/api_server.rs"]
-mod api_server;
-mod support;
-
 use std::sync::Arc;
 
-use api_server::{ApiServer, CRD, SECRET, State, WEBHOOKS};
+use crate::api_server::{ApiServer, CRD, SECRET, State, WEBHOOKS};
+use crate::support::{NAMESPACE, ask, pool, review};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Parser;
@@ -21,7 +18,6 @@ use ferrolb_source::Cluster;
 use hyper::StatusCode;
 use prometheus::Registry;
 use serde_json::{Value, json};
-use support::{NAMESPACE, ask, pool, review};
 use tokio::sync::watch;
 
 const SERVICE: &str = "metallb-webhook-service";

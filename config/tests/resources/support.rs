@@ -1,7 +1,5 @@
 //! Resources from manifests, for tests.
 
-#![allow(dead_code, clippy::allow_attributes, reason = "every test file uses a part of it")]
-
 use ferrolb_config::{Class, ParseResult, Problem, Resources, UnknownFields, parse, read};
 use serde::Deserialize;
 use serde_json::Value;

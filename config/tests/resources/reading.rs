@@ -1,13 +1,9 @@
 //! Objects are read as resources, from manifests, an API server or a webhook.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::problem_texts;
 use ferrolb_config::{Class, ObjectRef, Problem, Scope, SecretInfo, UnknownFields, is_configuration, parse, read};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use support::problem_texts;
 
 #[test]
 fn fields_that_no_schema_has_are_refused_in_manifests_and_ignored_from_an_api_server() {

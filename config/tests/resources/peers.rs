@@ -1,14 +1,10 @@
 //! Which peers and BFD profiles are accepted and refused: a row for every rule, on either side of it.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
 use std::time::Duration;
 
+use crate::support::Verdict::{Accepted, Idle, Invalid, Missing};
+use crate::support::{check, node, object, parsed, resources, secret};
 use ferrolb_config::{Bfd, Class, Labels, Password, PeerEndpoint, RemoteAsn};
-use support::Verdict::{Accepted, Idle, Invalid, Missing};
-use support::{check, node, object, parsed, resources, secret};
 
 fn peer(name: &str, fields: &str) -> String {
     object("BGPPeer", name, &format!("{{{fields}}}"))
@@ -248,7 +244,7 @@ fn passwords_never_show() {
     let resources = resources(&yaml);
     let parsed = ferrolb_config::parse(&resources);
     assert_eq!(parsed.config.peers["p"].password, Password::Inline("hunter2".into()));
-    let wrong = support::parsed(&peer("p", &format!("{VALID}, password: 5553")));
+    let wrong = crate::support::parsed(&peer("p", &format!("{VALID}, password: 5553")));
     assert_eq!((wrong.problems[0].class, wrong.problems[0].field.as_str()), (Class::Invalid, "spec.password"));
     let shown = format!("{resources:?} {parsed:?} {wrong:?} {}", wrong.problems[0]);
     for secret in ["hunter2", "aHVudGVyMg", "5553"] {

@@ -1,12 +1,8 @@
 //! Which communities and BGP advertisements are accepted and refused: a row for every rule, on either side of it.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::Verdict::{Accepted, Idle, Invalid, Missing};
+use crate::support::{check, node, object, parsed, pool};
 use ferrolb_config::{Class, Community, Labels, PeerSet};
-use support::Verdict::{Accepted, Idle, Invalid, Missing};
-use support::{check, node, object, parsed, pool};
 
 fn peer(name: &str, fields: &str) -> String {
     object("BGPPeer", name, &format!("{{{fields}}}"))
@@ -261,7 +257,7 @@ fn a_problem_on_other_nodes_does_not_affect_a_node() {
     let wrong_selector =
         peer("bad", "myASN: 0, peerASN: 1, peerAddress: 192.0.2.1, nodeSelectors: [{matchLabels: {'': b}}]");
     assert!(
-        support::parsed(&wrong_selector).unless(|problem| problem.forbids_announcement(&Labels::new())).is_err(),
+        crate::support::parsed(&wrong_selector).unless(|problem| problem.forbids_announcement(&Labels::new())).is_err(),
         "who is meant is not known"
     );
 }

@@ -1,5 +1,7 @@
 //! A client for the webhooks, and reviews to ask.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -1,12 +1,7 @@
 //! Resources in lists of Helm values, and the ConfigMap that the chart makes of them.
 
-#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
-
 use ferrolb_config::{Class, ConfigMapData, Kind, ObjectRef, Problem, Resources, legacy, parse};
 use serde_json::{Value, json};
-
-#[cfg(test)]
-mod support;
 
 const ALL: &str = r#"
 ipAddressPools:
@@ -56,9 +51,9 @@ fn map(config: Option<&str>, values: Option<&str>) -> Result<Resources, Vec<Prob
 
 #[test]
 fn lists_of_values_are_equivalent_to_objects_of_the_api() {
-    let manifests = OBJECTS.map(|(kind, name, spec)| support::object(kind, name, spec)).concat();
+    let manifests = OBJECTS.map(|(kind, name, spec)| crate::support::object(kind, name, spec)).concat();
     let manifests = manifests.replace("{name: default}", "{name: default, labels: {tier: a}}");
-    let expected = parse(&support::resources(&manifests));
+    let expected = parse(&crate::support::resources(&manifests));
     assert_eq!(expected.problems, []);
     let in_file = legacy::from_values(&values(ALL), "values.yaml").unwrap();
     let in_map = map(None, Some(ALL)).unwrap();
@@ -179,7 +174,7 @@ address-pools:
         let before = parse(&text);
         let mut both = text.clone();
         for object in text.to_objects("lb").unwrap() {
-            both.extend(support::resources(&serde_yaml::to_string(&object).unwrap()));
+            both.extend(crate::support::resources(&serde_yaml::to_string(&object).unwrap()));
             let now = parse(&both);
             assert_eq!(now.problems, []);
             assert_eq!(now.config.pools, before.config.pools);

@@ -1,11 +1,7 @@
 //! Configurations in which a referenced object is deleted.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::{object, parsed, pool, secret};
 use ferrolb_config::{Class, Config};
-use support::{object, parsed, pool, secret};
 
 #[test]
 fn an_object_that_lost_a_reference_stays_and_one_that_never_had_it_waits() {
@@ -66,7 +62,7 @@ fn the_mesh_keeps_its_password_when_the_secret_is_deleted() {
     let config = |values: serde_json::Value, secrets: &str| {
         let values = serde_json::json!({ "routeDistribution": values });
         let mut resources = ferrolb_config::legacy::from_values(&values, "values.yaml").unwrap();
-        resources.secrets = support::resources(secrets).secrets;
+        resources.secrets = crate::support::resources(secrets).secrets;
         ferrolb_config::parse(&resources).config
     };
     let values = serde_json::json!({ "enabled": true, "passwordSecret": "mesh" });

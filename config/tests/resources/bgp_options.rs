@@ -1,15 +1,11 @@
 //! Which options of BGP peers and advertisements are accepted and refused, and who gets them.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
 use std::time::Duration;
 
+use crate::support::Verdict::{Accepted, Idle, Invalid, Missing};
+use crate::support::{check, object, parsed, pool};
 use ferrolb_api::v1alpha1::{BGPRole, ConnectionMode, LinkBandwidth};
 use ferrolb_config::{Labels, PeerOptions};
-use support::Verdict::{Accepted, Idle, Invalid, Missing};
-use support::{check, object, parsed, pool};
 
 const EXTERNAL: &str = "myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1, enableGracefulRestart: true";
 

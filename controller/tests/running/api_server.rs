@@ -1,6 +1,8 @@
 //! As much of an API server as the rotation of a certificate needs: objects with resource versions, guarded writes,
 //! watches by name. Answers over HTTP on loopback, so that the real client is in the test.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

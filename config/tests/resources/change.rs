@@ -1,11 +1,7 @@
 //! The problems that a change introduces, and objects that must not be deleted.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::{object, pool, problem_texts, resources};
 use ferrolb_config::{Class, ObjectRef, Resources, check_deletion, new_problems};
-use support::{object, pool, problem_texts, resources};
 
 const PEER: &str = "{myASN: 64512, peerASN: 64513, peerAddress: 192.0.2.1, bfdProfile: fast}";
 
@@ -84,7 +80,8 @@ fn of_two_definitions_of_a_profile_one_may_go() {
 
 #[test]
 fn removing_an_object_removes_its_problems() {
-    let mut all = support::try_resources(&(pool("a", "10.0.0.0/24") + &object("IPAddressPool", "b", "{adresses: []}")));
+    let mut all =
+        crate::support::try_resources(&(pool("a", "10.0.0.0/24") + &object("IPAddressPool", "b", "{adresses: []}")));
     assert!(!all.problems.is_empty(), "{:?}", problem_texts(&all.problems));
     all.remove(&ObjectRef::new("IPAddressPool", "lb", "b"));
     assert_eq!((all.problems.len(), all.pools.len()), (0, 1));

@@ -1,13 +1,9 @@
 //! Legacy configuration for BGP: every key, what is refused, and that conversion changes nothing.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::problem_texts;
 use ferrolb_config::{ConfigMapData, ObjectRef, Problem, Resources, Scope, UnknownFields, legacy, parse, read};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use support::problem_texts;
 
 const FULL: &str = "
 peers:
@@ -255,7 +251,7 @@ fn generated_names_are_numbered_across_all_files() {
     };
     let mut resources = config(&peers("1.1.1.1")).unwrap();
     resources.extend(config(&peers("1.1.1.12")).unwrap());
-    resources.extend(support::resources(&support::object(
+    resources.extend(crate::support::resources(&crate::support::object(
         "BGPPeer",
         "peer2",
         "{myASN: 1, peerASN: 2, peerAddress: 1.1.1.3}",

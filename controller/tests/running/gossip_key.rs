@@ -1,11 +1,7 @@
 //! The Secret with the gossip encryption keys outlives its deletion, over a real client.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests")]
 
-#[path = "support/api_server.rs"]
-#[expect(dead_code, reason = "other tests need the rest")]
-mod api_server;
-
-use api_server::{ApiServer, State};
+use crate::api_server::{ApiServer, State};
 use ferrolb_controller::gossip_key::{GossipKeyArgs, ensure};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;

@@ -1,7 +1,5 @@
 //! The allocator against a naive model that scans all addresses in order.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,13 +1,9 @@
 //! Which configuration is in force while others are offered.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
 use std::sync::Arc;
 
+use crate::support::{object, pool, try_resources};
 use ferrolb_config::{CopyOnWrite, InForce, Labels, ObjectRef, Problem, Resources};
-use support::{object, pool, try_resources};
 
 const GOOD: &str = "10.0.0.0/24";
 const WRONG: &str = "nonsense";

@@ -1,14 +1,10 @@
 //! Configuration of MetalLB before `IPAddressPool`, and what is nearly configuration.
 
-#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
-
-mod support;
-
+use crate::support::{object, pool, problem_texts, resources};
 use ferrolb_config::{
     Class, ConfigMapData, Kind, ObjectRef, ParseResult, Problem, Resources, Scope, UnknownFields, not_understood,
     parse, read,
 };
-use support::{object, pool, problem_texts, resources};
 
 fn address_pool(version: &str, name: &str, spec: &str) -> String {
     format!("---\napiVersion: metallb.io/{version}\nkind: AddressPool\nmetadata: {{name: {name}}}\nspec: {spec}\n")
@@ -72,7 +68,7 @@ fn what_is_wrong_with_an_address_pool_is_named_by_its_own_fields() {
             Scope::Announcement,
         ),
     ] {
-        let parsed = support::parsed(&address_pool("v1beta1", "a", spec));
+        let parsed = crate::support::parsed(&address_pool("v1beta1", "a", spec));
         let found = parsed.problems.iter().find(|problem| problem.field == field);
         let found = found.unwrap_or_else(|| panic!("{spec}: {:?}", problem_texts(&parsed.problems)));
         assert_eq!((&found.object, found.scope), (&ObjectRef::new("AddressPool", "lb", "a"), scope));

@@ -37,18 +37,18 @@ test: setup ## Every test that can run here, and how long each part took: fmt, u
 	@$(CARGO) fmt --all --check
 	@integration/step.sh --begin
 	@echo "each part prints a line when it ends; logs are in target/test (the first build takes about ten minutes) ..."
-	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going test-cluster test-others test-computing test-fuzz; \
+	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going test-fuzz test-others test-metallb test-computing; \
 	  integration/step.sh --summary
 
-# Tests wait for networks and clusters most of their time, so three rows run side by side: the cluster's tests, which are the longest and
-# start as soon as the programs are built; all other tests, then the fuzzers; and what only computes, in the processor time that is left.
+# Tests wait for networks and clusters most of their time, so three rows run side by side: the cluster's tests, which
+# start as soon as the programs are built, then the fuzzers; all other tests; and what only computes, in the processor time that is left.
 # GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
 STEP = integration/step.sh
 AFTER_THE_CLUSTER = nice -n 10
 IN_IDLE_TIME = chrt --idle 0
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
 TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
-LONG = apiserver chart consistency end_to_end interop lab netns scenarios
+LONG = chart consistency end_to_end interop lab netns scenarios apiserver
 COMPUTING = fuzz simulation
 
 # The chart and the image of the last release, from which the cluster's tests upgrade; without them that test is skipped.
@@ -63,20 +63,22 @@ test-kubernetes:
 	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm'
 test-programs:
 	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test cluster
-test-metallb: test-kubernetes test-programs
+test-metallb: test-build
 	@$(STEP) metallb $(AFTER_THE_CLUSTER) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+# The first lints start from a copy of the build, whose macros and build scripts they need too.
 test-build: test-packages test-kubernetes test-programs
 	@$(STEP) --await cluster
+	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; }
 	@$(STEP) build-tests $(AFTER_THE_CLUSTER) $(RUN) --no-run --tests
 test-cluster: test-packages test-kubernetes test-programs
-	@$(STEP) cluster $(RUN) --test cluster -- --show-output
-test-others: test-packages test-metallb test-build
+	@$(STEP) cluster $(RUN) --test cluster -- --show-output; true
+test-others: test-build
 	@$(STEP) unit $(RUN) --lib --bins $(addprefix --test ,$(sort $(filter-out cluster $(LONG) $(COMPUTING),$(TESTS)))) -- --show-output; \
 	for test in $(LONG); do $(STEP) $$test $(RUN) --test $$test -- --show-output; done; \
 	$(STEP) documentation $(RUN) --doc; true
-test-computing: test-packages test-build
-	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step; done; true
-test-fuzz: test-others
+test-computing: test-build
+	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
+test-fuzz: test-cluster
 	@for step in fuzz-others fuzz-of-any-kind; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
@@ -91,7 +93,7 @@ check: ## While one works, in less than two minutes: fmt, clippy, the unit tests
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
 simulation: ## Gossip and election under random faults in virtual time: 1,000 runs (SEEDS)
-	SEEDS=$${SEEDS:-1000} $(CARGO) test --locked --quiet --workspace --test simulation -- --nocapture
+	SEEDS=$${SEEDS:-1000} $(RUN) --quiet --test simulation -- --show-output
 
 fuzz: fuzz-of-any-kind fuzz-others ## What comes from the network, mutated at random for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 

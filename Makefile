@@ -38,13 +38,13 @@ test: setup ## Every test that can run here, and how long each part took: fmt, u
 	@integration/step.sh --begin
 	@echo "each part prints a line when it ends; logs are in target/test (the first build takes about ten minutes) ..."
 	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going test-fuzz test-others test-metallb test-computing; \
-	  integration/step.sh --summary
+	  made=$$?; integration/step.sh --summary && exit $$made
 
 # Tests wait for networks and clusters most of their time, so three rows run side by side: the cluster's tests, which
 # start as soon as the programs are built, then the fuzzers; all other tests; and what only computes, in the processor time that is left.
 # GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
 STEP = integration/step.sh
-AFTER_THE_CLUSTER = nice -n 10
+LOW_PRIORITY = nice -n 10
 IN_IDLE_TIME = chrt --idle 0
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
 TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
@@ -64,12 +64,12 @@ test-kubernetes:
 test-programs:
 	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test cluster
 test-metallb: test-build
-	@$(STEP) metallb $(AFTER_THE_CLUSTER) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
-# The first lints start from a copy of the build, whose macros and build scripts they need too.
+	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+# The first lints start from a copy of the build, whose macros and build scripts they need too; without one they build those again.
 test-build: test-packages test-kubernetes test-programs
 	@$(STEP) --await cluster
-	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; }
-	@$(STEP) build-tests $(AFTER_THE_CLUSTER) $(RUN) --no-run --tests
+	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint
+	@$(STEP) build-tests $(LOW_PRIORITY) $(RUN) --no-run --tests
 test-cluster: test-packages test-kubernetes test-programs
 	@$(STEP) cluster $(RUN) --test cluster -- --show-output; true
 test-others: test-build
@@ -78,7 +78,7 @@ test-others: test-build
 	$(STEP) documentation $(RUN) --doc; true
 test-computing: test-build
 	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
-test-fuzz: test-cluster
+test-fuzz: test-cluster test-build
 	@for step in fuzz-others fuzz-of-any-kind; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.

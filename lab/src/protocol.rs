@@ -200,13 +200,13 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "kebab-case")]
 pub(crate) enum Reply {
-    /// The id of a process.
-    Pid { pid: u32 },
     /// The request succeeded and has no result.
     Done,
     /// Reply to [`Request::State`].
     State { state: Box<State> },
-    /// Contents of a file; none when it is not there.
+    /// Reply to [`Request::Enter`].
+    Pid { pid: u32 },
+    /// Contents of a file, or the body of a response; none when the file is not there.
     Text { text: Option<String> },
     /// Reply to [`Request::ClientArp`] and [`Request::Owner`].
     Mac { mac: Option<Mac> },

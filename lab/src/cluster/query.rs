@@ -34,7 +34,10 @@ pub(super) fn path(arguments: &[&str]) -> Result<String, Error> {
     let is_named = |(resource, _): &(ApiResource, bool)| {
         resource.plural == query.resource || resource.kind.eq_ignore_ascii_case(&query.resource)
     };
-    let (resource, namespaced) = resources().find(is_named).ok_or_else(|| refused("unknown resource".to_owned()))?;
+    let Some((resource, namespaced)) = resources().find(is_named) else {
+        let known: Vec<String> = resources().map(|(resource, _)| resource.plural).collect();
+        return Err(refused(format!("unknown resource; known are {}", known.join(", "))));
+    };
     let collection = Request::new(DynamicObject::url_path(&resource, namespaced.then_some(&query.namespace)));
     let selectors =
         ListParams { label_selector: query.selector, field_selector: query.field_selector, ..ListParams::default() };
@@ -75,6 +78,8 @@ mod tests {
         ] {
             assert_eq!(path(arguments).unwrap(), expected);
         }
-        assert_eq!(path(&["pots"]).unwrap_err().to_string(), "get pots: unknown resource");
+        let error = path(&["pots"]).unwrap_err().to_string();
+        assert!(error.starts_with("get pots: unknown resource; known are services, "), "{error}");
+        assert!(error.ends_with(", daemonsets, events, leases, pods"), "{error}");
     }
 }

@@ -39,9 +39,9 @@ pub struct Counters {
     pub challenges: u64,
     /// Sessions of other nodes that were admitted.
     pub sessions: u64,
-    /// Probes of a successor in the heartbeat ring after a missed heartbeat.
+    /// Probes of a member that missed a heartbeat, or that another member no longer lists.
     pub checks: u64,
-    /// Probes in the heartbeat ring that failed: the successor was declared down.
+    /// Those of the probes that failed: the member was declared down.
     pub checks_failed: u64,
     /// SWIM's probes that failed, each of which starts a suspicion.
     pub probes_failed: u64,

@@ -12,9 +12,11 @@
 //! tolerated stall ([`Profile::stall_tolerance`](crate::Profile::stall_tolerance)).
 //!
 //! SWIM keeps probing in addition and finds what the ring misses: a member that goes down together with both of its
-//! predecessors, until the ring has closed.
+//! predecessors, until the ring has closed. [Push-pull](super::push_pull) uses the same probe for a member that another
+//! one no longer lists.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -48,6 +50,8 @@ pub(super) struct HeartbeatRing {
     predecessors: Vec<SocketAddr>,
     /// Time of the next heartbeat.
     next_heartbeat: Instant,
+    /// Probes under way, by the address of their target.
+    probes: BTreeMap<SocketAddr, MemberProbe>,
 }
 
 /// A member whose heartbeats this node expects.
@@ -56,15 +60,14 @@ struct Successor {
     member: Identity,
     /// Deadline of the successor's next heartbeat.
     due: Instant,
-    /// The probe after a missed heartbeat, while it is under way.
-    probe: Option<SuccessorProbe>,
 }
 
-/// Probe of a successor that missed a heartbeat.
+/// Probe of a member that may be down.
 #[derive(Debug)]
-struct SuccessorProbe {
+struct MemberProbe {
+    member: Identity,
     since: Instant,
-    /// Members that were asked to ping the successor, and whether this node has received anything from them since.
+    /// Members that were asked to ping the member, and whether this node has received anything from them since.
     helpers: BTreeMap<SocketAddr, bool>,
 }
 
@@ -73,7 +76,7 @@ struct SuccessorProbe {
 impl HeartbeatRing {
     /// The ring of a node without members.
     pub(super) const fn new(now: Instant) -> Self {
-        Self { successors: Vec::new(), predecessors: Vec::new(), next_heartbeat: now }
+        Self { successors: Vec::new(), predecessors: Vec::new(), next_heartbeat: now, probes: BTreeMap::new() }
     }
 
     /// Time after which a heartbeat counts as missed. With two predecessors, each gets every other heartbeat.
@@ -85,21 +88,17 @@ impl HeartbeatRing {
     /// Records contact with a member, directly or through another one: it ends a probe of that member, and confirms
     /// probes of others.
     pub(super) fn record_contact(&mut self, now: Instant, member: SocketAddr, profile: &Profile) {
-        let timeout = self.timeout(profile);
-        for successor in &mut self.successors {
-            if successor.member.addr == member {
-                if successor.probe.take().is_some() {
-                    successor.due = now.checked_add(timeout).unwrap_or(now);
-                }
-            } else if let Some(answered) = successor.probe.as_mut().and_then(|probe| probe.helpers.get_mut(&member)) {
-                *answered = true;
-            }
+        if self.probes.remove(&member).is_some() {
+            self.expect_heartbeat(now, member, profile);
+        }
+        for answered in self.probes.values_mut().filter_map(|probe| probe.helpers.get_mut(&member)) {
+            *answered = true;
         }
     }
 
-    /// Records a heartbeat. Other traffic does not reset the deadline: it arrives at any time, and would delay the
-    /// detection of a missed heartbeat.
-    fn record_heartbeat(&mut self, now: Instant, from: SocketAddr, profile: &Profile) {
+    /// Sets the deadline of a successor's next heartbeat, after a heartbeat or a probe. Other traffic does not reset the
+    /// deadline: it arrives at any time, and would delay the detection of a missed heartbeat.
+    fn expect_heartbeat(&mut self, now: Instant, from: SocketAddr, profile: &Profile) {
         let timeout = self.timeout(profile);
         if let Some(successor) = self.successors.iter_mut().find(|successor| successor.member.addr == from) {
             successor.due = now.checked_add(timeout).unwrap_or(now);
@@ -107,24 +106,30 @@ impl HeartbeatRing {
     }
 
     /// The probe of this member that began at `since`, unless it is over.
-    fn probe(&mut self, member: &Identity, since: Instant) -> Option<&mut SuccessorProbe> {
-        let successor = self.successors.iter_mut().find(|successor| successor.member == *member)?;
-        successor.probe.as_mut().filter(|probe| probe.since == since)
+    fn probe(&mut self, member: &Identity, since: Instant) -> Option<&mut MemberProbe> {
+        self.probes.get_mut(&member.addr).filter(|probe| probe.member == *member && probe.since == since)
     }
 
-    /// Begins a probe of each successor that missed a heartbeat, and returns those successors.
-    fn begin_probes(&mut self, now: Instant) -> Vec<Identity> {
-        let missed = |successor: &&mut Successor| successor.probe.is_none() && successor.due <= now;
-        let begin = |successor: &mut Successor| {
-            successor.probe = Some(SuccessorProbe { since: now, helpers: BTreeMap::new() });
-            successor.member.clone()
-        };
-        self.successors.iter_mut().filter(missed).map(begin).collect()
+    /// Successors that are not being probed.
+    fn unprobed(&self) -> impl Iterator<Item = &Successor> {
+        self.successors.iter().filter(|successor| !self.probes.contains_key(&successor.member.addr))
+    }
+
+    /// Begins a probe of a member; `false` when one is under way.
+    fn begin_probe(&mut self, now: Instant, member: &Identity) -> bool {
+        let Entry::Vacant(entry) = self.probes.entry(member.addr) else { return false };
+        entry.insert(MemberProbe { member: member.clone(), since: now, helpers: BTreeMap::new() });
+        true
+    }
+
+    /// Successors that missed a heartbeat and are not being probed.
+    fn overdue(&self, now: Instant) -> Vec<Identity> {
+        self.unprobed().filter(|successor| successor.due <= now).map(|successor| successor.member.clone()).collect()
     }
 
     /// Time at which the next heartbeat may be missed.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.successors.iter().filter(|successor| successor.probe.is_none()).map(|successor| successor.due).min()
+        self.unprobed().map(|successor| successor.due).min()
     }
 
     /// The earlier of `at` and the next heartbeat after `now`. A periodic task that runs then needs no wake-up of its own.
@@ -136,13 +141,14 @@ impl HeartbeatRing {
     pub(super) fn stalled(&mut self, late: Duration) {
         for successor in &mut self.successors {
             successor.due = successor.due.checked_add(late).unwrap_or(successor.due);
-            successor.probe = None;
         }
+        self.probes.clear();
     }
 
     /// Finds the neighbours of this node among the other members. A new successor is probed at once: it may have gone
     /// down together with its former predecessors.
     fn update(&mut self, now: Instant, me: SocketAddr, mut others: Vec<Identity>) {
+        self.probes.retain(|_, probe| others.contains(&probe.member));
         let me = ring_position(me);
         others.sort_by_key(|other| (ring_position(other.addr) < me, ring_position(other.addr)));
         self.predecessors = others.iter().rev().take(MONITORS).map(|member| member.addr).collect();
@@ -150,7 +156,7 @@ impl HeartbeatRing {
         let mut known = std::mem::take(&mut self.successors);
         let successor = |member| {
             let index = known.iter().position(|successor| successor.member == member);
-            index.map_or(Successor { member, due: now, probe: None }, |index| known.swap_remove(index))
+            index.map_or(Successor { member, due: now }, |index| known.swap_remove(index))
         };
         self.successors = others.into_iter().map(successor).collect();
     }
@@ -185,14 +191,21 @@ impl Gossip {
 
     /// Probes the successors that missed a heartbeat.
     pub(super) fn probe_overdue(&mut self, now: Instant) {
-        for member in self.ring.begin_probes(now) {
-            self.counters.checks += 1;
-            self.probe_successor(now, member, now, 0);
+        for member in self.ring.overdue(now) {
+            self.probe(now, member);
         }
     }
 
-    /// Pings a successor that missed a heartbeat, until it answers or is down. `sent` pings remained without an answer.
-    pub(super) fn probe_successor(&mut self, now: Instant, member: Identity, since: Instant, sent: u32) {
+    /// Probes a member, unless a probe of it is under way.
+    pub(super) fn probe(&mut self, now: Instant, member: Identity) {
+        if self.ring.begin_probe(now, &member) {
+            self.counters.checks += 1;
+            self.ping(now, member, now, 0);
+        }
+    }
+
+    /// Pings the target of a probe, until it answers or is down. `sent` pings remained without an answer.
+    pub(super) fn ping(&mut self, now: Instant, member: Identity, since: Instant, sent: u32) {
         let mut helpers = self.other_members();
         helpers.retain(|helper| *helper != member.addr);
         let Some(probe) = self.ring.probe(&member, since) else { return };
@@ -219,7 +232,7 @@ impl Gossip {
         let (sent, pause) = (sent.saturating_add(1), self.profile.suspect / PINGS);
         let next = since.checked_add(pause.saturating_mul(sent)).unwrap_or(now);
         let next = next.max(now.checked_add(pause / 2).unwrap_or(now));
-        self.timers.add(next, Task::ProbeSuccessor { member, since, sent });
+        self.timers.add(next, Task::Ping { member, since, sent });
     }
 
     fn declare_down(&mut self, now: Instant, member: Identity) {
@@ -246,7 +259,7 @@ impl Gossip {
 
     pub(super) fn receive_probe(&mut self, now: Instant, from: SocketAddr, probe: Probe) {
         match probe {
-            Probe::Heartbeat => self.ring.record_heartbeat(now, from, &self.profile),
+            Probe::Heartbeat => self.ring.expect_heartbeat(now, from, &self.profile),
             Probe::Ping { origin } => {
                 self.send(from, &Message::Probe(Probe::Ack { member: self.me.addr, origin }));
             }
@@ -316,14 +329,16 @@ mod tests {
         let (all, profile) = (members(2), Profile::default());
         let mut ring = ring_of(&all[0], &all);
         let at = |ms| origin() + Duration::from_millis(ms);
-        assert_eq!(ring.begin_probes(at(0)), [all[1].clone()]);
-        assert_eq!(ring.begin_probes(at(5)), [], "the probe is under way");
+        assert_eq!(ring.overdue(at(0)), [all[1].clone()]);
+        assert!(ring.begin_probe(at(0), &all[1]));
+        assert_eq!(ring.overdue(at(5)), [], "the probe is under way");
+        assert!(!ring.begin_probe(at(5), &all[1]), "one at a time");
         ring.record_contact(at(5), all[1].addr, &profile);
         assert!(ring.probe(&all[1], at(0)).is_none(), "any contact ends it");
-        ring.record_heartbeat(at(50), all[1].addr, &profile);
+        ring.expect_heartbeat(at(50), all[1].addr, &profile);
         ring.record_contact(at(90), all[1].addr, &profile);
-        assert_eq!(ring.begin_probes(at(109)), []);
-        assert_eq!(ring.begin_probes(at(110)), [all[1].clone()], "only heartbeats count as such");
+        assert_eq!(ring.overdue(at(109)), []);
+        assert_eq!(ring.overdue(at(110)), [all[1].clone()], "only heartbeats count as such");
     }
 
     #[test]

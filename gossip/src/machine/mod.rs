@@ -346,7 +346,7 @@ impl Gossip {
             Task::Swim(timer) => self.handle_swim_timer(now, timer),
             Task::RemindSuspect { suspect, left } => self.remind_suspect(now, suspect, left),
             Task::Heartbeat => self.send_heartbeat(now),
-            Task::ProbeSuccessor { member, since, sent } => self.probe_successor(now, member, since, sent),
+            Task::Ping { member, since, sent } => self.ping(now, member, since, sent),
             Task::RotateKeys => self.channel.rotate(now),
             Task::CompareDigests => self.compare_digests(now),
             Task::AnnounceToSeeds => self.announce_to_seeds(now),

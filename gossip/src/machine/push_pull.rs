@@ -158,6 +158,7 @@ impl Gossip {
             self.readiness.state_received();
         }
         if !self.left {
+            self.probe_unlisted(now, &page);
             self.apply_updates(page.members, disseminate);
             self.apply_effects(now);
         }
@@ -166,6 +167,21 @@ impl Gossip {
             self.request_page(now, from);
         }
         self.check_readiness(now);
+    }
+
+    /// Probes a random member that the page does not list, although its address lies in the page's range.
+    ///
+    /// This node may have missed every update that the member is down. Pages list it as down [for a moment
+    /// only](Self::members_after), and SWIM's own probes take minutes to come round in a large cluster.
+    fn probe_unlisted(&mut self, now: Instant, page: &Page) {
+        let in_range = |addr| page.after.precedes(addr) && !page.next.is_some_and(|next| next.precedes(addr));
+        let mut unlisted = self.other_members();
+        unlisted.retain(|addr| in_range(*addr) && page.members.iter().all(|member| member.id().addr != *addr));
+        let chosen = self.pick(&unlisted);
+        let member = self.swim.iter_members().map(Member::id).find(|member| Some(member.addr) == chosen).cloned();
+        if let Some(member) = member {
+            self.probe(now, member);
+        }
     }
 
     /// Sends as much of the state after the cursor `after` as one datagram holds.
@@ -203,11 +219,6 @@ impl Gossip {
     /// went down recently, which others may have missed: an older down state may stem from a partition, and would
     /// spread to members that have newer state.
     fn members_after(&self, after: Cursor) -> Vec<Member<Identity>> {
-        let is_after = |addr: SocketAddr| match after {
-            Cursor::Start => true,
-            Cursor::Member(last) => addr > last,
-            Cursor::Claim(_) => false,
-        };
         let recently_down = |addr| self.recently_down.iter().any(|(down, _)| *down == addr);
         let mut members: Vec<Member<Identity>> = self
             .swim
@@ -216,7 +227,7 @@ impl Gossip {
             .filter(|member| member.state() != State::Down || recently_down(member.id().addr))
             .cloned()
             .chain([Member::new(self.me.clone(), 0, State::Alive)])
-            .filter(|member| is_after(member.id().addr))
+            .filter(|member| after.precedes(member.id().addr))
             .collect();
         members.sort_unstable_by_key(|member| member.id().addr);
         members

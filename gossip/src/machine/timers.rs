@@ -22,9 +22,9 @@ pub(super) enum Task {
     },
     /// Sends a heartbeat to a predecessor in the heartbeat ring.
     Heartbeat,
-    /// Pings a successor again, or declares it down, unless it has answered.
-    ProbeSuccessor {
-        /// The successor.
+    /// Pings the target of a probe again, or declares it down, unless it has answered.
+    Ping {
+        /// The target.
         member: Identity,
         /// Time of the first ping.
         since: Instant,
@@ -92,9 +92,7 @@ impl Timers {
 
     /// Cancels foca's timers and all tasks of probes and suspicions, before foca is restarted.
     pub(super) fn cancel_swim(&mut self) {
-        self.queue.retain(|_, task| {
-            !matches!(task, Task::Swim(_) | Task::RemindSuspect { .. } | Task::ProbeSuccessor { .. })
-        });
+        self.queue.retain(|_, task| !matches!(task, Task::Swim(_) | Task::RemindSuspect { .. } | Task::Ping { .. }));
     }
 
     /// Postpones the end of all suspicions by `extra`, the time in which this node did not run and could not receive

@@ -160,6 +160,19 @@ pub(crate) struct Page {
     pub(crate) lost_nodes: u16,
 }
 
+// === impl Cursor ===
+
+impl Cursor {
+    /// Whether the member at this address comes after the cursor. Members come in order of address, and before claims.
+    pub(crate) fn precedes(self, member: SocketAddr) -> bool {
+        match self {
+            Self::Start => true,
+            Self::Member(last) => member > last,
+            Self::Claim(_) => false,
+        }
+    }
+}
+
 // === impl Message ===
 
 impl Message {

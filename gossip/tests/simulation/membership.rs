@@ -113,6 +113,29 @@ fn a_crash_and_a_leave_are_known_to_all_members_after_one_trip() {
 }
 
 #[test]
+fn a_member_that_missed_every_update_about_a_crash_detects_it_by_push_pull() {
+    for seed in 0..5 {
+        let mut sim = Sim::new(seed);
+        // Only this profile tolerates a node that receives nothing for as long as the update travels.
+        sim.profile = "safe".parse().unwrap();
+        sim.boot(64);
+        sim.run_until_or(secs(30), |sim| sim.converged() && sim.all_ready()).expect("the cluster forms");
+        // Neighbours by address do not monitor each other.
+        let (crashed, deaf) = (Node(9), Node(10));
+        sim.crash(crashed);
+        sim.run_for(ms(4900));
+        sim.deaf = [deaf].into();
+        sim.run_for(ms(3500));
+        sim.deaf.clear();
+        let lists_it = |node: &Node| sim.view(*node).members.contains_key(&crashed.name());
+        assert_eq!(sim.nodes().into_iter().filter(lists_it).collect::<Vec<_>>(), [deaf], "seed {seed}");
+        // One interval of digests and one probe. SWIM's own probes take two minutes to come round.
+        assert!(sim.run_until_or(ms(6100), Sim::converged).is_some(), "seed {seed}");
+        assert_eq!(sim.false_downs, [], "seed {seed}");
+    }
+}
+
+#[test]
 fn two_nodes_join_each_other_after_a_partition() {
     for seed in 0..10 {
         let mut sim = Sim::cluster(seed, 2);

@@ -1,12 +1,13 @@
 //! Handle of a running driver.
 
-use std::net::SocketAddr;
+use std::io::Write;
+use std::net::{Shutdown, SocketAddr};
+use std::os::unix::net::UnixStream;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
 
 use super::{Error, NotRunning};
 use crate::counters::Counters;
@@ -21,10 +22,17 @@ pub struct Handle {
     /// Iteration count of the thread's loop. Rises every second unless the thread hangs; dropped when the thread ends.
     pub turns: Weak<AtomicU64>,
     pub(super) counters: watch::Receiver<Counters>,
-    pub(super) commands: mpsc::Sender<Input<'static>>,
-    pub(super) stop: CancellationToken,
+    pub(super) commands: Arc<CommandSender>,
     pub(super) thread: JoinHandle<()>,
     pub(super) advertise: SocketAddr,
+}
+
+/// Sender of commands to the thread, which ends after the last command when the sender is dropped.
+#[derive(Debug)]
+pub(super) struct CommandSender {
+    pub(super) queue: mpsc::Sender<Input<'static>>,
+    /// Non-blocking stream that wakes the thread with a byte, and stops it with its end.
+    pub(super) stream: UnixStream,
 }
 
 // === impl Handle ===
@@ -37,19 +45,18 @@ impl Handle {
     /// # Errors
     /// When the thread has ended.
     pub async fn send(&self, input: Input<'static>) -> Result<(), NotRunning> {
-        self.commands.send(input).await.map_err(|_closed| NotRunning)
+        self.commands.send(input).await
     }
 
     /// Returns a function that releases all addresses of this node without blocking. Any thread can call it when the
     /// task that holds this handle hangs.
     pub fn releaser(&self) -> impl Fn() + Send + 'static {
-        let (view, commands) = (self.view.clone(), self.commands.downgrade());
+        let (view, commands) = (self.view.clone(), Arc::downgrade(&self.commands));
         move || {
             let view = Arc::clone(&view.borrow());
             let vips = view.claims.keys().copied().filter(|vip| view.owner(*vip) == Some(&view.me.name)).collect();
             if let Some(commands) = commands.upgrade() {
-                // Fails if the queue is full or closed: the gossip thread hangs too, or has ended.
-                drop(commands.try_send(Input::Release(vips)));
+                commands.try_send(Input::Release(vips));
             }
         }
     }
@@ -71,7 +78,7 @@ impl Handle {
 
     /// Waits until the thread has ended, for whatever reason.
     pub async fn stopped(&self) {
-        self.commands.closed().await;
+        self.commands.queue.closed().await;
     }
 
     /// Stops the thread and waits until it has ended. Does not [leave](Input::Leave) the cluster.
@@ -79,9 +86,32 @@ impl Handle {
     /// # Errors
     /// When the thread panicked.
     pub async fn shutdown(self) -> Result<(), Error> {
-        self.stop.cancel();
-        self.commands.closed().await;
+        // Fails only if the thread has ended.
+        self.commands.stream.shutdown(Shutdown::Write).ok();
+        self.commands.queue.closed().await;
         // This blocks for the last instructions of the thread only: it has dropped its queue already.
         self.thread.join().map_err(|_panic| Error::Panicked)
+    }
+}
+
+// === impl CommandSender ===
+
+impl CommandSender {
+    /// Sends a command, and waits while the queue is full.
+    pub(super) async fn send(&self, input: Input<'static>) -> Result<(), NotRunning> {
+        self.queue.send(input).await.map_err(|_closed| NotRunning)?;
+        self.wake();
+        Ok(())
+    }
+
+    /// Sends a command unless the queue is full or closed: then the thread hangs, or has ended.
+    pub(super) fn try_send(&self, input: Input<'static>) {
+        drop(self.queue.try_send(input));
+        self.wake();
+    }
+
+    fn wake(&self) {
+        // Fails only if the thread has ended, or has unread bytes that wake it anyway.
+        (&self.stream).write_all(&[0]).ok();
     }
 }

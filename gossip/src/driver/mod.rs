@@ -15,23 +15,16 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use ring::rand::{SecureRandom, SystemRandom};
-use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
 
 pub use self::error::{Error, KeyFileError, NotRunning};
 pub use self::handle::Handle;
 
-use self::run::{Driver, time_suspended};
+use self::run::Driver;
 use crate::config::Config;
-use crate::counters::Counters;
 use crate::identity::{NodeName, canonical};
 use crate::key::KeyRing;
 use crate::machine::Gossip;
 use crate::profile::Profile;
-
-/// Capacity of the command queue. The thread empties it between two batches of datagrams, well within a millisecond.
-/// When the queue is full, the caller waits.
-const COMMANDS: usize = 64;
 
 /// Requested size of the socket's receive buffer in bytes: room for the datagrams of a few hundred nodes that join at
 /// once. The kernel caps it at `net.core.rmem_max`.
@@ -51,40 +44,12 @@ pub fn spawn(mut config: Config) -> Result<Handle, Error> {
     // With a smaller buffer, rare bursts lose datagrams; push-pull repairs that.
     socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER).ok();
 
-    let gossip = Gossip::new(config, now());
-    let (views, view) = watch::channel(gossip.view());
-    let (counts, counters) = watch::channel(Counters::default());
-    let (sender, commands) = mpsc::channel(COMMANDS);
-    let stop = CancellationToken::new();
-    let turns = Arc::default();
-    let handle_turns = Arc::downgrade(&turns);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .enable_time()
-        .build()
-        .map_err(|source| Error::Thread { source })?;
-    let readiness = {
-        let _entered = runtime.enter();
-        socket.try_clone().and_then(tokio::net::UdpSocket::from_std).map_err(unusable)?
-    };
-    let driver = Driver {
-        gossip,
-        socket,
-        readiness,
-        commands,
-        views,
-        counters: counts,
-        stop: stop.clone(),
-        turns,
-        send_errors: 0,
-        receive_errors: 0,
-        suspended: time_suspended(),
-    };
-    let thread = thread::Builder::new()
-        .name("gossip".to_owned())
-        .spawn(move || runtime.block_on(driver.run()))
-        .map_err(|source| Error::Thread { source })?;
-    Ok(Handle { view, turns: handle_turns, counters, commands: sender, stop, thread, advertise })
+    let no_thread = |source| Error::Thread { source };
+    let (driver, commands) = Driver::new(Gossip::new(config, now()), socket).map_err(no_thread)?;
+    let (view, counters, turns) =
+        (driver.views.subscribe(), driver.counters.subscribe(), Arc::downgrade(&driver.turns));
+    let thread = thread::Builder::new().name("gossip".to_owned()).spawn(|| driver.run()).map_err(no_thread)?;
+    Ok(Handle { view, turns, counters, commands: Arc::new(commands), thread, advertise })
 }
 
 // === impl Config ===

@@ -1,19 +1,25 @@
 //! Loop of the gossip thread.
 
-use std::io;
+use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::time::{ClockId, clock_gettime};
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
 
+use super::handle::CommandSender;
 use super::now;
 use crate::counters::Counters;
 use crate::machine::{Gossip, Input, Output};
 use crate::view::View;
+
+/// Capacity of the command queue. The thread empties it between two batches of datagrams, well within a millisecond.
+/// When the queue is full, the caller waits.
+const COMMANDS: usize = 64;
 
 /// Maximum number of datagrams that are read before timers run. Reading until the socket is empty comes first, because
 /// a datagram may refute a suspicion that a timer would end; but a flood must not keep the timers from running. Also
@@ -33,60 +39,81 @@ const MAX_IDLE: Duration = Duration::from_secs(1);
 /// Size of the receive buffer: larger than any valid datagram, so that longer ones are recognised.
 const BUFFER: usize = 2048;
 
+/// Data of epoll's events of the gossip socket.
+const DATAGRAM: u64 = 0;
+
+/// Data of epoll's events of the stream that wakes the thread.
+const WAKE: u64 = 1;
+
 /// State of the gossip thread.
 pub(super) struct Driver {
-    pub(super) gossip: Gossip,
-    /// Socket for reading and writing. Not through tokio, whose idea of readiness may lag behind the socket: then
-    /// timers would run while a refutation waits, and first datagrams would be lost.
-    pub(super) socket: UdpSocket,
-    /// The same socket, to wait for datagrams.
-    pub(super) readiness: tokio::net::UdpSocket,
-    pub(super) commands: mpsc::Receiver<Input<'static>>,
+    gossip: Gossip,
+    /// The gossip socket, non-blocking.
+    socket: UdpSocket,
+    /// Whether `socket` is an IPv6 socket.
+    ipv6: bool,
+    /// Stream on which the handle sends a byte after each command. Its end stops the thread.
+    wake: UnixStream,
+    epoll: Epoll,
+    commands: mpsc::Receiver<Input<'static>>,
     pub(super) views: watch::Sender<Arc<View>>,
     pub(super) counters: watch::Sender<Counters>,
-    pub(super) stop: CancellationToken,
     /// Iteration count of the loop.
     pub(super) turns: Arc<AtomicU64>,
-    pub(super) send_errors: u64,
-    pub(super) receive_errors: u64,
+    send_errors: u64,
+    receive_errors: u64,
     /// Total time that the host had been suspended when the clocks were last read.
-    pub(super) suspended: Duration,
-}
-
-/// Reason to wake up.
-enum Wake {
-    /// The thread was stopped, its handle is dropped, or the time after leaving is over.
-    Stop,
-    Command(Input<'static>),
-    /// A datagram, a deadline, or [`MAX_IDLE`].
-    Work,
+    suspended: Duration,
 }
 
 // === impl Driver ===
 
 impl Driver {
+    /// Creates a driver on a non-blocking socket, and the sender of its commands.
+    pub(super) fn new(gossip: Gossip, socket: UdpSocket) -> io::Result<(Self, CommandSender)> {
+        let (queue, commands) = mpsc::channel(COMMANDS);
+        let (stream, wake) = UnixStream::pair()?;
+        stream.set_nonblocking(true)?;
+        let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
+        epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, DATAGRAM))?;
+        epoll.add(&wake, EpollEvent::new(EpollFlags::EPOLLIN, WAKE))?;
+        let driver = Self {
+            views: watch::Sender::new(gossip.view()),
+            gossip,
+            ipv6: socket.local_addr()?.is_ipv6(),
+            socket,
+            wake,
+            epoll,
+            commands,
+            counters: watch::Sender::default(),
+            turns: Arc::default(),
+            send_errors: 0,
+            receive_errors: 0,
+            suspended: time_suspended(),
+        };
+        Ok((driver, CommandSender { queue, stream }))
+    }
+
     /// Runs the state machine until the thread is stopped, its handle is dropped, or a second after leaving.
-    pub(super) async fn run(mut self) {
+    pub(super) fn run(mut self) {
         let mut end = None;
         loop {
             self.turns.fetch_add(1, Ordering::Relaxed);
-            let more = self.deliver();
-            let wake = self.wait(end, more).await;
+            let busy = self.deliver() || !self.commands.is_empty();
+            let deadline = if busy { Some(now()) } else { self.gossip.next_deadline().into_iter().chain(end).min() };
+            let stopped = self.wait(deadline);
             self.detect_suspend();
             // Datagrams come before commands and timers, whatever the reason to wake up.
             self.read();
-            match wake {
-                Wake::Stop => {
-                    while self.deliver() {}
-                    return;
+            if stopped && self.commands.is_empty() || end.is_some_and(|end| end <= now()) {
+                while self.deliver() {}
+                return;
+            }
+            if let Ok(command) = self.commands.try_recv() {
+                if matches!(command, Input::Leave) && end.is_none() {
+                    end = now().checked_add(LINGER);
                 }
-                Wake::Command(command) => {
-                    if matches!(command, Input::Leave) && end.is_none() {
-                        end = now().checked_add(LINGER);
-                    }
-                    self.gossip.handle(now(), command);
-                }
-                Wake::Work => {}
+                self.gossip.handle(now(), command);
             }
             let now = now();
             if self.gossip.next_deadline().is_some_and(|due| due <= now) {
@@ -95,24 +122,17 @@ impl Driver {
         }
     }
 
-    /// Waits for a reason to wake up; `more`: there are datagrams to send. Each branch can be dropped without loss.
-    async fn wait(&mut self, end: Option<Instant>, more: bool) -> Wake {
-        let until = |at: Option<Instant>| async move {
-            match at {
-                Some(at) => tokio::time::sleep_until(at.into()).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            () = self.stop.cancelled() => Wake::Stop,
-            () = until(end) => Wake::Stop,
-            command = self.commands.recv() => command.map_or(Wake::Stop, Wake::Command),
-            () = tokio::task::yield_now(), if more => Wake::Work,
-            _ready = self.readiness.readable() => Wake::Work,
-            () = until(self.gossip.next_deadline()) => Wake::Work,
-            () = tokio::time::sleep(MAX_IDLE) => Wake::Work,
-        }
+    /// Waits for a datagram, a command or the deadline. Returns whether the handle has stopped the thread.
+    ///
+    /// `epoll_wait` returns when a stopped process continues (signal(7)), so a stall is detected at once. `ppoll` would
+    /// wait for the rest of its timeout.
+    fn wait(&self, deadline: Option<Instant>) -> bool {
+        let timeout = deadline.map_or(MAX_IDLE, |deadline| deadline.saturating_duration_since(now()).min(MAX_IDLE));
+        let timeout = EpollTimeout::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(EpollTimeout::ZERO);
+        let mut events = [EpollEvent::empty(); 2];
+        let count = self.epoll.wait(&mut events, timeout).unwrap_or(0);
+        let woken = events.iter().take(count).any(|event| event.data() == WAKE);
+        woken && matches!((&self.wake).read(&mut [0; COMMANDS]), Ok(0))
     }
 
     /// Reports a suspend of the host to the state machine: the monotonic clock, which drives all timers here, stops
@@ -131,7 +151,7 @@ impl Driver {
     fn read(&mut self) {
         let mut buffer = [0; BUFFER];
         for _ in 0..BATCH {
-            match self.receive(&mut buffer) {
+            match self.socket.recv_from(&mut buffer) {
                 Ok((length, from)) => {
                     let bytes = buffer.get(..length).unwrap_or_default();
                     self.gossip.handle(now(), Input::Datagram { from, bytes });
@@ -147,15 +167,6 @@ impl Driver {
                     }
                 }
             }
-        }
-    }
-
-    /// Receives one datagram. On `WouldBlock` tokio's readiness must be cleared, or tokio would not wait for the next
-    /// datagram.
-    fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        match self.socket.recv_from(buffer) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.readiness.try_recv_from(buffer),
-            received => received,
         }
     }
 
@@ -184,9 +195,9 @@ impl Driver {
     /// queue must not stop the others.
     fn send(&mut self, to: SocketAddr, bytes: &[u8]) {
         // A dual-stack socket reaches IPv4 by mapped addresses only.
-        let destination = match (self.socket.local_addr(), to.ip()) {
-            (Ok(SocketAddr::V6(_)), IpAddr::V4(ip)) => SocketAddr::new(ip.to_ipv6_mapped().into(), to.port()),
-            _ => to,
+        let destination = match to.ip() {
+            IpAddr::V4(ip) if self.ipv6 => SocketAddr::new(ip.to_ipv6_mapped().into(), to.port()),
+            IpAddr::V4(_) | IpAddr::V6(_) => to,
         };
         if let Err(error) = self.socket.send_to(bytes, destination) {
             self.send_errors += 1;
@@ -201,7 +212,7 @@ impl Driver {
 
 /// Total time for which the host was suspended since it booted: `CLOCK_BOOTTIME` minus `CLOCK_MONOTONIC`. Zero if the
 /// clocks cannot be read.
-pub(super) fn time_suspended() -> Duration {
+fn time_suspended() -> Duration {
     let read = |clock| clock_gettime(clock).map_or(Duration::ZERO, Duration::from);
     // In this order an interruption between the two looks like a shorter suspend, which does not count.
     let all = read(ClockId::CLOCK_BOOTTIME);
@@ -228,6 +239,21 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn each_command_wakes_the_thread_and_the_end_of_the_sender_stops_it() {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let gossip = Gossip::new(config("a", socket.local_addr().unwrap()), now());
+        let (driver, commands) = Driver::new(gossip, socket).unwrap();
+        let events = || driver.epoll.wait(&mut [EpollEvent::empty()], EpollTimeout::ZERO).unwrap();
+        assert_eq!(events(), 0);
+        commands.send(Input::Leave).await.unwrap();
+        assert_eq!((events(), driver.wait(None), events()), (1, false, 0));
+        commands.try_send(Input::Leave);
+        assert_eq!((events(), driver.wait(None), events()), (1, false, 0));
+        drop(commands);
+        assert!(driver.wait(None));
+    }
+
+    #[tokio::test]
     async fn sending_thousands_of_claims_to_a_thousand_members_is_no_stall() {
         // One socket receives for all members: each has an address of its own in 127.0.0.0/8.
         let members = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
@@ -246,30 +272,14 @@ mod tests {
             gossip.handle(now(), Input::Datagram { from: addr(0), bytes: &bytes });
         }
 
-        let (commands, receiver) = mpsc::channel(1);
-        let (counts, mut counters) = watch::channel(Counters::default());
-        let (views, _view) = watch::channel(gossip.view());
-        let stop = CancellationToken::new();
-        let driver = Driver {
-            turns: Arc::default(),
-            gossip,
-            readiness: tokio::net::UdpSocket::from_std(socket.try_clone().unwrap()).unwrap(),
-            socket,
-            commands: receiver,
-            views,
-            counters: counts,
-            stop: stop.clone(),
-            send_errors: 0,
-            receive_errors: 0,
-            suspended: time_suspended(),
-        };
+        let (driver, commands) = Driver::new(gossip, socket).unwrap();
+        let mut counters = driver.counters.subscribe();
         let vips = (0..3_000).map(|number| IpAddr::from(Ipv4Addr::from_bits(0xc612_0000 + number))).collect();
         commands.send(Input::Claim { vips, view: None }).await.unwrap();
-        let sent = async {
-            counters.wait_for(|counters| counters.sent > 100_000).await.unwrap();
-            stop.cancel();
-        };
-        tokio::join!(driver.run(), sent);
+        let thread = std::thread::spawn(|| driver.run());
+        counters.wait_for(|counters| counters.sent > 100_000).await.unwrap();
+        drop(commands);
+        thread.join().unwrap();
         assert_eq!(counters.borrow().fresh_starts, 0);
     }
 }

@@ -151,7 +151,7 @@ chart: kubernetes ## Check the chart and pack it: target/chart/ferrolb-VERSION.t
 	  $$helm package charts/ferrolb --destination target/chart
 
 image: ## Build static programs and write the container image, without a container engine: target/image (TWICE=1: and see that it is reproducible)
-	@echo "building (the first time takes about ten minutes) ..."
+	@echo "building (the first time takes about a quarter of an hour) ..."
 	$(CARGO) run --locked --quiet -p ferrolb-integration --bin image -- $(if $(TWICE),--twice)
 
 release: setup release-tools ## All artefacts for this architecture, signed: target/release-artefacts (REGISTRY=HOST/OWNER: and push image and chart; SIGNING_KEY=FILE)

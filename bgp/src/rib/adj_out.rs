@@ -234,6 +234,13 @@ impl AdjRibsOut {
         false
     }
 
+    /// Counts UPDATE messages with learned routes as sent to a peer.
+    pub(super) fn count_updates(&mut self, peer: PeerId, updates: u64) {
+        if let Some(adj_out) = self.peers.get_mut(&peer) {
+            adj_out.sent.updates = adj_out.sent.updates.saturating_add(updates);
+        }
+    }
+
     pub(super) fn summarize(&self, peer: PeerId, summary: &mut Summary) {
         let Some(adj_out) = self.peers.get(&peer) else { return };
         let desired = &adj_out.desired;

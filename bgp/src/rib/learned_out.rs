@@ -41,7 +41,6 @@ struct LearnedRibOut {
     end_of_rib: PerFamily<bool>,
     /// Families whose EoRR (RFC 7313) is due.
     end_of_refresh: PerFamily<bool>,
-    updates: u64,
 }
 
 // === impl LearnedRibsOut ===
@@ -64,7 +63,6 @@ impl LearnedRibsOut {
             enhanced_refresh: session.enhanced_refresh,
             end_of_rib,
             end_of_refresh: PerFamily::default(),
-            updates: 0,
         };
         state.dirty.extend(prefixes);
         self.peers.insert(peer, state);
@@ -118,12 +116,13 @@ impl LearnedRibsOut {
         self.peers.get(&peer).is_some_and(pending)
     }
 
-    /// Writes the next changes for a peer, towards the `desired` route of each prefix, and End-of-RIB or EoRR if `may_end`. Returns whether
-    /// there are more.
+    /// Writes the next changes for a peer, towards the `desired` route of each prefix, and End-of-RIB or EoRR if `may_end`. Adds the UPDATE
+    /// messages to `updates`. Returns whether there are more.
     pub(super) fn pull(
         &mut self,
         id: PeerId,
         out: &mut BytesMut,
+        updates: &mut u64,
         may_end: bool,
         mut desired: impl FnMut(&IpNet) -> Option<Arc<Attributes>>,
     ) -> bool {
@@ -159,7 +158,7 @@ impl LearnedRibsOut {
                 let packer = Packer::withdraw(family, &peer.parameters, out);
                 let count = pack(packer, peer.path_id(family), rest.iter().copied());
                 rest = rest.get(count..).unwrap_or_default();
-                peer.updates = peer.updates.saturating_add(1);
+                *updates = updates.saturating_add(1);
             }
         }
         for ((family, _), (template, prefixes)) in announced {
@@ -168,7 +167,7 @@ impl LearnedRibsOut {
                 let packer = Packer::announce(&template, &peer.parameters, out);
                 let count = pack(packer, peer.path_id(family), rest.iter().copied());
                 rest = rest.get(count..).unwrap_or_default();
-                peer.updates = peer.updates.saturating_add(1);
+                *updates = updates.saturating_add(1);
             }
         }
         if peer.dirty.is_empty() && may_end {
@@ -178,16 +177,16 @@ impl LearnedRibsOut {
                 }
                 if std::mem::take(peer.end_of_rib.get_mut(family)) {
                     encode_end_of_rib(family, out);
+                    *updates = updates.saturating_add(1);
                 }
             }
         }
         self.pending(id, may_end)
     }
 
-    /// Numbers of advertised routes, and of UPDATE messages.
-    pub(super) fn sent(&self, peer: PeerId) -> (PerFamily<usize>, u64) {
-        let Some(peer) = self.peers.get(&peer) else { return <_>::default() };
-        (peer.counts, peer.updates)
+    /// Numbers of advertised routes.
+    pub(super) fn sent(&self, peer: PeerId) -> PerFamily<usize> {
+        self.peers.get(&peer).map(|peer| peer.counts).unwrap_or_default()
     }
 
     /// The routes that were advertised to a peer, by prefix.

@@ -307,7 +307,10 @@ impl Rib {
             }
             export_to(adj_in, loc_rib, local, prefix, peer).ok().map(|route| attributes.intern(route))
         };
-        learned_out.pull(peer, out, deferral.is_over_for(adj_in.get(&peer)), desired)
+        let mut updates = 0;
+        let more = learned_out.pull(peer, out, &mut updates, deferral.is_over_for(adj_in.get(&peer)), desired);
+        adj_out.count_updates(peer, updates);
+        more
     }
 
     /// Whether `pull` would write something.
@@ -392,13 +395,12 @@ impl Rib {
             adj_in.summarize(&mut summary);
         }
         self.adj_out.summarize(peer, &mut summary);
-        let (readvertised, updates) = self.learned_out.sent(peer);
+        let readvertised = self.learned_out.sent(peer);
         for family in Family::ALL {
             for count in [summary.sent.get_mut(family), summary.desired.get_mut(family)] {
                 *count = count.saturating_add(*readvertised.get(family));
             }
         }
-        summary.updates_sent = summary.updates_sent.saturating_add(updates);
         summary
     }
 

@@ -40,9 +40,7 @@ const BGP_METRICS: [BgpMetric; 19] = [
     ("metallb_bgp_received_prefixes_total", "Prefixes received from the peer", MetricType::GAUGE, |peer| {
         sum(peer.routes.received.iter().map(|(_, count)| count.number))
     }),
-    ("metallb_bgp_updates_total", "UPDATE messages sent in this session", MetricType::COUNTER, |peer| {
-        peer.routes.updates_sent
-    }),
+    ("metallb_bgp_updates_total", "UPDATE messages sent", MetricType::COUNTER, |peer| peer.routes.updates_sent),
     ("metallb_bgp_updates_total_received", "UPDATE messages received", MetricType::COUNTER, |peer| {
         peer.session.counters.updates_received
     }),

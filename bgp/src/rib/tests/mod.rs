@@ -35,6 +35,8 @@ struct Receiver {
     refreshed: PerFamily<usize>,
     /// Allows duplicate routes, and new ones during a refresh: for a refresh without markers, or one that includes learned routes.
     repeats: bool,
+    /// Number of UPDATE messages, End-of-RIB included.
+    updates: u64,
     /// A short summary of each message.
     log: Vec<String>,
 }
@@ -56,6 +58,7 @@ impl Receiver {
             ends: PerFamily::default(),
             refreshed: PerFamily::default(),
             repeats: false,
+            updates: 0,
             log: Vec::new(),
         }
     }
@@ -92,6 +95,7 @@ impl Receiver {
 
     fn update(&mut self, update: &Update<'_>) {
         assert!(update.errors().is_empty(), "{:?}", update.errors());
+        self.updates += 1;
         if let Some(family) = update.end_of_rib() {
             *self.ends.get_mut(family) += 1;
             self.log.push(format!("end {family:?}"));

@@ -78,6 +78,8 @@ struct Harness {
     /// The peers, each with whether learned routes are re-advertised to it.
     peers: Vec<(PeerId, Session, Option<Receiver>, bool)>,
     own: Arc<RouteSet>,
+    /// UPDATE messages that each peer read in its earlier sessions.
+    earlier_updates: [u64; PEERS],
 }
 
 // === impl Harness ===
@@ -86,7 +88,7 @@ impl Harness {
     fn new() -> Self {
         let mut rib = Rib::new();
         let peers = (0..PEERS).map(|number| (rib.add(policy(number == 0)), session_of(number), None, true)).collect();
-        Self { rib, peers, own: Arc::default() }
+        Self { rib, peers, own: Arc::default(), earlier_updates: [0; PEERS] }
     }
 
     fn step(&mut self, step: &Step) {
@@ -129,7 +131,7 @@ impl Harness {
             }
             Step::Down { peer } => {
                 self.rib.down(start(), self.peers[peer].0, PerFamily::default());
-                self.peers[peer].2 = None;
+                self.earlier_updates[peer] += self.peers[peer].2.take().map_or(0, |receiver| receiver.updates);
             }
             Step::Up { peer } => {
                 let (id, session, receiver, _) = &mut self.peers[peer];
@@ -150,6 +152,8 @@ impl Harness {
         if let Some(receiver) = receiver {
             receiver.read(&out);
         }
+        let updates = self.earlier_updates[peer] + receiver.as_ref().map_or(0, |receiver| receiver.updates);
+        assert_eq!(self.rib.summary(*id).updates_sent, updates);
         more
     }
 

@@ -4,7 +4,6 @@
 mod changes;
 mod fabric;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use ferrolb_lab::{Family, Lab, Options, RouteMode, Router};
@@ -163,19 +162,20 @@ fn has_bird() -> bool {
     there
 }
 
-/// Numbers of sent UPDATE messages and of sessions that came up, by peer.
-fn sent(lab: &Lab) -> BTreeMap<String, Vec<String>> {
-    let metrics = run(lab, "node-1", &["curl", "--silent", "http://127.0.0.1:9120/metrics"]).1;
-    let mut counts = BTreeMap::<_, Vec<_>>::new();
-    for line in metrics.lines() {
-        let counted = ["metallb_bgp_updates_total{", "ferrolb_bgp_sessions_established_total{"];
-        if let (true, Some((name, count))) = (counted.iter().any(|name| line.starts_with(name)), line.rsplit_once(' '))
-        {
-            let peer = name.split('"').find(|part| part.contains("10.10.0.")).unwrap();
-            counts.entry(peer.to_owned()).or_default().push(count.to_owned());
-        }
-    }
-    counts
+/// The numbers of routes and of withdrawals that a router has received in its session, repeated ones included.
+fn received(lab: &Lab, router: &str) -> [u32; 2] {
+    let protocols = shell(lab, router, &format!("birdc -s /run/lab/{router}/bird.ctl show protocols all"));
+    let session = protocols.split_once("Established").unwrap_or_default().1;
+    ["Import updates:", "Import withdraws:"].map(|label| {
+        let counts = session.split_once(label).unwrap_or_default().1;
+        counts.split_whitespace().next().map_or(0, |count| count.parse().unwrap())
+    })
+}
+
+/// The node's address and port in a router's BGP connection.
+fn connection(lab: &Lab, router: &str) -> String {
+    let sockets = shell(lab, router, "ss --no-header --tcp --numeric state established sport = :179");
+    sockets.split_whitespace().nth(3).unwrap().to_owned()
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
         nodes: 1,
         routers: vec![Router::Bird; 2],
         routes: Some(RouteMode::Mesh),
-        speaker_flags: ["--compat=calico", "--port=9120"].map(str::to_owned).into(),
+        speaker_flags: vec!["--compat=calico".to_owned()],
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
@@ -207,26 +207,24 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
         let services = "{asNumber: 64512, serviceClusterIPs: [{cidr: 10.96.0.0/12}]}";
         RESOURCES.replace("{asNumber: 64512}", services) + &(1..).zip(actions).map(of_router).collect::<String>()
     };
-    let have = |expected: [bool; 2]| {
-        lab.wait_for(&format!("the routers have the route to the pods: {expected:?}"), |lab| {
-            let has = |router| run(lab, router, &["ip", "route", "show", "10.244.1.0/24"]).1.contains("via 10.10.0.11");
-            (["tor-1", "tor-2"].map(has) == expected).then_some(())
+    // The routers count, not the speaker: its metrics trail its messages.
+    let has_received = |router: &str, expected: [u32; 2], reaches_pods: bool| {
+        lab.wait_for(&format!("{router} has received {expected:?}"), |lab| {
+            let has_route = shell(lab, router, "ip route show 10.244.1.0/24").contains("via 10.10.0.11");
+            (received(lab, router) == expected && has_route == reaches_pods).then_some(())
         })
-        .unwrap();
+        .unwrap_or_else(|error| panic!("{error}: {:?}", received(&lab, router)));
+        connection(&lab, router)
     };
+    // The second route is the network of Services, which shows that Calico's resources are in force.
     lab.apply("calico.yaml", &resources(["Accept", "Accept"])).unwrap();
-    have([true, true]);
-    let before = sent(&lab);
-    assert_eq!(before.len(), 2, "{before:?}");
+    let [first, second] = ["tor-1", "tor-2"].map(|router| has_received(router, [2, 0], true));
     lab.apply("calico.yaml", &resources(["Reject", "Accept"])).unwrap();
-    have([false, true]);
-    let after = sent(&lab);
-    assert_eq!(before["10.10.0.5:179"], after["10.10.0.5:179"], "the other router");
-    assert_ne!(before["10.10.0.4:179"], after["10.10.0.4:179"]);
+    assert_eq!(has_received("tor-1", [2, 1], false), first, "a filter costs one withdrawal, and no session");
     lab.apply("calico.yaml", &resources(["Reject", "Accept"]).replace("filters: [to-1]", "maxRestartTime: 30s"))
         .unwrap();
-    have([true, true]);
-    assert_eq!(before["10.10.0.5:179"], sent(&lab)["10.10.0.5:179"], "the other router");
+    assert_ne!(has_received("tor-1", [2, 0], true), first, "the restart time is part of the OPEN");
+    assert_eq!((received(&lab, "tor-2"), connection(&lab, "tor-2")), ([2, 0], second), "the other router");
 
     // The network of Services is advertised, too. What a router sends to an address without one does not go back.
     let from_router = |address: &str| {

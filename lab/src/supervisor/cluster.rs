@@ -104,7 +104,7 @@ impl Supervisor {
     }
 
     /// Polls until `check` succeeds.
-    async fn until<F: Future<Output = Result<(), String>>>(
+    pub(super) async fn until<F: Future<Output = Result<(), String>>>(
         &self,
         what: &str,
         mut check: impl FnMut() -> F,

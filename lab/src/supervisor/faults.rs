@@ -113,7 +113,7 @@ impl Supervisor {
     pub(super) async fn pause_speaker(&self, node: &str, paused: bool) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         self.node(node)?;
-        self.processes.set_paused(&daemons::speaker_name(node), paused)?;
+        self.processes.set_paused(&daemons::speaker_name(node), paused).await?;
         let what = if paused { "is paused" } else { "goes on" };
         self.events.fault(format!("speaker of {node} {what}")).await;
         Ok(())
@@ -270,7 +270,7 @@ impl Supervisor {
                 if !running(&spec.name) {
                     self.processes.start(spec).await?;
                 } else if self.processes.is_paused(&spec.name) {
-                    self.processes.set_paused(&spec.name, false)?;
+                    self.processes.set_paused(&spec.name, false).await?;
                 }
             }
         }

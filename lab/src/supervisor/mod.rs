@@ -48,7 +48,7 @@ use self::proxy::{Objects, Proxy};
 use self::store::ObjectStore;
 use self::topology::Uplink;
 use crate::error::{Error, chain, system};
-use crate::layout::{Layout, RouteMode, SWITCH};
+use crate::layout::{BACKEND_PORT, Layout, RouteMode, SWITCH};
 use crate::namespaces::{SOURCE_FOLDER, stream_to_lab_up};
 use crate::options::default_values;
 use crate::protocol::{Event, Fault, HostState, Reply, Request, Setup, State};
@@ -249,11 +249,21 @@ impl Supervisor {
         let (profile, more) = (options.profile.as_deref(), options.speaker_flags.as_slice());
         let binaries = self.setup.binaries.as_ref();
         let daemons = binaries.map(|binaries| daemons::daemons(binaries, &self.layout, &origin, profile, more));
-        for spec in backends.into_iter().chain(daemons.unwrap_or_default()) {
+        for spec in backends.iter().cloned().chain(daemons.unwrap_or_default()) {
             self.processes.start(spec).await?;
+        }
+        for backend in &backends {
+            self.until(&format!("{} listens", backend.name), || self.backend_listens(&backend.place)).await?;
         }
         self.events.emit(Event::Ready { layout: self.layout.clone() }).await;
         std::future::pending().await
+    }
+
+    async fn backend_listens(&self, place: &str) -> Result<(), String> {
+        let mut ss = self.runner.command_in(place);
+        ss.args(["ss", "--no-header", "--tcp", "--listening", "--numeric", &format!("sport = :{BACKEND_PORT}")]);
+        let sockets = command::run(&mut ss, None).await.map_err(|error| chain(&error))?;
+        if sockets.trim().is_empty() { Err("no socket".to_owned()) } else { Ok(()) }
     }
 
     async fn answer(&self, request: Request) -> Result<Reply, Error> {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use tokio::process::Command;
@@ -32,8 +33,8 @@ use crate::protocol::{Event, ProcessState};
 const END_DEADLINE: Duration = Duration::from_secs(30);
 /// Time for the rest of a log after the end of its process.
 const LOG_DEADLINE: Duration = Duration::from_secs(1);
-/// Interval at which killed processes are checked until they are gone.
-const DEATH_POLL: Duration = Duration::from_millis(1);
+/// Interval at which processes are checked until a signal has taken effect.
+const SIGNAL_POLL: Duration = Duration::from_millis(1);
 
 /// The beginning of the name of a speaker's process.
 pub(super) const SPEAKER: &str = "speaker-";
@@ -165,17 +166,23 @@ impl Processes {
             .map_err(|_elapsed| Error::TimedOut { what: format!("{name} ends after {signal}"), after: END_DEADLINE })?
     }
 
-    /// Freezes (SIGSTOP) or resumes (SIGCONT) a running process. Both are idempotent.
-    pub(super) fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
-        let mut table = self.table.lock();
-        let Some(entry) = table.get_mut(name) else {
-            return Err(Error::Refused { reason: format!("there is no process {name}") });
+    /// Freezes (SIGSTOP) or resumes (SIGCONT) a running process. Both are idempotent. Returns when all threads of a frozen process stand still.
+    pub(super) async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
+        let pid = {
+            let mut table = self.table.lock();
+            let Some(entry) = table.get_mut(name) else {
+                return Err(Error::Refused { reason: format!("there is no process {name}") });
+            };
+            let Phase::Running { pid } = *entry.phase.borrow() else {
+                return Err(Error::Refused { reason: format!("{name} does not run") });
+            };
+            send(pid, if paused { Signal::SIGSTOP } else { Signal::SIGCONT })?;
+            entry.paused = paused;
+            pid
         };
-        let Phase::Running { pid } = *entry.phase.borrow() else {
-            return Err(Error::Refused { reason: format!("{name} does not run") });
-        };
-        send(pid, if paused { Signal::SIGSTOP } else { Signal::SIGCONT })?;
-        entry.paused = paused;
+        while paused && is_running(pid) {
+            tokio::time::sleep(SIGNAL_POLL).await;
+        }
         Ok(())
     }
 
@@ -194,7 +201,7 @@ impl Processes {
         let namespace = fs::metadata(netns(place)).map_err(system(format!("stat the namespace of {place}")))?;
         // A process may fork between the scan and the signal, so repeat until none is left.
         while kill_members(&namespace) > 0 {
-            tokio::time::sleep(DEATH_POLL).await;
+            tokio::time::sleep(SIGNAL_POLL).await;
         }
         for name in &names {
             self.ended(name).await?;
@@ -282,6 +289,12 @@ fn kill_members(namespace: &fs::Metadata) -> usize {
         }
     }
     alive
+}
+
+/// Whether a child has neither stopped nor ended (waitid(2)). The child stays waitable.
+fn is_running(pid: u32) -> bool {
+    let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    waitid(Id::Pid(Pid::from_raw(pid.cast_signed())), flags) == Ok(WaitStatus::StillAlive)
 }
 
 fn send(pid: u32, signal: Signal) -> Result<(), Error> {

@@ -70,10 +70,7 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
     report.quote(&values)?;
     report.say("$ helm install ferrolb charts/ferrolb --namespace ferrolb-system --values values.yaml --wait")?;
     cluster.install(&values, &[])?;
-    // Helm does not wait for the `maxUnavailable` pods of a DaemonSet.
-    let speakers =
-        ["rollout", "status", "daemonset/ferrolb-speaker", "--namespace", "ferrolb-system", "--timeout", "2m"];
-    cluster.kubectl(&speakers)?;
+    wait_for_speakers(&cluster)?;
     report.say("$ kubectl get pods --namespace ferrolb-system")?;
     let pods = cluster.kubectl(&["get", "pods", "--namespace", "ferrolb-system"])?;
     report.quote(&pods)?;
@@ -95,8 +92,10 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
     crash(&mut report, &cluster, vip, &first)?;
     let at_routers = if values == VALUES { None } else { Some(over_bgp(&mut report, &cluster)?) };
     upgrade(&mut report, &cluster, vip, &values)?;
+    wait_for_speakers(&cluster)?;
     if let Some(vip) = at_routers {
-        routers::check_routes(&mut report, cluster.lab(), vip, "the routers kept all nodes", &nodes(&cluster))?;
+        routers::wait_for_routes(cluster.lab(), vip, &nodes(&cluster))?;
+        routers::check_routes(&mut report, cluster.lab(), vip, "the routers have all nodes", &nodes(&cluster))?;
     }
     between_pods(&mut report, &cluster)?;
     remove(&mut report, &cluster, vip)?;
@@ -149,6 +148,7 @@ fn over_bgp(report: &mut Report, cluster: &Cluster) -> Result<IpAddr, Error> {
     routers::wait_for_routes(cluster.lab(), vip, &nodes(cluster))?;
     report.say("$ kubectl ferrolb bgp summary")?;
     report.quote(&String::from_utf8_lossy(&cluster.ferrolb(&["bgp", "summary"])?.stdout))?;
+    cluster.proxies_have(vip)?;
     cluster.wait_for("the first answer", |cluster| answers(cluster, vip))?;
     routers::at_routers(report, cluster.lab(), vip, &nodes(cluster))?;
     Ok(vip)
@@ -241,6 +241,14 @@ fn under_load(
     let probed = probe.finish()?;
     report.say(&probed.connections().to_string())?;
     Ok(probed)
+}
+
+/// Waits for all speakers: Helm does not wait for the `maxUnavailable` pods of a DaemonSet.
+fn wait_for_speakers(cluster: &Cluster) -> Result<(), Error> {
+    let rollout =
+        ["rollout", "status", "daemonset/ferrolb-speaker", "--namespace", "ferrolb-system", "--timeout", "2m"];
+    cluster.kubectl(&rollout)?;
+    cluster.wait_for_members()
 }
 
 /// Whether the client has an answer within a second.

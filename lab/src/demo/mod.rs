@@ -114,6 +114,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     lab.wait_for_members()?;
 
     routers::demo(&mut report, &lab, &missing)?;
+    pods::wait_for_routes(&lab)?;
     pods::demo(&mut report, &lab, &pods::OF_THE_LAB)?;
     let all_held = report.summary()?;
     lab.down()?;

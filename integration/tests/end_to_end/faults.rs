@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolb_lab::chaos::{self, Fault, LabTarget, Limit, Plan, Target as _};
 use ferrolb_lab::{Carrier, Connections, Family, Lab, Options, ProbeOptions, missing_requirements};
 
-use crate::common::{WEB, beside, client_is_served, ferrolb, lab_with, nodes, run, target};
+use crate::common::{WEB, beside, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, target};
 
 /// A dual-stack lab with everything running, and the addresses of its service.
 fn dual_lab(options: Options) -> Option<(Lab, Vec<IpAddr>)> {
@@ -102,7 +102,10 @@ fn each_side_of_a_partition_has_its_own_owner_and_the_whole_has_one_again() {
     answerer(&lab, "client", &addresses, &own(&["node-1"]));
     answerer(&lab, "gateway", &addresses, &own(&["node-2", "node-3"]));
     lab.partition::<&str>(&[]).unwrap();
-    let one = answerer(&lab, "client", &addresses, &nodes(&lab));
+    // Until the parts have met, node-1 may be the only one who answers: a new owner that still probes gives way to it.
+    lab.wait_for_members().unwrap();
+    let one = settled_owner(&lab, addresses[0]);
+    answerer(&lab, "client", &addresses, std::slice::from_ref(&one));
     client_knows(&lab, &addresses, std::slice::from_ref(&one));
     assert_eq!(answerer(&lab, "gateway", &addresses, &nodes(&lab)), one);
 }

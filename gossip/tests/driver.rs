@@ -61,11 +61,11 @@ async fn nodes_join_claim_and_leave() {
     }
 
     a.send(Input::Leave).await.unwrap();
-    for handle in [&mut b, &mut c] {
-        wait_for(handle, |view| view.members.len() == 2 && view.owner(vip).is_none()).await;
-    }
+    wait_for(&mut b, |view| view.members.len() == 2 && view.owner(vip).is_none()).await;
     b.send(Input::Claim { vips: vec![vip], view: None }).await.unwrap();
     wait_for(&mut a, |view| view.owner(vip).is_some_and(|owner| owner.as_str() == "b")).await;
+    wait_for(&mut c, |view| view.members.len() == 2 && view.owner(vip).is_some_and(|owner| owner.as_str() == "b"))
+        .await;
     tokio::time::timeout(TIMEOUT, a.stopped()).await.unwrap();
     a.shutdown().await.unwrap();
 
@@ -102,11 +102,13 @@ async fn a_key_is_replaced_while_the_cluster_runs_and_no_member_is_lost() {
             exchange(&handles).await;
         }
     }
-    for handle in handles {
+    for handle in &handles {
         let counters = handle.counters();
         assert_eq!((counters.members_down, counters.foreign_key, counters.forged), (0, 0, 0));
         assert!(counters.other_key > 0, "both keys were in use");
         assert_eq!(handle.view.borrow().members.len(), 3);
+    }
+    for handle in handles {
         handle.shutdown().await.unwrap();
     }
 }

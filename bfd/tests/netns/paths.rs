@@ -152,12 +152,12 @@ fn port_that_another_daemon_holds_is_reported_and_bound_once_it_is_free() {
         let (to_b, to_a) = (Peer::new(v4(1)), Peer::new(v4(2)));
         // A passive session has nothing to send, and reports the error all the same.
         ours.set(&to_b, Config { passive: true, ..config(100) });
-        theirs.watch(&to_a, 100);
         ours.session(&to_b, "port in use", |session| {
             matches!(session.problem.as_deref(), Some(SocketError::PortInUse { port: 3784, .. }))
         })
         .await;
         drop(other);
+        theirs.watch(&to_a, 100);
         assert!(ours.up(&to_b).await.problem.is_none());
         theirs.up(&to_a).await;
     });

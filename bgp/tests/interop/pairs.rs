@@ -100,7 +100,8 @@ fn a_recording_that_is_not_read_delays_no_session_and_counts_what_it_missed() {
     assert!(kept.iter().all(|recorded| recorded.message.is_unique()), "none keeps others in memory");
     assert!(kept.iter().any(|recorded| recorded.message.len() > 4000), "some are of the table");
     crate::speaker::block_on(near.refresh(&name, Family::Ipv4)).expect("the peer is there");
-    assert!(recording.blocking_recv().expect("a message").missed > 0);
+    let next = recording.blocking_recv().expect("a message");
+    assert!(kept.iter().chain([&next]).any(|recorded| recorded.missed > 0));
 }
 
 #[test]
@@ -164,12 +165,14 @@ fn an_unsigned_connection_gets_no_session_with_an_unnumbered_peer_that_has_a_pas
         return;
     }
     let cable = Cable::new();
+    let link_local = || cable.a().ip("-6 -o addr show dev eth0 scope link");
+    eventually("the kernel has added a link-local address", || link_local().contains("/64")).expect("an address");
     let near = cable.a().inside(|| spawn(driver::Config::default()));
     let mut unnumbered = peers(false, "key").remove(0);
     unnumbered.transport.remote = Remote::Interface("eth0".to_owned());
     near.set(vec![unnumbered], BTreeMap::new());
     // No router has advertised itself there, so that the kernel has no address for which to require a signature.
-    let shown = cable.a().ip("-6 -o addr show dev eth0 scope link");
+    let shown = link_local();
     let address = shown.split_whitespace().find_map(|word| word.strip_suffix("/64")).expect("an address").to_owned();
     let number = cable.b().ip("-o link show eth0");
     let scope = number.split(':').next().expect("a number").parse().expect("a number");

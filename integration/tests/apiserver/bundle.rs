@@ -11,7 +11,7 @@ use flate2::read::GzDecoder;
 use serde_json::json;
 use tar::Archive;
 
-use crate::common::{apply, printed};
+use crate::common::{apply, audit_log, authorized, printed};
 use crate::kubectl::{ferrolb, person, stage};
 use crate::planted::PLANTED;
 
@@ -39,6 +39,7 @@ async fn a_bundle_has_what_can_be_got_and_no_secret_though_its_maker_may_read_th
         "subjects": [{ "kind": "ServiceAccount", "name": "maker", "namespace": DEFAULT_NAMESPACE }],
     });
     printed(&apply(cluster, &binding.to_string()).await);
+    authorized(cluster, DEFAULT_NAMESPACE, "maker", ["get", "secrets"]).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("bundle.tar.gz");
     let output = ferrolb(&kubeconfig, &["support-bundle", "--timeout", "2", "--output", file.to_str().unwrap()]).await;
@@ -69,7 +70,7 @@ async fn a_bundle_has_what_can_be_got_and_no_secret_though_its_maker_may_read_th
         assert!(content.contains(kept), "{kept} is not in {name}: {content}");
     }
     let maker = service_account_user(DEFAULT_NAMESPACE, "maker");
-    let log = cluster.audit_log().unwrap();
+    let log = audit_log(cluster).await;
     let asked: Vec<_> = log.iter().filter(|entry| entry.user == maker).collect();
     assert!(asked.iter().any(|entry| entry.resource == "bgppeers"), "the log is of this very run");
     for entry in asked {

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 use std::process::Output;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ferrolb_api::{DEFAULT_NAMESPACE, crds};
-use ferrolb_lab::apiserver::{self, ControlPlane, Options};
+use ferrolb_lab::apiserver::{self, AuditEntry, ControlPlane, Options};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, PostParams};
@@ -14,6 +16,8 @@ use kube::runtime::wait::await_condition;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
+
+use crate::polling::eventually;
 
 /// Timeout of operations that should be quick.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
@@ -67,6 +71,31 @@ pub(crate) async fn established(cluster: &ControlPlane) {
         let served = await_condition(definitions.clone(), &name, is_crd_established());
         tokio::time::timeout(SOON, served).await.unwrap().unwrap();
     }
+}
+
+/// Waits until a ServiceAccount has a right, given as for `kubectl auth can-i`: the API server learns of bindings by a watch.
+pub(crate) async fn authorized(cluster: &ControlPlane, namespace: &str, account: &str, right: [&str; 2]) {
+    let user = apiserver::service_account_user(namespace, account);
+    let can_i = [&["auth", "can-i", "--namespace", namespace, "--as", &user], &right[..]].concat();
+    eventually(&format!("{account} may {right:?}"), async || {
+        let answer = cluster.kubectl(&can_i, "").await.unwrap();
+        if answer.status.success() { Ok(()) } else { Err(format!("{answer:?}")) }
+    })
+    .await;
+}
+
+/// The audit log with every request that was answered so far.
+pub(crate) async fn audit_log(cluster: &ControlPlane) -> Vec<AuditEntry> {
+    // The log is in the order of answers, so it is complete up to this request.
+    static MARKS: AtomicUsize = AtomicUsize::new(0);
+    let mark = format!("mark-{}", MARKS.fetch_add(1, Ordering::Relaxed));
+    let pods: Api<Pod> = Api::namespaced(cluster.client().await.unwrap(), DEFAULT_NAMESPACE);
+    assert!(pods.get_opt(&mark).await.unwrap().is_none());
+    eventually("the log has the mark", async || {
+        let log = cluster.audit_log().unwrap();
+        if log.iter().any(|entry| entry.name == mark) { Ok(log) } else { Err(mark.clone()) }
+    })
+    .await
 }
 
 /// A file of charts/manifests.

@@ -69,8 +69,12 @@ async fn late_crds_and_unvalidated_objects_harm_no_service() {
     installation.serving().await;
     printed(&apply(&installation.cluster, &pool("pool", &["192.0.2.5-192.0.2.9"]).to_string()).await);
     given(&installation, &client, "new").await;
-    let held_after = get(&client, &held).await.unwrap();
-    assert_eq!(held_after["status"], held_before["status"]);
+    // A valid configuration without a pool releases the address until the pool is there.
+    eventually("the Service has its address", async || {
+        let status = get(&client, &held).await?["status"].take();
+        if status == held_before["status"] { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
 
     malformed(&installation, &client).await;
     assert_eq!(get(&client, &held).await.unwrap()["status"], held_before["status"]);

@@ -12,7 +12,7 @@ use tokio::process::Command;
 use tokio::sync::OnceCell;
 
 use crate::ask::{ask, path};
-use crate::common::{apply, crds_text, established, manifest_text, own_control_plane, printed};
+use crate::common::{apply, authorized, crds_text, established, manifest_text, own_control_plane, printed};
 use crate::installation::program;
 use crate::{kubelet, planted};
 
@@ -149,10 +149,12 @@ async fn the_rights_that_the_documentation_names_are_enough_and_each_that_lacks_
 
     // The rights are limited to the speakers' namespace, so the plugin searches there.
     let kubeconfig = person(cluster, "operator", &json!([pods, exec])).await;
+    authorized(cluster, DEFAULT_NAMESPACE, "operator", ["list", "pods"]).await;
     let reasons_of_all = reasons(&ferrolb(&kubeconfig, &ask).await);
     assert_eq!(reasons_of_all[0], ("node-1".to_owned(), "no answer within 2 s".to_owned()));
 
     let kubeconfig = person(cluster, "onlooker", &json!([pods])).await;
+    authorized(cluster, DEFAULT_NAMESPACE, "onlooker", ["list", "pods"]).await;
     let (_, refused) = reasons(&ferrolb(&kubeconfig, &ask).await).swap_remove(0);
     assert!(refused.contains("the rights to get and create pods/exec are needed"), "{refused}");
     assert!(refused.contains("onlooker"), "the API server's own words: {refused}");

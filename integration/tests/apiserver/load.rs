@@ -9,14 +9,14 @@ use ferrolb_api::v1beta1::ServiceBGPStatus;
 use ferrolb_lab::apiserver::{ControlPlane, service_account_user};
 use ferrolb_source::kubernetes::{self, Identity};
 use ferrolb_source::{Component, ConfigurationState, ObjectKey, Protocol, Source, open_kubernetes};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kube::api::{DeleteParams, PostParams};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::common::{SOON, apply, own_control_plane, printed, shared_control_plane};
+use crate::common::{SOON, apply, audit_log, own_control_plane, printed, shared_control_plane};
 use crate::installation::service;
 use crate::polling::eventually;
 
@@ -97,17 +97,7 @@ pub(crate) fn speaker_pod(name: &str) -> Value {
 
 /// Number of requests about objects with this text in their names.
 async fn requests(cluster: &ControlPlane, name: &str) -> usize {
-    // The log is in the order of answers, so it is complete up to this request.
-    static MARKS: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
-    let mark = format!("mark-{}", MARKS.fetch_add(1, std::sync::atomic::Ordering::Relaxed));
-    let pods: Api<Pod> = Api::namespaced(cluster.client().await.unwrap(), DEFAULT_NAMESPACE);
-    assert!(pods.get_opt(&mark).await.unwrap().is_none());
-    let log = eventually("the log has the mark", async || {
-        let log = cluster.audit_log().unwrap();
-        if log.iter().any(|entry| entry.name == mark) { Ok(log) } else { Err(mark.clone()) }
-    })
-    .await;
-    log.iter().filter(|entry| entry.name.contains(name)).count()
+    audit_log(cluster).await.iter().filter(|entry| entry.name.contains(name)).count()
 }
 
 #[tokio::test]
@@ -182,8 +172,8 @@ async fn a_speaker_reads_what_it_needs_from_the_cache() {
     let Some(cluster) = shared_control_plane().await else { return };
     let speaker = Speaker::start(cluster, "reader", "speaker-reader").await;
     let user = service_account_user(DEFAULT_NAMESPACE, "speaker");
-    let log = cluster.audit_log().unwrap();
     let read = |resource: &str| {
+        let log = cluster.audit_log().unwrap();
         let ours = log.iter().filter(|entry| entry.user == user && entry.resource == resource);
         let lists = ours.filter(|entry| ["list", "watch"].contains(&&*entry.verb));
         lists.map(|entry| entry.uri.clone()).collect::<Vec<_>>()
@@ -195,8 +185,9 @@ async fn a_speaker_reads_what_it_needs_from_the_cache() {
         ("nodes", ""),
         ("bgppeers", ""),
     ] {
-        let found = read(resource);
-        assert!(!found.is_empty(), "{resource}");
+        // A speaker starts without waiting for the kinds of BGP.
+        let listed = async || Some(read(resource)).filter(|uris| !uris.is_empty()).ok_or_else(|| resource.to_owned());
+        let found = eventually("the speaker reads the kind", listed).await;
         for uri in found {
             assert!(uri.contains(selector) && uri.contains("resourceVersion=0"), "{uri}");
         }

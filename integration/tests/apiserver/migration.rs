@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::ask::{ask, get, path};
+use crate::ask::{ask, get, may_create, path};
 use crate::common::{apply, own_control_plane, printed};
 use crate::installation::{address_of, free_port, program, service};
 use crate::polling::eventually;
@@ -106,6 +106,7 @@ impl Fixture {
         fixture.helm(&["install", "metallb", chart, "--create-namespace"]).await.unwrap();
         // No webhook server runs here. The upgrade below creates the webhooks again.
         fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
+        eventually("no webhook is called", async || may_create(&fixture.client, &pool()).await.object()).await;
         let pod = with_spec(
             object("v1", "Pod", POD),
             json!({
@@ -238,6 +239,7 @@ async fn metallb_is_replaced_with_no_address_changed_and_no_resource_lost() {
     let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" });
     let peer = custom("BGPPeer", "router", peer);
     fixture.kubectl(&["delete", "validatingwebhookconfiguration", "metallb-webhook-configuration"]).await;
+    eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
     printed(&apply(&fixture.cluster, &peer.to_string()).await);
     let (code, plan, complaint) = fixture.migrate(&["--apply"]).await;
     assert_eq!((code, complaint.as_str()), (2, "ferrolb: nothing was changed: there are problems\n"), "{plan:#}");

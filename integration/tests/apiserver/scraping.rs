@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::common::{apply, printed};
+use crate::common::{apply, authorized, printed};
 use crate::installation::Installation;
 
 /// Metrics of the controller.
@@ -24,6 +24,7 @@ pub(crate) async fn scrape(installation: &Installation) -> String {
         },
     ]);
     printed(&apply(cluster, &json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()).await);
+    authorized(cluster, "default", "monitoring", ["get", "/metrics"]).await;
     let server = format!("--server=https://{}", installation.metrics());
     let token = cluster.token_for("default", "monitoring").await.unwrap();
     let kubeconfig = cluster.kubeconfig_with_token(&token).unwrap();

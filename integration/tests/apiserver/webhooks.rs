@@ -6,7 +6,12 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use serde_json::json;
 
-use crate::common::{apply, crds_text, create, documents, manifest_text, own_control_plane, plural, printed};
+use crate::ask::may_create;
+use crate::common::{
+    apply, crds_text, create, documents, established, manifest_text, own_control_plane, plural, printed,
+};
+use crate::installation;
+use crate::polling::eventually;
 use crate::reviewer::{REFUSED, Reviewer};
 
 const SERVICE: &str = "metallb-webhook-service";
@@ -19,8 +24,12 @@ async fn each_kind_is_reviewed_at_its_path_before_it_is_stored() {
     }
     let client = cluster.client().await.unwrap();
     let pool = json!({ "addresses": ["192.0.2.0/24"] });
-    let unreachable = create(&client, "v1beta1", "IPAddressPool", "early", &pool).await.unwrap_err().to_string();
-    assert!(unreachable.contains("failed calling webhook"), "{unreachable}");
+    established(&cluster).await;
+    eventually("nothing is stored while the webhook cannot be reached", async || {
+        let answer = may_create(&client, &installation::pool("early", &["192.0.2.0/24"])).await;
+        if answer.refusal().contains("failed calling webhook") { Ok(()) } else { Err(answer.to_string()) }
+    })
+    .await;
 
     let reviewer = Reviewer::start(&format!("{SERVICE}.{DEFAULT_NAMESPACE}.svc")).await;
     let remove = ["delete", "service", SERVICE, "-n", DEFAULT_NAMESPACE];

@@ -139,6 +139,17 @@ impl Stage {
             .unwrap();
     }
 
+    /// Waits until the controller and every speaker report a valid configuration.
+    pub(crate) fn configuration_is_reported(&self) {
+        self.cluster
+            .wait_for("the controller and the speakers report their configuration", |cluster| {
+                let states = cluster.get(&["configurationstates", "--namespace", NAMESPACE]).ok()?;
+                let valid = states["items"].as_array()?.iter().filter(|state| state["status"]["result"] == "Valid");
+                (valid.count() == self.nodes().len() + 1).then_some(())
+            })
+            .unwrap();
+    }
+
     /// The addresses of a Service, once it has one.
     pub(crate) fn addresses(&self, service: &str) -> Vec<IpAddr> {
         let (namespace, name) = service.split_once('/').unwrap();

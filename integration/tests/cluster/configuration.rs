@@ -1,11 +1,12 @@
 //! Custom resources beside the values, as the API server's own calls to the webhooks see them.
 
-use serde_json::json;
+use ferrolb_lab::cluster::Cluster;
+use serde_json::{Value, json};
 
 use crate::common::{NAMESPACE, WEB, stage};
 
 /// A custom resource in the namespace of the installation.
-fn resource(version: &str, kind: &str, name: &str, spec: &serde_json::Value) -> String {
+fn resource(version: &str, kind: &str, name: &str, spec: &Value) -> String {
     json!({
         "apiVersion": format!("metallb.io/{version}"),
         "kind": kind,
@@ -30,8 +31,12 @@ fn the_api_server_calls_the_validating_webhook_through_its_service() {
     stage.cluster.apply(&user.to_string()).unwrap();
     stage.cluster.wait_for("it has an address", |_| stage.addresses("default/user").pop()).unwrap();
     let delete = ["delete", "ipaddresspools.metallb.io", "more", "--namespace", NAMESPACE];
-    let only_asked = stage.cluster.try_kubectl(&[&delete[..], &["--dry-run=server"]].concat(), "").unwrap();
-    let warning = String::from_utf8_lossy(&only_asked.stderr);
+    // Either replica answers, from what its watches have shown so far.
+    let warning = stage.cluster.wait_for("a dry run warns", |cluster| {
+        let only_asked = cluster.try_kubectl(&[&delete[..], &["--dry-run=server"]].concat(), "").unwrap();
+        String::from_utf8(only_asked.stderr).ok().filter(|warning| warning.contains("Warning"))
+    });
+    let warning = warning.unwrap();
     assert!(warning.contains("Warning: 1 service loses its address") && warning.contains("default/user"), "{warning}");
     stage.cluster.kubectl(&["delete", "service", "user"]).unwrap();
     stage.cluster.kubectl(&delete).unwrap();
@@ -43,7 +48,7 @@ fn the_api_server_has_peers_converted_between_their_versions() {
     let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "10.10.0.1", "holdTime": "30s" });
     stage.cluster.apply(&resource("v1beta2", "BGPPeer", "router", &peer)).unwrap();
     let old = ["get", "bgppeers.v1beta1.metallb.io", "router", "--namespace", NAMESPACE, "--output=json"];
-    let old: serde_json::Value = serde_json::from_str(&stage.cluster.kubectl(&old).unwrap()).unwrap();
+    let old: Value = serde_json::from_str(&stage.cluster.kubectl(&old).unwrap()).unwrap();
     stage.cluster.kubectl(&["delete", "bgppeers.metallb.io", "router", "--namespace", NAMESPACE]).unwrap();
     assert_eq!(old.pointer("/apiVersion"), Some(&json!("metallb.io/v1beta1")));
     assert_eq!(old.pointer("/spec/peerAddress"), Some(&json!("10.10.0.1")));
@@ -55,20 +60,17 @@ fn status_and_events_say_where_an_address_is_and_the_tool_in_the_pod_says_why() 
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
     let owner = stage.owner(address);
-    let statuses = stage
-        .cluster
-        .wait_for("the status names the owner", |cluster| {
-            let statuses = cluster.get(&["servicel2statuses", "--namespace", NAMESPACE]).ok()?;
-            let statuses = statuses.pointer("/items")?.as_array()?.clone();
-            let named = statuses.iter().any(|status| status.pointer("/status/node") == Some(&json!(owner)));
-            named.then_some(statuses)
-        })
-        .unwrap();
-    assert!(statuses.iter().any(|status| status.pointer("/status/serviceName") == Some(&json!("web"))), "{statuses:?}");
-    let events =
-        stage.cluster.get(&["events", "--field-selector", "involvedObject.name=web,reason=nodeAssigned"]).unwrap();
-    assert!(!events.pointer("/items").unwrap().as_array().unwrap().is_empty());
+    let has = |what: &str, list: &[&str], matches: &dyn Fn(&Value) -> bool| {
+        let found = |cluster: &Cluster| cluster.get(list).ok()?.get("items")?.as_array()?.iter().position(matches);
+        stage.cluster.wait_for(what, found).unwrap();
+    };
+    has("the status names the owner", &["servicel2statuses", "--namespace", NAMESPACE], &|status| {
+        status["status"]["serviceName"] == "web" && status["status"]["node"] == owner
+    });
+    has("the Service has an event", &["events", "--field-selector", "involvedObject.name=web"], &|event| {
+        event["reason"] == "nodeAssigned"
+    });
     let in_a_pod = ["exec", "--namespace", NAMESPACE, "daemonset/ferrolb-speaker", "--", "ferrolb", "explain", WEB];
-    let explained = stage.cluster.kubectl(&in_a_pod).unwrap();
-    assert!(explained.contains(&format!("announced from {owner}")), "{explained}");
+    let explained = |cluster: &Cluster| cluster.kubectl(&in_a_pod).unwrap().find(&format!("announced from {owner}"));
+    stage.cluster.wait_for("a speaker names the owner", explained).unwrap();
 }

@@ -43,13 +43,7 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
     stage.cluster.install(VALUES, &openshift::ENABLED).unwrap();
     assert_eq!(stage.addresses(WEB), addresses, "a Service keeps its addresses through a removal");
     stage.owner(addresses[0]);
-    stage
-        .cluster
-        .wait_for("the controller and three speakers report their configuration", |cluster| {
-            let states = cluster.get(&["configurationstates", "--namespace", NAMESPACE]).ok()?;
-            (states["items"].as_array()?.len() == 4).then_some(())
-        })
-        .unwrap();
+    stage.configuration_is_reported();
     drop(restrictions);
 
     // An upgrade that turns route distribution off. The API server still has to reach the webhooks.
@@ -93,7 +87,8 @@ fn nothing_that_was_asked_of_the_api_server_was_forbidden() {
     let log = stage.cluster.lab().exec("control", &["cat", "/run/lab/cluster/kubernetes/audit.log"]).unwrap();
     let log = String::from_utf8(log.stdout).unwrap();
     let ours = format!("system:serviceaccount:{NAMESPACE}:");
-    let entries = log.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let (complete, _unfinished) = log.rsplit_once('\n').unwrap();
+    let entries = complete.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let ours: Vec<Value> = entries
         .filter(|entry| entry["user"]["username"].as_str().is_some_and(|user| user.starts_with(&ours)))
         .collect();

@@ -52,9 +52,10 @@ pub(crate) fn prometheus_has_answers(stage: &Stage) {
         .unwrap();
     let by = Regex::new(r"by \(([^)]*)\)").unwrap();
     for (title, expression) in expressions() {
-        let answer = prometheus.query(&expression);
         let happened = !NOT_HAPPENED.iter().any(|name| expression.contains(name));
-        assert!(!answer.is_empty() || !happened, "{title}: {expression}");
+        // A scrape that times out hides a pod's series until the next one.
+        let answered = |_: &_| Some(prometheus.query(&expression)).filter(|answer| !answer.is_empty() || !happened);
+        let answer = stage.cluster.wait_for(&format!("{title} has an answer: {expression}"), answered).unwrap();
         let labels = by.captures(&expression).map(|found| found[1].split(", ").map(str::to_owned).collect::<Vec<_>>());
         for (series, label) in
             answer.iter().flat_map(|series| labels.iter().flatten().map(move |label| (series, label)))

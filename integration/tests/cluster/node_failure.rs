@@ -97,6 +97,7 @@ fn a_node_dies(stage: &Stage) {
         report.failing.map(|failing| failing.duration).unwrap_or_default(),
         report.failures,
     ));
+    stage.cluster.wait_for("the event is written", |_| events_with_reason(stage, "EndpointsFailed").pop()).unwrap();
     assert_eq!(
         (events_with_reason(stage, "EndpointsFailed"), events_with_reason(stage, "EndpointsNotFailed")),
         (vec![dead.clone()], vec![])

@@ -23,6 +23,8 @@ fn the_first_steps_lead_to_an_answer_from_the_network_of_the_nodes() {
     assert_eq!(stage.address(WEB).to_string(), "10.10.54.10", "{printed}");
     assert!(printed.ends_with("web\n"), "the last step prints what the pod answers: {printed}");
 
+    stage.speakers_are_whole();
+    stage.configuration_is_reported();
     let address = stage.address(WEB);
     let owner = stage.owner(address);
     let printed = stage.cluster.paste(&block("docs/install.md", "kubectl -n ferrolb-system get")).unwrap();

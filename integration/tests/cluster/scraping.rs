@@ -31,6 +31,8 @@ subjects: [{kind: ServiceAccount, name: scraper, namespace: default}]
 /// The token of an account that may have metrics.
 pub(crate) fn scraper(stage: &Stage) -> String {
     stage.cluster.apply(ACCOUNTS).unwrap();
+    let can_i = ["auth", "can-i", "get", "/metrics", "--as=system:serviceaccount:default:scraper"];
+    stage.cluster.wait_for("the binding is in force", |cluster| cluster.kubectl(&can_i).ok()).unwrap();
     stage.cluster.kubectl(&["create", "token", "scraper"]).unwrap().trim().to_owned()
 }
 
@@ -67,23 +69,21 @@ fn scrape(stage: &Stage, url: &str, token: &str) -> (String, String) {
 #[test]
 fn metrics_are_served_over_https_to_authorized_clients() {
     let Some(stage) = stage() else { return };
-    stage.cluster.apply(ACCOUNTS).unwrap();
-    let token = |account: &str| stage.cluster.kubectl(&["create", "token", account]).unwrap().trim().to_owned();
-    let (scraper, unauthorized) = (token("scraper"), token("stranger"));
-    let pods = stage.cluster.get(&["pods", "--namespace", NAMESPACE]).unwrap();
-    let mut seen = String::new();
-    for pod in pods.pointer("/items").unwrap().as_array().unwrap() {
-        let component = pod.pointer("/metadata/labels/app.kubernetes.io~1component").unwrap().as_str().unwrap();
-        let address = pod.pointer("/status/podIP").unwrap().as_str().unwrap();
-        let url = format!("https://{address}:9120/metrics");
-        assert_eq!(scrape(&stage, &url, "").0, "401", "{component}");
-        assert_eq!(scrape(&stage, &url, &unauthorized).0, "403", "{component}");
-        let (status, body) = scrape(&stage, &url, &scraper);
-        assert_eq!(status, "200", "{component}");
-        assert!(body.contains("ferrolb_"), "{component}: {body}");
-        seen.push_str(&body);
-    }
-    for metric in ["metallb_speaker_announced{", "metallb_allocator_addresses_in_use_total{"] {
-        assert!(seen.contains(metric), "{metric}: {seen}");
+    let scraper = scraper(&stage);
+    let unauthorized = stage.cluster.kubectl(&["create", "token", "stranger"]).unwrap();
+    // A controller may still be starting after an earlier test's crash, and only a leader has the metrics of pools.
+    let urls = stage.cluster.wait_for("every pod answers, and the leader has pools", |cluster| {
+        let pods = cluster.get(&["pods", "--namespace", NAMESPACE]).ok()?;
+        let url = |pod: &Value| Some(format!("https://{}:9120/metrics", pod.pointer("/status/podIP")?.as_str()?));
+        let urls: Vec<String> = pods.pointer("/items")?.as_array()?.iter().map(url).collect::<Option<_>>()?;
+        let answers: Vec<_> = urls.iter().map(|url| scrape(&stage, url, &scraper)).collect();
+        let all_answer = answers.iter().all(|(status, body)| status == "200" && body.contains("ferrolb_"));
+        let has = |metric| answers.iter().any(|(_, body)| body.contains(metric));
+        (all_answer && has("metallb_speaker_announced{") && has("metallb_allocator_addresses_in_use_total{"))
+            .then_some(urls)
+    });
+    for url in urls.unwrap() {
+        assert_eq!(scrape(&stage, &url, "").0, "401", "{url}");
+        assert_eq!(scrape(&stage, &url, unauthorized.trim()).0, "403", "{url}");
     }
 }

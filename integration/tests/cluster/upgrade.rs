@@ -108,8 +108,8 @@ fn an_upgrade_from_the_last_release_keeps_every_address_and_replaces_the_image_o
         watch.join().unwrap()
     });
     assert_eq!(seen, [before.clone()].into(), "no address changed at any time");
-    assert_eq!(versions(cluster), new);
     stage.speakers_are_whole();
+    assert_eq!(versions(cluster), new);
     assert_eq!(addresses(cluster).unwrap(), before);
     for (name, _) in MORE {
         cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();

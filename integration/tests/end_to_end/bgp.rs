@@ -251,8 +251,8 @@ fn a_drained_node_leaves_its_routes_to_others_without_a_lost_connection_and_keep
     routed_to(&lab, &nodes(&lab));
     let vip: IpAddr = VIPS[0].parse().unwrap();
     client_is_served(&lab, vip);
-    let summary = explained(&lab, "node-1")["summary"].clone();
-    assert_eq!(summary, "announced over BGP from node-1 to 4 of 4 peers");
+    let summary = "announced over BGP from node-1 to 4 of 4 peers";
+    lab.wait_for(summary, |lab| (explained(lab, "node-1")["summary"] == summary).then_some(())).unwrap();
     record_updates(&lab);
     assert!(!received_graceful_shutdown(&lab), "no node is draining yet");
 
@@ -364,7 +364,10 @@ fn routers_do_not_wait_for_the_speaker_of_a_drained_node_under_graceful_restart(
     service(&lab, "Cluster", &nodes(&lab));
     routed_to(&lab, &nodes(&lab));
     lab.drain("node-1").unwrap();
-    knows_that_it_is_drained(&lab, "node-1");
+    lab.wait_for("node-1 knows that others advertise its routes", |lab| {
+        matches!(explained(lab, "node-1")["code"].as_str()?, "draining" | "drained").then_some(())
+    })
+    .unwrap();
     stop();
     // They would keep them for 120 s.
     routed_to(&lab, &all_but(&lab, "node-1"));

@@ -80,6 +80,11 @@ fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
     service(&lab, &[("node-1", 3), ("node-2", 1)]);
     let both = |first: u64, second: u64| BTreeMap::from([("node-1".to_owned(), first), ("node-2".to_owned(), second)]);
     lab.wait_for("the nodes are next hops alike", |lab| (weights(lab) == both(1, 1)).then_some(())).unwrap();
+    lab.wait_for("the speakers report all sessions", |lab| {
+        let peers = nodes(lab).into_iter().flat_map(|node| sessions(lab, &node));
+        (peers.filter(|peer| peer["state"] == "Established").count() == 4).then_some(())
+    })
+    .unwrap();
 
     lab.apply("options.yaml", OPTIONS).unwrap();
     lab.wait_for("connections go by the number of endpoints", |lab| (weights(lab) == both(75, 25)).then_some(()))

@@ -39,6 +39,7 @@ fn peering(fields: &str, prepare: impl FnOnce(&Lab)) -> Option<Lab> {
         lab.exec("tor-1", &bgpd).unwrap().status.success().then_some(())
     })
     .unwrap();
+    lab.wait_for_members().unwrap();
     prepare(&lab);
     service(&lab, "Cluster", &nodes(&lab));
     let peer = format!(

@@ -60,12 +60,8 @@ fn a_killed_speaker_is_replaced_and_takes_nothing_back() {
     let Some((lab, vip)) = lab() else { return };
     let first = settled_owner(&lab, vip);
     kill_process(&lab, &format!("speaker-{first}"));
-    let second = lab
-        .wait_for("another node owns the address", |lab| {
-            let announcers = lab.announcers(vip).unwrap();
-            announcers.into_iter().find(|node| *node != first)
-        })
-        .unwrap();
+    let second = settled_owner(&lab, vip);
+    assert_ne!(second, first);
     client_is_served(&lab, vip);
     lab.start(&first).unwrap();
     wait_for_members(&lab, &second, 3);

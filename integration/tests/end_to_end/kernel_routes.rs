@@ -193,6 +193,8 @@ fn compare(family: AddressFamily, asn: u32) {
         (text.matches("not best: AS_PATH length").count() == 2).then_some(())
     };
     lab.wait_for("the speaker says why two paths lost", explains).unwrap();
+    let are_up = |lab: &Lab| ferrolb(lab, "node-1", &["bgp", "summary"]).unwrap().matches("Established").count() == 3;
+    lab.wait_for("the speaker reports its sessions", |lab| are_up(lab).then_some(())).unwrap();
     let mrt = ferrolb(&lab, "node-1", &["bgp", "dump", "--mrt", "--rib=received", "--output=json"]).unwrap();
     // FRR also sends the node's own network back.
     assert!(matches!(serde_json::from_str::<Value>(&mrt).unwrap()["prefixes"].as_u64(), Some(7 | 8)), "{mrt}");

@@ -38,6 +38,8 @@ fn a_run_with_a_crash_a_drain_and_other_endpoints_is_played_back_to_the_same_dec
     let Some((lab, vip)) = lab() else { return };
     let first = settled_owner(&lab, vip);
     lab.endpoints_on(&beside(&lab, &first)).unwrap();
+    let recorded = |lab: &Lab| mentions(&played(lab, &first), "endpoints ~default/web").then_some(());
+    lab.wait_for("the owner has recorded the endpoints", recorded).unwrap();
     lab.kill(&first).unwrap();
     let second = settled_owner(&lab, vip);
     lab.heal(&first).unwrap();

@@ -108,7 +108,8 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
     reaches(&lab, "pod-2", 3);
     reaches(&lab, "pod-1", 3);
     let sessions = |node: &str| ferrolb(&lab, node, &["bgp", "summary"]).unwrap().matches("Established").count();
-    assert_eq!((sessions("node-1"), sessions("node-2")), (2, 1));
+    let reported = |_: &Lab| ((sessions("node-1"), sessions("node-2")) == (2, 1)).then_some(());
+    lab.wait_for("the reflector has two sessions, its client one", reported).unwrap();
     let explanation = ferrolb(&lab, "node-2", &["explain-route", "10.244.3.2"]).unwrap();
     assert!(explanation.contains("10.244.3.0/24: via 10.10.0.13 dev eth0, advertised by node-1"), "{explanation}");
 
@@ -189,10 +190,12 @@ fn a_mesh_with_a_password_carries_both_families_over_ipv4_addresses_and_survives
         lab.start(node).unwrap();
     }
     reaches(&lab, "pod-1", 2);
+    let is_up = |lab: &Lab| ferrolb(lab, "node-1", &["bgp", "summary"]).unwrap().contains("Established");
+    lab.wait_for("the speaker reports the session", |lab| is_up(lab).then_some(())).unwrap();
 
     lab.remove("secret.yaml").unwrap();
     let reports_it = |lab: &Lab| ferrolb(lab, "node-1", &["status"]).ok()?.contains("no Secret").then_some(());
     lab.wait_for("the speaker reports the missing Secret", reports_it).unwrap();
-    assert!(ferrolb(&lab, "node-1", &["bgp", "summary"]).unwrap().contains("Established"));
+    assert!(is_up(&lab));
     assert_eq!(kernel(&lab, "node-1").len(), 4, "{:?}", kernel(&lab, "node-1"));
 }

@@ -77,6 +77,9 @@ async fn chosen(fixture: &mut Fixture) {
     fixture.pool("gold-1", "10.10.53.0/32", &format!(", serviceAllocation: {{priority: 10, {labelled}}}")).await;
     fixture.service("plain", "", "").await;
     fixture.has("plain", &["10.10.52.0"]).await;
+    for pool in ["gold-1", "gold-2"] {
+        fixture.counts(pool, 0).await;
+    }
     for (name, expected) in [("one", "10.10.53.0"), ("two", "10.10.54.0")] {
         fixture.service(name, ", labels: {tier: gold}", "").await;
         fixture.has(name, &[expected]).await;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ferrolb_l2::driver::spawn;
 use ferrolb_l2::{Announcement, Config, Interface, MacAddr};
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use crate::lab::{Host, Lab, eventually, run};
@@ -94,6 +95,10 @@ impl Process {
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.child.id().try_into().expect("a process id"));
         kill(pid, signal).expect("the process is running");
+        // Threads run on until the signal is delivered.
+        if signal == Signal::SIGSTOP {
+            assert_eq!(waitpid(pid, Some(WaitPidFlag::WUNTRACED)), Ok(WaitStatus::Stopped(pid, signal)));
+        }
     }
 }
 

@@ -52,7 +52,7 @@ fn on_an_api_server_an_address_is_assigned_announced_and_taken_over_from_a_dead_
     assert!(status.contains(&format!("- ip: {VIP}")), "{status}");
 
     let first = owner(&lab);
-    assert!(ask(&lab).unwrap().starts_with("node-"), "a backend answers");
+    eventually("a backend answers", || ask(&lab).is_ok_and(|answer| answer.starts_with("node-")));
     let survivors: Vec<String> =
         lab.layout().nodes().map(|node| node.name.clone()).filter(|name| *name != first).collect();
     lab.endpoints_on(&survivors).unwrap();

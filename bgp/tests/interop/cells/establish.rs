@@ -141,6 +141,7 @@ pub(super) fn unnumbered(kind: Kind) -> Result<(), String> {
     });
     config.transport.remote = Remote::Interface("eth0".to_owned());
     let mut speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
+    speaker.follow_interfaces(&cable, true)?;
     advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)?;
     // The interface vanishes and comes back.
     cable.a().ip("link set eth0 down");

@@ -7,7 +7,7 @@ use ferrolb_bgp::session::{LongLived, State};
 
 use super::NO_RIB;
 use crate::daemon::{Kind, Router};
-use crate::net::{Cable, eventually};
+use crate::net::{Cable, THEIRS, eventually};
 use crate::speaker::{OUR_ROUTE, Speaker, THEIR_ROUTE, restarting, set, with};
 
 pub(super) fn cannot_help(kind: Kind) -> Option<&'static str> {
@@ -59,7 +59,10 @@ pub(super) fn help(kind: Kind) -> Result<(), String> {
     eventually("we have the route", || speaker.has(THEIR_ROUTE))?;
     router.kill();
     eventually("we keep it as stale", || speaker.received().iter().any(|learned| learned.stale))?;
+    // GoBGP gets its prefix after its start. A session before that would end an empty table with End-of-RIB.
+    cable.a().ip(&format!("route add unreachable {THEIRS}"));
     router.start_again(&cable);
+    cable.a().ip(&format!("route del unreachable {THEIRS}"));
     speaker.wait("it is up again", |peer| peer.session.state == State::Established && peer.session.established > 1)?;
     let mut lost = false;
     eventually("it is fresh", || {

@@ -1,13 +1,13 @@
 //! How sessions end, and route refresh.
 
 use ferrolb_bgp::rib::{PrefixLimit, Route};
-use ferrolb_bgp::session::{DownReason, State, Stop};
+use ferrolb_bgp::session::{DownReason, Mode, State, Stop};
 use ferrolb_bgp::wire::{Family, Notification};
 use std::time::Duration;
 
-use crate::daemon::{Daemon, Kind, Router};
+use crate::daemon::{Daemon, Kind, Router, Side};
 use crate::net::{Cable, OURS, eventually};
-use crate::speaker::{OUR_ROUTE, Speaker, THEIR_ROUTE, peer, set, with};
+use crate::speaker::{OUR_ROUTE, Speaker, THEIR_ROUTE, mode, peer, set, with};
 
 pub(super) fn hold(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
@@ -34,6 +34,7 @@ pub(super) fn refresh_asked(kind: Kind) -> Result<(), String> {
     let speaker = Speaker::start(&cable, peer(), set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;
+    speaker.wait("it is counted", |peer| peer.routes.sent.ipv4 == 1 && !peer.routes.pending)?;
     let before = speaker.peer_status(|peer| peer.routes.updates_sent).unwrap_or_default();
     router.ask(match kind {
         Kind::Frr => "clear bgp * soft in",
@@ -56,6 +57,7 @@ pub(super) fn refresh(kind: Kind) -> Result<(), String> {
     let speaker = Speaker::start(&cable, peer(), set(&[], &Route::default()));
     speaker.up()?;
     eventually("we have the route", || speaker.has(THEIR_ROUTE))?;
+    speaker.wait("it is counted", |peer| peer.routes.received.ipv4.number == 1)?;
     let updates =
         |speaker: &Speaker| speaker.peer_status(|peer| peer.session.counters.updates_received).unwrap_or_default();
     let before = updates(&speaker);
@@ -144,8 +146,10 @@ pub(super) fn cannot_send_text(kind: Kind) -> Option<&'static str> {
 pub(super) fn their_shutdown_text(kind: Kind) -> Result<(), String> {
     const TEXT: &str = "maintenance";
     let cable = Cable::new();
-    let router = Router::default().start(kind, &cable);
-    let speaker = Speaker::start(&cable, peer(), set(&[OUR_ROUTE], &Route::default()));
+    // Passive: the error of a further attempt would replace the text.
+    let speaker = Speaker::start(&cable, mode(Mode::Passive), set(&[OUR_ROUTE], &Route::default()));
+    eventually("we listen", || speaker.status().listeners.iter().any(|listener| listener.error.is_none()))?;
+    let router = Router { side: Side::Active, ..Router::default() }.start(kind, &cable);
     speaker.up()?;
     match kind {
         Kind::Frr => router.configure(&format!("router bgp 65000\nneighbor {OURS} shutdown message {TEXT}\n")),

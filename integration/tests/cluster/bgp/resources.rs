@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{API, listed, on_router, remove, routed, routed_to, serve, sessions, vtysh};
+use super::{API, all_sessions, listed, on_router, remove, routed, routed_to, serve, sessions, vtysh};
 use crate::common::{NAMESPACE, Stage, VALUES};
 
 /// Peers, and what announces to them; everything that they refer to is missing.
@@ -115,6 +115,7 @@ fn resources_in_any_order_become_sessions_with_a_password() {
     routed_to(&stage, &addresses, &[]);
     secret(&stage, PASSWORD);
     routed_to(&stage, &addresses, &stage.nodes());
+    all_sessions(&stage, "the speakers report their sessions", 2, |peer| peer["state"] == "Established");
 
     let local: Vec<String> =
         sessions(&stage)["node-1"].iter().map(|peer| peer["session"]["local"].to_string()).collect();

@@ -232,7 +232,8 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
     };
     let advertised = ferrolb(&lab, "node-1", &["bgp", "routes", "--advertised", "peer2"]).unwrap();
     assert!(advertised.contains("10.96.0.0/12"), "{advertised}");
-    assert_eq!([from_router("10.96.7.7"), from_router("10.244.1.2")], [false, true]);
+    lab.wait_for("the node drops it", |_| (!from_router("10.96.7.7")).then_some(())).unwrap();
+    assert!(from_router("10.244.1.2"));
 }
 
 #[test]
@@ -278,6 +279,8 @@ fn nodes_leave_calicos_bird_one_by_one_and_go_back_without_a_lost_packet_between
             } else {
                 set(None);
                 has_routes(&lab, number, "bird");
+                let listeners = |lab: &Lab| shell(lab, &format!("node-{number}"), "ss -Htln sport = :179");
+                lab.wait_for("BIRD's port is free", |lab| listeners(lab).is_empty().then_some(())).unwrap();
                 start_bird(&lab, number, &bird(number));
                 lab.wait_for("BIRD's sessions are up", |lab| {
                     let status = ["birdc", "-s", &format!("/run/lab/bird-{number}.ctl"), "show", "protocols"];

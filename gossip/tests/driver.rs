@@ -61,11 +61,11 @@ async fn nodes_join_claim_and_leave() {
     }
 
     a.send(Input::Leave).await.unwrap();
-    wait_for(&mut b, |view| view.members.len() == 2 && view.owner(vip).is_none()).await;
+    for handle in [&mut b, &mut c] {
+        wait_for(handle, |view| view.members.len() == 2 && view.owner(vip).is_none()).await;
+    }
     b.send(Input::Claim { vips: vec![vip], view: None }).await.unwrap();
     wait_for(&mut a, |view| view.owner(vip).is_some_and(|owner| owner.as_str() == "b")).await;
-    wait_for(&mut c, |view| view.members.len() == 2 && view.owner(vip).is_some_and(|owner| owner.as_str() == "b"))
-        .await;
     tokio::time::timeout(TIMEOUT, a.stopped()).await.unwrap();
     a.shutdown().await.unwrap();
 

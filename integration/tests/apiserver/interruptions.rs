@@ -55,6 +55,12 @@ async fn late_crds_and_unvalidated_objects_harm_no_service() {
         "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.5" }] } },
     });
     let held_before = ask(&client, "PATCH", &format!("{}/status", path(&held)), &status).await.object().unwrap();
+    // Its pool needs no CRD, so there is no moment with a complete configuration and without the pool.
+    let pools = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "config", "namespace": DEFAULT_NAMESPACE },
+        "data": { "config": "address-pools: [{name: pool, protocol: layer2, addresses: [192.0.2.5-192.0.2.9]}]" },
+    });
+    printed(&apply(&installation.cluster, &pools.to_string()).await);
     installation.start_controller(&[]);
     eventually("the controller misses the kinds", async || {
         let log = installation.log();
@@ -67,14 +73,8 @@ async fn late_crds_and_unvalidated_objects_harm_no_service() {
 
     installation.install_crds().await;
     installation.serving().await;
-    printed(&apply(&installation.cluster, &pool("pool", &["192.0.2.5-192.0.2.9"]).to_string()).await);
     given(&installation, &client, "new").await;
-    // A valid configuration without a pool releases the address until the pool is there.
-    eventually("the Service has its address", async || {
-        let status = get(&client, &held).await?["status"].take();
-        if status == held_before["status"] { Ok(()) } else { Err(status.to_string()) }
-    })
-    .await;
+    assert_eq!(get(&client, &held).await.unwrap(), held_before, "the Service was never written");
 
     malformed(&installation, &client).await;
     assert_eq!(get(&client, &held).await.unwrap()["status"], held_before["status"]);

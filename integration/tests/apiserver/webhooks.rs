@@ -25,11 +25,13 @@ async fn each_kind_is_reviewed_at_its_path_before_it_is_stored() {
     let client = cluster.client().await.unwrap();
     let pool = json!({ "addresses": ["192.0.2.0/24"] });
     established(&cluster).await;
-    eventually("nothing is stored while the webhook cannot be reached", async || {
+    eventually("the API server knows the webhooks", async || {
         let answer = may_create(&client, &installation::pool("early", &["192.0.2.0/24"])).await;
         if answer.refusal().contains("failed calling webhook") { Ok(()) } else { Err(answer.to_string()) }
     })
     .await;
+    let unreachable = create(&client, "v1beta1", "IPAddressPool", "early", &pool).await.unwrap_err().to_string();
+    assert!(unreachable.contains("failed calling webhook"), "{unreachable}");
 
     let reviewer = Reviewer::start(&format!("{SERVICE}.{DEFAULT_NAMESPACE}.svc")).await;
     let remove = ["delete", "service", SERVICE, "-n", DEFAULT_NAMESPACE];

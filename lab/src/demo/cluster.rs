@@ -92,11 +92,10 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
     crash(&mut report, &cluster, vip, &first)?;
     let at_routers = if values == VALUES { None } else { Some(over_bgp(&mut report, &cluster)?) };
     upgrade(&mut report, &cluster, vip, &values)?;
-    wait_for_speakers(&cluster)?;
     if let Some(vip) = at_routers {
-        routers::wait_for_routes(cluster.lab(), vip, &nodes(&cluster))?;
-        routers::check_routes(&mut report, cluster.lab(), vip, "the routers have all nodes", &nodes(&cluster))?;
+        routers::check_routes(&mut report, cluster.lab(), vip, "the routers kept all nodes", &nodes(&cluster))?;
     }
+    wait_for_speakers(&cluster)?;
     between_pods(&mut report, &cluster)?;
     remove(&mut report, &cluster, vip)?;
 

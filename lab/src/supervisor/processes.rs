@@ -166,7 +166,7 @@ impl Processes {
             .map_err(|_elapsed| Error::TimedOut { what: format!("{name} ends after {signal}"), after: END_DEADLINE })?
     }
 
-    /// Freezes (SIGSTOP) or resumes (SIGCONT) a running process. Both are idempotent. Returns when all threads of a frozen process stand still.
+    /// Freezes (SIGSTOP) or resumes (SIGCONT) a running process. Both are idempotent. Returns when a frozen process has stopped.
     pub(super) async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
         let pid = {
             let mut table = self.table.lock();
@@ -180,10 +180,14 @@ impl Processes {
             entry.paused = paused;
             pid
         };
-        while paused && is_running(pid) {
-            tokio::time::sleep(SIGNAL_POLL).await;
-        }
-        Ok(())
+        let stopped = async {
+            while paused && is_running(pid) {
+                tokio::time::sleep(SIGNAL_POLL).await;
+            }
+        };
+        timeout(END_DEADLINE, stopped)
+            .await
+            .map_err(|_elapsed| Error::TimedOut { what: format!("{name} stops after SIGSTOP"), after: END_DEADLINE })
     }
 
     /// Whether the process `name` was stopped by [`Processes::set_paused`].

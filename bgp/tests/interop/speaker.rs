@@ -138,6 +138,10 @@ impl Speaker {
         })
     }
 
+    pub(crate) fn listens(&self) -> Result<(), String> {
+        eventually("we listen", || self.status().listeners.iter().any(|listener| listener.error.is_none()))
+    }
+
     pub(crate) fn up(&self) -> Result<(), String> {
         self.wait("the session is up", |peer| peer.session.state == State::Established)
     }

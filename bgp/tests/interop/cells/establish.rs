@@ -29,7 +29,7 @@ pub(super) fn active(kind: Kind) -> Result<(), String> {
 pub(super) fn passive(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let mut speaker = Speaker::start(&cable, mode(Mode::Passive), set(&[OUR_ROUTE], &Route::default()));
-    eventually("we listen", || speaker.status().listeners.iter().any(|listener| listener.error.is_none()))?;
+    speaker.listens()?;
     let router = Router { side: Side::Active, ..Router::default() }.start(kind, &cable);
     advertises_and_withdraws(&mut speaker, &router, OUR_ROUTE)
 }

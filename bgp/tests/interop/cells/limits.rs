@@ -148,7 +148,7 @@ pub(super) fn their_shutdown_text(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     // Passive: the error of a further attempt would replace the text.
     let speaker = Speaker::start(&cable, mode(Mode::Passive), set(&[OUR_ROUTE], &Route::default()));
-    eventually("we listen", || speaker.status().listeners.iter().any(|listener| listener.error.is_none()))?;
+    speaker.listens()?;
     let router = Router { side: Side::Active, ..Router::default() }.start(kind, &cable);
     speaker.up()?;
     match kind {

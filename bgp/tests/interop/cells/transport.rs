@@ -39,7 +39,7 @@ fn dropped(cable: &Cable, reason: &str) -> u64 {
 pub(super) fn md5_passive(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let speaker = Speaker::start(&cable, keyed(mode(Mode::Passive), "right"), set(&[OUR_ROUTE], &Route::default()));
-    eventually("we listen", || speaker.status().listeners.iter().any(|listener| listener.error.is_none()))?;
+    speaker.listens()?;
     let router = Router { password: Some("right"), side: Side::Active, ..Router::default() }.start(kind, &cable);
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())

@@ -320,6 +320,15 @@ impl Layout {
         layout
     }
 
+    /// A network for a cluster on kind, which assigns the podCIDRs itself.
+    pub(crate) fn for_kind(nodes: u8, family: Family) -> Self {
+        let mut layout = Self::new(nodes, family);
+        for host in &mut layout.hosts {
+            host.pod = None;
+        }
+        layout
+    }
+
     /// Adds routers beside the gateway: `tor-1`, `tor-2`, ... (at most [`MAX_ROUTERS`] are made).
     #[must_use]
     pub(crate) fn with_routers(mut self, routers: &[Router]) -> Self {

@@ -22,7 +22,7 @@
 //! | long-lived connection | a TCP connection that the probe keeps to each address of a Service; its end is a [`Reset`] | |
 //! | observer | sends ARP requests and neighbor solicitations, captures [`Announcement`]s | RFC 826, 5227, 4861 |
 //! | [`apiserver::ControlPlane`] | etcd and kube-apiserver alone | Kubernetes |
-//! | [`cluster::Cluster`] | a lab whose hosts run kubelet, containerd and kube-proxy | Kubernetes |
+//! | [`cluster::Cluster`] | a lab whose hosts run kubelet, containerd and kube-proxy, or are kind's nodes | Kubernetes |
 //! | [`chaos`] | random faults; after each, exactly one node answers for an address | |
 //! | [`consistency`] | random edits of Services while controllers are killed, with a checker of invariants | |
 //! | [`image`] | a container image without a container engine | OCI image layout |
@@ -57,13 +57,13 @@ pub mod consistency;
 mod demo;
 mod error;
 pub mod image;
-mod kind;
 mod lab;
 mod layout;
 mod missing;
 mod namespaces;
 mod observer;
 mod options;
+mod privileges;
 mod probe;
 mod protocol;
 mod releases;

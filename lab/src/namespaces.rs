@@ -31,6 +31,7 @@ use nix::unistd::{Pid, getppid};
 
 use crate::error::{Error, system};
 use crate::layout::SWITCH;
+use crate::privileges;
 use crate::requirements::{needs_user_namespace, search_path};
 
 /// Folder in which `ip` keeps named network namespaces; inside a lab this is on the lab's own tmpfs.
@@ -51,6 +52,8 @@ pub(crate) const PLUGIN: &str = "/run/lab/kubectl-ferrolb";
 pub(crate) const HELM: &str = "/run/lab/helm";
 /// File with the number of the client's source ports that were used.
 pub(crate) const PORT_LEDGER: &str = "/run/lab/client-ports";
+/// File whose presence makes the client an unprivileged host.
+pub(crate) const UNPRIVILEGED_CLIENT: &str = "/run/lab/unprivileged-client";
 
 /// The byte for "the namespaces are made", and that for "the user ids are written".
 const HANDSHAKE: [u8; 1] = *b"n";
@@ -173,13 +176,23 @@ pub(crate) fn inside(place: &str, die_with_parent: bool, command: &[String]) -> 
             return Ok(1);
         }
     }
-    let file = File::open(netns(place)).map_err(system(format!("open the network namespace {place}")))?;
-    setns(file, CloneFlags::CLONE_NEWNET).map_err(system(format!("enter the network namespace {place}")))?;
+    enter(place)?;
     SigSet::empty().thread_set_mask().map_err(system("let all signals through"))?;
     let Some((program, arguments)) = command.split_first() else {
         return Err(Error::Refused { reason: "no command given".to_owned() });
     };
     Err(system(format!("run {program}"))(Command::new(program).args(arguments).exec()))
+}
+
+/// Moves this process into the network namespace of `place`, with the rights of that place. The process must have one thread.
+pub(crate) fn enter(place: &str) -> Result<(), Error> {
+    let file = File::open(netns(place)).map_err(system(format!("open the network namespace {place}")))?;
+    setns(file, CloneFlags::CLONE_NEWNET).map_err(system(format!("enter the network namespace {place}")))?;
+
+    if place == "client" && Path::new(UNPRIVILEGED_CLIENT).exists() {
+        privileges::drop_all_but_network()?;
+    }
+    Ok(())
 }
 
 /// Runs `command` in `place` of the lab whose first process is `init_pid`, on this process's terminal, and returns its

@@ -37,6 +37,13 @@ pub(crate) struct Setup {
     pub(crate) holder_pid: u32,
 }
 
+impl Setup {
+    /// Whether the control plane and the nodes are containers of kind.
+    pub(crate) fn is_on_kind(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.kind.is_some())
+    }
+}
+
 /// A request to a running lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]

@@ -1,21 +1,20 @@
 //! Faults at random, on the cluster.
 
 use ferrolb_lab::chaos::{self, ClusterTarget, Limit, Plan};
-use ferrolb_lab::cluster::web;
 
-use crate::common::{say, stage};
+use crate::bgp::routed;
+use crate::common::{VALUES, say};
 
 /// A fixed seed; `lab cluster chaos` uses random ones.
 const SEED: u64 = 1;
 
 #[test]
 fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose_nothing() {
-    let Some(stage) = stage() else { return };
-    stage.cluster.apply(&web("shop", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
+    let Some(stage) = routed() else { return };
     // Tests on the lab have the others.
     let without = ClusterTarget::WITHOUT.into_iter().chain(["address", "log", "gossip", "key"]);
     let without = without.map(str::to_owned).collect();
-    let target = ClusterTarget::new(&stage.cluster, &["web", "shop"]);
+    let target = ClusterTarget::install(&stage.cluster).unwrap();
     let plan = Plan { seed: SEED, limit: Limit::Faults(20), without };
     let report = chaos::run(&target, &plan, |line| {
         say(line);
@@ -26,5 +25,6 @@ fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose
     for address in stage.addresses("default/shop") {
         assert!(stage.ask(address).starts_with("node-"), "{address}");
     }
-    stage.cluster.kubectl(&["delete", "service,daemonset", "shop"]).unwrap();
+    stage.cluster.kubectl(&["delete", "service,daemonset", "shop", "api"]).unwrap();
+    stage.cluster.install(VALUES, &[]).unwrap();
 }

@@ -4,12 +4,13 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use ferrolb_lab::apiserver;
 pub(crate) use ferrolb_lab::cluster::NAMESPACE;
-use ferrolb_lab::cluster::{Cluster, Options, missing_requirements, web};
+use ferrolb_lab::cluster::{Cluster, KindMode, Options, export_logs, missing_requirements, web};
 use ferrolb_lab::{Family, ProbeOptions, ProbeReport, Router, missing_routers};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -48,16 +49,26 @@ pub(crate) fn bare_stage() -> Option<MutexGuard<'static, Stage>> {
     Some(STAGE.get_or_init(|| can_run().then(|| Mutex::new(Stage::up()))).as_ref()?.lock())
 }
 
-/// The kind cluster that serves the tests, where `lab/kind/run.sh` has made one.
-pub(crate) fn kind() -> Option<String> {
-    std::env::var("FERROLB_KIND").ok()
+/// The archive of ferrolb's image, where `make kind` asks for the tests to run on kind.
+pub(crate) fn kind() -> Option<PathBuf> {
+    std::env::var_os("FERROLB_KIND").map(PathBuf::from)
+}
+
+/// Makes every test that fails from now on export the logs of this cluster on kind, before its handle is dropped.
+pub(crate) fn export_logs_at_failures(cluster: &Cluster) {
+    let lab = cluster.lab().name().to_owned();
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
+        if let Ok(folder) = export_logs(&lab, &test) {
+            say(&format!("the logs are in {folder}"));
+        }
+    }));
 }
 
 /// Whether a cluster can run here; says why not.
 pub(crate) fn can_run() -> bool {
-    if kind().is_some() {
-        return true;
-    }
     let missing = missing_requirements();
     for what in &missing {
         say(&format!("skipped: {what}"));
@@ -73,16 +84,18 @@ pub(crate) fn say(text: &str) {
 
 impl Stage {
     fn up() -> Self {
-        if let Some(name) = kind() {
-            return Self { cluster: Cluster::on_kind(&name).unwrap() };
-        }
         let mut routers = vec![Router::Frr, Router::Bird];
         for what in missing_routers(&routers) {
             say(&format!("without routers: {what}"));
             routers.clear();
         }
         say("starting a cluster of three nodes ...");
-        let cluster = Cluster::up(&Options { family: Family::Dual, routers, ..Options::default() }).unwrap();
+        let (image, kind) = (kind(), kind().map(|_| KindMode::Cluster));
+        let cluster =
+            Cluster::up(&Options { family: Family::Dual, routers, image, kind, ..Options::default() }).unwrap();
+        if kind.is_some() {
+            export_logs_at_failures(&cluster);
+        }
         cluster.kubectl(&["label", "nodes", "--all", "web=yes"]).unwrap();
         Self { cluster }
     }

@@ -11,6 +11,8 @@ use crate::error::Error;
 
 /// Name of the administrator's kubeconfig, as [`prepare`] writes it.
 pub(crate) const ADMINISTRATOR: &str = "admin";
+/// File with the key of the certificate authority, for a control plane that issues certificates itself.
+pub(crate) const CA_KEY_FILE: &str = "ca.key";
 
 /// Writes into `folder` what [`etcd`](super::etcd) and [`api_server`](super::api_server) read when they run there, and for
 /// the administrator and each of `others` a kubeconfig, a certificate and its key. The server is at `server`, and its
@@ -27,6 +29,7 @@ pub(crate) fn prepare(
     let addresses: Vec<IpAddr> = addresses.iter().copied().chain([server.ip()]).collect();
     let certificates = Certificates::make(&addresses, others)?;
     write_files(folder, &certificates)?;
+    write_private(&folder.join(CA_KEY_FILE), &certificates.authority_key)?;
     let others = others.iter().map(|identity| identity.name.as_str()).zip(&certificates.others);
     for (name, signed) in others.chain([(ADMINISTRATOR, &certificates.admin)]) {
         write_private(&kubeconfig(folder, name), &kubeconfig_with_certificate(server, &certificates, signed))?;

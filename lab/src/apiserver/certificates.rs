@@ -35,6 +35,8 @@ pub(crate) struct Identity {
 pub(super) struct Certificates {
     /// The authority's certificate, in PEM.
     pub(super) authority: String,
+    /// The authority's key, in PEM.
+    pub(super) authority_key: String,
     /// The serving certificate of kube-apiserver.
     pub(super) server: KeyedCertificate,
     /// The administrator's client certificate, of group `system:masters`.
@@ -90,6 +92,7 @@ impl Certificates {
             admin: sign(&client("admin", Some(MASTERS)), &authority).map_err(failed("the administrator"))?,
             others,
             authority: authority.pem(),
+            authority_key: authority.key().serialize_pem(),
             token_key: tokens.serialize_pem(),
             token_public_key: tokens.public_key_pem(),
         })

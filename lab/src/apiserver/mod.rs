@@ -42,7 +42,7 @@ pub(crate) use self::access::client as client_of;
 pub use self::access::service_account_user;
 pub(crate) use self::arguments::{CA_FILE, TOKEN_KEY_FILE, api_server, etcd};
 pub use self::audit::AuditEntry;
-pub(crate) use self::bare::{ADMINISTRATOR, kubeconfig, prepare};
+pub(crate) use self::bare::{ADMINISTRATOR, CA_KEY_FILE, kubeconfig, prepare};
 pub(crate) use self::certificates::Identity;
 pub use self::control_plane::{ControlPlane, Options};
 pub(crate) use self::folder::remove_after_stdin;

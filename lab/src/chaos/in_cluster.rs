@@ -14,16 +14,39 @@ use super::fault::Fault;
 use super::in_lab::{self, LabMeasurement, LabTarget};
 use super::model::Vantage;
 use super::target::Target;
-use crate::cluster::{Cluster, NAMESPACE};
+use crate::cluster::{Cluster, NAMESPACE, web};
 use crate::error::Error;
 
-/// A cluster on which the chart is installed.
+/// The Services whose addresses are announced in layer 2.
+const IN_LAYER_2: [&str; 2] = ["web", "shop"];
+/// The Service whose addresses are announced to the router.
+const ROUTED: &str = "api";
+const SERVICES: [&str; 3] = [IN_LAYER_2[0], IN_LAYER_2[1], ROUTED];
+/// The router. Other routers of the cluster get no routes.
+const ROUTER: &str = "tor-1";
+/// The chart's values. BFD finds a dead node within 0.9 s. The hold time does so where FRR has not begun with BFD yet, some
+/// seconds into a session. A node that was cut off connects within `connectTime`.
+const VALUES: &str = r#"
+ipAddressPools:
+- {name: default, addresses: [10.10.52.0/24, "fd00:10:10::52:0/112"]}
+- {name: routed, autoAssign: false, addresses: [10.20.0.0/24, "fd00:10:20::/112"]}
+l2Advertisements:
+- {name: default, ipAddressPools: [default]}
+bgpAdvertisements:
+- {name: routed, ipAddressPools: [routed]}
+bfdProfiles:
+- {name: router, receiveInterval: 300, transmitInterval: 300, detectMultiplier: 3}
+bgpPeers:
+- {name: v4, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, bfdProfile: router, holdTime: 3s, connectTime: 2s}
+- {name: v6, myASN: 64512, peerASN: 64601, peerAddress: "fd00:10:10::4", bfdProfile: router, holdTime: 3s, connectTime: 2s}
+"#;
+
+/// A cluster, in namespaces or on kind, with the chart and the Services of a chaos run.
 #[derive(Debug)]
 pub struct ClusterTarget<'a> {
     cluster: &'a Cluster,
     /// The part that is the same as in a lab.
     lab: LabTarget<'a>,
-    services: Vec<String>,
 }
 
 // === impl ClusterTarget ===
@@ -33,10 +56,28 @@ impl<'a> ClusterTarget<'a> {
     /// addresses in their own order, and the routes to pods depend on interface names.
     pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
 
-    /// The cluster with these Services of its namespace `default`, each made by [`web`](crate::cluster::web).
-    pub fn new(cluster: &'a Cluster, services: &[&str]) -> Self {
-        let services = services.iter().map(|name| (*name).to_owned()).collect();
-        Self { cluster, lab: LabTarget::new(cluster.lab(), 0), services }
+    /// Installs the chart on a dual-stack cluster with a router, and creates the Services `web`, `shop` and `api`.
+    ///
+    /// # Errors
+    /// When Helm or kubectl fails.
+    pub fn install(cluster: &'a Cluster) -> Result<Self, Error> {
+        cluster.install(VALUES, &[])?;
+
+        for service in SERVICES {
+            let pool = if service == ROUTED { "metallb.io/address-pool: routed" } else { "" };
+            cluster.apply(&web(service, pool, "  ipFamilyPolicy: RequireDualStack\n"))?;
+        }
+        Ok(Self { cluster, lab: LabTarget::new(cluster.lab(), 0) })
+    }
+
+    /// Kills a node's speaker, and waits until the kubelet has started it again: after several crashes that takes a while.
+    fn crash_speaker(&self, node: &str) -> Result<(), Error> {
+        let before = self.cluster.wait_for(&format!("{node} has a speaker"), |cluster| restarts(cluster, node))?;
+        self.cluster.signal_speaker(node, "KILL")?;
+
+        let what = format!("the speaker of {node} is started again");
+        self.cluster.wait_for(&what, |cluster| restarts(cluster, node).filter(|now| *now > before))?;
+        self.speaker_is_back(node, false)
     }
 
     /// Deletes a node's speaker, which hands over first, and waits for the next one.
@@ -89,6 +130,13 @@ impl<'a> ClusterTarget<'a> {
     }
 }
 
+/// Number of restarts of a node's speaker in its pod.
+fn restarts(cluster: &Cluster, node: &str) -> Option<u64> {
+    let on_node = format!("--field-selector=spec.nodeName={node}");
+    let pods = cluster.get(&["pods", "--namespace", NAMESPACE, "--selector", SPEAKERS, &on_node]).ok()?;
+    pods.pointer("/items/0/status/containerStatuses/0/restartCount")?.as_u64()
+}
+
 /// Whether `node` is in another node's member list; `None` when no speaker answers.
 fn is_member(cluster: &Cluster, node: &str) -> Option<bool> {
     Some(cluster.members().ok()?.iter().any(|(by, members)| by != node && members.contains(node)))
@@ -112,12 +160,12 @@ impl Target for ClusterTarget<'_> {
     }
 
     fn addresses(&self) -> Result<Vec<IpAddr>, Error> {
-        let of_each = self.services.iter().map(|service| self.cluster.addresses("default", service));
+        let of_each = IN_LAYER_2.iter().map(|service| self.cluster.addresses("default", service));
         Ok(of_each.collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     fn serve_from(&self, nodes: &[String]) -> Result<(), Error> {
-        self.cluster.serve_from(&self.services, nodes)
+        self.cluster.serve_from(&SERVICES, nodes)
     }
 
     fn inject(&self, fault: &Fault) -> Result<(), Error> {
@@ -127,7 +175,7 @@ impl Target for ClusterTarget<'_> {
                 crate::clock::pause(*time);
                 self.cluster.signal_speaker(node, "CONT")
             }
-            Fault::Crash(node) => self.cluster.signal_speaker(node, "KILL"),
+            Fault::Crash(node) => self.crash_speaker(node),
             Fault::Restart(node) => self.replace_speaker(node),
             Fault::Rolling(nodes) => nodes.iter().try_for_each(|node| self.replace_speaker(node)),
             Fault::Drain(node) => self.cluster.kubectl(&["cordon", node]).map(drop),
@@ -137,7 +185,7 @@ impl Target for ClusterTarget<'_> {
                 self.cluster.kubectl(&["uncordon", node])?;
                 self.speaker_is_back(node, true)?;
                 // Addresses move before kube-proxy has its rules; connections need both.
-                self.cluster.proxies_follow(&self.services)
+                self.cluster.proxies_follow(&SERVICES)
             }
             Fault::ReplaceKey(number, pause) => self.replace_key(*number, *pause),
             Fault::RestartController => self.replace_controllers(),
@@ -161,6 +209,14 @@ impl Target for ClusterTarget<'_> {
 
     fn answerers(&self, from: Vantage, addresses: &[IpAddr]) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
         self.lab.answerers(from, addresses)
+    }
+
+    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
+        let mut next_hops = BTreeMap::new();
+        for address in self.cluster.addresses("default", ROUTED)? {
+            next_hops.insert(address, self.cluster.lab().next_hops(ROUTER, address)?);
+        }
+        Ok(next_hops)
     }
 
     fn measure(&self, address: IpAddr) -> Result<LabMeasurement, Error> {

@@ -192,7 +192,9 @@ impl Target for LabTarget<'_> {
                 let part = |nodes: &BTreeSet<String>, host: &str| -> Vec<String> {
                     nodes.iter().cloned().chain([host.to_owned()]).collect()
                 };
-                lab.partition(&[part(ours, "client"), part(theirs, "gateway")])
+                let mut with_client = part(ours, "client");
+                with_client.extend(lab.layout().routers().map(|router| router.name.clone()));
+                lab.partition(&[with_client, part(theirs, "gateway")])
             }
             Fault::Reunite => lab.partition::<&str>(&[]),
             Fault::Lose(percent) => lab.lose(*percent, None),

@@ -5,13 +5,14 @@
 //!
 //! - exactly one node answers for each address, on either side of a partition, and it is one that is alive, connected and
 //!   not drained while others are;
+//! - the client's router sends each address that is announced by BGP to all such nodes, and to no other;
 //! - the client has got answers again within a bound, and a planned move lost no connection.
 //!
 //! Resets of long-lived connections are counted but are no violation: for some minutes after a node has joined, addresses move
 //! so that all nodes own the same number.
 //!
-//! The run observes its [`Target`] from outside only: by ARP and NDP, and by connections. Lost connections are no violation
-//! when the kernel reports that a process of the target waited too long for a processor.
+//! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
+//! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
 mod fault;
 mod in_cluster;
@@ -31,8 +32,8 @@ use rand::rngs::StdRng;
 pub use self::fault::Fault;
 pub use self::in_cluster::ClusterTarget;
 pub use self::in_lab::LabTarget;
+use self::model::Model;
 pub use self::model::Vantage;
-use self::model::{Model, Side};
 pub use self::report::{Outcome, Report};
 pub use self::target::{Measurement, Target};
 use crate::clock;
@@ -74,13 +75,22 @@ pub struct Plan {
 /// Hosts that answered for each address.
 type Answerers = BTreeMap<IpAddr, BTreeSet<String>>;
 
+/// What is seen of a target from outside.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Observation {
+    /// Hosts that answer in layer 2, for each side of a partition; the client's side is the first.
+    sides: Vec<Answerers>,
+    /// The router's next hops for each address that is announced by BGP.
+    next_hops: Answerers,
+}
+
 /// State of a run.
 struct Run<'a, T> {
     target: &'a T,
     model: Model,
     addresses: Vec<IpAddr>,
-    /// Owners on the client's side when the target last converged.
-    owners: Answerers,
+    /// The observation with which the target last converged.
+    converged: Observation,
 }
 
 /// Injects faults into `target` until the plan's limit is reached or an invariant is violated. `progress` receives a line for
@@ -99,7 +109,7 @@ pub fn run<T: Target>(
     let addresses = target.addresses()?;
     let nodes = target.nodes();
     target.serve_from(&nodes)?;
-    let mut run = Run { target, model: Model::new(nodes), addresses, owners: Answerers::new() };
+    let mut run = Run { target, model: Model::new(nodes), addresses, converged: Observation::default() };
     if let Err(violation) = run.wait_for_convergence()? {
         report.violation = Some(format!("before any fault: {violation}"));
         return Ok(report);
@@ -142,10 +152,10 @@ fn line(outcome: &Outcome) -> String {
         String::new()
     };
     let (gap, rest) = (millis(outcome.gap), millis(outcome.rest));
-    let Outcome { lost, attempts, failures, connections, owners: [before, after], .. } = outcome;
+    let Outcome { address, lost, attempts, failures, connections, owners: [before, after], .. } = outcome;
     let kinds = if *lost == 0 { String::new() } else { format!(" {failures:?}") };
     format!(
-        "      gap {gap}, {lost} of {attempts} connections lost{kinds}, {connections}, at rest after {rest}, {before} -> {after}{pause}{starved}"
+        "      {address}: gap {gap}, {lost} of {attempts} connections lost{kinds}, {connections}, at rest after {rest}, {before} -> {after}{pause}{starved}"
     )
 }
 
@@ -156,11 +166,12 @@ impl<T: Target> Run<'_, T> {
     fn step(&mut self, fault: &Fault, number: usize) -> Result<Result<Outcome, String>, Error> {
         self.target.serve_from(&self.model.backends(fault))?;
         let address = self.watched(fault, number);
+        let routed = self.converged.next_hops.contains_key(&address);
         let before = self.owner(&address);
         let measurement = self.target.measure(address)?;
         measurement.wait_until_steady(STEADY_BEFORE)?;
         let mut lossy = self.model.is_lossy();
-        let alone = self.model.sides().first().is_none_or(|client| client.candidates.len() <= 1);
+        let alone = self.is_alone();
         self.model.apply(fault);
         lossy |= self.model.is_lossy();
         let began = clock::now();
@@ -178,9 +189,13 @@ impl<T: Target> Run<'_, T> {
         }
         let (seen, starved) = measurement.finish()?;
         let connections = seen.connections();
+        // The other next hops of a router answer while one is dead.
+        let outage = seen.outage.filter(|_| routed).map(|outage| outage.duration).unwrap_or_default();
         let outcome = Outcome {
             fault: fault.clone(),
-            gap: seen.longest_gap(),
+            address,
+            routed,
+            gap: seen.longest_gap().max(outage),
             lost: seen.failures,
             failures: seen.failures_by_kind,
             attempts: seen.attempts,
@@ -192,31 +207,50 @@ impl<T: Target> Run<'_, T> {
             alone,
             owners: [before, self.owner(&address)],
         };
-        Ok(violation_of(&outcome, address).map_or(Ok(outcome), Err))
+        Ok(violation_of(&outcome).map_or(Ok(outcome), Err))
     }
 
-    /// The node that answered for the address when the target had last converged.
+    /// Whether at most one node can serve the client.
+    fn is_alone(&self) -> bool {
+        self.model.sides().first().is_none_or(|client| client.candidates.len() <= 1)
+    }
+
+    /// The nodes that got the client's connections to the address when the target had last converged.
     fn owner(&self, address: &IpAddr) -> String {
-        self.owners.get(address).map(names).unwrap_or_default()
+        let in_layer_2 = self.converged.sides.first().and_then(|client| client.get(address));
+        in_layer_2.or(self.converged.next_hops.get(address)).map(names).unwrap_or_default()
     }
 
-    /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn.
+    /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn. Every second fault is
+    /// watched through the router, unless that has no second next hop: a route is gone while its only speaker restarts.
     fn watched(&self, fault: &Fault, number: usize) -> IpAddr {
-        let hit = |address: &&IpAddr| {
-            let owners = self.owners.get(*address);
-            fault.node().is_some_and(|node| owners.is_some_and(|owners| owners.contains(node)))
+        let next_hops = &self.converged.next_hops;
+        let (owners, turn) = match self.converged.sides.first() {
+            Some(client) if next_hops.is_empty() => (client, number),
+            Some(client) if number.is_multiple_of(2) || self.model.required_next_hops().len() < 2 => {
+                (client, number / 2)
+            }
+            Some(_) | None => (next_hops, number / 2),
         };
-        let of_the_node: Vec<&IpAddr> = self.addresses.iter().filter(hit).collect();
-        let all: Vec<&IpAddr> = self.addresses.iter().collect();
-        let choice = if of_the_node.is_empty() { all } else { of_the_node };
-        let place = number.checked_rem(choice.len()).unwrap_or_default();
-        choice.get(place).map_or_else(|| IpAddr::from([0, 0, 0, 0]), |address| **address)
+
+        let mut choice = Vec::new();
+        for (address, nodes) in owners {
+            if fault.node().is_some_and(|node| nodes.contains(node)) {
+                choice.push(*address);
+            }
+        }
+        if choice.is_empty() {
+            choice.extend(owners.keys());
+        }
+
+        let place = turn.checked_rem(choice.len()).unwrap_or_default();
+        choice.get(place).copied().unwrap_or(IpAddr::from([0, 0, 0, 0]))
     }
 
     /// Waits until exactly the expected nodes answer; the inner error is the difference.
     fn wait_for_convergence(&mut self) -> Result<Result<(), String>, Error> {
         let began = clock::now();
-        let mut seen: Option<(Vec<Answerers>, u32)> = None;
+        let mut seen: Option<(Observation, u32)> = None;
         loop {
             let observed = self.observe()?;
             let wrong = self.wrong(&observed);
@@ -229,7 +263,7 @@ impl<T: Target> Run<'_, T> {
             }
             let checks = seen.take().filter(|(before, _)| *before == observed).map_or(1, |(_, checks)| checks + 1);
             if checks >= STABLE_CHECKS {
-                self.owners = observed.into_iter().next().unwrap_or_default();
+                self.converged = observed;
                 return Ok(Ok(()));
             }
             if is_over(began) {
@@ -239,16 +273,20 @@ impl<T: Target> Run<'_, T> {
         }
     }
 
-    /// Hosts that answer on each side of a partition.
-    fn observe(&self) -> Result<Vec<Answerers>, Error> {
-        let ask = |side: Side| self.target.answerers(side.vantage, &self.addresses);
-        self.model.sides().into_iter().map(ask).collect()
+    /// Asks who answers on each side of a partition, and reads the router's routes.
+    fn observe(&self) -> Result<Observation, Error> {
+        let mut sides = Vec::new();
+        for side in self.model.sides() {
+            sides.push(self.target.answerers(side.vantage, &self.addresses)?);
+        }
+        Ok(Observation { sides, next_hops: self.target.next_hops()? })
     }
 
-    /// Describes the addresses with unexpected answers on any side; `None` if there are none.
-    fn wrong(&self, observed: &[Answerers]) -> Option<String> {
+    /// Describes the addresses with unexpected answers on any side, or with unexpected routes; `None` if there are none.
+    fn wrong(&self, observed: &Observation) -> Option<String> {
         let mut wrong = Vec::new();
-        for (side, answerers) in self.model.sides().iter().zip(observed) {
+        let sides = self.model.sides();
+        for (side, answerers) in sides.iter().zip(&observed.sides) {
             for (address, who) in answerers {
                 let count = usize::from(!side.candidates.is_empty());
                 if who.len() != count || !who.is_subset(&side.candidates) {
@@ -256,6 +294,15 @@ impl<T: Target> Run<'_, T> {
                     let from = side.vantage;
                     wrong.push(format!("{who} answers the {from} for {address}, one of {candidates} should"));
                 }
+            }
+        }
+
+        let required = self.model.required_next_hops();
+        let allowed = sides.into_iter().next().map(|client| client.candidates).unwrap_or_default();
+        for (address, hops) in &observed.next_hops {
+            if hops.is_empty() || !hops.is_superset(&required) || !hops.is_subset(&allowed) {
+                let expected = if required.is_empty() { &allowed } else { &required };
+                wrong.push(format!("the router sends {address} to {}, not to {}", names(hops), names(expected)));
             }
         }
         (!wrong.is_empty()).then(|| wrong.join("; "))
@@ -271,10 +318,10 @@ fn is_over(began: Instant) -> bool {
 }
 
 /// Checks the gap and the failed connections of a client; returns the violation.
-fn violation_of(outcome: &Outcome, address: IpAddr) -> Option<String> {
+fn violation_of(outcome: &Outcome) -> Option<String> {
     // Pauses of the client and of ferrolb's processes, which the machine has caused, extend the bound.
     let bound = outcome.fault.bound() + (outcome.pause + outcome.starved) * 2;
-    let seen = format!("{address} was out of reach for {}", millis(outcome.gap));
+    let seen = format!("{} was out of reach for {}", outcome.address, millis(outcome.gap));
     if !outcome.lossy && outcome.gap > bound {
         return Some(format!("{seen}, the bound is {}", millis(bound)));
     }

@@ -163,6 +163,13 @@ impl Model {
         }
     }
 
+    /// The nodes that a router on the client's side must use. It may use the other candidates of that side, too.
+    pub(super) fn required_next_hops(&self) -> BTreeSet<String> {
+        let mut required = self.sides().into_iter().next().map(|client| client.candidates).unwrap_or_default();
+        required.retain(|node| !self.drained.contains(node));
+        required
+    }
+
     /// Nodes for the endpoints: those that the client's side reaches before and after `fault`, so that a probe measures the
     /// move of an address and not the loss of a backend.
     pub(super) fn backends(&self, fault: &Fault) -> Vec<String> {

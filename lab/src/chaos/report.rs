@@ -2,17 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::fault::Fault;
 use crate::report::{Connections, Durations, millis, row, table};
+
+/// Explanation of the table's columns.
+const LEGEND: &str = "\
+GAP: how long new connections failed; with BGP, those through one of the router's next hops
+REST: time until the right nodes had the addresses
+LOST, OF: new connections that failed, and all that were tried
+RESET, KEPT: long-lived connections that were reset, and all that were open; UNAVOIDABLE: resets of those that passed a failed node
+";
 
 /// A fault and what clients saw of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
     /// The fault.
     pub fault: Fault,
-    /// The longest time between two successful connections.
+    /// The address that the client connected to.
+    pub address: IpAddr,
+    /// Whether that address is announced by BGP.
+    pub routed: bool,
+    /// The longest time between two successful connections. By BGP: the longest time for which a next hop did not work.
     pub gap: Duration,
     /// Number of failed connections.
     pub lost: u64,
@@ -52,7 +65,8 @@ impl fmt::Display for Report {
         let mut kinds = BTreeMap::<String, Vec<&Outcome>>::new();
         for outcome in &self.outcomes {
             let with_loss = if outcome.lossy { ", frames lost" } else { "" };
-            kinds.entry(format!("{}{with_loss}", outcome.fault.kind())).or_default().push(outcome);
+            let by = if outcome.routed { ", BGP" } else { "" };
+            kinds.entry(format!("{}{by}{with_loss}", outcome.fault.kind())).or_default().push(outcome);
         }
         let mut rows = vec![row([
             "FAULT",
@@ -79,7 +93,7 @@ impl fmt::Display for Report {
             let count = gaps.count().to_string();
             rows.push(row([kind, &count, &least, &median, &max, &rest, &lost, &attempts, &reset, &unavoidable, &kept]));
         }
-        f.write_str(&table(&rows))
+        write!(f, "{}\n{LEGEND}", table(&rows))
     }
 }
 
@@ -91,6 +105,8 @@ mod tests {
     fn the_table_has_a_line_for_each_kind_with_its_extremes() {
         let outcome = |gap, lossy| Outcome {
             fault: Fault::Kill("node-1".to_owned()),
+            address: IpAddr::from([10, 10, 52, 0]),
+            routed: gap == 700,
             gap: Duration::from_millis(gap),
             lost: 2,
             failures: BTreeMap::new(),
@@ -104,10 +120,12 @@ mod tests {
             owners: ["a", "b"].map(str::to_owned),
         };
         let outcomes = vec![outcome(300, false), outcome(100, false), outcome(900, true), outcome(200, false)];
+        let outcomes = [outcomes, vec![outcome(700, false)]].concat();
         let text = Report { seed: 1, outcomes, violation: None }.to_string();
         let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>().join(" ");
         let lines: Vec<String> = text.lines().map(words).collect();
         assert_eq!(lines[1], "kill 3 100 ms 200 ms 300 ms 700 ms 6 300 6 3 12", "{text}");
-        assert_eq!(lines[2], "kill, frames lost 1 900 ms 900 ms 900 ms 700 ms 2 100 2 1 4", "{text}");
+        assert_eq!(lines[2], "kill, BGP 1 700 ms 700 ms 700 ms 700 ms 2 100 2 1 4", "{text}");
+        assert_eq!(lines[3], "kill, frames lost 1 900 ms 900 ms 900 ms 700 ms 2 100 2 1 4", "{text}");
     }
 }

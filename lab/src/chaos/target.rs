@@ -17,7 +17,7 @@ pub trait Target {
     /// The nodes, in a stable order.
     fn nodes(&self) -> Vec<String>;
 
-    /// The addresses of all Services, once they are assigned.
+    /// The addresses that are announced in layer 2, once they are assigned.
     ///
     /// # Errors
     /// When they are not assigned in time.
@@ -40,6 +40,15 @@ pub trait Target {
     /// # Errors
     /// When the requests cannot be sent.
     fn answerers(&self, from: Vantage, addresses: &[IpAddr]) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error>;
+
+    /// The addresses that are announced by BGP, each with the nodes to which the client's router sends it now; empty without a
+    /// router.
+    ///
+    /// # Errors
+    /// When the router's routes cannot be read.
+    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
+        Ok(BTreeMap::new())
+    }
 
     /// Begins to open connections from the client to an address.
     ///

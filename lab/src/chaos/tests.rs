@@ -38,6 +38,7 @@ impl Measurement for FixedMeasurement {
             failures: self.0,
             failures_by_kind: BTreeMap::new(),
             failing: None,
+            outage: None,
             gap: Some(Gap { duration: gap, from: start, to: gap }),
             first_success: Some(start),
             last_success: Some(gap),
@@ -159,13 +160,38 @@ fn a_violation_names_the_unexpected_answerer() {
         target: &fake,
         model: Model::new(fake.nodes()),
         addresses: fake.addresses().unwrap(),
-        owners: Answerers::new(),
+        converged: Observation::default(),
     };
     assert_eq!(run.wait_for_convergence().unwrap(), Ok(()));
     run.model.apply(&Fault::Pause("node-1".to_owned()));
     let wrong = run.wrong(&run.observe().unwrap()).unwrap();
     assert!(wrong.starts_with("node-1 answers the client for 10.10.52.0, one of node-2, node-3, node-4"), "{wrong}");
     let both = BTreeSet::from(["node-2".to_owned(), "node-3".to_owned()]);
-    let wrong = run.wrong(&[run.addresses.iter().map(|address| (*address, both.clone())).collect()]).unwrap();
+    let sides = vec![run.addresses.iter().map(|address| (*address, both.clone())).collect()];
+    let wrong = run.wrong(&Observation { sides, next_hops: Answerers::new() }).unwrap();
     assert!(wrong.contains("node-2, node-3 answers"), "two are one too many: {wrong}");
+}
+
+#[test]
+fn a_router_must_use_every_node_that_can_serve_and_no_other() {
+    let fake = FakeTarget::default();
+    let mut run = Run {
+        target: &fake,
+        model: Model::new(fake.nodes()),
+        addresses: Vec::new(),
+        converged: Observation::default(),
+    };
+    run.model.apply(&Fault::Kill("node-1".to_owned()));
+    run.model.apply(&Fault::Drain("node-2".to_owned()));
+
+    let wrong = |nodes: &[&str]| {
+        let hops = nodes.iter().map(|node| (*node).to_owned()).collect();
+        run.wrong(&Observation { sides: Vec::new(), next_hops: [("10.20.0.0".parse().unwrap(), hops)].into() })
+    };
+    assert_eq!(wrong(&["node-3", "node-4"]), None);
+    assert_eq!(wrong(&["node-3"]).unwrap(), "the router sends 10.20.0.0 to node-3, not to node-3, node-4");
+    for too_many in ["node-1", "node-2"] {
+        assert!(wrong(&[too_many, "node-3", "node-4"]).is_some(), "{too_many}");
+    }
+    assert!(wrong(&[]).is_some());
 }

@@ -1,14 +1,15 @@
 //! `lab chaos`: flags, and what is printed.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 
 use crate::chaos::{self, ClusterTarget, LabTarget, Limit, Plan, Target};
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, Cluster, KindMode};
 use crate::error::Error;
 use crate::lab::Lab;
-use crate::layout::{Family, MAX_NODES};
+use crate::layout::{Family, MAX_NODES, Router};
 use crate::options::{Api, Options};
 use crate::report::print;
 
@@ -16,13 +17,6 @@ use crate::report::print;
 const SHORT_FAULTS: usize = 10;
 /// Default number of faults.
 const DEFAULT_FAULTS: usize = 100;
-/// The Services of a cluster, and their address pool.
-const SERVICES: [&str; 2] = ["web", "shop"];
-const POOL: &str = "\
-configInline:
-  address-pools:
-  - {name: default, protocol: layer2, addresses: [10.10.52.0/24, fd00:10:10::52:0/112]}
-";
 
 /// Arguments of `lab chaos`.
 #[derive(Debug, Args)]
@@ -59,6 +53,23 @@ pub(super) struct ChaosArguments {
     api: Api,
 }
 
+/// Arguments of `lab cluster chaos`.
+#[derive(Debug, Args)]
+pub(super) struct ClusterChaosArguments {
+    /// Seed of the sequence of faults; default: random. It is printed.
+    #[arg(long, env = "SEED")]
+    seed: Option<u64>,
+    /// Number of faults.
+    #[arg(long, default_value_t = DEFAULT_FAULTS)]
+    faults: usize,
+    /// Let kind make the cluster. A failure exports its logs to target/kind/logs.
+    #[arg(long)]
+    kind: bool,
+    /// Archive with the image of ferrolb, as `make image` writes it; default: made of the binaries where `lab` is.
+    #[arg(long)]
+    image: Option<PathBuf>,
+}
+
 impl ChaosArguments {
     fn limit(&self) -> Limit {
         match (self.faults, self.minutes) {
@@ -89,20 +100,29 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
     Ok(code)
 }
 
-/// Runs the chaos test on a new cluster, with the chart installed and two Services; returns the exit code.
-pub(super) fn on_cluster(seed: Option<u64>, faults: usize) -> Result<u8, Error> {
-    let seed = seed.unwrap_or_else(rand::random);
+/// Runs the chaos test on a new cluster with a router; returns the exit code.
+pub(super) fn on_cluster(arguments: ClusterChaosArguments) -> Result<u8, Error> {
+    let seed = arguments.seed.unwrap_or_else(rand::random);
     print(&format!("SEED={seed}\n"))?;
-    let cluster = Cluster::up(&cluster::Options { family: Family::Dual, echo: true, ..cluster::Options::default() })?;
-    cluster.install(POOL, &[])?;
-    for service in SERVICES {
-        cluster.apply(&cluster::web(service, "", "  ipFamilyPolicy: RequireDualStack\n"))?;
-    }
+    let cluster = Cluster::up(&cluster::Options {
+        family: Family::Dual,
+        routers: vec![Router::Frr],
+        image: arguments.image,
+        kind: arguments.kind.then_some(KindMode::Cluster),
+        echo: true,
+        ..cluster::Options::default()
+    })?;
+
     let without = ClusterTarget::WITHOUT.map(str::to_owned).into();
-    let code =
-        run_plan(&ClusterTarget::new(&cluster, &SERVICES), &Plan { seed, limit: Limit::Faults(faults), without })?;
+    let plan = Plan { seed, limit: Limit::Faults(arguments.faults), without };
+    let code = ClusterTarget::install(&cluster).and_then(|target| run_plan(&target, &plan));
+    if arguments.kind && !matches!(code, Ok(0)) {
+        let folder = cluster::export_logs(cluster.lab().name(), "chaos")?;
+        print(&format!("The logs are in {folder}\n"))?;
+    }
+
     cluster.down()?;
-    Ok(code)
+    code
 }
 
 /// Runs the plan and prints the report; returns the exit code.
@@ -111,6 +131,8 @@ fn run_plan(target: &impl Target, plan: &Plan) -> Result<u8, Error> {
     print(&format!("\n{report}\n"))?;
     if let Some(violation) = &report.violation {
         print(&format!("VIOLATED: {violation}\nSEED={} does the same again\n", plan.seed))?;
+    } else {
+        print(&format!("{} faults of SEED={} broke no rule\n", report.outcomes.len(), plan.seed))?;
     }
     Ok(u8::from(report.violation.is_some()))
 }

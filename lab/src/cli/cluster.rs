@@ -36,6 +36,12 @@ pub(super) enum ClusterVerb {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
+    /// Run docker, with the engine of a cluster on kind.
+    Docker {
+        /// Arguments for docker.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
+        arguments: Vec<String>,
+    },
     /// Crash a node, or `control`: link down, every process and pod on it killed.
     Crash {
         /// The node.
@@ -69,14 +75,7 @@ pub(super) enum ClusterVerb {
         image: Option<PathBuf>,
     },
     /// Inject random faults into a new cluster, and check invariants from outside after each.
-    Chaos {
-        /// Seed of the sequence of faults; default: random. It is printed.
-        #[arg(long, env = "SEED")]
-        seed: Option<u64>,
-        /// Number of faults.
-        #[arg(long, default_value_t = 100)]
-        faults: usize,
-    },
+    Chaos(chaos::ClusterChaosArguments),
     /// Measure on a cluster of its own: gaps at crashes, updates under load, memory and processor time with many Services.
     Bench(ClusterBench),
     /// Say what this machine lacks to run a cluster.
@@ -100,6 +99,7 @@ pub(super) fn run(name: &str, verb: ClusterVerb) -> Result<u8, Error> {
         ClusterVerb::Up(arguments) => return up(name, arguments),
         ClusterVerb::Kubectl { arguments } => return tool(name, &kubectl(), arguments),
         ClusterVerb::Helm { arguments } => return tool(name, &helm(), arguments),
+        ClusterVerb::Docker { arguments } => return tool(name, &cluster::kind::docker(), arguments),
         ClusterVerb::Crash { node } => Lab::attach(name)?.kill(&node)?,
         ClusterVerb::Restore { node } => Lab::attach(name)?.heal(&node)?,
         ClusterVerb::Cut { host } => Lab::attach(name)?.cut(&host)?,
@@ -115,7 +115,7 @@ pub(super) fn run(name: &str, verb: ClusterVerb) -> Result<u8, Error> {
             }
         }
         ClusterVerb::Demo { proxy, image } => return Ok(u8::from(!demo::cluster::demo(proxy, image)?)),
-        ClusterVerb::Chaos { seed, faults } => return chaos::on_cluster(seed, faults),
+        ClusterVerb::Chaos(arguments) => return chaos::on_cluster(arguments),
         ClusterVerb::Bench(options) => return Ok(u8::from(!bench::cluster(&options)?)),
         ClusterVerb::Check => return check(&cluster::missing_requirements(), "a cluster"),
     }

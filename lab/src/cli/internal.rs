@@ -50,7 +50,7 @@ pub(super) enum Internal {
         #[arg(long)]
         answer: String,
     },
-    /// Probe from the current network namespace.
+    /// Probe from the client of the lab that this process is in.
     #[command(hide = true)]
     ProbeHere(ProbeArguments),
     /// Send ARP and NDP requests from the current network namespace.
@@ -77,9 +77,6 @@ pub(super) enum Internal {
     /// Be pid 1 of a cluster's node.
     #[command(hide = true)]
     FirstProcess(Machine),
-    /// Write the backend image for the pods of a cluster, `ferrolb-lab.tar`.
-    #[command(hide = true)]
-    WriteBackendImage { folder: PathBuf },
     /// Hold the namespaces of a pod.
     #[command(hide = true)]
     HoldPod,
@@ -107,7 +104,6 @@ impl Internal {
             Self::Tethered { parent, command } => apiserver::become_tethered(parent, &command),
             Self::Machine(machine) => cluster::hold(&machine),
             Self::FirstProcess(machine) => cluster::be_first_process(&machine),
-            Self::WriteBackendImage { folder } => cluster::write_backend_image(&folder).map(|()| 0),
             Self::HoldPod => backend::hold_pod(),
             Self::RemoveCgroups { name } => cluster::remove_after_stdin(&name),
             Self::RemoveAfter { folder } => apiserver::remove_after_stdin(&folder),

@@ -10,7 +10,8 @@ use tokio::io::AsyncReadExt;
 use super::common::exec;
 use crate::error::{Error, system};
 use crate::lab::Lab;
-use crate::namespaces::PORT_LEDGER;
+use crate::layout::SWITCH;
+use crate::namespaces::{self, PORT_LEDGER};
 use crate::probe::ports::Reservation;
 use crate::probe::{self, ProbeLine, ProbeOptions, ProbeReport, Reset, leftovers};
 use crate::protocol::duration;
@@ -38,14 +39,15 @@ pub(super) fn run(name: &str, arguments: &ProbeArguments) -> Result<u8, Error> {
     let mut line = Lab::attach(name)?.probe_command(&arguments.options)?;
     line.extend(arguments.progress.map(|every| format!("--progress={}us", every.as_micros())));
     line.extend((arguments.output == Format::Json).then(|| "--output=json".to_owned()));
-    exec(name, "client", &line)
+    exec(name, SWITCH, &line)
 }
 
-/// Probes from the network namespace that this process is in.
+/// Probes from the client of the lab that this process is in. It starts in the switch, which has the rights to clean the nodes.
 pub(super) fn here(arguments: &ProbeArguments) -> Result<u8, Error> {
     let options = arguments.options.clone();
     let ports = Reservation::take(Path::new(PORT_LEDGER), options.ports())?;
     leftovers::forget(&ports, &options)?;
+    namespaces::enter("client")?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -10,7 +10,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ProxyMode, helm, kubectl, machine_folder, query};
+use super::tools::successful;
+use super::{KindMode, ProxyMode, helm, kind, kubectl, machine_folder, query};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::lab::Lab;
@@ -52,6 +53,9 @@ pub struct Options {
     /// Put MetalLB's images on the nodes, too: `metallb-controller:test` and `metallb-speaker:test`.
     #[arg(long)]
     pub metallb: bool,
+    /// Let kind make the control plane and the nodes, as containers of a Docker engine in the lab.
+    #[arg(long, value_enum, value_name = "MODE", num_args = 0..=1, default_missing_value = "cluster")]
+    pub kind: Option<KindMode>,
     /// Folder with ferrolb-controller, ferrolb-speaker and ferrolb; default: where `lab` is.
     #[arg(long)]
     pub binaries: Option<PathBuf>,
@@ -80,6 +84,7 @@ impl Default for Options {
             routers: Vec::new(),
             image: None,
             metallb: false,
+            kind: None,
             binaries: None,
             echo: false,
         }
@@ -96,14 +101,6 @@ impl Cluster {
     /// [`Error::Ended`] with the reason.
     pub fn up(options: &Options) -> Result<Self, Error> {
         Ok(Self { lab: Lab::up_cluster(options)?, kubectl: kubectl(), helm: helm() })
-    }
-
-    /// The kind cluster of that name, as `lab/kind/run.sh` makes it. Dropping the handle leaves it alone.
-    ///
-    /// # Errors
-    /// When there is none.
-    pub fn on_kind(name: &str) -> Result<Self, Error> {
-        Ok(Self { lab: Lab::on_kind(name)?, kubectl: vec!["kubectl".to_owned()], helm: vec!["helm".to_owned()] })
     }
 
     /// The lab that the cluster runs in: faults, probes, commands on hosts.
@@ -238,6 +235,20 @@ impl Cluster {
             successful("ctr images import", &[&archive], &self.lab.exec(SWITCH, &[&line[..], &[&archive]].concat())?)?;
         }
         Ok(())
+    }
+
+    /// Runs a command in the container of a machine on kind, with its files and programs, and returns the output.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] for a name that is no host, and [`Error::Command`] with the command's error output.
+    pub fn in_container(&self, machine: &str, command: &[&str], stdin: &str) -> Result<String, Error> {
+        let Some(host) = self.lab.layout().host(machine).filter(|host| kind::is_machine(host)) else {
+            return Err(Error::Refused { reason: format!("{machine} is neither a node nor `control`") });
+        };
+
+        let container = kind::container(host);
+        let line = [&["exec", "--interactive", &container], command].concat();
+        successful(machine, command, &self.run(&kind::docker(), &line, stdin)?)
     }
 
     /// Removes the release, and waits until its pods are gone.
@@ -375,14 +386,6 @@ impl Cluster {
         }
         child.wait_with_output().map_err(failed())
     }
-}
-
-fn successful(program: &str, arguments: &[&str], output: &Output) -> Result<String, Error> {
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(Error::Command { command: format!("{program} {}", arguments.join(" ")), message })
 }
 
 /// The nodes with endpoints of a slice that are ready.

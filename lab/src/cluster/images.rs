@@ -23,16 +23,11 @@ const WEB_IMAGE: &str = "nginx:1.29";
 /// Image of ferrolb.
 const FERROLB: &str = concat!("ferrolb:", env!("CARGO_PKG_VERSION"));
 
-/// Writes the archive of [`PAUSE_IMAGE`] into `folder`.
-pub(crate) fn write_backend(folder: &Path) -> Result<(), Error> {
-    let command = vec![format!("/{PROGRAMS}/lab"), "hold-pod".to_owned()];
-    write_image(folder, "ferrolb-lab.tar", PAUSE_IMAGE, &[("lab", &binaries::lab()?)], Some(command))
-}
-
 /// Writes the archives of all images into `folder`.
 pub(crate) fn write(setup: &Setup, folder: &Path) -> Result<(), Error> {
-    write_backend(folder)?;
     let lab = binaries::lab()?;
+    let command = vec![format!("/{PROGRAMS}/lab"), "hold-pod".to_owned()];
+    write_image(folder, "ferrolb-lab.tar", PAUSE_IMAGE, &[("lab", &lab)], Some(command))?;
     let command = ["backend", "--listen", "[::]:80", "--answer", "web"].map(str::to_owned);
     let command = [format!("/{PROGRAMS}/lab")].into_iter().chain(command).collect();
     write_image(folder, "web.tar", WEB_IMAGE, &[("lab", &lab)], Some(command))?;

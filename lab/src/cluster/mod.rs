@@ -13,6 +13,8 @@
 //! and the kernel ends all others. Data that a disk would keep (containerd's and kubelet's folders) is there when it
 //! comes back; what a boot clears is not.
 //!
+//! With [`Options::kind`], `control` and the nodes are kind's containers instead.
+//!
 //! It leaves nothing behind: processes, mounts and files are in the lab's namespaces and end with them. Control groups
 //! are the one thing that is outside; a child process removes them when `lab cluster up` has ended, in whatever way.
 
@@ -22,6 +24,7 @@ mod configuration;
 mod files;
 mod handle;
 mod images;
+pub(crate) mod kind;
 mod leader;
 mod machine;
 mod proxies;
@@ -37,7 +40,8 @@ pub(crate) use self::arguments::{Line, control_plane, machine_command};
 pub(crate) use self::cgroups::{make as make_cgroups, remove_after_stdin, sweep, unique_name};
 pub(crate) use self::files::{node_objects, write as write_files};
 pub use self::handle::{Cluster, NAMESPACE, Options, web};
-pub(crate) use self::images::{write as write_images, write_backend as write_backend_image};
+pub(crate) use self::images::write as write_images;
+pub use self::kind::{KindMode, export_logs};
 pub(crate) use self::machine::{Machine, be_first_process, hold};
 pub use self::requirements::missing_requirements;
 pub(crate) use self::tools::{helm, kubectl};
@@ -72,6 +76,8 @@ pub(crate) struct Setup {
     pub(crate) binaries: Binaries,
     /// The folder with MetalLB's programs, if the nodes also get its images.
     pub(crate) metallb: Option<PathBuf>,
+    /// Settings of kind, if its containers are the machines.
+    pub(crate) kind: Option<kind::Kind>,
 }
 
 /// Folder of everything that a cluster writes.

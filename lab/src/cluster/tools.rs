@@ -1,7 +1,9 @@
 //! kubectl and helm, as they run in the switch of a cluster. What they cache is in the lab, not in the caller's home.
 
 use std::env;
+use std::process::Output;
 
+use crate::error::Error;
 use crate::namespaces::{HELM, KUBECONFIG, KUBECTL, LAB_FOLDER};
 
 /// The command line prefix of kubectl, with `kubectl ferrolb` on its path.
@@ -23,4 +25,13 @@ fn command(environment: &[String], program: &str) -> Vec<String> {
         format!("KUBECACHEDIR={LAB_FOLDER}/kubectl-cache"),
     ];
     begin.into_iter().chain(environment.iter().cloned()).chain([program.to_owned()]).collect()
+}
+
+/// The standard output of a program that has to succeed.
+pub(super) fn successful(program: &str, arguments: &[&str], output: &Output) -> Result<String, Error> {
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(Error::Command { command: format!("{program} {}", arguments.join(" ")), message })
 }

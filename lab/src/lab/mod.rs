@@ -24,7 +24,6 @@ use crate::binaries;
 use crate::client;
 use crate::clock;
 use crate::error::{Error, system};
-use crate::kind::KindCluster;
 use crate::layout::{Family, Layout, Mac};
 use crate::options::Options;
 use crate::protocol::{Announcements, Event, Reply, Request, State};
@@ -38,8 +37,6 @@ pub struct Lab {
     name: String,
     layout: Layout,
     process: Option<LabProcess>,
-    /// The kind cluster whose containers are the hosts, instead of namespaces.
-    kind: Option<KindCluster>,
 }
 
 // === impl Lab ===
@@ -62,7 +59,7 @@ impl Lab {
 
     fn launch(name: String, verb: &[&str], options: &impl serde::Serialize, echo: bool) -> Result<Self, Error> {
         let (process, layout) = LabProcess::start(&name, verb, options, echo)?;
-        Ok(Self { name, layout, process: Some(process), kind: None })
+        Ok(Self { name, layout, process: Some(process) })
     }
 
     /// The lab of that name, started by `cargo lab up`; dropping the handle leaves it alone.
@@ -71,17 +68,11 @@ impl Lab {
     /// [`Error::NotUp`] when there is none.
     pub fn attach(name: &str) -> Result<Self, Error> {
         let layout = Layout::new(0, Family::default());
-        let mut lab = Self { name: name.to_owned(), layout, process: None, kind: None };
+        let mut lab = Self { name: name.to_owned(), layout, process: None };
         let state = lab.state()?;
         lab.layout =
             Layout::of(state.family, state.hosts.into_iter().map(|state| state.host).collect(), state.learned_routes);
         Ok(lab)
-    }
-
-    /// The kind cluster of that name as a lab; dropping the handle leaves it alone.
-    pub(crate) fn on_kind(name: &str) -> Result<Self, Error> {
-        let kind = KindCluster::attach(name)?;
-        Ok(Self { name: name.to_owned(), layout: kind.layout()?, process: None, kind: Some(kind) })
     }
 
     /// Takes the lab down and returns when nothing of it is left.
@@ -236,16 +227,6 @@ impl Lab {
     /// # Errors
     /// When the lab cannot be reached.
     pub fn owner(&self, address: IpAddr) -> Result<Option<String>, Error> {
-        if self.kind.is_some() {
-            // There is no gateway to ask; six rounds of requests also take 1.5 s.
-            for _ in 0..6 {
-                let mut who = self.answerers("client", &[address])?.into_values().flatten();
-                if let Some(node) = who.find(|name| self.layout.host(name).is_some()) {
-                    return Ok(Some(node));
-                }
-            }
-            return Ok(None);
-        }
         match self.mac(&Request::Owner { address })? {
             None => Ok(None),
             Some(mac) => self.host_with(mac),
@@ -257,10 +238,7 @@ impl Lab {
     /// # Errors
     /// When the lab cannot be reached.
     pub fn host_with(&self, mac: Mac) -> Result<Option<String>, Error> {
-        // A restarted container may get the MAC address that another one had.
-        if self.kind.is_none()
-            && let Some(host) = self.layout.by_mac(mac)
-        {
+        if let Some(host) = self.layout.by_mac(mac) {
             return Ok(Some(host.name.clone()));
         }
         let has = self.state()?.hosts.into_iter().find(|state| state.host.mac == mac);
@@ -309,9 +287,6 @@ impl Lab {
     /// # Errors
     /// [`Error::Missing`] when the binary `lab` is gone.
     pub fn command(&self, place: &str, command: &[&str]) -> Result<Command, Error> {
-        if let Some(kind) = &self.kind {
-            return Ok(kind.command(place, command));
-        }
         let mut process = Command::new(binaries::lab()?);
         process.args(["--name", &self.name, "exec", place, "--"]).args(command);
         Ok(process)
@@ -339,10 +314,7 @@ impl Lab {
     }
 
     fn ask(&self, request: &Request) -> Result<Reply, Error> {
-        match &self.kind {
-            Some(kind) => kind.ask(request),
-            None => client::ask(&self.name, request),
-        }
+        client::ask(&self.name, request)
     }
 
     fn done(&self, request: &Request) -> Result<(), Error> {

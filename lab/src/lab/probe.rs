@@ -7,7 +7,7 @@ use super::Lab;
 use super::background::Background;
 use crate::binaries;
 use crate::error::Error;
-use crate::layout::{Host, HostKind};
+use crate::layout::{Host, HostKind, SWITCH};
 use crate::probe::{NodeAddress, ProbeLine, ProbeOptions, ProbeReport, Progress};
 use crate::protocol::ServiceState;
 
@@ -43,7 +43,7 @@ impl Lab {
     /// [`Error::Refused`] when the run needs more source ports than there are.
     pub fn probe(&self, options: &ProbeOptions) -> Result<Probe, Error> {
         let line = self.probe_command(options)?;
-        let mut command = self.command("client", &line.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let mut command = self.command(SWITCH, &line.iter().map(String::as_str).collect::<Vec<_>>())?;
         command.args(["--managed", "--output=json"]).arg(format!("--progress={}us", PROGRESS.as_micros()));
         let update = |state: &mut RunState, line| match line {
             ProbeLine::Running { .. } => state.running = true,

@@ -73,6 +73,10 @@ pub struct ProbeReport {
     pub failures_by_kind: BTreeMap<String, u64>,
     /// The period from the start of the first failed connection to that of the last; others may have succeeded in between.
     pub failing: Option<Gap>,
+    /// The longest period in which failed connections began at most 250 ms apart. With ECMP, that is how long one next hop was
+    /// dead, while the others went on answering.
+    #[serde(default)]
+    pub outage: Option<Gap>,
     /// The longest time without a success; none when there was no success at all.
     pub gap: Option<Gap>,
     /// Time of the first complete handshake, from the start of the run.
@@ -181,7 +185,7 @@ impl ProbeOptions {
         }
     }
 
-    /// The command line of the hidden verb `probe-here`, which probes from the host that it runs on.
+    /// The command line of the hidden verb `probe-here`, which runs in the switch and probes from the client.
     pub(crate) fn command(&self, lab: &Path) -> Vec<String> {
         let mut words = vec![lab.display().to_string(), "probe-here".to_owned(), self.target.to_string()];
         for (flag, duration) in [("for", self.duration), ("every", self.every), ("timeout", self.timeout)] {

@@ -47,6 +47,7 @@ pub(crate) async fn run(
     // After a stall the missed attempts are made up for: their number is part of the result.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut reports = interval(progress_every.unwrap_or(options.duration).max(Duration::from_millis(1)));
+    reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
     reports.reset();
     let mut ports = SourcePorts { next: first_port, used: 0 };
     let mut long_lived = LongLived::new(&options, began, &mut ports)?;
@@ -61,16 +62,17 @@ pub(crate) async fn run(
             () = &mut end => break,
             Some(Ok(outcome)) = attempts.join_next() => count(&mut tally, outcome, began, &mut emit)?,
             change = long_lived.changed() => long_lived.follow(change, &mut ports)?,
+            _ = reports.tick(), if progress_every.is_some() => {
+                let [open, resets] = long_lived.counts();
+                let progress = Progress { open, resets, ..tally.progress(clock::now()) };
+                emit(ProbeLine::Progress(progress))?;
+            }
+            // Last: on a starved machine an attempt is always overdue, and no report would get its turn.
             _ = ticks.tick() => {
                 let socket = socket(options.target, &mut ports)?;
                 let now = clock::now();
                 tally.attempt(now);
                 attempts.spawn(attempt(socket, options.target, (now, now + options.timeout), options.answers));
-            }
-            _ = reports.tick(), if progress_every.is_some() => {
-                let [open, resets] = long_lived.counts();
-                let progress = Progress { open, resets, ..tally.progress(clock::now()) };
-                emit(ProbeLine::Progress(progress))?;
             }
         }
     }

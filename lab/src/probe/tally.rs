@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use super::{Gap, ProbeReport, Progress};
 
+/// Time without a failure that ends an outage.
+const OUTAGE_BREAK: Duration = Duration::from_millis(250);
+
 /// Results of the attempts so far.
 #[derive(Debug)]
 pub(super) struct Tally {
@@ -12,8 +15,8 @@ pub(super) struct Tally {
     attempts: u64,
     successes: u64,
     failures: BTreeMap<String, u64>,
-    /// Times at which the first and the last failed connection were begun.
-    failing: Option<(Instant, Instant)>,
+    /// Times at which the failed connections were begun.
+    failed: Vec<Instant>,
     backends: BTreeMap<String, u64>,
     first_success: Option<Instant>,
     last_success: Option<Instant>,
@@ -30,7 +33,7 @@ impl Tally {
             attempts: 0,
             successes: 0,
             failures: BTreeMap::new(),
-            failing: None,
+            failed: Vec::new(),
             backends: BTreeMap::new(),
             first_success: None,
             last_success: None,
@@ -67,8 +70,7 @@ impl Tally {
     /// Records a failed connection that was begun at `begun`. Failures may be reported out of order.
     pub(super) fn failure(&mut self, kind: String, begun: Instant) {
         *self.failures.entry(kind).or_default() += 1;
-        let (first, last) = self.failing.unwrap_or((begun, begun));
-        self.failing = Some((first.min(begun), last.max(begun)));
+        self.failed.push(begun);
     }
 
     /// Records an answer of a backend.
@@ -91,7 +93,11 @@ impl Tally {
     }
 
     /// The result of a run that stopped opening connections at `ended`.
-    pub(super) fn report(self, target: std::net::SocketAddr, ended: Instant) -> ProbeReport {
+    pub(super) fn report(mut self, target: std::net::SocketAddr, ended: Instant) -> ProbeReport {
+        self.failed.sort_unstable();
+        let outages = self.failed.chunk_by(|one, next| length((*one, *next)) <= OUTAGE_BREAK);
+        let outage = outages.filter_map(span).max_by_key(|outage| length(*outage));
+
         // A run that ends in an outage must not look like one without.
         let open = self.last_success.filter(|last| *last < ended).map(|last| (last, ended));
         let gap = open.map_or(self.gap, |open| longer(self.gap, open));
@@ -103,7 +109,8 @@ impl Tally {
             attempts: self.attempts,
             successes: self.successes,
             failures: self.failures.values().sum(),
-            failing: self.failing.map(times),
+            failing: span(&self.failed).map(times),
+            outage: outage.map(times),
             gap: gap.map(times),
             first_success: self.first_success.map(|at| self.since_start(at)),
             last_success: self.last_success.map(|at| self.since_start(at)),
@@ -126,6 +133,11 @@ fn length((from, to): (Instant, Instant)) -> Duration {
 
 fn longer(known: Option<(Instant, Instant)>, other: (Instant, Instant)) -> Option<(Instant, Instant)> {
     known.filter(|known| length(*known) >= length(other)).or(Some(other))
+}
+
+/// The first and the last of sorted times.
+fn span(times: &[Instant]) -> Option<(Instant, Instant)> {
+    Some((*times.first()?, *times.last()?))
 }
 
 #[cfg(test)]
@@ -193,6 +205,18 @@ mod tests {
         }
         let report = tally.report("10.10.52.0:80".parse().unwrap(), began + ms(400));
         assert_eq!(report.failing, Some(Gap { duration: ms(200), from: ms(100), to: ms(300) }));
+    }
+
+    #[test]
+    fn an_outage_of_one_next_hop_is_measured_between_successes_and_apart_from_a_later_one() {
+        let began = clock::now();
+        let mut tally = Tally::new(began);
+        for at in [2_000, 2_100, 100, 300, 500, 700] {
+            tally.failure("timeout".to_owned(), began + ms(at));
+            tally.success(began + ms(at + 1));
+        }
+        let report = tally.report("10.20.0.0:80".parse().unwrap(), began + ms(3_000));
+        assert_eq!(report.outage, Some(Gap { duration: ms(600), from: ms(100), to: ms(700) }));
     }
 
     #[test]

@@ -89,7 +89,7 @@ impl Supervisor {
         response.map_err(|reason| Error::Refused { reason: format!("GET {path}: {reason}") })
     }
 
-    fn api(&self) -> Result<(SocketAddr, Client), Error> {
+    pub(super) fn api(&self) -> Result<(SocketAddr, Client), Error> {
         let cluster = self.store.api_server();
         let cluster = cluster.ok_or_else(|| Error::Refused { reason: "this lab has no API server".to_owned() })?;
         Ok((cluster.address(), cluster.client()))
@@ -130,7 +130,7 @@ async fn api_server_is_ready(client: &Client) -> Result<(), String> {
     if answer == "ok" { Ok(()) } else { Err(answer) }
 }
 
-async fn nodes_are_ready(client: &Client) -> Result<(), String> {
+pub(super) async fn nodes_are_ready(client: &Client) -> Result<(), String> {
     let nodes = Api::<Node>::all(client.clone()).list(&ListParams::default()).await.map_err(|error| chain(&error))?;
     let is_ready = |node: &Node| {
         let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());

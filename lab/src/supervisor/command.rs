@@ -58,6 +58,15 @@ impl Runner {
 
 /// Runs a command to its end and returns what it printed.
 pub(super) async fn run(command: &mut Command, input: Option<&str>) -> Result<String, Error> {
+    run_within(DEADLINE, command, input).await
+}
+
+/// Runs a command that may take as long as `deadline`.
+pub(super) async fn run_within(
+    deadline: Duration,
+    command: &mut Command,
+    input: Option<&str>,
+) -> Result<String, Error> {
     let line = command_line(command);
     let stdin = if input.is_some() { Stdio::piped() } else { Stdio::null() };
     command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -70,9 +79,9 @@ pub(super) async fn run(command: &mut Command, input: Option<&str>) -> Result<St
         }
     };
     let both = async { tokio::join!(feed, child.wait_with_output()).1 };
-    let output = timeout(DEADLINE, both)
+    let output = timeout(deadline, both)
         .await
-        .map_err(|_elapsed| Error::TimedOut { what: format!("`{line}` ends"), after: DEADLINE })?
+        .map_err(|_elapsed| Error::TimedOut { what: format!("`{line}` ends"), after: deadline })?
         .map_err(system(format!("run `{line}`")))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());

@@ -260,6 +260,12 @@ impl Supervisor {
         for host in hosts {
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
             let specs = self.processes.in_place(&host.name);
+            if self.setup.is_on_kind()
+                && crate::cluster::kind::is_machine(host)
+                && specs.iter().any(|spec| !running(&spec.name))
+            {
+                self.boot_container(host).await?;
+            }
             // A crashed node boots with an empty neighbour table.
             if specs.iter().any(|spec| !running(&spec.name)) {
                 self.runner.ip_batch(&host.name, "neigh flush all\n").await?;

@@ -11,6 +11,7 @@ mod daemons;
 mod defaults;
 mod events;
 mod faults;
+mod kind;
 mod manifests;
 mod neighbours;
 mod processes;
@@ -125,12 +126,15 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     let options = &setup.options;
     let layout = match &setup.cluster {
         None => Layout::new(options.nodes, options.family),
+        Some(cluster) if cluster.kind.is_some() => Layout::for_kind(options.nodes, options.family),
         Some(_) => Layout::for_cluster(options.nodes, options.family),
     };
     let layout = layout.with_routers(&options.routers);
     // MetalLB's speakers do not distribute pod routes.
     let layout = layout.with_learned_routes(match &setup.cluster {
         None => options.routes,
+        // Pods on kind are its network plugin's matter.
+        Some(cluster) if cluster.kind.is_some() => None,
         Some(cluster) => cluster.metallb.is_none().then_some(RouteMode::Mesh),
     });
     let runner = Runner::new(&setup.lab);
@@ -167,7 +171,12 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
 async fn build(setup: &Setup, layout: &Layout, runner: &Runner, events: &Events) -> Result<ObjectStore, Error> {
     events.progress(&format!("connecting {} nodes, a gateway and a client", setup.options.nodes)).await;
     let uplink = if setup.kubernetes.is_some() || setup.cluster.is_some() { Uplink::ApiServer } else { Uplink::None };
-    topology::build(runner, layout, uplink).await?;
+    let mut hosts = layout.hosts().to_vec();
+    if setup.is_on_kind() {
+        // Docker makes their namespaces and cables.
+        hosts.retain(|host| !crate::cluster::kind::is_machine(host));
+    }
+    topology::build(runner, &Layout::of(layout.family(), hosts, layout.learned_routes()), uplink).await?;
     let manifests = Manifests::new(Path::new(SOURCE_FOLDER));
     if let Some(cluster) = &setup.cluster {
         return Ok(ObjectStore::ApiServer(Box::new(cluster::prepare(cluster, layout, manifests).await?)));
@@ -238,7 +247,10 @@ impl Supervisor {
             self.processes.start(spec).await?;
         }
         if let Some(cluster) = &self.setup.cluster {
-            self.start_cluster(cluster).await?;
+            match &cluster.kind {
+                Some(kind) => self.start_kind(cluster, kind).await?,
+                None => self.start_cluster(cluster).await?,
+            }
             self.events.emit(Event::Ready { layout: self.layout.clone() }).await;
             return std::future::pending().await;
         }

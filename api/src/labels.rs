@@ -32,12 +32,3 @@ pub const NODE_NAME: &str = "metallb.io/node-name";
 pub const COMPONENT_CONTROLLER: &str = "controller";
 /// Value of [`COMPONENT_TYPE`]; the name of a speaker's `ConfigurationState` is this, `-` and its node's name.
 pub const COMPONENT_SPEAKER: &str = "speaker";
-
-/// Type of the controllers' condition in their `ConfigurationState`.
-pub const CONDITION_POOLS: &str = "poolReconcilerValid";
-/// Type of a speaker's condition in its `ConfigurationState`.
-pub const CONDITION_CONFIG: &str = "configReconcilerValid";
-
-/// Type of the condition of a speaker's ConfigurationState for settings of the node's kernel. It has no influence
-/// on the state's result.
-pub const CONDITION_KERNEL: &str = "kernelSettingsValid";

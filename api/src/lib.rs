@@ -9,6 +9,7 @@
 //! | [`calico`] | `crd.projectcalico.org`: read only, without CRDs | Calico |
 //! | [`conversion`] | `BGPPeer` from one version to another | conversion webhooks |
 //! | [`annotations`], [`labels`] | keys on Services and on status objects | `MetalLB` |
+//! | [`EventReason`], [`ConditionType`], [`ConditionReason`] | names in events and conditions | Kubernetes, `MetalLB` |
 //! | [`SmallMap`] | labels or annotations in little memory | |
 
 pub mod annotations;
@@ -16,12 +17,14 @@ pub mod calico;
 pub mod conversion;
 pub mod crds;
 pub mod labels;
+mod reasons;
 mod small_map;
 pub mod v1alpha1;
 pub mod v1beta1;
 pub mod v1beta2;
 
 pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+pub use reasons::{ConditionReason, ConditionType, EventReason};
 pub use small_map::SmallMap;
 
 /// API group of the resources that are shared with `MetalLB`.

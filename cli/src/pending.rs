@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use ferrolb_api::EventReason;
 use ferrolb_speaker::admin::Request;
 use k8s_openapi::api::core::v1::Event;
 use kube::Api;
@@ -20,7 +21,7 @@ use crate::speakers::{SpeakerArgs, Speakers};
 /// The component that publishes the events.
 const CONTROLLER: &str = "ferrolb-controller";
 /// Reasons of warnings that accompany the cause.
-const NOT_THE_CAUSE: [&str; 2] = ["unknownAnnotation", "deprecatedAnnotation"];
+const NOT_THE_CAUSE: [&str; 2] = [EventReason::UnknownAnnotation.as_str(), EventReason::DeprecatedAnnotation.as_str()];
 
 /// The controller's newest warning for each Service, by `namespace/name`.
 #[derive(Debug)]

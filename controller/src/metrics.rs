@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use ferrolb_daemon::metrics::Registerer;
 use ferrolb_source::Family;
 use prometheus::core::Collector;
-use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGauge, Opts};
 
 use crate::allocator::Allocator;
 
@@ -33,6 +34,13 @@ pub struct Metrics {
     pools: BTreeSet<String>,
 }
 
+/// The metrics that exist only with `--fail-endpoints`.
+#[derive(Debug)]
+pub struct FailureMetrics {
+    pub(crate) failures: IntCounter,
+    pub(crate) prevented: IntCounterVec,
+}
+
 // === impl Metrics ===
 
 impl Metrics {
@@ -40,7 +48,7 @@ impl Metrics {
     ///
     /// # Errors
     /// A metric name is already registered.
-    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+    pub fn new(registry: &impl Registerer) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help));
         let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help));
         let of_pools = |name: &str, help: &str| {
@@ -104,9 +112,28 @@ impl Metrics {
     }
 }
 
+// === impl FailureMetrics ===
+
+impl FailureMetrics {
+    /// Registers the metrics.
+    ///
+    /// # Errors
+    /// A metric name is already registered.
+    pub fn new(registry: &impl Registerer) -> prometheus::Result<Self> {
+        let help = "Nodes whose endpoints were failed";
+        let failures = register(registry, IntCounter::new("ferrolb_node_failures_total", help))?;
+
+        let help = "Failed nodes whose endpoints were left to Kubernetes";
+        let prevented = Opts::new("ferrolb_node_failures_refused_total", help);
+        let prevented = register(registry, IntCounterVec::new(prevented, &["guard"]))?;
+
+        Ok(Self { failures, prevented })
+    }
+}
+
 /// Registers a metric.
-pub(crate) fn register<M: Collector + Clone + 'static>(
-    registry: &Registry,
+fn register<M: Collector + Clone + 'static>(
+    registry: &impl Registerer,
     metric: prometheus::Result<M>,
 ) -> prometheus::Result<M> {
     let metric = metric?;
@@ -126,6 +153,7 @@ mod tests {
 
     use ferrolb_config::{Labels, Origin, Resource, Resources, parse};
     use ferrolb_source::ObjectKey;
+    use prometheus::Registry;
 
     use super::*;
     use crate::allocator::Requester;

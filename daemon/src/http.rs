@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::authorization::{Access, Authorize, SecureServing};
+use crate::metrics::LOG_LINES_LOST;
 use crate::server::{Handle, Limits, Server, response};
 use crate::watchdog::Watchdog;
 use crate::{local_metrics, logging, observable_counter};
@@ -240,9 +241,7 @@ impl Endpoint {
         // Registration fails only if the registry has these metrics already.
         drop(registry.register(Box::new(ProcessCollector::for_self())));
         let help = "Log lines that were lost because stderr was not read in time";
-        drop(
-            observable_counter("ferrolb_log_lines_lost_total", help, logging::lost).map(|lost| registry.register(lost)),
-        );
+        drop(observable_counter(LOG_LINES_LOST, help, logging::lost).map(|lost| registry.register(lost)));
         Self { registry, probes, authorize }
     }
 

@@ -19,6 +19,7 @@ mod local_metrics;
 mod log_limit;
 mod log_queue;
 mod logging;
+pub mod metrics;
 mod observable_counter;
 mod runtime;
 pub mod server;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ferrolb_api::labels;
+use ferrolb_api::{ConditionReason, ConditionType, labels};
 use ferrolb_config::{Class, Kind, Problem};
 use ferrolb_text::{LONGEST_MESSAGE, excerpt};
 use jiff::Timestamp;
@@ -57,10 +57,10 @@ impl ConfigurationState {
     }
 
     /// Type of the condition, and the field manager that owns it.
-    pub(crate) fn condition(&self) -> (&'static str, &'static str) {
+    pub(crate) fn condition(&self) -> (ConditionType, &'static str) {
         match self.node {
-            None => (labels::CONDITION_POOLS, "poolReconciler"),
-            Some(_) => (labels::CONDITION_CONFIG, "configReconciler"),
+            None => (ConditionType::PoolReconcilerValid, "poolReconciler"),
+            Some(_) => (ConditionType::ConfigReconcilerValid, "configReconciler"),
         }
     }
 
@@ -74,19 +74,20 @@ impl ConfigurationState {
     }
 
     /// The status. Conditions that are unchanged from `before` keep their `lastTransitionTime`.
-    pub(crate) fn status(&self, condition: &str, before: &Value, now: Timestamp) -> Value {
+    pub(crate) fn status(&self, condition: ConditionType, before: &Value, now: Timestamp) -> Value {
         let (status, reason, message) = if self.errors.is_empty() {
-            ("True", "Reconciled", lines("", &self.remarks))
+            ("True", ConditionReason::Reconciled, lines("", &self.remarks))
         } else {
-            ("False", "ConfigurationError", lines("configuration error: ", &self.errors))
+            ("False", ConditionReason::ConfigurationError, lines("configuration error: ", &self.errors))
         };
-        let mut conditions = vec![(condition, status, reason.to_owned(), message.clone())];
+        let mut conditions = vec![(condition, status, reason.to_string(), message.clone())];
         conditions.extend(self.kernel.as_deref().map(kernel));
         let seconds = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
         let known = before.get("conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
         let conditions = conditions.into_iter().map(|(condition, status, reason, message)| {
             let is = |before: &Value, field: &str, text: &str| before.get(field).and_then(Value::as_str) == Some(text);
-            let same = known.iter().find(|before| is(before, "type", condition) && is(before, "status", status));
+            let same =
+                known.iter().find(|before| is(before, "type", condition.as_str()) && is(before, "status", status));
             let since = same.and_then(|before| before.get("lastTransitionTime")).and_then(Value::as_str);
             json!({
                 "type": condition, "status": status, "reason": reason, "message": message,
@@ -117,12 +118,12 @@ impl ConfigurationState {
 
 /// The condition for kernel settings. Its reason lists their kinds, and is never `ConfigurationError`, which readers of MetalLB's
 /// states take to mean that a configuration is not in force.
-fn kernel(settings: &[KernelSetting]) -> (&'static str, &'static str, String, String) {
+fn kernel(settings: &[KernelSetting]) -> (ConditionType, &'static str, String, String) {
     if settings.is_empty() {
-        return (labels::CONDITION_KERNEL, "True", "AsNeeded".to_owned(), String::new());
+        return (ConditionType::KernelSettingsValid, "True", ConditionReason::AsNeeded.to_string(), String::new());
     }
     let kinds: BTreeSet<&str> = settings.iter().map(|setting| setting.kind.as_str()).collect();
-    (labels::CONDITION_KERNEL, "False", kinds.into_iter().collect::<Vec<_>>().join(","), lines("", settings))
+    (ConditionType::KernelSettingsValid, "False", kinds.into_iter().collect::<Vec<_>>().join(","), lines("", settings))
 }
 
 /// A message with a line for each item; the last line counts the items that do not fit.
@@ -157,19 +158,19 @@ mod tests {
         KernelSetting { interface: interface.to_owned(), kind: kind.to_owned(), message }
     }
 
-    fn condition<'v>(status: &'v Value, name: &str) -> &'v Value {
+    fn condition(status: &Value, name: ConditionType) -> &Value {
         let conditions = status["conditions"].as_array().unwrap();
-        conditions.iter().find(|condition| condition["type"] == name).unwrap()
+        conditions.iter().find(|condition| condition["type"] == name.as_str()).unwrap()
     }
 
     #[test]
     fn a_setting_of_the_kernel_is_a_condition_of_its_own_and_the_configuration_stays_valid() {
         let now: Timestamp = "2026-11-21T18:00:00.5Z".parse().unwrap();
         let settings = vec![setting("eth0", "StrictArp"), setting("eth1", "ReversePath"), setting("eth1", "StrictArp")];
-        let status = state(Some(settings)).status(labels::CONDITION_CONFIG, &Value::Null, now);
+        let status = state(Some(settings)).status(ConditionType::ConfigReconcilerValid, &Value::Null, now);
         assert_eq!((status["result"].as_str(), status.get("errorSummary")), (Some("Valid"), None));
-        assert_eq!(condition(&status, labels::CONDITION_CONFIG)["status"], "True");
-        let kernel = condition(&status, labels::CONDITION_KERNEL);
+        assert_eq!(condition(&status, ConditionType::ConfigReconcilerValid)["status"], "True");
+        let kernel = condition(&status, ConditionType::KernelSettingsValid);
         assert_eq!((&kernel["status"], &kernel["reason"]), (&json!("False"), &json!("ReversePath,StrictArp")));
         let message = "eth0: remedy of StrictArp\neth1: remedy of ReversePath\neth1: remedy of StrictArp";
         assert_eq!(kernel["message"], message);
@@ -186,7 +187,7 @@ mod tests {
             vec![missing("BGPAdvertisement", "ad", "invalid community"), missing("BGPPeer", "tor", "parsing peer")];
         let status = |errors: &[Problem]| {
             let state = ConfigurationState { errors: errors.to_vec(), ..state(None) };
-            state.status(labels::CONDITION_CONFIG, &Value::Null, Timestamp::UNIX_EPOCH)
+            state.status(ConditionType::ConfigReconcilerValid, &Value::Null, Timestamp::UNIX_EPOCH)
         };
         let incomplete = status(&errors);
         assert_eq!(
@@ -194,7 +195,7 @@ mod tests {
             (&json!("Invalid"), &json!("configuration error: parsing peer"))
         );
         let message = "configuration error: BGPAdvertisement lb/ad: spec: about ad\nBGPPeer lb/tor: spec: about tor";
-        assert_eq!(condition(&incomplete, labels::CONDITION_CONFIG)["message"], message);
+        assert_eq!(condition(&incomplete, ConditionType::ConfigReconcilerValid)["message"], message);
         let refused = status(&[errors, vec![problem("IPAddressPool", "lan", None)]].concat());
         assert!(refused["errorSummary"].as_str().unwrap().ends_with("IPAddressPool lb/lan: spec: about lan"));
     }
@@ -205,7 +206,7 @@ mod tests {
             |name: &str, value: &str| Problem::new(ObjectRef::new("BGPPeer", "lb", name), "spec", value, "is wrong");
         let errors = vec![problem("huge", &"x".repeat(200_000)), problem("next", "y")];
         let state = ConfigurationState { errors, ..state(None) };
-        let status = state.status(labels::CONDITION_CONFIG, &Value::Null, Timestamp::UNIX_EPOCH);
+        let status = state.status(ConditionType::ConfigReconcilerValid, &Value::Null, Timestamp::UNIX_EPOCH);
         let summary = status["errorSummary"].as_str().unwrap();
         assert!(summary.starts_with("configuration error: BGPPeer lb/huge: spec = x"), "{summary}");
         assert!(summary.ends_with("x: is wrong\nBGPPeer lb/next: spec = y: is wrong"), "{summary}");
@@ -215,21 +216,26 @@ mod tests {
     fn each_condition_keeps_the_time_of_its_own_transition() {
         let [first, later]: [Timestamp; 2] =
             ["2026-11-21T18:00:00Z", "2026-11-21T19:00:00Z"].map(|t| t.parse().unwrap());
-        let before = state(Some(Vec::new())).status(labels::CONDITION_CONFIG, &Value::Null, first);
-        let after = state(Some(vec![setting("eth0", "Forwarding")])).status(labels::CONDITION_CONFIG, &before, later);
-        let since = |status: &Value, name: &str| condition(status, name)["lastTransitionTime"].clone();
-        assert_eq!(since(&after, labels::CONDITION_CONFIG), "2026-11-21T18:00:00Z");
-        assert_eq!(since(&after, labels::CONDITION_KERNEL), "2026-11-21T19:00:00Z");
-        assert_eq!(state(Some(Vec::new())).status(labels::CONDITION_CONFIG, &before, later), before);
+        let before = state(Some(Vec::new())).status(ConditionType::ConfigReconcilerValid, &Value::Null, first);
+        let after = state(Some(vec![setting("eth0", "Forwarding")])).status(
+            ConditionType::ConfigReconcilerValid,
+            &before,
+            later,
+        );
+        let since = |status: &Value, name| condition(status, name)["lastTransitionTime"].clone();
+        assert_eq!(since(&after, ConditionType::ConfigReconcilerValid), "2026-11-21T18:00:00Z");
+        assert_eq!(since(&after, ConditionType::KernelSettingsValid), "2026-11-21T19:00:00Z");
+        assert_eq!(state(Some(Vec::new())).status(ConditionType::ConfigReconcilerValid, &before, later), before);
     }
 
     #[test]
     fn unchecked_kernel_settings_have_no_condition_and_a_message_fits_the_schema() {
-        let status = state(None).status(labels::CONDITION_POOLS, &Value::Null, Timestamp::UNIX_EPOCH);
+        let status = state(None).status(ConditionType::PoolReconcilerValid, &Value::Null, Timestamp::UNIX_EPOCH);
         assert_eq!(status["conditions"].as_array().unwrap().len(), 1);
         let many = (0..2000).map(|number| setting(&format!("eth{number}"), "ProxyArp")).collect();
-        let status = state(Some(many)).status(labels::CONDITION_CONFIG, &Value::Null, Timestamp::UNIX_EPOCH);
-        let kernel = condition(&status, labels::CONDITION_KERNEL);
+        let status =
+            state(Some(many)).status(ConditionType::ConfigReconcilerValid, &Value::Null, Timestamp::UNIX_EPOCH);
+        let kernel = condition(&status, ConditionType::KernelSettingsValid);
         let message = kernel["message"].as_str().unwrap();
         assert!(message.len() <= LONGEST_CONDITION && message.ends_with(" more"), "{}", message.len());
         assert_eq!(kernel["reason"], "ProxyArp");
@@ -237,7 +243,7 @@ mod tests {
             |number: usize| Problem::new(ObjectRef::new("BGPPeer", "lb", format!("tor-{number}")), "", "", "is wrong");
         let errors: Vec<Problem> = (0..5000).map(problem).collect();
         let status = ConfigurationState { errors, ..state(None) }.status(
-            labels::CONDITION_CONFIG,
+            ConditionType::ConfigReconcilerValid,
             &Value::Null,
             Timestamp::UNIX_EPOCH,
         );

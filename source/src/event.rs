@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ferrolb_api::EventReason;
 use ferrolb_config::ObjectRef;
 use serde::Serialize;
 use thiserror::Error;
@@ -12,8 +13,8 @@ pub struct Event {
     /// Type.
     #[serde(rename = "type")]
     pub event_type: EventType,
-    /// Machine-readable reason, such as `IPAllocated`.
-    pub reason: &'static str,
+    /// Machine-readable reason.
+    pub reason: EventReason,
     /// Sentence for users.
     pub message: String,
     /// The object.

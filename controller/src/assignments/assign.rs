@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ferrolb_api::EventReason;
 use ferrolb_config::Labels;
 use ferrolb_source::{Addresses, EventType, Family, FamilyPolicy, ObjectKey, Service};
 
@@ -119,7 +120,9 @@ impl Assigner<'_, '_> {
         let ips = match addresses(service) {
             Ok(ips) => ips,
             Err(error) if held.is_some() => {
-                return self.outcome.report(EventType::Warning, "LoadBalancerFailed", &error, || error.to_string());
+                return self
+                    .outcome
+                    .report(EventType::Warning, EventReason::LoadBalancerFailed, &error, || error.to_string());
             }
             Err(error) => return self.fail(&AllocationFailure::Request(error)),
         };
@@ -140,7 +143,7 @@ impl Assigner<'_, '_> {
 
     fn too_few_cluster_ips(&mut self) {
         self.release();
-        self.outcome.report(EventType::Warning, "not enough clusterips", (), || {
+        self.outcome.report(EventType::Warning, EventReason::NotEnoughClusterIps, (), || {
             "RequireDualStack needs two cluster IPs, one of each family".to_owned()
         });
         self.outcome.waiting = true;
@@ -149,7 +152,7 @@ impl Assigner<'_, '_> {
     fn same_family_twice(&mut self) {
         self.release();
         let families = &self.request.service.cluster_families;
-        self.outcome.report(EventType::Warning, "noclusterIPsIPFamily", families, || {
+        self.outcome.report(EventType::Warning, EventReason::NoClusterIpsIpFamily, families, || {
             format!("the cluster IPs are {}; a service has at most one of each family", join(families))
         });
         self.outcome.waiting = true;
@@ -164,7 +167,7 @@ impl Assigner<'_, '_> {
         }
         if !self.request.families_fit(held) {
             if !families_differ(held) {
-                self.outcome.report(EventType::Warning, "nolbIPsIPFamily", held, || {
+                self.outcome.report(EventType::Warning, EventReason::NoLbIpsIpFamily, held, || {
                     format!("the addresses {} are not one of each family; new ones are assigned", list(held))
                 });
             }
@@ -175,7 +178,7 @@ impl Assigner<'_, '_> {
             Ok(assignment) => return Some(assignment.clone()),
             Err(error) => error,
         };
-        self.outcome.report(EventType::Normal, "ClearAssignment", &error, || {
+        self.outcome.report(EventType::Normal, EventReason::ClearAssignment, &error, || {
             format!("current IP {} not allowed by config, will attempt for new IP assignment: {error}", list(held))
         });
         self.release();
@@ -202,13 +205,13 @@ impl Assigner<'_, '_> {
         if let Some((ip, offer)) = self.allocator.addition(&self.requester, missing) {
             if self.accept(offer) {
                 let message = || format!("Assigned additional IP \"{ip}\"");
-                self.outcome.report(EventType::Normal, "IPAllocated", ip, message);
+                self.outcome.report(EventType::Normal, EventReason::IpAllocated, ip, message);
             }
             return;
         }
         let allocator = &*self.allocator;
         let pool = allocator.pool(&held.pool);
-        self.outcome.report(EventType::Normal, "AdditionalAssignFailed", (pool, missing), || {
+        self.outcome.report(EventType::Normal, EventReason::AdditionalAssignFailed, (pool, missing), || {
             format!("no additional {missing} address: {}", allocator.describe(pool.as_slice(), &[missing]))
         });
         self.outcome.waiting = true;
@@ -231,7 +234,7 @@ impl Assigner<'_, '_> {
         let ips = offer.ips().clone();
         if self.accept(offer) {
             let message = || format!("Assigned IP {}", list(&ips));
-            self.outcome.report(EventType::Normal, "IPAllocated", &ips, message);
+            self.outcome.report(EventType::Normal, EventReason::IpAllocated, &ips, message);
         }
     }
 
@@ -240,7 +243,7 @@ impl Assigner<'_, '_> {
         let Err(error) = self.allocator.accept(&self.requester, offer) else { return true };
         self.release();
         let message = || format!("an address that is free cannot be assigned: {error}");
-        self.outcome.report(EventType::Warning, "InternalError", (), message);
+        self.outcome.report(EventType::Warning, EventReason::InternalError, (), message);
         self.outcome.waiting = true;
         false
     }
@@ -253,7 +256,7 @@ impl Assigner<'_, '_> {
         self.release();
         let (key, allocator, requester) = (self.request.key, &*self.allocator, &self.requester);
         let message = || format!("Failed to allocate IP for \"{key}\": {}", failure.message(allocator, requester));
-        self.outcome.report(EventType::Warning, "AllocationFailed", failure, message);
+        self.outcome.report(EventType::Warning, EventReason::AllocationFailed, failure, message);
         self.outcome.waiting = true;
     }
 }

@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use ferrolb_api::EventReason;
 use ferrolb_source::EventType;
 use smallvec::SmallVec;
 
@@ -10,8 +11,8 @@ use smallvec::SmallVec;
 pub struct ServiceEvent {
     /// `type` of the event.
     pub event_type: EventType,
-    /// `reason` of the event, such as `IPAllocated`.
-    pub reason: &'static str,
+    /// `reason` of the event.
+    pub reason: EventReason,
     /// `message` of the event, a sentence.
     pub message: Box<str>,
 }
@@ -57,7 +58,7 @@ impl<'a> Outcome<'a> {
     pub(super) fn report(
         &mut self,
         event_type: EventType,
-        reason: &'static str,
+        reason: EventReason,
         cause: impl Hash,
         message: impl FnOnce() -> String,
     ) {

@@ -356,7 +356,7 @@ impl Assignments {
             });
         }
         for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning) {
-            tracing::warn!(service = %key, reason = event.reason, "{}", event.message);
+            tracing::warn!(service = %key, reason = event.reason.as_str(), "{}", event.message);
         }
         // Keep the entry until the source reports the cleared status: an older state may still arrive.
         let is_cleaned_up =

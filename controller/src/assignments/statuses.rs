@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
 
+use ferrolb_api::EventReason;
 use ferrolb_source::{Addresses, EventType, ObjectKey, Version};
 use foldhash::HashMap;
 
@@ -134,7 +135,7 @@ impl Statuses {
 
     fn report_unwritten(&mut self, key: &Arc<ObjectKey>, ips: &[IpAddr], reason: &str) {
         let message = format!("Failed to update the status of \"{key}\" to {}: {reason}", list(ips)).into();
-        let event = ServiceEvent { event_type: EventType::Warning, reason: "UpdateStatusFailed", message };
+        let event = ServiceEvent { event_type: EventType::Warning, reason: EventReason::UpdateStatusFailed, message };
         self.events.push((Arc::clone(key), event));
     }
 
@@ -146,8 +147,11 @@ impl Statuses {
              loadBalancerClass that one load balancer serves. The program is a manager in: kubectl get service {name} \
              --namespace {namespace} --output yaml --show-managed-fields"
         );
-        let event =
-            ServiceEvent { event_type: EventType::Warning, reason: "StatusOverwritten", message: message.into() };
+        let event = ServiceEvent {
+            event_type: EventType::Warning,
+            reason: EventReason::StatusOverwritten,
+            message: message.into(),
+        };
         self.events.push((Arc::clone(key), event));
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ferrolb_api::EventReason;
 use ferrolb_source::{Cluster, EventType, Node, NodeNetwork};
 use ipnet::IpNet;
 
@@ -45,7 +46,7 @@ impl Assignments {
             let Some(assignment) = self.allocator.assignment(&key) else { continue };
             let Err(error) = self.allocator.check_usable(&assignment.ips) else { continue };
             let message = format!("{error}, will attempt for new IP assignment").into_boxed_str();
-            let event = ServiceEvent { event_type: EventType::Normal, reason: "ClearAssignment", message };
+            let event = ServiceEvent { event_type: EventType::Normal, reason: EventReason::ClearAssignment, message };
             pass.freed |= self.allocator.release(&key);
             self.statuses.change(&key, |entry| {
                 let fingerprints = std::mem::take(&mut entry.fingerprints);

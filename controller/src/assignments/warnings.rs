@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ferrolb_api::annotations;
+use ferrolb_api::{EventReason, annotations};
 use ferrolb_config::Config;
 use ferrolb_source::{EventType, ObjectKey, Service};
 
@@ -36,7 +36,7 @@ pub(super) fn add(
 fn address_in_use(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
     for ip in &desired.ips {
         if let Some(other) = allocator.reserved_by(*ip).first() {
-            outcome.report(EventType::Warning, "AddressInUse", (ip, other), || {
+            outcome.report(EventType::Warning, EventReason::AddressInUse, (ip, other), || {
                 format!(
                     "address \"{ip}\" is also in the status of {other}, which is of another loadBalancerClass; \
                      the two answer for the same address until one of them gives it up"
@@ -51,7 +51,7 @@ fn external_ip(key: &ObjectKey, service: &Service, desired: &Status, allocator: 
     let sharing = sharing_key(service);
     for ip in &desired.ips {
         if let Err(error) = allocator.check_external(key, sharing.as_ref(), *ip) {
-            outcome.report(EventType::Warning, "AddressInUse", &error, || {
+            outcome.report(EventType::Warning, EventReason::AddressInUse, &error, || {
                 format!(
                     "{error}; this service keeps the address, but kube-proxy may send its traffic to the other service; \
                      remove the address from spec.externalIPs there"
@@ -64,7 +64,7 @@ fn external_ip(key: &ObjectKey, service: &Service, desired: &Status, allocator: 
 /// Warns if the Service keeps an address that was found to be unusable after its assignment.
 fn unusable_address(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
     if let Err(error) = allocator.check_usable(&desired.ips) {
-        outcome.report(EventType::Warning, "UnusableAddress", &error, || {
+        outcome.report(EventType::Warning, EventReason::UnusableAddress, &error, || {
             format!("{error}; the service keeps it, and gets another one when it requests one or is created again")
         });
     }
@@ -81,7 +81,7 @@ fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: 
     if let Some(ad) = selecting.next()
         && sharing_key(service).is_some()
     {
-        outcome.report(EventType::Warning, "sharedIPWithServiceSelector", &ad.name, || {
+        outcome.report(EventType::Warning, EventReason::SharedIpWithServiceSelector, &ad.name, || {
             format!(
                 "not announced by L2: {} cannot be combined with L2Advertisement {:?}, which has serviceSelectors; \
                  use an advertisement without them, or do not share the address",
@@ -95,7 +95,7 @@ fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: 
 /// Warns of unknown annotations, with the probably intended name, and of annotations that are written as labels.
 fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
     for key in annotations::unknown(&service.annotations).take(UNKNOWN_MAX) {
-        outcome.report(EventType::Warning, "unknownAnnotation", key, || {
+        outcome.report(EventType::Warning, EventReason::UnknownAnnotation, key, || {
             let meant = annotations::meant(key);
             // A Service with both requests gets no address.
             let is_second_request = meant == [annotations::LOAD_BALANCER_IPS] && service.requested_ip.is_some();
@@ -104,7 +104,7 @@ fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
         });
     }
     for key in annotations::among_labels(&service.labels).filter(|key| service.annotations.get(key).is_none()) {
-        outcome.report(EventType::Warning, "unknownAnnotation", key, || {
+        outcome.report(EventType::Warning, EventReason::UnknownAnnotation, key, || {
             format!("{key} is a label here and requests nothing; write it under metadata.annotations")
         });
     }
@@ -114,9 +114,14 @@ fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
 fn deprecated_annotations(key: &Arc<ObjectKey>, service: &Service, desired: &Status, outcome: &mut Outcome<'_>) {
     let mut names = annotations::deprecated(&service.annotations).peekable();
     if names.peek().is_some() {
-        outcome.report(EventType::Warning, "deprecatedAnnotation", (key, &desired.ips, &desired.pool), || {
-            let names = names.collect::<Vec<_>>().join(", ");
-            format!("deprecated annotations: {names}; use those that begin with metallb.io/")
-        });
+        outcome.report(
+            EventType::Warning,
+            EventReason::DeprecatedAnnotation,
+            (key, &desired.ips, &desired.pool),
+            || {
+                let names = names.collect::<Vec<_>>().join(", ");
+                format!("deprecated annotations: {names}; use those that begin with metallb.io/")
+            },
+        );
     }
 }

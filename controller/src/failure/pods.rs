@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolb_api::{ConditionReason, ConditionType};
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -27,8 +28,6 @@ const TIMEOUTS: [Duration; 3] = [Duration::from_millis(800), Duration::from_secs
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Patches in flight at a time.
 const CONCURRENCY: usize = 16;
-/// The condition that EndpointSlices follow.
-const READY: &str = "Ready";
 
 /// The reason why this controller may fail endpoints.
 #[derive(Debug, Clone)]
@@ -110,9 +109,9 @@ impl PodUpdater {
         let patch = json!({
             "metadata": { "uid": pod.metadata.uid, "resourceVersion": pod.metadata.resource_version },
             "status": { "conditions": [{
-                "type": READY,
+                "type": ConditionType::Ready,
                 "status": "False",
-                "reason": "NodeFailed",
+                "reason": ConditionReason::NodeFailed,
                 "message": format!("{COMPONENT}: most speakers report that node {} is unreachable", self.node),
                 "lastTransitionTime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
             }] },
@@ -140,7 +139,9 @@ impl PodUpdater {
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|condition| condition.type_ == READY && condition.status == "True")
+    conditions
+        .into_iter()
+        .any(|condition| condition.type_ == ConditionType::Ready.as_str() && condition.status == "True")
 }
 
 #[cfg(test)]
@@ -157,7 +158,7 @@ mod tests {
     fn pod(namespace: &str) -> Value {
         json!({
             "metadata": { "name": "web", "namespace": namespace, "resourceVersion": "1" },
-            "status": { "conditions": [{ "type": READY, "status": "True" }] },
+            "status": { "conditions": [{ "type": ConditionType::Ready, "status": "True" }] },
         })
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use ferrolb_api::EventReason;
 use ferrolb_api::v1alpha1::NodeHealthReport;
 use ferrolb_config::ObjectRef;
 use ferrolb_source::{Cluster, Event, EventType, Writer};
@@ -15,7 +16,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, ObjectMeta};
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
-use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Registry};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -28,7 +29,7 @@ use crate::COMPONENT;
 use crate::call::{TIMEOUT, timed};
 use crate::clock::now;
 use crate::lease::{LEASE_DURATION, Tenure};
-use crate::metrics::register;
+use crate::metrics::FailureMetrics;
 use crate::watch::events;
 
 /// Namespace of the Leases of nodes.
@@ -94,11 +95,7 @@ pub(crate) fn spawn(
     tasks: &TaskTracker,
     shutdown: CancellationToken,
 ) -> prometheus::Result<()> {
-    let help = "Nodes whose endpoints were failed";
-    let failures = register(registry, IntCounter::new("ferrolb_node_failures_total", help))?;
-    let help = "Failed nodes whose endpoints were left to Kubernetes";
-    let prevented = Opts::new("ferrolb_node_failures_refused_total", help);
-    let prevented = register(registry, IntCounterVec::new(prevented, &["guard"]))?;
+    let FailureMetrics { failures, prevented } = FailureMetrics::new(registry)?;
     let quorum = Quorum::new(now(), args.fail_endpoints_max_unavailable);
     let (updates, aborts) = (JoinSet::new(), BTreeMap::new());
     let (publish, node_of_leader) = watch::channel(None);
@@ -177,7 +174,7 @@ impl FailureController {
             self.failures.inc();
             self.publish(
                 &failure,
-                "EndpointsFailed",
+                EventReason::EndpointsFailed,
                 "it recovered while its pods were being made not ready: the remaining pods are unchanged",
             );
         }
@@ -203,7 +200,11 @@ impl FailureController {
     fn act(&mut self, failure: NodeFailure, authority: &Authority) {
         if let Some(guard) = failure.guard {
             self.prevented.with_label_values(&[guard.as_str()]).inc();
-            self.publish(&failure, "EndpointsNotFailed", &format!("its endpoints are left to Kubernetes: {guard}"));
+            self.publish(
+                &failure,
+                EventReason::EndpointsNotFailed,
+                &format!("its endpoints are left to Kubernetes: {guard}"),
+            );
             return;
         }
         let cluster = Arc::clone(&self.context.cluster.borrow());
@@ -225,13 +226,13 @@ impl FailureController {
         if let Some(error) = &update.error {
             outcome = format!("{outcome}, others could not be: {error}");
         }
-        self.publish(failure, "EndpointsFailed", &outcome);
+        self.publish(failure, EventReason::EndpointsFailed, &outcome);
     }
 
-    fn publish(&self, failure: &NodeFailure, reason: &'static str, outcome: &str) {
+    fn publish(&self, failure: &NodeFailure, reason: EventReason, outcome: &str) {
         let NodeFailure { node, votes, speakers, .. } = failure;
         let message = format!("{votes} of {speakers} speakers reach neither its speaker nor its address; {outcome}");
-        tracing::warn!(node, reason, message);
+        tracing::warn!(node, reason = reason.as_str(), message);
         let object = ObjectRef::new("Node", "", node.as_str());
         let event = Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT };
         if let Err(error) = self.context.writer.event(&event) {

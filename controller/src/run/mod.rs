@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use args::{ControllerArgs, RunError};
+use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Probes, Readiness, Watchdog};
 use ferrolb_source::{Cluster, Location, Source, SourceError, WriteError, Writer, configured_namespace, directory};
 use ferrolb_source::{
@@ -146,7 +147,7 @@ async fn on_kubernetes(
         ferrolb_source::open_kubernetes(&client, component, identity, namespace.clone(), tasks, shutdown.clone());
     let failures = source.failure_count();
     let help = "Watches that failed and were restarted";
-    registry.register(ferrolb_daemon::observable_counter("ferrolb_watch_failures_total", help, failures)?)?;
+    registry.register(ferrolb_daemon::observable_counter(WATCH_FAILURES, help, failures)?)?;
     if let (true, Some(leader), Some(tenure)) = (args.failure.fail_endpoints, leader, tenure.clone()) {
         let context = FailureContext {
             client: client.clone(),

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
+use ferrolb_api::EventReason;
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::{Class, Config, InForce, ObjectRef, Problem};
 use ferrolb_source::{
@@ -235,7 +236,11 @@ impl Reconciler {
             tracing::warn!(object = %problem.object, field = problem.field, value = problem.value, "{}", problem.message);
             self.events.push(Event {
                 event_type: EventType::Warning,
-                reason: if problem.class == Class::WithoutEffect { "WithoutEffect" } else { "ConfigurationError" },
+                reason: if problem.class == Class::WithoutEffect {
+                    EventReason::WithoutEffect
+                } else {
+                    EventReason::ConfigurationError
+                },
                 message: problem.to_string(),
                 object: problem.object.clone(),
                 source: COMPONENT,
@@ -429,7 +434,8 @@ impl Reconciler {
         static SERVICE: LazyLock<Arc<str>> = LazyLock::new(|| Arc::from("Service"));
 
         let mut message = message.into_string();
-        if let Some(Problem { object, .. }) = self.errors().first().filter(|_| reason == "AllocationFailed") {
+        if let Some(Problem { object, .. }) = self.errors().first().filter(|_| reason == EventReason::AllocationFailed)
+        {
             message = format!(
                 "{message}; the newest configuration is refused because of {object} (details: ferrolb status, or the \
                  controller's log)"

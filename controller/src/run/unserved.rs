@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use ferrolb_api::EventReason;
 use ferrolb_source::{Cluster, EventType, ObjectKey, Service};
 
 use crate::assignments::{REMIND_AFTER, ServiceEvent};
@@ -32,7 +33,7 @@ impl Unserved {
             let message = format!("Failed to allocate IP for \"{key}\": no configuration is in force").into();
             events.push((
                 key.clone(),
-                ServiceEvent { event_type: EventType::Warning, reason: "AllocationFailed", message },
+                ServiceEvent { event_type: EventType::Warning, reason: EventReason::AllocationFailed, message },
             ));
         }
         events

@@ -21,7 +21,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     pub(crate) fn reasons(&self) -> Vec<&'static str> {
-        self.events.iter().map(|(_, event)| event.reason).collect()
+        self.events.iter().map(|(_, event)| event.reason.as_str()).collect()
     }
 }
 
@@ -139,8 +139,9 @@ impl World {
             assert!(round < 4, "it flaps: {:?}", self.events);
             let Changes { writes, events } = self.update();
             let events = events.into_iter();
-            self.events
-                .extend(events.map(|(key, event)| (key.name.to_string(), event.reason, event.message.into_string())));
+            self.events.extend(
+                events.map(|(key, event)| (key.name.to_string(), event.reason.as_str(), event.message.into_string())),
+            );
             if writes.is_empty() {
                 break;
             }

@@ -172,7 +172,7 @@ fn each_reason_of_a_refusal_is_published_once_and_of_endless_reasons_only_some()
         assert!(statuses.refused(&write, reason, now()));
         statuses.retry_refused(statuses.next_refused().unwrap());
         let events = statuses.take_events();
-        assert!(events.iter().all(|(key, event)| &*key.name == name && event.reason == "UpdateStatusFailed"));
+        assert!(events.iter().all(|(key, event)| &*key.name == name && event.reason.as_str() == "UpdateStatusFailed"));
         events.len()
     };
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
@@ -246,7 +246,7 @@ fn a_service_that_waits_is_reminded_of_the_reason_every_half_an_hour() {
     world.put("second", V4);
     world.assignments.update(&world.cluster, &world.config, begin);
     let expected = world.assignments.statuses.take_events();
-    assert_eq!((&*expected[0].0.name, expected[0].1.reason), ("second", "AllocationFailed"));
+    assert_eq!((&*expected[0].0.name, expected[0].1.reason.as_str()), ("second", "AllocationFailed"));
     let remind = |world: &mut World, after: Duration| {
         world.assignments.statuses.remind(begin + after);
         world.assignments.statuses.take_events()
@@ -335,7 +335,7 @@ fn a_status_that_cannot_be_written_gets_an_event_again_before_the_last_one_expir
                 statuses.count_failure(&write, "no", at);
             }
             for (_, event) in statuses.take_events() {
-                assert_eq!(event.reason, "UpdateStatusFailed");
+                assert_eq!(event.reason.as_str(), "UpdateStatusFailed");
                 reported.push(minute);
             }
         }

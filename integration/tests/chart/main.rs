@@ -30,4 +30,7 @@ mod releases;
 #[cfg(test)]
 mod schema;
 #[cfg(test)]
+#[path = "../manual/variants.rs"]
+mod variants;
+#[cfg(test)]
 mod workloads;

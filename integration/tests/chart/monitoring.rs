@@ -1,9 +1,12 @@
 //! Tests of ServiceMonitors and PodMonitors, and that alerts and dashboards use existing metrics.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use ferrolb_daemon::metrics::{LOG_LINES_LOST, Registerer, WATCH_FAILURES};
+use prometheus::core::Collector;
 use regex::Regex;
 use serde_json::Value;
 
@@ -29,35 +32,29 @@ fn names(expression: &str) -> Vec<String> {
     name.find_iter(&plain).map(|found| found.as_str().to_owned()).collect()
 }
 
-/// Names of metrics that stand in the code: whole, or as what the same file puts into `format!("metallb_..._{name}")`.
-fn metrics() -> BTreeSet<String> {
-    let mut files = Vec::new();
-    for folder in ["controller/src", "daemon/src", "speaker/src"] {
-        sources(&repository(folder), &mut files);
+/// The names of the metrics that were registered.
+#[derive(Default)]
+struct MetricNames(RefCell<BTreeSet<String>>);
+
+impl Registerer for MetricNames {
+    fn register(&self, collector: Box<dyn Collector>) -> prometheus::Result<()> {
+        for description in collector.desc() {
+            self.0.borrow_mut().insert(description.fq_name.clone());
+        }
+        Ok(())
     }
-    let literal = Regex::new(r#""([a-z0-9_{}]+)""#).unwrap();
-    let mut metrics = BTreeSet::new();
-    for file in files {
-        let text = fs::read_to_string(file).unwrap();
-        let all: BTreeSet<&str> = literal.captures_iter(&text).map(|found| found.get(1).unwrap().as_str()).collect();
-        let stems = all.iter().filter_map(|name| name.strip_suffix("{name}"));
-        metrics.extend(stems.flat_map(|stem| all.iter().map(move |rest| format!("{stem}{rest}"))));
-        metrics.extend(all.iter().map(|name| (*name).to_owned()));
-    }
-    let ours = |name: &String| ["metallb_", "ferrolb_"].iter().any(|prefix| name.starts_with(prefix));
-    metrics.into_iter().filter(|name| ours(name) && !name.contains('{')).collect()
 }
 
-/// Every file of code below a folder.
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
-        }
-    }
+/// Names of the metrics of controller and speaker.
+fn metrics() -> BTreeSet<String> {
+    let registered = MetricNames::default();
+    ferrolb_controller::metrics::Metrics::new(&registered).unwrap();
+    ferrolb_controller::metrics::FailureMetrics::new(&registered).unwrap();
+    ferrolb_speaker::metrics::Metrics::new(&registered).unwrap();
+
+    let mut names = registered.0.into_inner();
+    names.extend([WATCH_FAILURES, LOG_LINES_LOST].map(str::to_owned));
+    names
 }
 
 fn rules(rendered: &Rendered) -> Vec<Value> {
@@ -119,9 +116,7 @@ fn the_manual_lists_the_metrics_that_there_are() {
             }
         }
     }
-    // The names of the allocator's are put together in the code: not every combination is one.
-    let missing = metrics.difference(&listed).filter(|name| !name.starts_with("metallb_allocator_"));
-    let missing: Vec<_> = missing.collect();
+    let missing: Vec<_> = metrics.difference(&listed).collect();
     assert!(missing.is_empty() && unknown.is_empty(), "not listed: {missing:?}, not there: {unknown:?}");
 }
 

@@ -9,10 +9,9 @@ use ferrolb_controller::run::ControllerArgs;
 use ferrolb_speaker::Reason;
 use ferrolb_speaker::plan::UndefinedCommunity;
 use ferrolb_speaker::run::SpeakerArgs;
-use regex::Regex;
 
-use crate::helm::text;
 use crate::reference::current;
+use crate::variants::each_variant;
 
 const PATH: &str = "docs/reference.md";
 const HEAD: &str = "# Flags and reasons
@@ -43,45 +42,45 @@ fn meaning(flag: &Arg) -> String {
 /// Every reason, about objects with the name of their kind.
 fn reasons() -> Vec<Reason> {
     let node = || "NODE".into();
-    vec![
-        Reason::Owner,
-        Reason::HandingOver { to: node() },
-        Reason::InUse { by: "MAC".into() },
-        Reason::OwnedBy { owner: node() },
-        Reason::Vacant { expected: node() },
-        Reason::Disputed { owner: node() },
-        Reason::NotReady,
-        Reason::NotAMember,
-        Reason::NodeUnknown,
-        Reason::IpNotAllowed,
-        Reason::NotAdvertised { pool: "POOL".to_owned() },
-        Reason::NoMatchingAdvertisement,
-        Reason::NoMatchingBgpAdvertisement,
-        Reason::NodeNotSelected,
-        Reason::NoEndpoints,
-        Reason::NoLocalEndpoints,
-        Reason::SharedIpWithServiceSelector,
-        Reason::NodeNetworkUnavailable,
-        Reason::PodsUnreachable,
-        Reason::NodeLabeledExcludeBalancers,
-        Reason::NoUsableInterface { allowed: Interfaces::All },
-        Reason::NoQuorum { seen: 1, of: 3 },
-        Reason::GossipAddressGone,
-        Reason::NoEligibleNode,
-        Reason::Eligible,
-        Reason::StandingIn,
-        Reason::Draining,
-        Reason::Drained,
-        Reason::NotOnThisNode,
-        Reason::UndefinedCommunity(Box::new(UndefinedCommunity {
+    Vec::from(each_variant![Reason:
+        Owner,
+        HandingOver { to: node() },
+        InUse { by: "MAC".into() },
+        OwnedBy { owner: node() },
+        Vacant { expected: node() },
+        Disputed { owner: node() },
+        NotReady,
+        NotAMember,
+        NodeUnknown,
+        IpNotAllowed,
+        NotAdvertised { pool: "POOL".to_owned() },
+        NoMatchingAdvertisement,
+        NoMatchingBgpAdvertisement,
+        NodeNotSelected,
+        NoEndpoints,
+        NoLocalEndpoints,
+        SharedIpWithServiceSelector,
+        NodeNetworkUnavailable,
+        PodsUnreachable,
+        NodeLabeledExcludeBalancers,
+        NoUsableInterface { allowed: Interfaces::All },
+        NoQuorum { seen: 1, of: 3 },
+        GossipAddressGone,
+        NoEligibleNode,
+        Eligible,
+        StandingIn,
+        Draining,
+        Drained,
+        NotOnThisNode,
+        UndefinedCommunity(Box::new(UndefinedCommunity {
             advertisement: "ADVERTISEMENT".to_owned(),
             communities: vec!["COMMUNITY".to_owned()],
         })),
-        Reason::ConflictingAdvertisements {
+        ConflictingAdvertisements {
             conflict: Conflict::LocalPref,
             advertisements: Box::new(["FIRST".to_owned(), "SECOND".to_owned()]),
         },
-    ]
+    ])
 }
 
 #[test]
@@ -95,11 +94,6 @@ fn the_reference_of_flags_and_reasons_is_current() {
         let (announces, sentences) = by_code.entry(reason.code()).or_default();
         *announces |= reason.announces();
         sentences.push(reason.to_string());
-    }
-    let source = text("speaker/src/plan/reason.rs");
-    let codes = Regex::new(r#"(?:return \(|Self::\w+[^"\n]* => )"([a-zA-Z]+)""#).unwrap();
-    for code in codes.captures_iter(&source).map(|found| found.get(1).unwrap().as_str()) {
-        assert!(by_code.contains_key(code), "{code} is missing in this test");
     }
     page.push_str(
         "\n## Reasons\n\n`ferrolb explain` and `ferrolb status` give one for each node and address, with `--output json` by its code.\n\n\

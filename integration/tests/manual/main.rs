@@ -4,6 +4,7 @@
 mod commands;
 mod reference;
 mod text;
+mod variants;
 
 use std::collections::BTreeSet;
 use std::fs;

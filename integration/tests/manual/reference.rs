@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use ferrolb_api::{ConditionReason, ConditionType, EventReason};
+use ferrolb_l2::SysctlKind;
 use regex::Regex;
 
 use crate::text::read;
-use crate::{root, sources, without_tests};
-
-/// A string literal in camel case, as Kubernetes wants reasons.
-const REASON: &str = r#""([a-z]+[A-Z][A-Za-z]*|[A-Z]+[a-z][A-Za-z]*)""#;
+use crate::variants::each_variant;
 
 /// The first group of every match.
 fn captures(pattern: &str, text: &str) -> BTreeSet<String> {
@@ -23,43 +22,35 @@ fn table(page: &str, heading: &str) -> Vec<String> {
     rows.take_while(|line| line.starts_with('|')).map(str::to_owned).collect()
 }
 
+/// The names of these values.
+fn names(values: &[impl ToString]) -> BTreeSet<String> {
+    values.iter().map(ToString::to_string).collect()
+}
+
 #[test]
 fn reasons_of_events_are_those_of_the_code() {
-    for program in ["controller", "speaker"] {
-        let mut files = sources(&root().join(program).join("src"));
-        files.retain(|file| file.contains("EventType::"));
-        let code = files.concat();
-        let mut written = captures(REASON, &code);
-        written.extend(captures(r#"EventType::\w+,\s*(?:reason: )?"([^"]+)""#, &code));
-        for kind in ["BGPAdvertisement", "CustomResourceDefinition", "Node", "Service"] {
-            written.remove(kind);
-        }
-        let mut rows = table("docs/monitoring.md", "Events");
-        rows.retain(|row| row.contains(&format!("| {program} |")));
-        assert_eq!(captures("`([^`]+)`", &rows.concat()), written, "{program}");
-    }
+    let listed = captures("`([^`]+)`", &table("docs/monitoring.md", "Events").concat());
+    assert_eq!(listed, names(EventReason::ALL));
 }
 
 #[test]
 fn conditions_and_their_reasons_are_those_of_the_code() {
-    let code = ["source/src/configuration_state.rs", "controller/src/failure/pods.rs", "api/src/labels.rs"];
-    let code = code.map(|path| without_tests(&read(path))).concat();
-    let mut written = captures(r#"const (?:CONDITION_\w+|READY): &str = "(\w+)""#, &code);
-    written.extend(captures(r#"(?:"True",|"False",|"reason":) "(\w+)""#, &code));
+    let mut written = names(ConditionType::ALL);
+    written.extend(names(ConditionReason::ALL));
     assert_eq!(captures("`([^`]+)`", &table("docs/monitoring.md", "Conditions").concat()), written);
 
-    let kinds = captures(r"SysctlKind::([A-Z]\w+)", &without_tests(&read("l2/src/sysctl.rs")));
+    let kinds = each_variant![SysctlKind: StrictArp, ProxyArp, ReversePath, Forwarding, Ipv6Disabled,];
     let rows = table("docs/troubleshooting.md", "Settings of the kernel").join("\n");
-    assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), kinds);
+    assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), names(&kinds));
 }
 
 /// Other tests keep the two pages true to the code and to the chart's schema.
 #[test]
 fn event_reasons_codes_and_chart_values_of_the_release_still_exist() {
-    let codes = without_tests(&read("speaker/src/plan/reason.rs"));
+    let codes = table("docs/reference.md", "Reasons").join("\n");
     let today = [
-        ("event", captures("`([^`]+)`", &table("docs/monitoring.md", "Events").concat())),
-        ("code", captures(r#"(?:=> |return \()"(\w+)""#, &codes)),
+        ("event", names(EventReason::ALL)),
+        ("code", captures(r"(?m)^\| `(\w+)`", &codes)),
         ("value", captures(r"(?m)^\| `([^`]+)`", &read("docs/values.md"))),
     ];
     let released = read("integration/tests/manual/released.txt");

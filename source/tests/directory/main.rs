@@ -288,7 +288,7 @@ async fn status_files_are_as_the_contract_says() {
     let object = ObjectRef::new("Service", "default", "web");
     let event = Event {
         event_type: EventType::Normal,
-        reason: "IPAllocated",
+        reason: ferrolb_api::EventReason::IpAllocated,
         message: "Assigned IP [\"10.10.52.0\"]".into(),
         object,
         source: "test",

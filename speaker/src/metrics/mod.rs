@@ -6,8 +6,9 @@ mod bgp;
 use std::sync::Arc;
 
 use ferrolb_bgp::driver::PeerConfig;
+use ferrolb_daemon::metrics::Registerer;
 use ferrolb_gossip::{Counters, View};
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 
 use self::addresses::Addresses;
 use self::bgp::Sessions;
@@ -48,7 +49,7 @@ impl Metrics {
     ///
     /// # Errors
     /// The registry has a metric of the same name.
-    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+    pub fn new(registry: &impl Registerer) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str| -> prometheus::Result<IntCounter> {
             let counter = IntCounter::new(name, help)?;
             registry.register(Box::new(counter.clone()))?;

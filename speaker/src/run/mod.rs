@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 
 pub use args::{RunError, SpeakerArgs};
 use bgp::BgpSpeaker;
+use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Access, Probes, Watchdog, observable_counter};
 use ferrolb_gossip::{KeyRing, NodeName, Profile};
 use ferrolb_source::kubernetes::{self, Identity};
@@ -66,7 +67,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let mut requests = admin::listen(&args.admin_socket, tasks, shutdown.clone()).await?;
     let (source, shared) = open(args, &io, &end, registry.clone(), &probes, (tasks, &shutdown)).await?;
     let help = "Failures to read the source";
-    registry.register(observable_counter("ferrolb_watch_failures_total", help, source.failure_count())?)?;
+    registry.register(observable_counter(WATCH_FAILURES, help, source.failure_count())?)?;
     let (node, ready) = (args.node_name.as_str(), &probes.ready);
     let startup = Startup { node, source: &source, ready, requests: &mut requests, shutdown: &shutdown };
     let Some(cluster_id) = startup.wait(args.cluster_id.clone()).await else { return Ok(()) };

@@ -59,7 +59,7 @@ impl EventQueue {
 
 fn reason(error: &mpsc::error::TrySendError<Event>) -> &'static str {
     match error {
-        mpsc::error::TrySendError::Full(event) | mpsc::error::TrySendError::Closed(event) => event.reason,
+        mpsc::error::TrySendError::Full(event) | mpsc::error::TrySendError::Closed(event) => event.reason.as_str(),
     }
 }
 
@@ -164,7 +164,7 @@ fn core_event(event: &Event, cluster: &Cluster) -> Option<CoreEvent> {
             uid,
             ..ObjectReference::default()
         },
-        reason: Some(event.reason.to_owned()),
+        reason: Some(event.reason.to_string()),
         message: Some(event.message.clone()),
         type_: Some(
             match event.event_type {
@@ -225,7 +225,7 @@ mod tests {
     fn an_event_of_a_node_is_where_people_look_for_it() {
         let event = Event {
             event_type: EventType::Warning,
-            reason: "KernelSettings",
+            reason: ferrolb_api::EventReason::KernelSettings,
             message: "eth0: set it".to_owned(),
             object: ferrolb_config::ObjectRef::new("Node", "", "n1"),
             source: "ferrolb-speaker",

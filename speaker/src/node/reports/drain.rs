@@ -1,5 +1,6 @@
 //! Node events for the progress of a draining node that withdraws its Services from BGP.
 
+use ferrolb_api::EventReason;
 use ferrolb_config::ObjectRef;
 use ferrolb_source::{Event, EventType};
 
@@ -22,21 +23,21 @@ impl Reports {
         let kept = if stay == 0 { String::new() } else { format!("; {stay} stay, as no other node announces them") };
         let (reason, message) = match phase {
             Some(DrainPhase::GracefulShutdown) => (
-                "BGPDraining",
+                EventReason::BgpDraining,
                 format!(
                     "node \"{node}\" is draining: {marked} services are announced with GRACEFUL_SHUTDOWN and withdrawn 10 s later, as \
                      other nodes announce them too{kept}"
                 ),
             ),
             Some(DrainPhase::Withdrawn) => (
-                "BGPDrained",
+                EventReason::BgpDrained,
                 format!(
                     "node \"{node}\" is draining: {all} services are withdrawn over BGP and announced by other nodes{kept}"
                 ),
             ),
-            None => ("BGPDrainEnded", format!("node \"{node}\" announces all its services over BGP again")),
+            None => (EventReason::BgpDrainEnded, format!("node \"{node}\" announces all its services over BGP again")),
         };
-        tracing::info!(reason, "{message}");
+        tracing::info!(reason = reason.as_str(), "{message}");
         let object = ObjectRef::new("Node", "", &**node);
         self.send(Event { event_type: EventType::Normal, reason, message, object, source: COMPONENT });
     }

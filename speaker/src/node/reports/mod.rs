@@ -14,6 +14,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolb_api::EventReason;
 use ferrolb_config::{Conflict, Interfaces, ObjectRef, Problem};
 use ferrolb_l2::driver::ObservedState;
 use ferrolb_l2::{AddressClaim, MacAddr};
@@ -182,7 +183,7 @@ impl Reports {
     fn poll_assigned(&mut self) -> Option<Report> {
         let (service, protocol) = self.assigned.pop_front()?;
         let message = format!("announcing from node \"{}\" with protocol \"{}\"", self.node, protocol.name());
-        self.event(EventType::Normal, "nodeAssigned", message, &service);
+        self.event(EventType::Normal, EventReason::NodeAssigned, message, &service);
         self.outputs.pop_front()
     }
 
@@ -293,7 +294,7 @@ impl Reports {
             if self.reported.insert(setting.clone()) {
                 let object = ObjectRef::new("Node", "", &*self.node);
                 let message = format!("{kind}: {setting}");
-                let reason = "KernelSettings";
+                let reason = EventReason::KernelSettings;
                 self.send(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT });
             }
         }
@@ -351,7 +352,7 @@ impl Reports {
                 other.interface,
                 self.node
             );
-            self.warn(plan, other.vip, "AddressInUse", &message);
+            self.warn(plan, other.vip, EventReason::AddressInUse, &message);
         }
     }
 
@@ -362,7 +363,7 @@ impl Reports {
                 "address {} is announced from node \"{}\", and {} on its interface {} claims it too",
                 claim.vip, self.node, name, claim.interface
             );
-            self.warn(plan, claim.vip, "AddressConflict", &message);
+            self.warn(plan, claim.vip, EventReason::AddressConflict, &message);
         }
     }
 
@@ -407,7 +408,7 @@ impl Reports {
     pub(super) fn flush(&mut self, now: Time) {
         for (service, reason) in self.unannounced.take_due(now) {
             let message = format!("no node announces the address: {reason}");
-            self.event(EventType::Warning, "announceFailed", message, &service);
+            self.event(EventType::Warning, EventReason::AnnounceFailed, message, &service);
         }
         if self.namespace.is_empty() {
             return;
@@ -455,7 +456,12 @@ impl Reports {
         };
         let before = std::mem::replace(&mut self.route_conflicts, conflicts.to_vec());
         for new in conflicts.iter().filter(|new| !before.iter().any(|known| same(known, new))) {
-            self.event(EventType::Warning, "conflictingAdvertisements", new.to_string(), &new.overruled.service);
+            self.event(
+                EventType::Warning,
+                EventReason::ConflictingAdvertisements,
+                new.to_string(),
+                &new.overruled.service,
+            );
         }
         if let Some(mut state) = self.state.clone() {
             let old: Vec<Problem> = before.iter().map(|conflict| self.remark(conflict)).collect();
@@ -487,18 +493,18 @@ impl Reports {
             self.node,
             if interfaces.is_empty() { "none".to_owned() } else { interfaces.join(", ") }
         );
-        self.event(EventType::Warning, "announceFailed", message, service);
+        self.event(EventType::Warning, EventReason::AnnounceFailed, message, service);
     }
 
-    fn warn(&mut self, plan: &NodePlan, vip: IpAddr, reason: &'static str, message: &str) {
+    fn warn(&mut self, plan: &NodePlan, vip: IpAddr, reason: EventReason, message: &str) {
         let services = plan.l2.iter().filter(|announcement| announcement.vip == vip);
         for service in services.flat_map(|announcement| &announcement.services) {
             self.event(EventType::Warning, reason, message.to_owned(), service);
         }
     }
 
-    fn event(&mut self, event_type: EventType, reason: &'static str, message: String, service: &ObjectKey) {
-        tracing::info!(service = %service, reason, "{message}");
+    fn event(&mut self, event_type: EventType, reason: EventReason, message: String, service: &ObjectKey) {
+        tracing::info!(service = %service, reason = reason.as_str(), "{message}");
         let object = ObjectRef::new("Service", &*service.namespace, &*service.name);
         self.send(Event { event_type, reason, message, object, source: COMPONENT });
     }

@@ -36,7 +36,7 @@ impl Fixture {
             match report {
                 report if self.broken => unwritten.push(report),
                 Report::Event(event) => {
-                    self.events.push(event.reason);
+                    self.events.push(event.reason.as_str());
                     self.messages.push(event.message);
                 }
                 Report::Announced { key, via, .. } => drop(self.services.insert(key, via.to_vec())),

@@ -8,6 +8,9 @@ permissions: {}
 env:
   REGISTRY: ghcr.io/${{ github.repository_owner }}
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+    permissions: {contents: read}
   build:
     strategy:
       matrix:
@@ -16,7 +19,7 @@ jobs:
     timeout-minutes: 90
     permissions: {contents: read}
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
     - name: The tag is the version
       run: |
@@ -26,24 +29,24 @@ jobs:
     - run: release/build.sh
       env:
         MAINTAINER: ${{ vars.MAINTAINER }}
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with:
         name: release-${{ runner.arch }}
         path: target/release-artefacts
   publish:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions: {contents: write, packages: write, id-token: write}
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - uses: actions/download-artifact@v4
+    - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
       with:
         pattern: release-*
         path: target/release-artefacts
         merge-multiple: true
-    - uses: sigstore/cosign-installer@v3
+    - uses: sigstore/cosign-installer@d7543c93d881b35a8faa02e8e3605f69b7a1ce62 # v3.10.0
       with:
         cosign-release: v2.6.0
     - name: Log in to the registry

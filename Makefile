@@ -4,14 +4,14 @@ SHELL := /bin/bash
 CARGO ?= cargo
 # `cargo lab` with the features of the workspace: nothing is built a second time.
 LAB = $(CARGO) run --quiet --locked --bin lab --
-# Installs conda-forge's build of a tool (name, version) below target/tools; fails without micromamba.
-FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1 --override-channels --channel conda-forge $1=$2; } >/dev/null
+# Installs conda-forge's build of a tool (name, version, suffix of its folder) below target/tools; fails without micromamba.
+FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1$3 --override-channels --channel conda-forge $1=$2; } >/dev/null
 export PATH := $(PATH):$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
 
-.PHONY: help setup demo cluster-demo kind check test test-kernel test-packages test-kubernetes test-programs test-metallb test-build test-cluster test-others test-computing test-fuzz simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint tools
+.PHONY: help setup demo cluster-demo kind check test test-cluster test-long test-kernel simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-workflows tools
 
 help: ## Show this
-	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install what the machine lacks (Debian packages where root, else says which)
 	@lab/setup.sh
@@ -39,23 +39,51 @@ test-kernel: ## The tests that need VLANs, bonds, VRFs or a dummy device, on Deb
 	CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh \
 	  $(CARGO) test --locked -p ferrolb-integration --test end_to_end -- --ignored --nocapture devices::$(CASE)
 
-test: setup ## Every test that can run here, and how long each part took: fmt, unit, simulation, namespaces, API server, cluster, fuzzers, lints
-	@$(CARGO) fmt --all --check
-	@integration/step.sh --begin
-	@echo "each part prints a line when it ends; logs are in target/test (the first build takes about ten minutes) ..."
-	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going test-fuzz test-others test-metallb test-computing; \
-	  made=$$?; integration/step.sh --summary && exit $$made
+test: schedule ## The tests that need neither Kubernetes nor Helm nor Go: unit, simulation, fuzzers, routers and the daemons in namespaces
+test-cluster: schedule ## The other tests: API server, chart, cluster, migration (needs Go; the cluster needs root)
+test-long: schedule ## What only computes, at length: lint, 1,000 seeds of the simulation, a minute for each fuzzer
+# Without a recipe, make would print "Nothing to be done" after the summary.
+test test-cluster test-long:
+	@:
 
-# Tests wait for networks and clusters most of their time, so three rows run side by side: the cluster's tests, which
-# start as soon as the programs are built, then the fuzzers; all other tests; and what only computes, in the processor time that is left.
+# Tiers that are named together, as in `make test test-cluster`, share one schedule and one summary. Each combination has its own logs.
+TIERS = $(sort $(filter test test-cluster test-long,$(MAKECMDGOALS)))
+# $(call WITH,TIER,TEXT,OTHER): TEXT if this tier runs, else OTHER.
+WITH = $(if $(filter $1,$(TIERS)),$2,$3)
+export TEST_LOGS := target/test/$(shell echo $(TIERS) | tr ' ' +)
+
+# `make test-long` runs the computing tests of `make test` for longer, so together they need no short run.
+ROWS = $(call WITH,test,row-others row-end-to-end $(call WITH,test-long,,row-short)) $(call WITH,test-cluster,row-cluster row-api-server row-metallb) \
+  $(call WITH,test-long,row-long row-fuzz)
+
+.PHONY: schedule $(ROWS) part-packages part-kubernetes part-programs part-build
+schedule: setup
+	@$(CARGO) fmt --all --check
+	@$(STEP) --begin
+	@echo "each part prints a line when it ends; logs are in $(TEST_LOGS) (the first build takes some minutes) ..."
+	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' $(ROWS); \
+	  made=$$?; $(STEP) --summary && exit $$made
+
+# Tests wait for networks and clusters most of their time, so rows run side by side: the cluster's tests, which start as soon as the
+# programs are built, then the fuzzers; all other tests; and what only computes, in the processor time that is left.
 # GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
 STEP = integration/step.sh
 LOW_PRIORITY = nice -n 10
 IN_IDLE_TIME = chrt --idle 0
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
-TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
-LONG = chart consistency end_to_end interop lab netns scenarios apiserver
-COMPUTING = fuzz simulation
+
+# `make test-cluster` runs these test programs, and the modules named with_kubernetes of all others. `make test` runs the rest;
+# lab/kubernetes/get.sh refuses to serve it.
+KUBERNETES_TESTS = apiserver chart cluster consistency
+KUBERNETES_MODULE = with_kubernetes::
+WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1
+ALL_TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
+OTHER_TESTS = $(sort $(filter-out $(KUBERNETES_TESTS),$(ALL_TESTS)))
+SLOW_TESTS = interop lab netns scenarios
+COMPUTING_TESTS = fuzz simulation
+QUICK_TESTS = $(filter-out end_to_end $(SLOW_TESTS) $(COMPUTING_TESTS),$(OTHER_TESTS))
+# $(call RUN_WITHOUT_KUBERNETES,TARGETS)
+RUN_WITHOUT_KUBERNETES = $(WITHOUT_KUBERNETES) $(RUN) $1 -- --skip $(KUBERNETES_MODULE) --show-output
 
 # The chart and the image of each release. The cluster's tests upgrade from them, and `make bench` runs them beside this build; without
 # them both are skipped.
@@ -64,28 +92,39 @@ ifneq ($(RELEASED),)
 export FERROLB_RELEASED ?= $(RELEASED)
 endif
 
-test-packages:
-	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh cluster bgp ndisc6 lint
-test-kubernetes:
+part-packages:
+	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh bgp ndisc6 $(call WITH,test-cluster,cluster) $(call WITH,test-long,lint)
+part-kubernetes:
 	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm helm4'
-test-programs:
-	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test cluster
-test-metallb: test-build
-	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+# With a test among the targets, the programs have the features of the tests.
+part-programs:
+	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test $(call WITH,test-cluster,cluster,dependencies)
 # The first lints start from a copy of the build, whose macros and build scripts they need too; without one they build those again.
-test-build: test-packages test-kubernetes test-programs
-	@$(STEP) --await cluster
-	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint
-	@$(STEP) build-tests $(LOW_PRIORITY) $(RUN) --no-run --tests
-test-cluster: test-packages test-kubernetes test-programs
+part-build: part-packages part-programs $(call WITH,test-cluster,part-kubernetes)
+	@$(call WITH,test-cluster,$(STEP) --await cluster)
+	@$(call WITH,test-long,[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint)
+	@$(STEP) build-tests $(LOW_PRIORITY) $(RUN) --no-run $(call WITH,test-cluster,--tests,--lib --bins $(OTHER_TESTS:%=--test %))
+
+# A row goes on after a part that failed: the summary reports it.
+row-others: part-build
+	@$(STEP) unit $(call RUN_WITHOUT_KUBERNETES,--lib --bins $(QUICK_TESTS:%=--test %)); \
+	for test in $(SLOW_TESTS); do $(STEP) $$test $(call RUN_WITHOUT_KUBERNETES,--test $$test); done; \
+	$(STEP) documentation $(WITHOUT_KUBERNETES) $(RUN) --doc; true
+# Beside the cluster's tests there is room for one more row that needs the processor in time; without them, for two.
+row-end-to-end: part-build $(call WITH,test-cluster,row-others)
+	@$(STEP) end_to_end $(call RUN_WITHOUT_KUBERNETES,--test end_to_end); true
+row-short: part-build
+	@for test in $(COMPUTING_TESTS); do $(STEP) $$test $(IN_IDLE_TIME) $(call RUN_WITHOUT_KUBERNETES,--test $$test); done; true
+row-cluster: part-packages part-kubernetes part-programs
 	@$(STEP) cluster $(RUN) --test cluster -- --show-output; true
-test-others: test-build
-	@$(STEP) unit $(RUN) --lib --bins $(addprefix --test ,$(sort $(filter-out cluster $(LONG) $(COMPUTING),$(TESTS)))) -- --show-output; \
-	for test in $(LONG); do $(STEP) $$test $(RUN) --test $$test -- --show-output; done; \
-	$(STEP) documentation $(RUN) --doc; true
-test-computing: test-build
+row-api-server: part-build $(call WITH,test,row-end-to-end)
+	@for test in $(filter-out cluster,$(KUBERNETES_TESTS)); do $(STEP) $$test $(RUN) --test $$test -- --show-output; done; \
+	$(STEP) with-kubernetes $(RUN) --lib --bins $(OTHER_TESTS:%=--test %) -- $(KUBERNETES_MODULE) --show-output; true
+row-metallb: part-build
+	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+row-long: part-build
 	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
-test-fuzz: test-cluster test-build
+row-fuzz: part-build $(call WITH,test-cluster,row-cluster)
 	@for step in fuzz-others fuzz-of-any-kind; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
@@ -100,7 +139,7 @@ check: ## While one works, in less than two minutes: fmt, clippy, the unit tests
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
 simulation: ## Gossip and election under random faults in virtual time: 1,000 runs (SEEDS)
-	SEEDS=$${SEEDS:-1000} $(RUN) --quiet --test simulation -- --show-output
+	SEEDS=$${SEEDS:-1000} $(RUN) --test simulation -- --show-output
 
 fuzz: fuzz-of-any-kind fuzz-others ## What comes from the network, mutated at random for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 
@@ -114,10 +153,9 @@ fuzz-others:
 
 PROGRAMS = cluster helm helm4 metallb
 kubernetes: ## Get Kubernetes' programs, etcd, helm and MetalLB for the tests (once per user; faster with micromamba)
-	@(for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what || exit; done) >/dev/null || { code=$$?; \
-	  [ $$code = 3 ] || exit $$code; echo "kubernetes: the tests that need an API server, a cluster or Helm will be skipped" >&2; }
+	@for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what >/dev/null || exit; done
 
-bench: setup kubernetes ## Figures: gaps and moves in the lab (keepalived beside it), ARP and NDP, gossip, BGP's routes, BFD beside FRR, the allocator, an API server, a cluster
+bench: setup ## Figures: gaps and moves in the lab (keepalived beside it), ARP and NDP, gossip, BGP's routes, BFD beside FRR, the allocator, an API server, a cluster
 	@lab/setup.sh keepalived bgp
 	$(CARGO) build --release --locked --workspace
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- bench --crashes 50
@@ -185,13 +223,26 @@ LINTS = --target-dir target/lint
 # Features that only tests turn on: with them, the documentation reuses the crates that clippy has checked.
 TEST_FEATURES = --features nix/ptrace,tokio/io-std,tokio/test-util
 
-lint: tools ## fmt, clippy (also of each leaf without its driver), documentation, dependencies, scripts (where shellcheck is)
+lint: tools lint-scripts lint-workflows ## fmt, clippy (also of each leaf without its driver), documentation, dependencies, scripts, workflows
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(LINTS) --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy $(LINTS) --locked --no-default-features -p ferrolb-gossip -p ferrolb-l2 -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-fib --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LINTS) --locked --workspace --no-deps --quiet $(TEST_FEATURES)
 	$(CARGO) deny --log-level error check bans licenses sources
-	! command -v shellcheck >/dev/null || shellcheck .ci/run integration/*.sh lab/*.sh lab/kubernetes/*.sh lab/kernel/* lab/kind/run.sh lab/kind/stand-in/* release/*.sh release/debian/p*
+
+# Every file whose first line names a shell.
+SCRIPTS = $(shell git ls-files --cached --others --exclude-standard | xargs grep --no-messages --line-number -I --max-count=1 '^.!/.*[/ ]\(ba\)\?sh\b' | \
+  sed --quiet 's/:1:.*//p')
+lint-scripts: tools
+	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS); else echo "skipped: not installed (lab/setup.sh lint) [shellcheck]"; fi
+
+# actionlint also gives the commands in workflows to shellcheck.
+ACTIONLINT_VERSION = 1.7.12
+ACTIONLINT = $(CURDIR)/target/tools/actionlint-$(ACTIONLINT_VERSION)/bin/actionlint
+lint-workflows: tools
+	@[ -x $(ACTIONLINT) ] || $(call FROM_CONDA,actionlint,$(ACTIONLINT_VERSION),-$(ACTIONLINT_VERSION)) || ! command -v go >/dev/null || \
+	  GOBIN=$(dir $(ACTIONLINT)) go install github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
+	@if [ -x $(ACTIONLINT) ]; then $(ACTIONLINT) .github/workflows/*.yaml; else echo "skipped: installing it needs micromamba or Go [actionlint]"; fi
 
 tools:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh lint

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# One part of `make test`, or the summary of all parts.
-#   step.sh NAME COMMAND...   runs COMMAND with its output in target/test/NAME.log; prints one line when it ends, and what failed
+# One part of a tier of tests, or the summary of all parts. TEST_LOGS names the folder of the logs.
+#   step.sh NAME COMMAND...   runs COMMAND with its output in NAME.log; prints one line when it ends, and what failed
 #   step.sh --begin           forgets the parts of the last run
 #   step.sh --await NAME      returns once cargo runs the tests of part NAME, and so has released its lock
-#   step.sh --summary         prints how long each part took, what was skipped and why, and how many tests passed; fails if a part failed
+#   step.sh --summary         prints how long each part took, what was skipped and why, and how many tests passed; fails if a part failed,
+#                             or with CI=true if a test was skipped that allowed-skips.txt does not allow
 set -uo pipefail
-logs=target/test
+logs=${TEST_LOGS:-target/test}
 
 # A log without what went well: tests that passed, their output, and what was built.
 failures() {
@@ -30,13 +31,8 @@ case "$1" in
     done
     sort -k2,2 -n -r "$logs"/*.time | awk '{ printf "%-24s %5d s  %s\n", $1, $2, $3 }'
     printf '%-24s %5d s\n' 'all of it' $(($(date +%s) - $(cat "$logs/began")))
-    # A test that cannot run here says so in a line of its own.
-    grep -hoE '(^|: )skipped: .*' "$logs"/*.log | sed 's/^: //' | sort -u
-    # The line that `cargo test` ends each of its programs with.
-    cat "$logs"/*.log | awk '
-      /^test result: / { passed += $4; failed += $6; ignored += $8 }
-      END { printf "%d passed, %d failed, %d skipped\n", passed, failed, ignored }'
-    ! grep -q ' failed$' "$logs"/*.time ;;
+    here=$(dirname "$0")
+    awk -f "$here/summary.awk" "$here/allowed-skips.txt" "$logs"/*.log && ! grep -q ' failed$' "$logs"/*.time ;;
   *)
     name=$1; shift
     began=$(date +%s)

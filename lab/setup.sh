@@ -30,6 +30,10 @@ for extra in "$@"; do
   esac
 done
 
+# apt-get fails while another one runs, and two tiers of tests may start at once.
+exec 9<"$0"
+flock 9
+
 # Programs for administrators are not on every user's PATH.
 PATH="$PATH:/usr/sbin:/sbin"
 missing=()

@@ -16,6 +16,12 @@ cd "$(dirname "$0")"
 
 say() { echo "kubernetes: $*" >&2; }
 
+# `make test` sets this, so that a test in the wrong tier fails also where the programs are cached.
+if [[ -n ${FERROLB_WITHOUT_KUBERNETES:-} ]]; then
+  say "'make test' runs without Kubernetes, Helm and Go: put this test into a module with_kubernetes, which 'make test-cluster' runs"
+  exit 1
+fi
+
 # conda-forge's etcd is too old for these.
 packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
 helm4=4.2.0

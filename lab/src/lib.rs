@@ -69,6 +69,7 @@ mod protocol;
 mod releases;
 mod report;
 mod requirements;
+mod skip;
 mod supervisor;
 mod up;
 mod usage;
@@ -85,3 +86,4 @@ pub use self::probe::{Gap, NodeAddress, ProbeLine, ProbeOptions, ProbeReport, Pr
 pub use self::protocol::{Carrier, Event, Exit, Fault, Groups, HostState, ProcessState, ServiceState, State};
 pub use self::report::{Connections, Durations};
 pub use self::requirements::{missing_requirements, missing_routers};
+pub use self::skip::skip;

@@ -14,6 +14,8 @@
 #[path = "../../tests/netns/lab.rs"]
 #[expect(dead_code, clippy::print_stderr, clippy::indexing_slicing, reason = "shared with the tests")]
 mod lab;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 
 use std::net::IpAddr;
 use std::process::{Child, Command};

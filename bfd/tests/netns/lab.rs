@@ -18,6 +18,8 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 use tokio::time;
 
+use crate::skip::skip;
+
 /// Long enough for any machine: what does not happen within it never will.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -39,7 +41,7 @@ pub(crate) fn skip_reason(needs: &[&str]) -> Option<String> {
 /// Runs `test` in an event loop, unless it has to be skipped.
 pub(crate) fn run(needs: &[&str], test: impl Future<Output = ()>) {
     if let Some(skip_reason) = skip_reason(needs) {
-        println!("skipped: {skip_reason}");
+        skip(skip_reason);
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("an event loop");

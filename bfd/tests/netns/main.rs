@@ -9,3 +9,5 @@ mod daemons;
 mod lab;
 #[cfg(test)]
 mod paths;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;

@@ -13,6 +13,8 @@ mod interfaces;
 mod net;
 #[cfg(test)]
 mod pairs;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 #[cfg(test)]
 mod speaker;
 #[cfg(test)]
@@ -26,6 +28,7 @@ use std::thread;
 use cells::{FEATURES, Feature};
 use daemon::Kind;
 use parking_lot::Mutex;
+use skip::skip;
 use table::Mark;
 
 /// Cells that are tried at the same time. They mostly wait.
@@ -34,7 +37,7 @@ const CONCURRENCY: usize = 10;
 #[test]
 fn every_feature_works_with_every_router_that_has_it() {
     if let Some(obstacle) = net::obstacle() {
-        println!("skipped: {obstacle}");
+        skip(obstacle);
         return;
     }
     let missing: Vec<&str> = Kind::ALL
@@ -43,7 +46,7 @@ fn every_feature_works_with_every_router_that_has_it() {
         .filter(|program| !std::fs::exists(program).unwrap_or_default())
         .collect();
     if !missing.is_empty() {
-        println!("skipped: {missing:?} are not installed; `lab/setup.sh bgp` does that");
+        skip(format!("{missing:?} are not installed; `lab/setup.sh bgp` does that"));
         return;
     }
     let log = tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env());
@@ -93,11 +96,11 @@ fn every_feature_works_with_every_router_that_has_it() {
 #[test]
 fn openbgpd_refuses_a_refresh_for_the_documented_reason() {
     if let Some(obstacle) = net::obstacle() {
-        println!("skipped: {obstacle}");
+        skip(obstacle);
         return;
     }
     if !std::fs::exists(Kind::Openbgpd.program()).unwrap_or_default() {
-        println!("skipped: OpenBGPD is not installed; `lab/setup.sh bgp` does that");
+        skip("OpenBGPD is not installed; `lab/setup.sh bgp` does that");
         return;
     }
     cells::openbgpd_refuses_a_negotiated_refresh().unwrap_or_else(|error| panic!("{error}"));

@@ -11,6 +11,8 @@ mod report;
 mod rib;
 mod scenario;
 mod simulation;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 mod stream;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -73,6 +75,6 @@ fn a_seed_gives_the_same_run_each_time() {
 
 #[test]
 fn replay() {
-    let Some(seed) = from_environment("SEED") else { return };
+    let Some(seed) = from_environment("SEED") else { return skip::skip("SEED names no run to replay") };
     println!("{}", Simulation::new(seed, true).run());
 }

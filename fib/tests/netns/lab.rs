@@ -18,6 +18,8 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::skip::skip;
+
 /// Long enough for any machine, and shorter than the interval at which everything is listed anew anyhow.
 const DEADLINE: Duration = Duration::from_secs(45);
 
@@ -110,7 +112,7 @@ pub(crate) fn enter() -> Option<Lab> {
     let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
     let needed = (1 << 12) | (1 << 21); // NET_ADMIN, SYS_ADMIN
     if capabilities & needed != needed {
-        println!("skipped: making network namespaces needs root");
+        skip("making network namespaces needs root");
         return None;
     }
     let lab = Lab::new();

@@ -11,6 +11,8 @@ mod lab;
 mod loop_prevention;
 #[cfg(test)]
 mod other_routes;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 
 use ferrolb_fib::links::{Exclusion, Kind, Links, announcing};
 use ipnet::IpNet;

@@ -31,19 +31,20 @@ pub(crate) async fn own_control_plane() -> Option<ControlPlane> {
 /// The control plane that tests share, with the CRDs and all manifests except the webhooks. Each test uses its own names. It
 /// ends with the test process.
 pub(crate) async fn shared_control_plane() -> Option<&'static ControlPlane> {
-    static SHARED: OnceCell<Option<ControlPlane>> = OnceCell::const_new();
-    SHARED
-        .get_or_init(|| async {
-            let cluster = own_control_plane().await?;
-            for manifest in ["namespace.yaml", "rbac.yaml"] {
-                printed(&apply(&cluster, &manifest_text(manifest)).await);
-            }
-            printed(&apply(&cluster, &crds_text()).await);
-            established(&cluster).await;
-            Some(cluster)
-        })
-        .await
-        .as_ref()
+    static SHARED: OnceCell<ControlPlane> = OnceCell::const_new();
+
+    // Each test asks, so that each reports its own skip.
+    let programs = apiserver::available().unwrap()?;
+    let start = || async {
+        let cluster = ControlPlane::start(Options::new(programs)).await.unwrap();
+        for manifest in ["namespace.yaml", "rbac.yaml"] {
+            printed(&apply(&cluster, &manifest_text(manifest)).await);
+        }
+        printed(&apply(&cluster, &crds_text()).await);
+        established(&cluster).await;
+        cluster
+    };
+    Some(SHARED.get_or_init(start).await)
 }
 
 /// `kubectl apply` with strict validation: unknown fields are errors.

@@ -90,7 +90,7 @@ async fn asked(cluster: &ControlPlane, user: &str, resource: &str) -> AuditEntry
 
 /// Run by the next test, in a process of its own, which it kills.
 #[tokio::test]
-#[ignore = "ends only by being killed"]
+#[ignore = "the process that another test starts and kills"]
 async fn hold_until_killed() {
     let Some(cluster) = own_control_plane().await else { return };
     println!("held {} {}", cluster.address(), cluster.folder().display());

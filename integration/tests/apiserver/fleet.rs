@@ -145,7 +145,7 @@ async fn report(client: &Client, nodes: usize) {
 }
 
 #[tokio::test]
-#[ignore = "a measurement"]
+#[ignore = "measures the load of many nodes"]
 async fn processor_time_of_the_api_server_for_each_node() {
     let (nodes, services) = (number("NODES", 200), number("SERVICES", 1000));
     let Some(cluster) = cluster(nodes, services).await else { return };
@@ -177,7 +177,7 @@ async fn processor_time_of_the_api_server_for_each_node() {
     shutdown.cancel();
 
     // Made by `go build` in integration/reflectors.
-    let Ok(program) = std::env::var("REFLECTORS") else { return };
+    let Ok(program) = std::env::var("REFLECTORS") else { return ferrolb_lab::skip("REFLECTORS names no program") };
     let began = used().await;
     let mut reflectors = Command::new(program)
         .args([kubeconfig.to_str().unwrap(), DEFAULT_NAMESPACE, &nodes.to_string()])
@@ -195,7 +195,7 @@ async fn processor_time_of_the_api_server_for_each_node() {
 }
 
 #[tokio::test]
-#[ignore = "a measurement"]
+#[ignore = "measures the load of many nodes"]
 async fn requests_of_three_idle_speakers() {
     let (services, minutes) = (number("SERVICES", 41), number("MINUTES", 12));
     let Some(cluster) = cluster(3, services).await else { return };

@@ -49,14 +49,17 @@ struct Ports {
 /// The installation that tests share, one test at a time: no pool, no Service, the controller running and answering.
 /// None where the machine cannot run a control plane.
 pub(crate) async fn installation() -> Option<MutexGuard<'static, Installation>> {
-    static SHARED: OnceCell<Option<Mutex<Installation>>> = OnceCell::const_new();
+    static SHARED: OnceCell<Mutex<Installation>> = OnceCell::const_new();
+
+    // Each test asks, so that each reports its own skip.
+    ferrolb_lab::apiserver::available().unwrap()?;
     let shared = SHARED.get_or_init(async || {
-        let cluster = own_control_plane().await?;
+        let cluster = own_control_plane().await.unwrap();
         let installation = Installation::prepare(cluster).await;
         installation.install_crds().await;
-        Some(Mutex::new(installation))
+        Mutex::new(installation)
     });
-    let mut installation = shared.await.as_ref()?.lock().await;
+    let mut installation = shared.await.lock().await;
     installation.restore().await;
     Some(installation)
 }

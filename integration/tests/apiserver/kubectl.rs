@@ -1,6 +1,6 @@
 //! `kubectl ferrolb`: finds the speakers and reports those that do not answer, with the rights of ordinary users.
 //!
-//! No kubelet runs here, so no speaker answers: what they answer is seen in `cli/tests/cluster` and on a real cluster.
+//! No kubelet runs here, so no speaker answers: what they answer is seen in `cli/tests/speakers` and on a real cluster.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -18,9 +18,12 @@ use crate::{kubelet, planted};
 
 /// A control plane with the pods of an installation whose speakers do not answer, and of a MetalLB beside it.
 pub(crate) async fn stage() -> Option<&'static ControlPlane> {
-    static STAGE: OnceCell<Option<ControlPlane>> = OnceCell::const_new();
+    static STAGE: OnceCell<ControlPlane> = OnceCell::const_new();
+
+    // Each test asks, so that each reports its own skip.
+    apiserver::available().unwrap()?;
     let make = async || {
-        let cluster = own_control_plane().await?;
+        let cluster = own_control_plane().await.unwrap();
         for manifest in ["namespace.yaml", "rbac.yaml"] {
             printed(&apply(&cluster, &manifest_text(manifest)).await);
         }
@@ -39,9 +42,9 @@ pub(crate) async fn stage() -> Option<&'static ControlPlane> {
         for object in planted::objects() {
             printed(&apply(&cluster, &object.to_string()).await);
         }
-        Some(cluster)
+        cluster
     };
-    STAGE.get_or_init(make).await.as_ref()
+    Some(STAGE.get_or_init(make).await)
 }
 
 fn node(name: &str, kubelet: std::net::SocketAddr) -> Value {

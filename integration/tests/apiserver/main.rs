@@ -1,7 +1,7 @@
 //! Tests that need a real etcd and kube-apiserver, which they start themselves.
 //!
 //! Needs `lab/kubernetes/get.sh` to have built them (`make kubernetes`) or a Go compiler; without either
-//! the tests say so and pass. Beside `lab` they need the binaries `ferrolb-controller` and `ferrolb`, which a build of the
+//! the tests are skipped. Beside `lab` they need the binaries `ferrolb-controller` and `ferrolb`, which a build of the
 //! workspace puts there.
 
 #[cfg(test)]

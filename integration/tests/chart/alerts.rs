@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use ferrolb_lab::skip;
 use serde_json::{Value, json};
 
 use crate::helm::helm;
@@ -51,7 +52,7 @@ fn faults() -> Vec<(&'static str, Vec<Value>)> {
 fn a_fault_that_every_pod_sees_fires_one_alert() {
     let Some(helm) = helm() else { return };
     if !Path::new(PROMTOOL).exists() {
-        return println!("skipped: promtool (Debian package prometheus)");
+        return skip("promtool (Debian package prometheus)");
     }
     let on = ["prometheus.prometheusRule.enabled=true", "routeDistribution.enabled=true"];
     let rendered = helm.template(&[], &on).unwrap();

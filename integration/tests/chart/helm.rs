@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
 use ferrolb_lab::apiserver;
 use serde::Deserialize;
@@ -32,9 +31,7 @@ pub(crate) struct Rendered(pub(crate) Vec<Value>);
 
 /// Helm; `None`, with the reason printed, where it is not available.
 pub(crate) fn helm() -> Option<Helm> {
-    static PROGRAM: OnceLock<Option<PathBuf>> = OnceLock::new();
-    let program = PROGRAM.get_or_init(|| apiserver::helm().unwrap()).clone()?;
-    Some(Helm { program, home: TempDir::new().unwrap() })
+    Some(Helm { program: apiserver::helm().unwrap()?, home: TempDir::new().unwrap() })
 }
 
 /// Helm 4, in the same way.

@@ -1,7 +1,7 @@
 //! The chart, rendered by Helm itself: what it installs, what it refuses, and that its documentation is true.
 //!
 //! Needs `lab/kubernetes/get.sh` to have built Helm (`make kubernetes`) or a Go compiler; without either the tests
-//! say so and pass. Those in `cluster` install the chart on a real API server, too.
+//! are skipped. Those in `cluster` install the chart on a real API server, too.
 //!
 //! `make docs` (`BLESS=1`) writes what is made of other things: the entries of `values.schema.json`, `docs/values.md`,
 //! `docs/reference.md`, `files/added-values.yaml`, and the picture in the README.

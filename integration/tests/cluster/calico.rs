@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use crate::common::{Stage, VALUES, say, stage};
+use crate::common::{Stage, VALUES, stage};
 
 /// Calico's CRDs. That of `CalicoNodeStatus` has no schema here and, as in older releases, no status subresource.
 const DEFINITIONS: [&str; 6] = [
@@ -122,7 +122,9 @@ fn migrate(stage: &Stage, arguments: &[&str]) {
 fn nodes_leave_calicos_bird_by_one_command_and_return_to_it() {
     let Some(stage) = stage() else { return };
     if !Path::new("/usr/sbin/bird").is_file() || !stage.cluster.lab().layout().has_learned_routes() {
-        return say("skipped: BIRD (Debian package bird2), or the routes of this cluster are its network plugin's");
+        return ferrolb_lab::skip(
+            "BIRD (Debian package bird2), or the routes of this cluster are its network plugin's",
+        );
     }
     let objects = resources();
     stage.cluster.apply(&DEFINITIONS.join("---\n")).unwrap();

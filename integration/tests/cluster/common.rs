@@ -44,8 +44,9 @@ pub(crate) fn stage() -> Option<MutexGuard<'static, Stage>> {
 
 /// The shared cluster as the test before left it.
 pub(crate) fn bare_stage() -> Option<MutexGuard<'static, Stage>> {
-    static STAGE: OnceLock<Option<Mutex<Stage>>> = OnceLock::new();
-    Some(STAGE.get_or_init(|| can_run().then(|| Mutex::new(Stage::up()))).as_ref()?.lock())
+    static STAGE: OnceLock<Mutex<Stage>> = OnceLock::new();
+    // Each test asks, so that each reports its own skip.
+    can_run().then(|| STAGE.get_or_init(|| Mutex::new(Stage::up())).lock())
 }
 
 /// The kind cluster that serves the tests, where `lab/kind/run.sh` has made one.
@@ -60,7 +61,7 @@ pub(crate) fn can_run() -> bool {
     }
     let missing = missing_requirements();
     for what in &missing {
-        say(&format!("skipped: {what}"));
+        ferrolb_lab::skip(what);
     }
     let programs = || apiserver::cluster_programs().unwrap().is_some() && apiserver::helm().unwrap().is_some();
     missing.is_empty() && programs()

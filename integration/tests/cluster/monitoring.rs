@@ -10,7 +10,7 @@ use ferrolb_lab::Lab;
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::common::{NAMESPACE, Stage, say};
+use crate::common::{NAMESPACE, Stage};
 use crate::scraping::scraper;
 
 const PROGRAM: &str = "/usr/bin/prometheus";
@@ -36,7 +36,7 @@ END
 /// raised while all is well.
 pub(crate) fn prometheus_has_answers(stage: &Stage) {
     if !Path::new(PROGRAM).exists() {
-        return say("skipped: Prometheus (Debian package prometheus)");
+        return ferrolb_lab::skip("Prometheus (Debian package prometheus)");
     }
     // The webhook counts from its first question on.
     stage.cluster.paste(QUESTION).unwrap();

@@ -57,7 +57,7 @@ pub(crate) fn wait_until_installed(stage: &Stage) {
 fn pods_of_all_nodes_reach_each_other_by_the_routes_of_speakers_alone() {
     let Some(stage) = stage() else { return };
     if !stage.cluster.lab().layout().has_learned_routes() {
-        return say("skipped: this cluster's network plugin makes the routes between pods");
+        return ferrolb_lab::skip("this cluster's network plugin makes the routes between pods");
     }
     let (nodes, pods) = (stage.nodes(), pods(&stage));
     for node in &nodes {

@@ -75,10 +75,10 @@ fn versions(cluster: &Cluster) -> BTreeSet<String> {
 #[test]
 fn an_upgrade_from_each_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
     let Ok(folder) = std::env::var("FERROLB_RELEASED") else {
-        return say("skipped: FERROLB_RELEASED names no folder with the chart and image of a release");
+        return ferrolb_lab::skip("FERROLB_RELEASED names no folder with the chart and image of a release");
     };
     if kind().is_some() {
-        return say("skipped: on kind only the image of this build is loaded");
+        return ferrolb_lab::skip("on kind only the image of this build is loaded");
     }
     let Some(stage) = bare_stage() else { return };
     if stage.heal() {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Family, Lab, Options, ProbeOptions, Router, missing_requirements};
+use ferrolb_lab::{Family, Lab, Options, ProbeOptions, Router, missing_requirements, skip};
 use serde_json::Value;
 
 use crate::common::{binary, client_is_served, ferrolb, kill_process, nodes, target};
@@ -47,7 +47,7 @@ pub(crate) fn lab(options: Options) -> Option<Lab> {
         missing.push("BIRD (Debian package bird2)".to_owned());
     }
     for what in &missing {
-        println!("skipped: {what}");
+        skip(what);
     }
     let routers = vec![Router::Frr, Router::Bird];
     missing.is_empty().then(|| Lab::up(Options { routers, ..options }).unwrap())
@@ -202,7 +202,7 @@ fn recorded(lab: &Lab) {
     for (file, word) in [(&messages, "BGP4MP_ET"), (&tables, "TABLE_DUMP2")] {
         let printed = std::process::Command::new("bgpdump").args(["-m", file]).output();
         let Ok(printed) = printed else {
-            println!("skipped: bgpdump is not installed");
+            skip("bgpdump is not installed");
             return;
         };
         let printed = String::from_utf8_lossy(&printed.stdout).into_owned();

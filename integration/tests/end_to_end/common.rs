@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use ferrolb_lab::{Lab, Options, missing_requirements};
+use ferrolb_lab::{Lab, Options, missing_requirements, skip};
 use serde_json::Value;
 
 /// The service of the lab.
@@ -19,7 +19,7 @@ pub(crate) fn lab() -> Option<(Lab, IpAddr)> {
 pub(crate) fn lab_with(options: Options) -> Option<(Lab, IpAddr)> {
     let missing = missing_requirements();
     for what in &missing {
-        println!("skipped: {what}");
+        skip(what);
     }
     if !missing.is_empty() {
         return None;

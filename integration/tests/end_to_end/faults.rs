@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_lab::chaos::{self, Fault, LabTarget, Limit, Plan, Target as _};
-use ferrolb_lab::{Carrier, Connections, Family, Lab, Options, ProbeOptions, missing_requirements};
+use ferrolb_lab::{Carrier, Connections, Family, Lab, Options, ProbeOptions, missing_requirements, skip};
 use serde_json::Value;
 
 use crate::common::{WEB, beside, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, target};
@@ -14,7 +14,7 @@ use crate::common::{WEB, beside, client_is_served, ferrolb, lab_with, nodes, run
 fn dual_lab(options: Options) -> Option<(Lab, Vec<IpAddr>)> {
     let missing = missing_requirements();
     for what in &missing {
-        println!("skipped: {what}");
+        skip(what);
     }
     if !missing.is_empty() {
         return None;

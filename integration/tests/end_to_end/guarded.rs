@@ -57,36 +57,42 @@ fn without_an_api_server_only_gossip_is_open_to_the_network() {
     assert_eq!(listening(&lab, &node), ["tcp 127.0.0.1:17472", "tcp 127.0.0.1:9120", "udp NODE:7946"]);
 }
 
-#[test]
-fn metrics_of_a_speaker_are_for_tokens_that_may_get_them_and_over_tls_only() {
-    if !apiserver::available().is_ok_and(|there| there.is_some()) {
-        println!("skipped: no API server can be had");
-        return;
+mod with_kubernetes {
+    use super::*;
+
+    #[test]
+    fn metrics_of_a_speaker_are_for_tokens_that_may_get_them_and_over_tls_only() {
+        if apiserver::available().unwrap().is_none() {
+            return;
+        }
+        let speaker_flags = ports();
+        let Some((lab, vip)) = lab_with(Options { api: Api::Kube, speaker_flags, ..Options::default() }) else {
+            return;
+        };
+        let node = settled_owner(&lab, vip);
+        lab.wait_for_members().unwrap();
+        assert_eq!(listening(&lab, &node), ["tcp *:9120", "tcp 127.0.0.1:17472", "udp NODE:7946"]);
+        lab.apply("monitoring.yaml", MONITORING).unwrap();
+        let can_i = ["auth", "can-i", "get", "/metrics", "--as=system:serviceaccount:default:monitoring"];
+        lab.wait_for("the binding is in force", |lab| kubectl(lab, &can_i).ok()).unwrap();
+        let get = |url: &str, token: Option<&str>| {
+            let header = format!("Authorization: Bearer {}", token.unwrap_or_default());
+            let mut line =
+                vec!["curl", "--no-progress-meter", "--insecure", "--max-time", "10", "-w", "\n%{http_code}"];
+            line.extend(token.is_some().then_some(["-H", &header]).into_iter().flatten());
+            run(&lab, &node, &[&line[..], &[url]].concat()).1
+        };
+        let secure = "https://127.0.0.1:9120/metrics";
+        let token = kubectl(&lab, &["create", "token", "monitoring"]).unwrap();
+        let shown = get(secure, Some(&token));
+        assert!(shown.ends_with("\n200") && shown.contains("\nferrolb_members 3\n"), "{shown}");
+        assert!(shown.contains("metallb_speaker_announced{"), "{shown}");
+        let curious = kubectl(&lab, &["create", "token", "curious"]).unwrap();
+        for (token, code) in [(None, "\n401"), (Some("made-up"), "\n401"), (Some(curious.as_str()), "\n403")] {
+            let refused = get(secure, token);
+            assert!(refused.ends_with(code) && !refused.contains("ferrolb_members"), "{code}: {refused}");
+        }
+        let plain = get("http://127.0.0.1:9120/metrics", Some(&token));
+        assert!(!plain.contains("ferrolb_members"), "{plain}");
     }
-    let speaker_flags = ports();
-    let Some((lab, vip)) = lab_with(Options { api: Api::Kube, speaker_flags, ..Options::default() }) else { return };
-    let node = settled_owner(&lab, vip);
-    lab.wait_for_members().unwrap();
-    assert_eq!(listening(&lab, &node), ["tcp *:9120", "tcp 127.0.0.1:17472", "udp NODE:7946"]);
-    lab.apply("monitoring.yaml", MONITORING).unwrap();
-    let can_i = ["auth", "can-i", "get", "/metrics", "--as=system:serviceaccount:default:monitoring"];
-    lab.wait_for("the binding is in force", |lab| kubectl(lab, &can_i).ok()).unwrap();
-    let get = |url: &str, token: Option<&str>| {
-        let header = format!("Authorization: Bearer {}", token.unwrap_or_default());
-        let mut line = vec!["curl", "--no-progress-meter", "--insecure", "--max-time", "10", "-w", "\n%{http_code}"];
-        line.extend(token.is_some().then_some(["-H", &header]).into_iter().flatten());
-        run(&lab, &node, &[&line[..], &[url]].concat()).1
-    };
-    let secure = "https://127.0.0.1:9120/metrics";
-    let token = kubectl(&lab, &["create", "token", "monitoring"]).unwrap();
-    let shown = get(secure, Some(&token));
-    assert!(shown.ends_with("\n200") && shown.contains("\nferrolb_members 3\n"), "{shown}");
-    assert!(shown.contains("metallb_speaker_announced{"), "{shown}");
-    let curious = kubectl(&lab, &["create", "token", "curious"]).unwrap();
-    for (token, code) in [(None, "\n401"), (Some("made-up"), "\n401"), (Some(curious.as_str()), "\n403")] {
-        let refused = get(secure, token);
-        assert!(refused.ends_with(code) && !refused.contains("ferrolb_members"), "{code}: {refused}");
-    }
-    let plain = get("http://127.0.0.1:9120/metrics", Some(&token));
-    assert!(!plain.contains("ferrolb_members"), "{plain}");
 }

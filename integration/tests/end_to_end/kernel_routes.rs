@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use ferrolb_lab::{Family, Lab, Options, RouteMode};
+use ferrolb_lab::{Family, Lab, Options, RouteMode, skip};
 use serde_json::Value;
 
 use crate::common::{ferrolb, lab_with, run};
@@ -161,7 +161,7 @@ fn kernels_agree(lab: &Lab, family: AddressFamily, next_hops: &[usize]) {
 fn compare(family: AddressFamily, asn: u32) {
     let AddressFamily { name, link, all, prefix, .. } = family;
     if !["/usr/sbin/bird", "/usr/lib/frr/bgpd", "/usr/bin/gobgpd"].iter().all(|program| Path::new(program).is_file()) {
-        println!("skipped: BIRD, FRR and GoBGP (lab/setup.sh bgp)");
+        skip("BIRD, FRR and GoBGP (lab/setup.sh bgp)");
         return;
     }
     let options = Options { nodes: 6, family: Family::Dual, routes: Some(RouteMode::HostGw), ..Options::default() };

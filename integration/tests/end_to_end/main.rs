@@ -1,7 +1,7 @@
 //! The main job with the real daemons: values in, a client reaches the address, things break, the client reaches it again.
 //!
 //! Needs the workspace's binaries (`cargo build --workspace`), `ip`, `nft`, `curl` and root or user namespaces; without
-//! the latter the tests say so and pass.
+//! the latter the tests are skipped.
 
 #[cfg(test)]
 mod bad_input;

@@ -1,6 +1,6 @@
 //! Pods reach pods of other nodes by routes that speakers distribute and install, and no other program.
 
-use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router};
+use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router, skip};
 
 use crate::common::{ferrolb, kill_process, lab_with, run};
 
@@ -129,7 +129,7 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
 #[test]
 fn a_router_reaches_the_pods_of_every_node_and_its_graceful_shutdown_leaves_the_kernels_routes() {
     if !["/usr/sbin/bird", "/sbin/bird"].iter().any(|program| std::path::Path::new(program).is_file()) {
-        println!("skipped: BIRD (Debian package bird2)");
+        skip("BIRD (Debian package bird2)");
         return;
     }
     let options = Options { routers: vec![Router::Bird], routes: Some(RouteMode::Mesh), ..Options::default() };

@@ -131,34 +131,40 @@ fn a_plan_names_each_hypothetical_route() {
     }
 }
 
-/// Nothing here runs pods or empties namespaces, so the commands do not wait for that.
-#[tokio::test]
-async fn a_cluster_is_prepared_and_the_chart_installed_and_removed() {
-    let Some((shell, _control_plane)) = Shell::with_api_server().await else { return };
-    let installation = block("README.md", "make image").replace(" --wait", "");
-    let (_make_image, installation) = installation.split_once('\n').unwrap();
-    shell.run(installation);
-    let configuration = shell.run("kubectl -n ferrolb-system get configmap config -o yaml | tee config.yaml");
-    assert!(configuration.contains("192.0.2.10-192.0.2.99"), "{configuration}");
-    shell.run("mkdir installed; mv config.yaml installed; ferrolb validate installed");
+#[cfg(test)]
+mod with_kubernetes {
+    use super::*;
 
-    shell.run(&block("docs/install.md", "kubectl label namespace"));
-    shell.run(&format!("kubectl create -f - <<END{KUBE_PROXY}END"));
-    shell.run(&block("docs/install.md", "kubectl -n kube-system"));
-    assert!(shell.run("kubectl -n kube-system get configmap kube-proxy -o yaml").contains("strictARP: true"));
+    /// Nothing here runs pods or empties namespaces, so the commands do not wait for that.
+    #[tokio::test]
+    async fn a_cluster_is_prepared_and_the_chart_installed_and_removed() {
+        let Some((shell, _control_plane)) = Shell::with_api_server().await else { return };
+        let installation = block("README.md", "make image").replace(" --wait", "");
+        let (_make_image, installation) = installation.split_once('\n').unwrap();
+        shell.run(installation);
+        let configuration = shell.run("kubectl -n ferrolb-system get configmap config -o yaml | tee config.yaml");
+        assert!(configuration.contains("192.0.2.10-192.0.2.99"), "{configuration}");
+        shell.run("mkdir installed; mv config.yaml installed; ferrolb validate installed");
 
-    shell.run("kubectl create -f manifests/nodes.yaml");
-    shell.run(&block("docs/routes.md", "kubectl label node"));
-    let plan = shell.run("kubectl get nodes -o yaml > manifests/nodes.yaml; ferrolb plan manifests --node node-3");
-    assert!(plan.contains("10.10.0.12") && !plan.contains("10.10.0.14"), "sessions with reflectors only: {plan}");
+        shell.run(&block("docs/install.md", "kubectl label namespace"));
+        shell.run(&format!("kubectl create -f - <<END{KUBE_PROXY}END"));
+        shell.run(&block("docs/install.md", "kubectl -n kube-system"));
+        assert!(shell.run("kubectl -n kube-system get configmap kube-proxy -o yaml").contains("strictARP: true"));
 
-    shell.run(&block("docs/install.md", "helm uninstall"));
-    assert_ne!(shell.run("kubectl get crd -o name"), "");
-    // In a cluster the garbage collector watches every kind. The API server fails to finalize a CRD that has never been listed,
-    // and its retry may be lost until the resync after five minutes (apiextensions-apiserver,
-    // pkg/controller/finalizer/crd_finalizer.go).
-    shell.run("kubectl get --all-namespaces \"$(kubectl get crd -o name | cut -d/ -f2 | paste -sd,)\"");
-    shell
-        .run(&block("docs/install.md", "kubectl get crd").replace("delete namespace", "delete --wait=false namespace"));
-    assert_eq!(shell.run("kubectl get crd,validatingwebhookconfigurations -o name"), "");
+        shell.run("kubectl create -f manifests/nodes.yaml");
+        shell.run(&block("docs/routes.md", "kubectl label node"));
+        let plan = shell.run("kubectl get nodes -o yaml > manifests/nodes.yaml; ferrolb plan manifests --node node-3");
+        assert!(plan.contains("10.10.0.12") && !plan.contains("10.10.0.14"), "sessions with reflectors only: {plan}");
+
+        shell.run(&block("docs/install.md", "helm uninstall"));
+        assert_ne!(shell.run("kubectl get crd -o name"), "");
+        // In a cluster the garbage collector watches every kind. The API server fails to finalize a CRD that has never been listed,
+        // and its retry may be lost until the resync after five minutes (apiextensions-apiserver,
+        // pkg/controller/finalizer/crd_finalizer.go).
+        shell.run("kubectl get --all-namespaces \"$(kubectl get crd -o name | cut -d/ -f2 | paste -sd,)\"");
+        shell.run(
+            &block("docs/install.md", "kubectl get crd").replace("delete namespace", "delete --wait=false namespace"),
+        );
+        assert_eq!(shell.run("kubectl get crd,validatingwebhookconfigurations -o name"), "");
+    }
 }

@@ -31,9 +31,14 @@ async fn every_scenario_holds_on_a_directory() {
     play(Backend::directory()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_scenario_holds_on_an_api_server() {
-    if let Some(backend) = Backend::kubernetes().await {
-        play(backend).await;
+#[cfg(test)]
+mod with_kubernetes {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn every_scenario_holds_on_an_api_server() {
+        if let Some(backend) = Backend::kubernetes().await {
+            play(backend).await;
+        }
     }
 }

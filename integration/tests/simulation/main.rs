@@ -141,7 +141,7 @@ fn a_minute_after_speakers_started_one_by_one_no_node_owns_more_than_its_share()
 
 #[test]
 fn replay() {
-    let Some(seed) = from_environment("SEED") else { return };
+    let Some(seed) = from_environment("SEED") else { return ferrolb_lab::skip("SEED names no run to replay") };
     let report = run(seed, true);
     for line in &report.log {
         println!("{line}");

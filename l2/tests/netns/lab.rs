@@ -16,6 +16,8 @@ use nix::sched::{CloneFlags, setns};
 use tokio::sync::mpsc;
 use tokio::time;
 
+use crate::skip::skip;
+
 /// Long enough for any machine: what does not happen within it never will.
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -26,7 +28,7 @@ pub(crate) fn run(test: impl Future<Output = ()>) {
     let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
     let needed = (1 << 12) | (1 << 13) | (1 << 21); // NET_ADMIN, NET_RAW, SYS_ADMIN
     if capabilities & needed != needed {
-        println!("skipped: making network namespaces needs root");
+        skip("making network namespaces needs root");
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("an event loop");

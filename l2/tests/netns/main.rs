@@ -13,6 +13,8 @@ mod interfaces;
 mod lab;
 #[cfg(test)]
 mod ndp;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 #[cfg(test)]
 #[path = "../../examples/flood/socket.rs"]
 mod socket;
@@ -27,6 +29,7 @@ use ferrolb_l2::driver::SocketError;
 use ferrolb_l2::{Interface, MacAddr, Peers};
 
 use lab::{Lab, eventually, run};
+use skip::skip;
 
 const CLIENT: &str = "192.0.2.3/24";
 const VIP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);
@@ -118,7 +121,7 @@ fn filter_that_the_kernel_has_no_memory_for_is_replaced_by_a_smaller_one() {
         let host = lab.host("a", None);
         let client = lab.host("client", Some("10.77.255.1/16"));
         if !host.inside(|| std::fs::exists("/proc/sys/net/core/optmem_max").is_ok_and(|exists| exists)) {
-            println!("skipped: before Linux 6.8 the memory for filters is set for all namespaces at once");
+            skip("before Linux 6.8 the memory for filters is set for all namespaces at once");
             return;
         }
         host.sysctl("net.core.optmem_max", "20480");

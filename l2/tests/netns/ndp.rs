@@ -7,6 +7,7 @@ use std::process::Command;
 use ferrolb_l2::MacAddr;
 
 use crate::lab::{Lab, eventually, run};
+use crate::skip::skip;
 
 const CLIENT: &str = "2001:db8::3/64";
 const VIP: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x100);
@@ -112,7 +113,7 @@ fn groups_are_reported_again_on_an_interface_that_returns_with_its_old_index() {
 fn ndisc6_gets_the_hardware_address_of_the_owner() {
     run(async {
         if Command::new("ndisc6").arg("--version").output().is_err() {
-            println!("skipped: ndisc6 is not installed (lab/setup.sh ndisc6)");
+            skip("ndisc6 is not installed (lab/setup.sh ndisc6)");
             return;
         }
         let mut lab = Lab::new();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::error::{Error, system};
-use crate::report::progress;
+use crate::skip::skip;
 
 /// The script's exit code for "this machine cannot build them".
 const CANNOT: i32 = 3;
@@ -61,7 +61,7 @@ fn get(what: &[&str], without: &str) -> Result<Option<PathBuf>, Error> {
         .output()
         .map_err(system(format!("run {}", script.display())))?;
     if output.status.code() == Some(CANNOT) {
-        progress("apiserver", &format!("skipped: {without}, for the reason above"));
+        skip(format!("{without}: `make kubernetes` needs Go"));
         return Ok(None);
     }
     let folder = String::from_utf8_lossy(&output.stdout).trim().to_owned();

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ferrolb_lab::{Family, Lab, Options, missing_requirements};
+use ferrolb_lab::{Family, Lab, Options, missing_requirements, skip};
 
 /// The address that the tests give to `default/web`.
 pub(crate) const VIP: &str = "10.10.52.0";
@@ -24,7 +24,7 @@ pub(crate) fn lab_of(family: Family, nodes: u8) -> Option<Lab> {
 pub(crate) fn can_run() -> bool {
     let missing = missing_requirements();
     for what in &missing {
-        println!("skipped: {what}");
+        skip(what);
     }
     missing.is_empty()
 }

@@ -1,6 +1,6 @@
 //! The lab itself: network, backends, kube-proxy's rules, faults, probe, daemons, and that nothing is left.
 //!
-//! Needs `ip`, `nft`, `curl` and root or user namespaces; without those the tests say so and pass.
+//! Needs `ip`, `nft`, `curl` and root or user namespaces; without those the tests are skipped.
 
 #[cfg(test)]
 mod cables;
@@ -15,10 +15,10 @@ mod families;
 #[cfg(test)]
 mod faults;
 #[cfg(test)]
-mod kube;
-#[cfg(test)]
 mod lifetime;
 #[cfg(test)]
 mod network;
 #[cfg(test)]
 mod proxy;
+#[cfg(test)]
+mod with_kubernetes;

@@ -13,7 +13,7 @@ use ferrolb_lab::cluster::{Cluster, web};
 use parking_lot::MutexGuard;
 use serde_json::Value;
 
-use crate::common::{NAMESPACE, Stage, VALUES, say, stage};
+use crate::common::{NAMESPACE, Stage, VALUES, stage};
 
 const ROUTERS: [&str; 2] = ["tor-1", "tor-2"];
 /// The Service whose addresses go to the routers.
@@ -30,7 +30,7 @@ bgpAdvertisements:
 fn routed() -> Option<MutexGuard<'static, Stage>> {
     let stage = stage()?;
     if stage.cluster.lab().layout().routers().next().is_none() {
-        say("skipped: BGP, without routers");
+        ferrolb_lab::skip("BGP, without routers");
         return None;
     }
     // Removes the objects of an earlier test that failed.

@@ -6,7 +6,7 @@ mod fabric;
 
 use std::path::Path;
 
-use ferrolb_lab::{Family, Lab, Options, RouteMode, Router};
+use ferrolb_lab::{Family, Lab, Options, RouteMode, Router, skip};
 
 use crate::common::{ferrolb, lab_with, run};
 use crate::routes::reaches;
@@ -157,7 +157,7 @@ fn has_sessions(lab: &Lab, number: u8) {
 fn has_bird() -> bool {
     let there = ["/usr/sbin/bird", "/sbin/bird"].iter().any(|program| Path::new(program).is_file());
     if !there {
-        println!("skipped: BIRD (Debian package bird2)");
+        skip("BIRD (Debian package bird2)");
     }
     there
 }

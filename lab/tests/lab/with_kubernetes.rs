@@ -1,6 +1,6 @@
 //! The lab on a real API server.
 //!
-//! Also needs etcd, kube-apiserver and kubectl; where they cannot be had, the test says so and passes.
+//! Also needs etcd, kube-apiserver and kubectl; where they cannot be had, the test is skipped.
 
 use ferrolb_lab::{Api, Lab, Options, apiserver};
 use serde_json::Value;

@@ -1,0 +1,125 @@
+//! The summary of `make test`, given logs as cargo writes them.
+
+#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
+
+use std::fs;
+use std::process::Command;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/step.sh");
+
+/// Two programs with a test of the same name. One test skips twice, and one skip lands in the middle of another line.
+const MISSING_PROGRAM: &str = "     Running tests/netns/main.rs (target/debug/deps/netns-1)
+
+running 3 tests
+skipped: BIRD is not installed [routes::learned]
+skipped: FRR is not installed [routes::learned]
+test routes::learned ... ok
+test routes::kept ... skipped: BIRD is not installed [routes::lost]
+ok
+test routes::lost ... ok
+
+test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.01s
+
+     Running tests/netns/main.rs (target/debug/deps/netns-2)
+
+running 1 test
+test routes::learned ... ok
+
+test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.01s
+";
+
+/// Other output separates the name of an ignored test from its reason.
+const IGNORED: &str = "running 3 tests
+test devices::vrf ... ignored, needs Debian's kernel: make test-kernel
+test kind::crash ... cluster: starting a cluster of three nodes ...
+ignored, needs kind: make kind
+test failover::crash ... ok
+
+test result: ok. 1 passed; 0 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.01s
+";
+
+const FAILED_AFTER_A_SKIP: &str = "running 2 tests
+skipped: SEED names no run to replay [replay]
+test replay ... FAILED
+test other ... ok
+
+failures:
+    replay
+
+test result: FAILED. 1 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.01s
+";
+
+/// The log of one test that passes after it has printed `line`.
+fn log_with(line: &str) -> String {
+    format!("running 1 test\n{line}\ntest one ... ok\n\ntest result: ok. 1 passed; 0 failed; 0 ignored; 0 measured\n")
+}
+
+/// Whether the summary of a part with this log succeeds, and its output. `variables` are set to `true`.
+fn summary(log: &str, verdict: &str, variables: &[&str]) -> (bool, String) {
+    let logs = tempfile::tempdir().unwrap();
+    fs::write(logs.path().join("began"), "0").unwrap();
+    fs::write(logs.path().join("part.log"), log).unwrap();
+    fs::write(logs.path().join("part.time"), format!("part 1 {verdict}\n")).unwrap();
+
+    let mut command = Command::new(SCRIPT);
+    command.arg("--summary").env("TEST_LOGS", logs.path()).env_remove("CI").env_remove("GITHUB_ACTIONS");
+    for variable in variables {
+        command.env(variable, "true");
+    }
+    let output = command.output().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn a_skipped_test_is_named_and_counted_once_and_not_as_passed() {
+    let (succeeded, text) = summary(MISSING_PROGRAM, "ok", &[]);
+    assert!(succeeded && text.ends_with("\n2 passed, 0 failed, 2 skipped\n"), "{text}");
+    assert!(text.contains("BIRD is not installed\n  part: routes::learned\n  part: routes::lost\n"), "{text}");
+    assert!(text.contains("FRR is not installed\n  part: routes::learned\n"), "{text}");
+}
+
+#[test]
+fn in_ci_a_missing_program_fails() {
+    let (succeeded, text) = summary(MISSING_PROGRAM, "ok", &["CI"]);
+    assert!(!succeeded && text.ends_with("\n2 passed, 2 failed, 0 skipped\n"), "{text}");
+    assert!(text.contains("integration/allowed-skips.txt"), "{text}");
+}
+
+#[test]
+fn ignored_tests_are_named_and_need_an_allowed_reason_too() {
+    let (succeeded, text) = summary(IGNORED, "ok", &["CI"]);
+    assert!(succeeded && text.ends_with("\n1 passed, 0 failed, 2 skipped\n"), "{text}");
+    assert!(text.contains("needs kind: make kind\n  part: kind::crash\n"), "{text}");
+
+    for other in ["ignored, flaky", "ignored", "a line that is not understood"] {
+        let (succeeded, text) = summary(&IGNORED.replace("ignored, needs kind: make kind", other), "ok", &["CI"]);
+        assert!(!succeeded && text.ends_with("\n1 passed, 1 failed, 1 skipped\n"), "{text}");
+    }
+}
+
+#[test]
+fn a_test_that_fails_after_a_skip_counts_as_failed_only() {
+    let (succeeded, text) = summary(FAILED_AFTER_A_SKIP, "failed", &[]);
+    assert!(!succeeded && text.ends_with("\n1 passed, 1 failed, 0 skipped\n"), "{text}");
+}
+
+#[test]
+fn releases_may_be_missing_only_on_githubs_runners() {
+    let log = log_with("skipped: FERROLB_RELEASED names no folder [one]");
+    assert!(summary(&log, "ok", &["CI", "GITHUB_ACTIONS"]).0);
+    assert!(!summary(&log, "ok", &["CI"]).0);
+}
+
+#[test]
+fn a_skip_that_names_no_test_fails_everywhere() {
+    for line in ["skipped: no BIRD", "cluster: skipped: no BIRD", "skipped: no BIRD [tokio-runtime-worker]"] {
+        let (succeeded, text) = summary(&log_with(line), "ok", &[]);
+        assert!(!succeeded && text.contains("on the test's own thread"), "{text}");
+    }
+}
+
+#[test]
+fn a_skipped_lint_is_counted_and_takes_nothing_from_the_tests() {
+    let (succeeded, text) = summary(&(log_with("") + "skipped: needs Go [actionlint]\n"), "ok", &[]);
+    assert!(succeeded && text.ends_with("  part: actionlint\n1 passed, 0 failed, 1 skipped\n"), "{text}");
+}

@@ -4,7 +4,7 @@
 #   get.sh cluster  also what runs a node and the rest of a control plane, for the cluster tier
 #   get.sh helm     Helm 3
 #   get.sh helm4    Helm 4
-#   get.sh metallb  MetalLB's controller and speaker, and its chart in `chart`, for the tests of the migration from it
+#   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
 #
 # KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
 # Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
@@ -41,7 +41,6 @@ version() { awk -v module="$1" '$1 == module && $2 ~ /^v/ { print $2 }' go.mod; 
 complete() { # folder
   local program
   for program in "${programs[@]}"; do [[ -x $1/$program ]] || return 1; done
-  [[ ${programs[0]} != controller || -d $1/chart ]]
 }
 
 if [[ -n $assets ]]; then
@@ -98,9 +97,4 @@ for program in "${programs[@]}"; do
   mv "$folder/.$program" "$folder/$program"
   say "$program built in $((SECONDS - begin)) s"
 done
-if [[ ${1:-} == metallb && ! -d $folder/chart ]]; then
-  # Files of the module cache are read-only, and so would be the copy.
-  cp --recursive --no-preserve=mode "$(go list -m -f '{{.Dir}}' go.universe.tf/metallb)/charts/metallb" "$folder/.chart"
-  mv "$folder/.chart" "$folder/chart"
-fi
 echo "$folder"

@@ -1,5 +1,5 @@
-//! `ferrolb migrate metallb` beside the real thing: MetalLB's own chart installed by helm, its own controller assigning
-//! addresses. No pod runs here: how speakers change places is seen on a real cluster.
+//! `ferrolb migrate metallb` beside MetalLB: a release that Helm has installed from [`apiserver::metallb_chart`], and MetalLB's own
+//! controller assigning addresses. No pod runs here: how speakers change places is seen on a real cluster.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -107,9 +107,8 @@ impl Fixture {
     async fn up(helm: Option<PathBuf>) -> Option<Self> {
         let metallb = apiserver::metallb().unwrap()?;
         let mut fixture = Self::empty(helm).await?;
-        let chart = metallb.join("chart");
-        let chart = chart.to_str().unwrap();
-        fixture.helm(&["install", "metallb", chart, "--create-namespace"]).await.unwrap();
+        let chart = apiserver::metallb_chart().unwrap();
+        fixture.helm(&["install", "metallb", &chart, "--create-namespace"]).await.unwrap();
         // No webhook server runs here. The upgrade below creates the webhooks again.
         fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
         eventually("no webhook is called", async || may_create(&fixture.client, &pool()).await.object()).await;
@@ -128,7 +127,7 @@ impl Fixture {
         fixture.metallb = Some(fixture.controller(&metallb.join("controller")));
         let [first, second] = fixture.addresses().await;
         assert_eq!([first.as_str(), second.as_str()], ["192.0.2.10", "192.0.2.15"]);
-        fixture.helm(&["upgrade", "metallb", chart]).await.unwrap();
+        fixture.helm(&["upgrade", "metallb", &chart]).await.unwrap();
         Some(fixture)
     }
 
@@ -351,8 +350,8 @@ async fn migrate_and_roll_back(helm: Option<PathBuf>) {
     assert!(!fixture.is_there(&object("v1", "Secret", "ferrolb-migration")).await);
 
     // Helm can continue with its release as if there had been no migration.
-    let chart = apiserver::metallb().unwrap().unwrap().join("chart");
-    fixture.helm(&["upgrade", "metallb", chart.to_str().unwrap()]).await.unwrap();
+    let chart = apiserver::metallb_chart().unwrap();
+    fixture.helm(&["upgrade", "metallb", &chart]).await.unwrap();
     fixture.helm(&["uninstall", "metallb"]).await.unwrap();
     // As without a migration; the API server takes some time to delete the objects of that kind.
     eventually("the definitions go with helm's release", async || {
@@ -364,10 +363,9 @@ async fn migrate_and_roll_back(helm: Option<PathBuf>) {
 
 #[tokio::test]
 async fn helm_4_takes_over_the_crds_that_kubectl_has_applied_and_a_rollback_returns_them() {
-    let Some(metallb) = apiserver::metallb().unwrap() else { return };
     let Some(fixture) = Fixture::empty(apiserver::helm4().unwrap()).await else { return };
-    let chart = metallb.join("chart");
-    let template = ["template", "metallb", chart.to_str().unwrap(), "--set", "frrk8s.enabled=false"];
+    let chart = apiserver::metallb_chart().unwrap();
+    let template = ["template", "metallb", &chart, "--set", "frrk8s.enabled=false"];
     let manifests = fixture.helm(&template).await.unwrap();
     fixture.kubectl(&["create", "namespace", NAMESPACE]).await;
     printed(&fixture.cluster.kubectl(&["apply", "--filename", "-"], &manifests).await.unwrap());

@@ -1,9 +1,8 @@
-//! In-place migration from MetalLB to ferrolb: MetalLB's own chart and programs on a cluster, with a client that probes all the time.
+//! In-place migration from MetalLB to ferrolb: MetalLB's own programs on a cluster, with a client that probes all the time.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
 use std::net::IpAddr;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -54,11 +53,10 @@ struct Before {
     preserved_state: Vec<Value>,
 }
 
-fn before(chart: &Path) -> Before {
+fn before(chart: &str) -> Before {
     let cluster = Cluster::up(&Options { family: Family::Dual, metallb: true, ..Options::default() }).unwrap();
     let stage = Stage { cluster };
     let cluster = &stage.cluster;
-    let chart = chart.to_str().unwrap();
     helm(cluster, &["install", "metallb", chart, "--create-namespace", "--wait", "--timeout=5m"], METALLB);
     cluster.wait_for("MetalLB's webhook takes resources", |cluster| cluster.apply(RESOURCES).ok()).unwrap();
     cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
@@ -175,8 +173,8 @@ fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no
     if !can_run() {
         return;
     }
-    let Some(metallb) = apiserver::metallb().unwrap() else { return };
-    let before = before(&metallb.join("chart"));
+    let Some(_programs) = apiserver::metallb().unwrap() else { return };
+    let before = before(&apiserver::metallb_chart().unwrap());
     let stage = &before.stage;
     assert!(migrate(stage, &[]).contains(&format!("Deployment {NAMESPACE}/metallb-controller")));
     assert_eq!(preserved_state(&stage.cluster), before.preserved_state, "looking changes nothing");

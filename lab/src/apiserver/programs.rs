@@ -44,12 +44,33 @@ pub fn helm4() -> Result<Option<PathBuf>, Error> {
     Ok(get(&["helm4"], "no Helm 4")?.map(|folder| folder.join("helm")))
 }
 
-/// The folder with MetalLB's programs `controller` and `speaker`, and its `chart`, in the same way.
+/// The folder with MetalLB's programs `controller` and `speaker`, in the same way.
 ///
 /// # Errors
 /// [`Error::Refused`] when the build fails: that is no reason to skip.
 pub fn metallb() -> Result<Option<PathBuf>, Error> {
     get(&["metallb"], "no MetalLB")
+}
+
+/// The chart that installs MetalLB: the folder or archive that `FERROLB_METALLB_CHART` names, else `lab/metallb-chart`.
+///
+/// # Errors
+/// [`Error::Refused`] when the variable is not the absolute path of something that exists.
+pub fn metallb_chart() -> Result<String, Error> {
+    let chart = std::env::var_os("FERROLB_METALLB_CHART").unwrap_or_default();
+    if chart.is_empty() {
+        return Ok(concat!(env!("CARGO_MANIFEST_DIR"), "/metallb-chart").to_owned());
+    }
+
+    // Tests do not run in the user's folder, and Helm takes a path that does not exist for the name of a repository.
+    let path = Path::new(&chart);
+    match path.to_str() {
+        Some(chart) if path.is_absolute() && path.exists() => Ok(chart.to_owned()),
+        Some(_) | None => {
+            let expected = "the absolute path of a chart's folder or archive";
+            Err(Error::Refused { reason: format!("FERROLB_METALLB_CHART: {} is not {expected}", path.display()) })
+        }
+    }
 }
 
 fn get(what: &[&str], without: &str) -> Result<Option<PathBuf>, Error> {

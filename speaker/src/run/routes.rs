@@ -143,6 +143,8 @@ struct Installer {
     requests: mpsc::Receiver<Request>,
     /// The directly connected next hop for each BGP next hop; `None`: unreachable.
     resolved: HashMap<IpAddr, Option<NextHop>>,
+    /// Index of the IP-in-IP device that the installed routes lead through; `None` until Calico's agent has made the device.
+    ipip_interface: Option<u32>,
     counts: watch::Sender<RouteCounts>,
     /// Time of the next comparison with the kernel's routes, or of the retry after a failure; `None` while no routes are installed.
     repair_at: Option<Instant>,
@@ -167,6 +169,7 @@ impl Installer {
             links,
             requests,
             resolved: HashMap::new(),
+            ipip_interface: None,
             counts: watch::Sender::default(),
             repair_at: None,
             sweep_at: Some(now() + SWEEP_AFTER),
@@ -240,6 +243,11 @@ impl Installer {
             if differ > 0 {
                 tracing::info!(routes = differ, "routes of the kernel differed, and were written again");
             }
+        }
+        let ipip_interface = self.links.borrow().by_name(IPIP_INTERFACE).map(|link| link.index);
+        if self.ipip_interface != ipip_interface {
+            self.ipip_interface = ipip_interface;
+            desired.mark_all_changed();
         }
         let other_rules = self.install_rules != desired.own.install_rules;
         if other_rules {
@@ -390,8 +398,7 @@ impl Installer {
         let next_hops = match tunnel {
             Tunnel::None => self.resolve(kernel, next_hops)?,
             Tunnel::Ipip => {
-                // Where the device is missing, Calico's agent has not made it yet.
-                let interface = self.links.borrow().by_name(IPIP_INTERFACE).map(|link| link.index);
+                let interface = self.ipip_interface;
                 let next_hop = |next_hop: &WeightedNextHop| {
                     let WeightedNextHop { address, weight, .. } = *next_hop;
                     Some(NextHop { gateway: address, interface: interface?, weight, on_link: true })

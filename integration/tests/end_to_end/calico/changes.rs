@@ -2,7 +2,7 @@
 
 use ferrolb_lab::{Lab, Options, RouteMode};
 
-use super::{RESOURCES, VALUES, blocks, nodes, object};
+use super::{RESOURCES, VALUES, blocks, nodes, object, shell};
 use crate::common::{ferrolb, lab_with, run};
 
 const KERNEL: [&str; 5] = ["ip", "route", "show", "proto", "179"];
@@ -78,6 +78,23 @@ fn blocks_gateways_ports_and_nodes_change_without_a_restart() {
     lab.apply("nodes.yaml", nodes.rsplit_once("---").unwrap().0).unwrap();
     prints(&lab, &KERNEL, "10.10.0.13", 0);
     prints(&lab, &METRICS, "ferrolb_mesh_sessions{state=\"established\"} 1", 1);
+}
+
+/// Many kernels have no IP-in-IP, and for the routes any device of that name will do.
+#[test]
+fn routes_of_an_ip_in_ip_pool_follow_a_tunl0_that_is_created_late_or_again() {
+    let Some(lab) = mesh("") else { return };
+    prints(&lab, &KERNEL, "dev eth0", 2);
+
+    let resources = RESOURCES.replace("asNumber: 64512", "programClusterRoutes: Enabled");
+    lab.apply("calico.yaml", &(resources.replacen("ipipMode: Never", "ipipMode: Always", 1) + &blocks(3))).unwrap();
+    prints(&lab, &KERNEL, "dev eth0", 0);
+
+    for _ in 0..2 {
+        shell(&lab, "node-1", "ip link add tunl0 up type bridge");
+        prints(&lab, &KERNEL, "dev tunl0", 2);
+        shell(&lab, "node-1", "ip link del tunl0");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! Also needs etcd, kube-apiserver and kubectl; where they cannot be had, the test says so and passes.
 
-use ferrolb_lab::{Api, Lab, Options, apiserver};
+use ferrolb_lab::{Api, Family, Lab, Options, apiserver};
 use serde_json::Value;
 
 use crate::common::{VIP, ask, can_run, eventually, run};
@@ -46,7 +46,7 @@ fn is_gone(lab: &Lab, object: &str) -> bool {
 #[test]
 fn on_an_api_server_an_address_is_assigned_announced_and_taken_over_from_a_dead_owner() {
     let Some(_programs) = can_run().then(|| apiserver::available().unwrap()).flatten() else { return };
-    let lab = Lab::up(Options { api: Api::Kube, ..Options::default() }).unwrap();
+    let lab = Lab::up(Options { api: Api::Kube, family: Family::Dual, ..Options::default() }).unwrap();
     assert_eq!(has_address(&lab, "default/web"), VIP);
     let status = lab.read("status/services/default/web.yaml").unwrap().unwrap();
     assert!(status.contains(&format!("- ip: {VIP}")), "{status}");
@@ -57,7 +57,7 @@ fn on_an_api_server_an_address_is_assigned_announced_and_taken_over_from_a_dead_
         lab.layout().nodes().map(|node| node.name.clone()).filter(|name| *name != first).collect();
     lab.endpoints_on(&survivors).unwrap();
     let endpoints = |lab: &Lab| lab.state().unwrap().services.first().map(|service| service.endpoints.len());
-    eventually("the endpoints are those of the survivors", || endpoints(&lab) == Some(2));
+    eventually("the endpoints are those of the survivors, in both families", || endpoints(&lab) == Some(4));
     lab.kill(&first).unwrap();
     let second = owner(&lab);
     assert_ne!(second, first);

@@ -30,11 +30,9 @@ pub(in super::super) async fn apply(client: &Client, object: &Value) -> Result<(
     let applied = api.patch(&identity.name, &parameters, &Patch::Apply(&body)).await;
     applied.map_err(|error| failed("apply", &identity, error))?;
     if let Some(status) = status.filter(|_| identity.version == "v1" && identity.kind == "Node") {
-        let body = json!({
-            "apiVersion": identity.version, "kind": identity.kind, "metadata": { "name": identity.name },
-            "status": status,
-        });
-        let applied = api.patch_status(&identity.name, &parameters, &Patch::Apply(&body)).await;
+        // Server-side apply takes the type of an address for its key, and refuses the two InternalIPs of a dual-stack Node.
+        let patch = Patch::Merge(json!({ "status": status }));
+        let applied = api.patch_status(&identity.name, &PatchParams::default().validation_strict(), &patch).await;
         applied.map_err(|error| failed("apply the status of", &identity, error))?;
     }
     Ok(())

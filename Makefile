@@ -33,11 +33,14 @@ kind: image ## The cluster tests' crashes, moves and updates on kind, with the i
 	lab/kind/run.sh "$$(ls -t target/image/*.tar | head -n 1)" \
 	  $(CARGO) test --locked -p ferrolb-integration --test cluster -- failover:: planned:: node_failure::
 
-test-kernel: ## The tests that need VLANs, bonds, VRFs or a dummy device, on Debian's kernel under QEMU (not part of `make test`)
+KERNEL_TESTS = $(CARGO) test --locked -p ferrolb-integration --test end_to_end -- --ignored devices::$(CASE)
+test-kernel: ## VLANs, bonds, VRFs, IP-in-IP and kube-proxy's IPVS mode, on Debian's kernel under QEMU (CASE=ipvs: only some)
 	@lab/setup.sh kernel
+	@lab/kernel/get.sh >/dev/null
+	@lab/kubernetes/get.sh cluster >/dev/null
 	$(CARGO) build --locked --workspace --bins --test end_to_end
-	CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh \
-	  $(CARGO) test --locked -p ferrolb-integration --test end_to_end -- --ignored --nocapture devices::$(CASE)
+	@$(KERNEL_TESTS) --list | grep ': test$$' >/dev/null || { echo "test-kernel: no test's name begins with devices::$(CASE)" >&2; exit 1; }
+	CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh $(KERNEL_TESTS) --nocapture
 
 test: setup ## Every test that can run here, and how long each part took: fmt, unit, simulation, namespaces, API server, cluster, fuzzers, lints
 	@$(CARGO) fmt --all --check

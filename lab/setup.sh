@@ -22,6 +22,7 @@ for extra in "$@"; do
       [ -x /usr/lib/frr/bgpd ] || package[/usr/lib/frr/bgpd]=frr ;;
     ndisc6) package+=([ndisc6]=ndisc6) ;;
     kernel) package+=([qemu-system-x86_64]=qemu-system-x86 [depmod]=kmod [xz]=xz-utils [bird]=bird2 [arping]=iputils-arping [ndisc6]=ndisc6)
+      package+=([ipset]=ipset [iptables]=iptables)
       # The busybox of the package busybox needs libraries, which an initramfs lacks.
       [ -d /usr/share/doc/busybox-static ] || package[/usr/share/doc/busybox-static]=busybox-static ;;
     lint) package+=([shellcheck]=shellcheck) ;;

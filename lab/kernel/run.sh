@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh COMMAND [ARGUMENT...]: runs a command as root on Debian's kernel, in the current folder, and exits with the command's status.
-# That kernel has VLANs, bonds, VRFs and IPVS, which the kernels of many containers and CI machines lack.
+# That kernel has VLANs, bonds, VRFs, IP-in-IP and IPVS, which the kernels of many containers and CI machines lack.
 #
 # The guest is emulated by QEMU and has no network card. It sees this machine's files; what it writes stays in its memory.
 # `lab/setup.sh kernel` installs what this needs.
@@ -26,7 +26,10 @@ for module in $(modprobe --dirname "$kernel" --set-version "$version" --show-dep
   number=$((number + 1))
 done
 {
-  printf 'export PATH=%q\n' "$PATH"
+  # With these, lab/kubernetes/get.sh finds the same programs as on this machine.
+  for variable in PATH HOME XDG_CACHE_HOME FERROLB_CACHE KUBEBUILDER_ASSETS; do
+    [[ -z ${!variable:-} ]] || printf 'export %s=%q\n' "$variable" "${!variable}"
+  done
   printf 'cd %q &&' "$PWD"
   printf ' %q' "$@"
 } >"$work/initramfs/command"

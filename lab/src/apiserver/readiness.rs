@@ -13,8 +13,8 @@ use crate::clock;
 use crate::error::Error;
 use crate::error::chain;
 
-/// Timeout of the start, which takes about 4 s on an idle machine with two cores, and much longer on a busy one.
-const DEADLINE: Duration = Duration::from_secs(120);
+/// Timeout of the start, which takes about 4 s on an idle machine with two cores, 50 s under emulation, and much longer on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(600);
 /// Timeout of one check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval of the checks.

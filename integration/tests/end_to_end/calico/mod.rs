@@ -12,7 +12,7 @@ use crate::common::{ferrolb, lab_with, run};
 use crate::routes::reaches;
 
 /// Calico's resources, for nodes with a block each.
-const RESOURCES: &str = "\
+pub(crate) const RESOURCES: &str = "\
 apiVersion: crd.projectcalico.org/v1
 kind: BGPConfiguration
 metadata: {name: default}
@@ -30,7 +30,7 @@ spec: {cidr: 'fd00:10:244::/48', ipipMode: Never, vxlanMode: Never}
 ";
 
 /// Values without any BGP peer of MetalLB's.
-const VALUES: &str = "\
+pub(crate) const VALUES: &str = "\
 routeDistribution: {enabled: true, compat: calico}
 configInline: {address-pools: [{name: default, protocol: layer2, addresses: [10.10.52.0/24, 'fd00:10:10::52:0/112']}]}
 ";
@@ -41,7 +41,7 @@ fn object(kind: &str, name: &str, spec: &str) -> String {
 }
 
 /// A block of each family for this many nodes.
-fn blocks(nodes: u8) -> String {
+pub(crate) fn blocks(nodes: u8) -> String {
     let of_node = |number| {
         [("", format!("10.244.{number}.0/24")), ("-v6", format!("fd00:10:244:{number}::/64"))].map(|(suffix, cidr)| {
             let spec = format!("node: node-{number}, cidr: '{cidr}', state: confirmed, deleted: 'false'");
@@ -59,7 +59,7 @@ fn shell(lab: &Lab, host: &str, script: &str) -> String {
 }
 
 /// The Node objects as the lab writes them, with what Calico adds, and who speaks BGP on each.
-fn nodes(lab: &Lab, daemons: &[Option<&str>]) -> String {
+pub(crate) fn nodes(lab: &Lab, daemons: &[Option<&str>]) -> String {
     let mut text = lab.read("nodes.yaml").unwrap().unwrap();
     if !text.contains("annotations") {
         for number in 1..=daemons.len() {

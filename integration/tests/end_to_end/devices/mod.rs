@@ -1,10 +1,15 @@
-//! VLANs, bonds, VRFs and kube-proxy's dummy device. Many kernels lack them, so `make test-kernel` runs these tests on Debian's kernel under
+//! VLANs, bonds, VRFs, IP-in-IP and IPVS. Many kernels lack them, so `make test-kernel` runs these tests on Debian's kernel under
 //! QEMU. Emulation is slow: they check behaviour, never times.
+
+mod ipip;
+mod ipvs;
+
+use std::net::IpAddr;
 
 use ferrolb_lab::{Family, Lab, Options, Router};
 use serde_json::Value;
 
-use crate::common::{ferrolb, kill_process, lab_with, run};
+use crate::common::{ferrolb, run, target};
 
 /// The addresses of the lab's Service, in a network that only these tests create.
 const V4: &str = "10.30.0.100";
@@ -51,16 +56,16 @@ fn wait_for<T>(lab: &Lab, what: &str, mut condition: impl FnMut() -> Option<T>) 
     panic!("did not happen: {what}\n{}", lab.logs("speaker-node-1").unwrap().unwrap());
 }
 
-/// A JSON answer of the speaker of node-1; null while it does not answer.
-fn ask(lab: &Lab, command: &[&str]) -> Value {
-    let answer = ferrolb(lab, "node-1", &[command, &["--output", "json"]].concat());
+/// A JSON answer of a node's speaker; null while it does not answer.
+fn ask(lab: &Lab, node: &str, command: &[&str]) -> Value {
+    let answer = ferrolb(lab, node, &[command, &["--output", "json"]].concat());
     answer.map_or(Value::Null, |text| serde_json::from_str(&text).unwrap())
 }
 
 /// Waits until node-1 announces both addresses on `count` interfaces.
 fn wait_for_announcements(lab: &Lab, count: usize) {
     wait_for(lab, "both addresses are announced", || {
-        let status = ask(lab, &["l2"]);
+        let status = ask(lab, "node-1", &["l2"]);
         let addresses = status["addresses"].as_array()?;
         let complete = addresses.iter().filter(|address| address["interfaces"].as_array().unwrap().len() == count);
         (complete.count() == 2).then_some(())
@@ -83,6 +88,15 @@ fn assert_answered(lab: &Lab, interface: &str) {
     sh(lab, "client", &format!("arping -f -w 60 -I {interface} {V4}; ndisc6 --single --retry 60 {V6} {interface}"));
 }
 
+/// Waits until the backend of `node` answers the client at an address of the Service.
+fn wait_until_served(lab: &Lab, address: IpAddr, node: &str) {
+    let url = format!("http://{}", target(address));
+    wait_for(lab, &format!("{node} answers at {url}"), || {
+        let (_, answer) = run(lab, "client", &["curl", "--no-progress-meter", "--max-time", "5", &url]);
+        answer.starts_with(node).then_some(())
+    });
+}
+
 /// Lets a host announce both addresses as its own on an interface.
 fn claim(lab: &Lab, host: &str, interface: &str) {
     let script = format!(
@@ -95,7 +109,7 @@ fn claim(lab: &Lab, host: &str, interface: &str) {
 }
 
 #[test]
-#[ignore = "needs VLAN and bond devices: make test-kernel"]
+#[ignore = "needs Debian's kernel: make test-kernel"]
 fn frames_of_a_vlan_are_not_those_of_the_card_or_bond_below_it() {
     /// The client's hardware address in VLAN 200, where nothing is announced.
     const FOREIGN: &str = "02:00:00:00:02:00";
@@ -150,7 +164,48 @@ fn frames_of_a_vlan_are_not_those_of_the_card_or_bond_below_it() {
 }
 
 #[test]
-#[ignore = "needs VRF devices: make test-kernel"]
+#[ignore = "needs Debian's kernel: make test-kernel"]
+fn clients_in_a_vlan_on_a_bond_are_served_after_its_active_link_fails() {
+    let lab = one_node(&pool(), &[]);
+    let cables = "ip link add first master br0 up type veth peer name eth1 netns node-1
+                  ip link add second master br0 up type veth peer name eth2 netns node-1";
+    sh(&lab, "switch", cables);
+    // The bond takes the hardware address of its active link, so the client has to learn another one.
+    let bond = "ip link add bond0 type bond mode active-backup miimon 100 fail_over_mac active
+                ip link set eth1 master bond0
+                ip link set eth2 master bond0
+                ip link set bond0 up
+                ip link set bond0 type bond active_slave eth1
+                ip link add link bond0 name bond0.300 up type vlan id 300
+                ip address add 10.30.0.11/24 dev bond0.300
+                ip address add fd00:30::11/64 dev bond0.300 nodad";
+    sh(&lab, "node-1", bond);
+    let vlan = "ip link add link eth0 name eth0.300 up type vlan id 300
+                ip address add 10.30.0.1/24 dev eth0.300
+                ip address add fd00:30::1/64 dev eth0.300 nodad";
+    sh(&lab, "client", vlan);
+
+    announce_on(&lab, "bond0.300, eth1, eth2");
+    wait_for_announcements(&lab, 1);
+    for address in [V4, V6] {
+        wait_until_served(&lab, address.parse().unwrap(), "node-1");
+    }
+
+    // The client sends nothing, so only announcements can correct its entries.
+    sh(&lab, "switch", "ip link set first down");
+    let backup = sh(&lab, "node-1", "ip -brief link show eth2");
+    let backup = backup.split_whitespace().nth(2).unwrap();
+    wait_for(&lab, "the client has the hardware address of the second link", || {
+        let entries = sh(&lab, "client", &format!("ip neighbour show {V4}; ip neighbour show {V6}"));
+        (entries.matches(backup).count() == 2).then_some(())
+    });
+    for address in [V4, V6] {
+        wait_until_served(&lab, address.parse().unwrap(), "node-1");
+    }
+}
+
+#[test]
+#[ignore = "needs Debian's kernel: make test-kernel"]
 fn a_member_of_a_vrf_probes_announces_and_answers() {
     const MEMBER: &str = "02:00:00:00:03:00";
 
@@ -172,13 +227,13 @@ fn a_member_of_a_vrf_probes_announces_and_answers() {
     sh(&lab, "client", &in_use);
     // Only an address that no node has had is probed, so the advertisement comes last.
     wait_for(&lab, "the member can announce", || {
-        let status = ask(&lab, &["l2"]);
+        let status = ask(&lab, "node-1", &["l2"]);
         let member = status["interfaces"].as_array()?.iter().find(|interface| interface["name"] == "eth1")?;
         (member["announces"] == true).then_some(())
     });
     announce_on(&lab, "eth1");
     let status = wait_for(&lab, "the client's addresses are found in use", || {
-        let status = ask(&lab, &["l2"]);
+        let status = ask(&lab, "node-1", &["l2"]);
         (status["inUse"].as_array()?.len() == 2).then_some(status)
     });
     assert_eq!(
@@ -227,7 +282,7 @@ const CREATE_RED: &str = "ip link add red up type vrf table 10
 /// Waits until BGP and BFD are up with all four peers, at both ends, and BIRD has the routes over each session.
 fn wait_for_sessions(lab: &Lab) {
     wait_for(lab, "BGP and BFD are up", || {
-        let summary = ask(lab, &["bgp", "summary"]);
+        let summary = ask(lab, "node-1", &["bgp", "summary"]);
         let peers = summary["peers"].as_array()?;
         let up = peers.iter().filter(|peer| peer["state"] == "Established" && peer["bfd"]["state"] == "Up");
         if up.count() < 4 {
@@ -240,7 +295,7 @@ fn wait_for_sessions(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "needs VRF devices: make test-kernel"]
+#[ignore = "needs Debian's kernel: make test-kernel"]
 fn bgp_and_bfd_in_a_vrf_report_its_deletion_and_return_with_it() {
     let lab = one_node(PEERS, &[Router::Bird]);
     sh(&lab, "switch", "ip link add second master br0 up type veth peer name eth1 netns node-1");
@@ -249,7 +304,7 @@ fn bgp_and_bfd_in_a_vrf_report_its_deletion_and_return_with_it() {
 
     sh(&lab, "node-1", "ip link del red");
     wait_for(&lab, "BGP and BFD are down, and name the device", || {
-        let summary = ask(&lab, &["bgp", "summary"]);
+        let summary = ask(&lab, "node-1", &["bgp", "summary"]);
         let names_red = |text: &Value| text.as_str().is_some_and(|text| text.contains(" red"));
         let down = summary["peers"].as_array()?.iter().filter(|peer| {
             let bgp = peer["state"] != "Established" && names_red(&peer["lastError"]);
@@ -260,53 +315,4 @@ fn bgp_and_bfd_in_a_vrf_report_its_deletion_and_return_with_it() {
 
     sh(&lab, "node-1", CREATE_RED);
     wait_for_sessions(&lab);
-}
-
-/// Kills the owner's speaker while all nodes have the address on `kube-ipvs0`, a device of this kind, as with kube-proxy in IPVS mode.
-fn kernel_of_a_node_is_reported_until_arp_is_strict(lab: &Lab, kind: &str) {
-    let vip = wait_for(lab, "the Service has an address", || lab.service_address("default/web").unwrap());
-    let owner = wait_for(lab, "both nodes are members, and one announces", || {
-        let joined = lab.members("node-1")?.len() == 2 && lab.members("node-2")?.len() == 2;
-        lab.announcers(vip).unwrap().pop().filter(|_| joined)
-    });
-    let other = if owner == "node-1" { "node-2" } else { "node-1" };
-    wait_for(lab, "the other node knows the owner", || {
-        let explanation = ferrolb(lab, other, &["explain", "default/web", "--output", "json"]).ok()?;
-        (serde_json::from_str::<Value>(&explanation).unwrap()["owner"] == *owner).then_some(())
-    });
-    let ipvs = format!(
-        "ip link add kube-ipvs0 type {kind}
-         ip address add {vip}/32 dev kube-ipvs0
-         sysctl net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.all.arp_announce=0"
-    );
-    for node in [&owner, other] {
-        sh(lab, node, &ipvs);
-    }
-
-    kill_process(lab, &format!("speaker-{owner}"));
-    let message = wait_for(lab, "the address is reported as in use", || events(lab, "AddressInUse").pop());
-    assert!(message.contains(&format!("in use by node {owner} ")), "{message}");
-    assert!(message.contains("set ipvs.strictARP: true") && !message.contains("UDP"), "{message}");
-
-    for node in [&owner, other] {
-        sh(lab, node, "sysctl net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2");
-    }
-    wait_for(lab, "the other node alone answers", || {
-        let answerers = lab.answerers("client", &[vip]).unwrap().remove(&vip)?;
-        answerers.iter().eq([other]).then_some(())
-    });
-}
-
-#[test]
-#[ignore = "needs dummy devices: make test-kernel"]
-fn an_address_on_the_dummy_device_of_ipvs_is_reported_with_strict_arp_as_the_remedy() {
-    let lab = Lab::up(Options { nodes: 2, profile: Some("safe".to_owned()), ..Options::default() }).unwrap();
-    kernel_of_a_node_is_reported_until_arp_is_strict(&lab, "dummy");
-}
-
-/// Every kernel of a lab has bridges, and answers for their addresses as for those of a dummy device.
-#[test]
-fn an_address_on_a_bridge_called_kube_ipvs0_is_reported_with_strict_arp_as_the_remedy() {
-    let Some((lab, _)) = lab_with(Options { nodes: 2, ..Options::default() }) else { return };
-    kernel_of_a_node_is_reported_until_arp_is_strict(&lab, "bridge");
 }

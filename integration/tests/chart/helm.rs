@@ -75,7 +75,8 @@ impl Helm {
             .env("HELM_CACHE_HOME", home.join("cache"))
             .env("HELM_CONFIG_HOME", home.join("config"))
             .env("HELM_DATA_HOME", home.join("data"))
-            .env_remove("KUBECONFIG")
+            // A file that does not exist: without the variable Helm would read the user's ~/.kube/config.
+            .env("KUBECONFIG", home.join("kubeconfig"))
             .output()
             .unwrap();
         if output.status.success() {

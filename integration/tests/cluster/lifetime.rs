@@ -75,7 +75,12 @@ fn a_cluster_of_ipv6_and_nftables_serves_and_leaves_nothing_when_its_holder_is_k
     let holder = cluster.lab().state().unwrap().holder_pid;
     let group = format!("ferrolb-cluster.{}.{holder}", cluster.lab().name());
     assert!(!groups(&group).is_empty());
-    assert!(!Path::new("/var/lib/kubelet").exists(), "what a node writes is in the lab");
+    // This machine may have a kubelet of its own, so the folder of one pod is looked for.
+    let pods = cluster.get(&["pods", "--selector", "app=web"]).unwrap();
+    let pod = format!("lib/kubelet/pods/{}", pods.pointer("/items/0/metadata/uid").unwrap().as_str().unwrap());
+    let on_disk = format!("/run/lab/cluster/machines/node-1/{pod}");
+    assert!(cluster.lab().exec("node-1", &["test", "-d", &on_disk]).unwrap().status.success(), "{on_disk}");
+    assert!(!Path::new("/var").join(pod).exists(), "what a node writes is in the lab");
     let processes = processes(&cluster);
     assert!(processes.len() > 10, "{processes:?}");
     assert!(Command::new("kill").args(["-9", &holder.to_string()]).status().unwrap().success());

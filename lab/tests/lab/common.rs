@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use ferrolb_lab::{Family, Lab, Options, missing_requirements};
@@ -89,6 +90,8 @@ pub(crate) struct Footprint {
     processes: BTreeSet<u32>,
     network_namespaces: BTreeSet<PathBuf>,
     socket: String,
+    /// Device and inode of the lab's own `/run/lab`: the machine may have another folder of that name.
+    folder: (u64, u64),
 }
 
 impl Footprint {
@@ -105,6 +108,7 @@ impl Footprint {
             chain: [state.holder_pid, make_namespaces, state.init_pid, supervisor],
             processes,
             network_namespaces,
+            folder: inode(&format!("/proc/{}/root/run/lab", state.init_pid)).unwrap(),
             socket: format!("/{}", lab.name()),
         }
     }
@@ -135,9 +139,16 @@ impl Footprint {
         let is_ours = |line: &&str| line.contains(" - tmpfs lab ") || namespaces.iter().any(|name| line.contains(name));
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
         let mut found: Vec<String> = mounts.lines().filter(is_ours).map(str::to_owned).collect();
-        found.extend(Path::new("/run/lab").exists().then(|| "the folder /run/lab".to_owned()));
+        if inode("/run/lab") == Some(self.folder) {
+            found.push("the folder /run/lab".to_owned());
+        }
         found
     }
+}
+
+fn inode(path: &str) -> Option<(u64, u64)> {
+    let metadata = fs::metadata(path).ok()?;
+    Some((metadata.dev(), metadata.ino()))
 }
 
 fn all_processes() -> impl Iterator<Item = u32> {

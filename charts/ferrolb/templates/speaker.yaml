@@ -221,7 +221,11 @@ spec:
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if or $values.tolerateMaster $values.tolerations }}
+      {{- if and .Values.routeDistribution.enabled $values.tolerateMaster (not $values.tolerations) }}
+      # The pods of a node without a speaker would have no network.
+      tolerations:
+        - operator: Exists
+      {{- else if or $values.tolerateMaster $values.tolerations }}
       tolerations:
         {{- if $values.tolerateMaster }}
         - key: node-role.kubernetes.io/master

@@ -208,6 +208,22 @@ fn a_speaker_is_gone_in_seconds_and_stays_off_nodes_with_unknown_taints() {
 }
 
 #[test]
+fn speakers_that_distribute_routes_tolerate_every_taint_unless_the_values_choose() {
+    let Some(helm) = helm() else { return };
+    let routes = "routeDistribution.enabled=true";
+    let rendered = helm.template(&[], &[routes]).unwrap();
+    assert_eq!(rendered.pod("speaker")["spec"]["tolerations"], serde_json::json!([{ "operator": "Exists" }]));
+
+    let rendered = helm.template(&[], &[routes, "speaker.tolerations[0].key=dedicated"]).unwrap();
+    let tolerations = rendered.pod("speaker")["spec"]["tolerations"].as_array().unwrap().clone();
+    let keys: Vec<&str> = tolerations.iter().map(|toleration| toleration["key"].as_str().unwrap()).collect();
+    assert_eq!(keys, ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane", "dedicated"]);
+
+    let rendered = helm.template(&[], &[routes, "speaker.tolerateMaster=false"]).unwrap();
+    assert!(rendered.pod("speaker")["spec"].get("tolerations").is_none());
+}
+
+#[test]
 fn one_of_several_controllers_is_left_when_a_node_is_drained() {
     let Some(helm) = helm() else { return };
     let rendered = helm.defaults();

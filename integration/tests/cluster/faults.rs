@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::common::{NAMESPACE, Stage, WEB, stage};
 
-/// A pool outside the nodes' subnet, a pool without an advertisement, a router that does not listen, a Node whose taint the speakers do
-/// not tolerate, and Services for them.
+/// A pool outside the nodes' subnet, a pool without an advertisement, a router that does not listen, a Node that the speakers' node
+/// selector leaves out, and Services for them.
 const MISTAKES: &str = "
 apiVersion: v1
 kind: List
@@ -31,7 +31,7 @@ items:
   spec: {myASN: 64512, peerASN: 64513, peerAddress: 10.10.0.1}
 - apiVersion: v1
   kind: Node
-  metadata: {name: gpu-1, labels: {kubernetes.io/os: linux}}
+  metadata: {name: gpu-1}
   spec: {taints: [{key: dedicated, value: gpu, effect: NoSchedule}]}
 - apiVersion: v1
   kind: Service

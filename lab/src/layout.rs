@@ -320,6 +320,29 @@ impl Layout {
         layout
     }
 
+    /// Makes `control` a Node of the cluster, with the pod networks of number 0, if `is_node` is set.
+    #[must_use]
+    pub(crate) fn with_control_node(mut self, is_node: bool) -> Self {
+        for host in &mut self.hosts {
+            if is_node && host.kind == HostKind::Control {
+                host.pod = Host::node(0, self.family).pod.map(|pod| Pod { addresses: Vec::new(), ..pod });
+            }
+        }
+        self
+    }
+
+    /// The node that can join a cluster later: the one after the last. It is not among the layout's hosts.
+    pub(crate) fn spare_node(&self) -> Host {
+        let number = u8::try_from(self.nodes().count()).unwrap_or(MAX_NODES).saturating_add(1);
+        let node = Host::node(number, self.family);
+        Host { pod: node.pod.map(|pod| Pod { addresses: Vec::new(), ..pod }), ..node }
+    }
+
+    /// The hosts with pod networks: the nodes, and `control` where it is a Node.
+    pub(crate) fn machines(&self) -> impl Iterator<Item = &Host> {
+        self.hosts.iter().filter(|host| host.pod.is_some())
+    }
+
     /// Adds routers beside the gateway: `tor-1`, `tor-2`, ... (at most [`MAX_ROUTERS`] are made).
     #[must_use]
     pub(crate) fn with_routers(mut self, routers: &[Router]) -> Self {

@@ -22,7 +22,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
-use nix::mount::{MsFlags, mount};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigSet, Signal};
@@ -162,6 +162,14 @@ pub(crate) fn create_netns(place: &str, prepare: impl FnOnce() -> Result<(), Err
             Err(Error::Ended { reason: format!("the thread that makes the namespace {place} panicked") })
         })
     })
+}
+
+/// Removes the name of the network namespace `place`; the namespace ends with its last process.
+pub(crate) fn remove_netns(place: &str) -> Result<(), Error> {
+    let path = netns(place);
+    umount2(&path, MntFlags::MNT_DETACH).map_err(system(format!("unmount the network namespace {place}")))?;
+    // This also detaches the copies of the mount that other mount namespaces have (mount_namespaces(7)).
+    fs::remove_file(&path).map_err(system(format!("remove {}", path.display())))
 }
 
 /// The hidden verb `inside`: becomes `command` in the network namespace of `place`. Returns only when that fails.

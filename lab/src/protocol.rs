@@ -57,6 +57,12 @@ pub(crate) enum Request {
     Logs { name: String },
     /// Choose the nodes that have ready endpoints of the default service.
     EndpointsOn { nodes: Vec<String> },
+    /// Turn the stand-in for a network plugin on or off.
+    NetworkPlugin { enabled: bool },
+    /// Start a new machine for a cluster's spare node.
+    AddSpareNode,
+    /// Remove the spare node's machine.
+    RemoveSpareNode,
     /// Inject or repair a fault.
     Fault(Fault),
     /// The client's neighbour entry for an address.

@@ -100,7 +100,7 @@ impl Stage {
         if !self.heal() {
             self.cluster.install(VALUES, &[]).unwrap();
         }
-        self.cluster.static_routes(false).unwrap();
+        self.cluster.network_plugin(false).unwrap();
         self.cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
         self.web_on(&self.nodes());
         self.speakers_are_whole();

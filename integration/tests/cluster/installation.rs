@@ -47,7 +47,7 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
     drop(restrictions);
 
     // An upgrade that turns route distribution off. The API server still has to reach the webhooks.
-    stage.cluster.static_routes(kind().is_none()).unwrap();
+    stage.cluster.network_plugin(kind().is_none()).unwrap();
     stage.cluster.install(VALUES, &["--set", "routeDistribution.enabled=false"]).unwrap();
     let left = routes::installed(&stage);
     let hooks = stage.cluster.helm(&["get", "hooks", "ferrolb", "--namespace", NAMESPACE], "").unwrap();

@@ -21,7 +21,7 @@ fn the_first_steps_lead_to_an_answer_from_the_network_of_the_nodes() {
     stage.cluster.kubectl(&["delete", "service,daemonset", "web"]).unwrap();
     stage.cluster.uninstall().unwrap();
     // As in a cluster whose network plugin makes the routes between pods.
-    stage.cluster.static_routes(true).unwrap();
+    stage.cluster.network_plugin(true).unwrap();
     let printed = stage.cluster.paste(steps).unwrap();
     assert_eq!(stage.address(WEB).to_string(), "10.10.54.10", "{printed}");
     assert!(printed.ends_with("web\n"), "the last step prints what the pod answers: {printed}");
@@ -50,7 +50,7 @@ fn the_first_steps_lead_to_an_answer_from_the_network_of_the_nodes() {
 /// The installation without a Helm release, with routes. It follows the first steps, whose values and Service it needs.
 fn install_and_remove_by_kubectl(stage: &Stage) {
     let cluster = &stage.cluster;
-    cluster.static_routes(false).unwrap();
+    cluster.network_plugin(false).unwrap();
     cluster.paste(&format!("echo 'routeDistribution: {{enabled: true}}' >> {}", VALUES[1])).unwrap();
 
     let steps = block("docs/install.md", "kubectl create namespace").replace("values.yaml", VALUES[1]);

@@ -6,8 +6,19 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use ferrolb_lab::Ping;
+use ferrolb_lab::cluster::{Cluster, Options, web};
+use serde_json::json;
 
-use crate::common::{NAMESPACE, Stage, say, stage};
+use crate::common::{NAMESPACE, Stage, can_run, kind, say, stage};
+use crate::text::block;
+
+/// A pool that only the webhook refuses.
+const INVALID_POOL: &str = "
+apiVersion: metallb.io/v1beta1
+kind: IPAddressPool
+metadata: {name: backwards, namespace: ferrolb-system}
+spec: {addresses: [192.0.2.9-192.0.2.1]}
+";
 
 /// Addresses of the pods of `web`, by node, without those that are about to end: the test before has deleted some.
 fn pods(stage: &Stage) -> BTreeMap<String, Vec<String>> {
@@ -39,6 +50,45 @@ fn request(stage: &Stage, node: &str, address: &str) -> String {
     String::from_utf8(stage.cluster.lab().exec(node, &line).unwrap().stdout).unwrap()
 }
 
+/// Waits until the pod of `web` on `from` has a response from each address of the pod of `app` on `to`.
+fn wait_until_pod_reaches(stage: &Stage, from: &str, app: &str, to: &str) {
+    let (selector, on_node) = (format!("app={app}"), format!("spec.nodeName={to}"));
+    // The addresses are read each time: a pod gets new ones when its node boots.
+    let answered = |cluster: &Cluster| {
+        let pods = cluster.get(&["pods", "--selector", &selector, "--field-selector", &on_node]).ok()?;
+        let pod = pods["items"].as_array()?.iter().find(|pod| pod["metadata"]["deletionTimestamp"].is_null())?;
+        let addresses = pod["status"]["podIPs"].as_array()?;
+        for address in addresses {
+            if !request(stage, from, address["ip"].as_str()?).starts_with(to) {
+                return None;
+            }
+        }
+        (addresses.len() == 2).then_some(())
+    };
+    stage.cluster.wait_for(&format!("the pod of {from} reaches that of {to}"), answered).unwrap();
+}
+
+fn all_pods_reach_each_other(stage: &Stage) {
+    for from in stage.nodes() {
+        for to in stage.others(&from) {
+            wait_until_pod_reaches(stage, &from, "web", &to);
+        }
+    }
+}
+
+/// Output of a script on a host.
+fn shell(stage: &Stage, host: &str, script: &str) -> String {
+    let output = stage.cluster.lab().exec(host, &["sh", "-ec", script]).unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// A host's routes to pod networks, whoever made them, but for those of its own bridge.
+fn routes_to_pods(stage: &Stage, host: &str) -> Vec<String> {
+    let routes = shell(stage, host, "ip route; ip -6 route");
+    routes.lines().filter(|route| route.contains("244") && !route.contains("cni0")).map(str::to_owned).collect()
+}
+
 /// The routes that speakers have installed on all nodes.
 pub(crate) fn installed(stage: &Stage) -> String {
     let line = ["sh", "-c", "ip route show proto 179; ip -6 route show proto 179"];
@@ -60,21 +110,14 @@ fn pods_of_all_nodes_reach_each_other_by_the_routes_of_speakers_alone() {
         return say("skipped: this cluster's network plugin makes the routes between pods");
     }
     let (nodes, pods) = (stage.nodes(), pods(&stage));
+    all_pods_reach_each_other(&stage);
     for node in &nodes {
-        for (other, addresses) in pods.iter().filter(|(other, _)| *other != node) {
-            for address in addresses {
-                let answered = |_: &_| request(&stage, node, address).starts_with(other).then_some(());
-                stage.cluster.wait_for(&format!("the pod of {node} reaches {address}"), answered).unwrap();
-            }
-        }
-        let routes = stage.cluster.lab().exec(node, &["sh", "-c", "ip route; ip -6 route"]).unwrap().stdout;
-        let routes = String::from_utf8(routes).unwrap();
-        let foreign = routes.lines().filter(|line| line.contains("244") && !line.contains("cni0"));
-        assert!(foreign.clone().all(|line| line.contains("metric 1790")), "{node}: {routes}");
-        assert_eq!(foreign.count(), 2 * nodes.len(), "{node}: {routes}");
+        let routes = routes_to_pods(&stage, node);
+        assert!(routes.iter().all(|route| route.contains("metric 1790")), "{node}: {routes:?}");
+        assert_eq!(routes.len(), 2 * nodes.len(), "{node}: {routes:?}");
     }
 
-    // Speakers are killed and updated, and one node is started again: no pod of another node loses a packet.
+    // Speakers are killed and updated, and one node boots again: no pod of another node loses a packet.
     let [first, second, third] = nodes.as_slice() else { panic!("{nodes:?}") };
     let undisturbed = |what: &str, disturb: &dyn Fn()| {
         let [nsenter, namespace] = in_pod(&stage, first);
@@ -97,8 +140,69 @@ fn pods_of_all_nodes_reach_each_other_by_the_routes_of_speakers_alone() {
         let restart = ["rollout", "restart", "daemonset/ferrolb-speaker", "--namespace", NAMESPACE];
         stage.cluster.kubectl(&restart).unwrap();
     });
-    undisturbed("another node is started again", &|| {
+    // The mark on the pods' bridge shows that the node kept nothing in its kernel.
+    shell(&stage, second, "ip link set cni0 alias before-the-crash");
+    undisturbed("another node boots again", &|| {
         stage.cluster.lab().kill(second).unwrap();
         stage.cluster.lab().heal(second).unwrap();
     });
+    assert!(!shell(&stage, second, "ip link").contains("before-the-crash"));
+    all_pods_reach_each_other(&stage);
+}
+
+#[test]
+fn the_pods_of_a_tainted_node_that_joins_later_have_a_network() {
+    let Some(stage) = stage() else { return };
+    if kind().is_some() {
+        return say("skipped: kind has no spare node");
+    }
+    let cluster = &stage.cluster;
+    let node = cluster.join(&[json!({ "key": "dedicated", "value": "db", "effect": "NoSchedule" })]).unwrap();
+    let name = &node.host.name;
+    cluster.kubectl(&["label", "node", name, "db=yes"]).unwrap();
+    let tolerant = "nodeSelector: {db: \"yes\"}\n      tolerations: [{key: dedicated, operator: Exists}]";
+    let database = web("db", "", "").replace("nodeSelector: {web: \"yes\"}", tolerant);
+    let (daemon_set, _service) = database.split_once("---").unwrap();
+    cluster.apply(daemon_set).unwrap();
+
+    // A response needs the other node's route to the new one, and the new node's route back.
+    for other in stage.nodes() {
+        wait_until_pod_reaches(&stage, &other, "db", name);
+    }
+
+    cluster.kubectl(&["delete", "daemonset", "db"]).unwrap();
+    drop(node);
+    wait_until_installed(&stage);
+    stage.speakers_are_whole();
+}
+
+#[test]
+fn a_control_plane_that_is_a_node_blocks_the_first_installation_until_the_gossip_key_exists() {
+    if !can_run() {
+        return;
+    }
+    let options = Options { nodes: 1, control_node: true, ..Options::default() };
+    let stage = Stage { cluster: Cluster::up(&options).unwrap() };
+    let cluster = &stage.cluster;
+    cluster.install("", &["--wait=false", "--set", "controller.replicas=1"]).unwrap();
+
+    // Speakers wait for the controller's key, and the controller for answers of the API server, which has no route to it.
+    let logs = ["logs", "deployment/ferrolb-controller", "--namespace", NAMESPACE];
+    let timed_out = |cluster: &Cluster| cluster.kubectl(&logs).ok().filter(|log| log.contains("deadline has elapsed"));
+    cluster.wait_for("the controller cannot connect to the API server", timed_out).unwrap();
+    assert!(cluster.get(&["secret", "ferrolb-gossip", "--namespace", NAMESPACE]).is_err());
+    assert_eq!(routes_to_pods(&stage, "control"), [""; 0]);
+
+    cluster.paste(&block("docs/routes.md", "kubectl -n ferrolb-system create secret")).unwrap();
+    // The kubelets would try to mount the Secret again only after a growing delay.
+    let speakers = "app.kubernetes.io/component=speaker";
+    cluster.kubectl(&["delete", "pods", "--namespace", NAMESPACE, "--selector", speakers, "--wait=false"]).unwrap();
+    let create = ["create", "--dry-run=server", "--filename", "-"];
+    let refused = |cluster: &Cluster| {
+        let error = cluster.kubectl_with(&create, INVALID_POOL).err()?;
+        error.to_string().contains("denied the request").then_some(())
+    };
+    cluster.wait_for("the API server reaches the webhook", refused).unwrap();
+    let routes = routes_to_pods(&stage, "control");
+    assert!(routes.len() == 2 && routes.iter().all(|route| route.contains("metric 1790")), "{routes:?}");
 }

@@ -102,7 +102,7 @@ fn install(stage: &Stage, release: &Release) {
     cluster.load_image(&release.image).unwrap();
 
     let has_routes = cluster.helm(&["show", "values", chart], "").unwrap().contains("\nrouteDistribution:");
-    cluster.static_routes(!has_routes).unwrap();
+    cluster.network_plugin(!has_routes).unwrap();
     let routes: &[&str] = if has_routes { &["--set", "routeDistribution.enabled=true"] } else { &[] };
     cluster.install_chart(chart, VALUES, routes).unwrap();
     if has_routes {

@@ -43,11 +43,24 @@ fn make_in(root: &Path, name: &str, nodes: &[&str]) -> io::Result<()> {
     prepare(root, &group)?;
     weigh(&group, nodes.len())?;
     for node in nodes {
-        let below = group.join(node);
-        fs::create_dir_all(&below)?;
-        prepare(&group, &below)?;
+        make_below(&group, node)?;
     }
     Ok(())
+}
+
+/// Makes the group of a node that joins later, in every hierarchy.
+pub(crate) fn add_node(name: &str, node: &str) -> Result<(), Error> {
+    for root in hierarchies() {
+        let failed = system(format!("make the control group of {node} in {}", root.display()));
+        make_below(&root.join(name), node).map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn make_below(group: &Path, node: &str) -> io::Result<()> {
+    let below = group.join(node);
+    fs::create_dir_all(&below)?;
+    prepare(group, &below)
 }
 
 /// Gives the pods of all nodes the CPU weight that they would have on `nodes` separate machines. There, the pods weigh as much

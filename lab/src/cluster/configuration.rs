@@ -76,7 +76,7 @@ pub(super) fn kubelet(cgroup: &str) -> Value {
     })
 }
 
-/// The network of a node's pods: a bridge with the node's podCIDRs. Routes between nodes are the lab's.
+/// The network of a node's pods: a bridge with the node's podCIDRs. It makes no routes between nodes.
 pub(super) fn network(node: &Host) -> Value {
     let cidrs = node.pod.iter().flat_map(|pod| &pod.cidrs);
     let ranges: Vec<Value> = cidrs.map(|cidr| json!([{ "subnet": cidr }])).collect();

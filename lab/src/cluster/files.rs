@@ -10,17 +10,17 @@ use super::arguments::{API_PORT, KUBELET_CLIENT};
 use super::{Setup, configuration, disk, folder, image_folder, machine_folder};
 use crate::apiserver::{self, Identity};
 use crate::error::{Error, system};
-use crate::layout::{Host, Layout};
+use crate::layout::{Host, HostKind, Layout};
 
 /// The first address of each range of Services is the API server's.
 const API_SERVICE: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0x10, 0x96, 0, 0, 0, 0, 1))];
 
-/// A Node object before its kubelet registers, with the podCIDRs that the lab routes to the node.
-pub(crate) type NodeObject = Value;
+/// The label and the taint that kubeadm gives the nodes of the control plane.
+const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
-/// Writes all files that the programs read; returns the address of the API server.
-pub(crate) fn write(setup: &Setup, layout: &Layout) -> Result<SocketAddr, Error> {
+/// Writes the files that the control plane reads; returns the address of the API server.
+pub(crate) fn write(layout: &Layout) -> Result<SocketAddr, Error> {
     let control = layout.host("control").map(Host::address);
     let control =
         control.ok_or_else(|| Error::Refused { reason: "there is no host for the control plane".to_owned() })?;
@@ -32,16 +32,23 @@ pub(crate) fn write(setup: &Setup, layout: &Layout) -> Result<SocketAddr, Error>
         fs::create_dir_all(&made).map_err(system(format!("make {}", made.display())))?;
     }
     apiserver::prepare(&folder(), server, &addresses, &identities(layout))?;
-    for node in layout.nodes() {
-        let machine = machine_folder(&node.name);
-        for (path, content) in configuration::all(node, &machine, &setup.cgroup) {
-            let path = machine.join(path);
-            let parent = path.parent().unwrap_or(&machine);
-            fs::create_dir_all(parent).map_err(system(format!("make {}", parent.display())))?;
-            fs::write(&path, content).map_err(system(format!("write {}", path.display())))?;
-        }
-    }
     Ok(server)
+}
+
+/// Writes the disk of a node's new machine, which has nothing but configuration files.
+pub(crate) fn write_machine(setup: &Setup, node: &Host) -> Result<(), Error> {
+    let machine = machine_folder(&node.name);
+    if machine.exists() {
+        fs::remove_dir_all(&machine).map_err(system(format!("empty {}", machine.display())))?;
+    }
+
+    for (path, content) in configuration::all(node, &machine, &setup.cgroup) {
+        let path = machine.join(path);
+        let parent = path.parent().unwrap_or(&machine);
+        fs::create_dir_all(parent).map_err(system(format!("make {}", parent.display())))?;
+        fs::write(&path, content).map_err(system(format!("write {}", path.display())))?;
+    }
+    Ok(())
 }
 
 /// Mounts a separate tmpfs, since images and containers need more space than a lab has. It disappears with the lab.
@@ -66,22 +73,26 @@ fn identities(layout: &Layout) -> Vec<Identity> {
         identity("kube-scheduler", "system:kube-scheduler", None),
         identity("kube-proxy", "system:kube-proxy", None),
     ];
-    all.extend(
-        layout.nodes().map(|node| identity(&node.name, &format!("system:node:{}", node.name), Some("system:nodes"))),
-    );
+    for node in layout.machines().chain([&layout.spare_node()]) {
+        all.push(identity(&node.name, &format!("system:node:{}", node.name), Some("system:nodes")));
+    }
     all
 }
 
-/// The initial Node objects of a layout.
-pub(crate) fn node_objects(layout: &Layout) -> Vec<NodeObject> {
-    let object = |node: &Host| {
-        let cidrs = node.pod.as_ref().map(|pod| pod.cidrs.clone()).unwrap_or_default();
-        json!({
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": { "name": node.name },
-            "spec": { "podCIDR": cidrs.first(), "podCIDRs": cidrs },
-        })
-    };
-    layout.nodes().map(object).collect()
+/// A Node object before its kubelet registers, with the podCIDRs of the layout and these taints.
+pub(crate) fn node_object(node: &Host, taints: &[Value]) -> Value {
+    let cidrs = node.pod.as_ref().map(|pod| pod.cidrs.clone()).unwrap_or_default();
+    let mut labels = json!({});
+    let mut taints = taints.to_vec();
+    if node.kind == HostKind::Control {
+        labels = json!({ CONTROL_PLANE: "", "node.kubernetes.io/exclude-from-external-load-balancers": "" });
+        taints.push(json!({ "key": CONTROL_PLANE, "effect": "NoSchedule" }));
+    }
+
+    json!({
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": { "name": node.name, "labels": labels },
+        "spec": { "podCIDR": cidrs.first(), "podCIDRs": cidrs, "taints": taints },
+    })
 }

@@ -15,6 +15,7 @@ use crate::clock;
 use crate::error::{Error, system};
 use crate::lab::Lab;
 use crate::layout::{Family, Router, SWITCH};
+use crate::protocol::Request;
 
 /// The most nodes: each is a kubelet, a containerd and a kube-proxy on this machine.
 const MAX_NODES: i64 = 9;
@@ -52,6 +53,9 @@ pub struct Options {
     /// Put MetalLB's images on the nodes, too: `metallb-controller:test` and `metallb-speaker:test`.
     #[arg(long)]
     pub metallb: bool,
+    /// Make `control` a tainted Node, as kubeadm does; its speaker then makes its routes to pods. Default: they are static.
+    #[arg(long)]
+    pub control_node: bool,
     /// Folder with ferrolb-controller, ferrolb-speaker and ferrolb; default: where `lab` is.
     #[arg(long)]
     pub binaries: Option<PathBuf>,
@@ -80,6 +84,7 @@ impl Default for Options {
             routers: Vec::new(),
             image: None,
             metallb: false,
+            control_node: false,
             binaries: None,
             echo: false,
         }
@@ -193,25 +198,13 @@ impl Cluster {
         self.install_chart(CHART, values, &[distribute, more].concat())
     }
 
-    /// Adds or removes static routes on each node to the pods of the others, for releases without route distribution.
+    /// Turns the stand-in for a network plugin on or off: static routes on each node to the pods of the others, for
+    /// installations without route distribution.
     ///
     /// # Errors
-    /// [`Error::Command`] when `ip` refuses one.
-    pub fn static_routes(&self, present: bool) -> Result<(), Error> {
-        let nodes: Vec<_> = self.lab.layout().nodes().collect();
-        for node in &nodes {
-            let mut script = String::new();
-            for other in nodes.iter().filter(|other| other.name != node.name) {
-                for (cidr, gateway) in other.pod.iter().flat_map(|pod| &pod.cidrs).zip(&other.addresses) {
-                    let (verb, otherwise) = if present { ("replace", "exit 1") } else { ("del", "true") };
-                    let line =
-                        format!("ip route {verb} {cidr} via {gateway} proto static metric 5 2>&1 || {otherwise}");
-                    script.extend([&line, "\n"]);
-                }
-            }
-            successful("ip route", &[&node.name], &self.lab.exec(&node.name, &["sh", "-c", &script])?)?;
-        }
-        Ok(())
+    /// [`Error::Refused`] when `ip` refuses a route.
+    pub fn network_plugin(&self, enabled: bool) -> Result<(), Error> {
+        self.lab.done(&Request::NetworkPlugin { enabled })
     }
 
     /// Installs or upgrades to `chart`, a folder or an archive, and waits until all pods are ready. Images are never pulled.

@@ -11,7 +11,7 @@
 //!
 //! The faults of hosts and cables are those of the lab: a node that crashes loses its link, then its first process,
 //! and the kernel ends all others. Data that a disk would keep (containerd's and kubelet's folders) is there when it
-//! comes back; what a boot clears is not.
+//! comes back; its kernel is fresh.
 //!
 //! It leaves nothing behind: processes, mounts and files are in the lab's namespaces and end with them. Control groups
 //! are the one thing that is outside; a child process removes them when `lab cluster up` has ended, in whatever way.
@@ -27,6 +27,7 @@ mod machine;
 mod proxies;
 mod query;
 mod requirements;
+mod spare;
 mod tools;
 
 use std::path::PathBuf;
@@ -34,12 +35,15 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::arguments::{Line, control_plane, machine_command};
-pub(crate) use self::cgroups::{make as make_cgroups, remove_after_stdin, sweep, unique_name};
-pub(crate) use self::files::{node_objects, write as write_files};
+pub(crate) use self::cgroups::{
+    add_node as add_node_cgroup, make as make_cgroups, remove_after_stdin, sweep, unique_name,
+};
+pub(crate) use self::files::{node_object, write as write_files, write_machine};
 pub use self::handle::{Cluster, NAMESPACE, Options, web};
 pub(crate) use self::images::{write as write_images, write_backend as write_backend_image};
 pub(crate) use self::machine::{Machine, be_first_process, hold};
 pub use self::requirements::missing_requirements;
+pub use self::spare::SpareNode;
 pub(crate) use self::tools::{helm, kubectl};
 use crate::binaries::Binaries;
 use crate::namespaces::LAB_FOLDER;
@@ -64,6 +68,8 @@ pub(crate) struct Setup {
     pub(crate) helm: PathBuf,
     /// Mode of kube-proxy.
     pub(crate) proxy: ProxyMode,
+    /// Whether `control` is a Node.
+    pub(crate) control_node: bool,
     /// The parent control group of all pods.
     pub(crate) cgroup: String,
     /// An archive with the image `ferrolb`; `None`: the image is built from `binaries`.

@@ -345,7 +345,7 @@ impl Lab {
         }
     }
 
-    fn done(&self, request: &Request) -> Result<(), Error> {
+    pub(crate) fn done(&self, request: &Request) -> Result<(), Error> {
         let Reply::Done = self.ask(request)? else { return Err(unexpected()) };
         Ok(())
     }

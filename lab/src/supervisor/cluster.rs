@@ -9,15 +9,15 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 use tokio::time::{sleep, timeout};
 
-use super::Supervisor;
 use super::apiserver::{ApiServer, requests};
 use super::manifests::Manifests;
 use super::processes::Spec;
+use super::{Supervisor, topology};
 use crate::apiserver::{self, get};
 use crate::cluster;
 use crate::error::{Error, chain, system};
-use crate::layout::Layout;
-use crate::namespaces::{HELM, KUBECONFIG, KUBECTL, PLUGIN};
+use crate::layout::{Host, INTERFACE, Layout};
+use crate::namespaces::{HELM, KUBECONFIG, KUBECTL, PLUGIN, netns};
 
 /// The host of the control plane.
 pub(super) const CONTROL: &str = "control";
@@ -36,8 +36,8 @@ pub(super) async fn prepare(
     layout: &Layout,
     record: Manifests,
 ) -> Result<ApiServer, Error> {
-    let server = cluster::write_files(kubernetes, layout)?;
-    let nodes: Vec<&str> = layout.nodes().map(|node| node.name.as_str()).collect();
+    let server = cluster::write_files(layout)?;
+    let nodes: Vec<&str> = layout.machines().map(|node| node.name.as_str()).collect();
     cluster::make_cgroups(&kubernetes.cgroup, &nodes)?;
     let admin = apiserver::kubeconfig(&cluster::folder(), apiserver::ADMINISTRATOR);
     let links = [
@@ -65,19 +65,49 @@ impl Supervisor {
         self.start_on_control(first).await?;
         self.until("the API server is ready", || api_server_is_ready(&client)).await?;
         self.events.progress(&format!("the API server at {server} is ready; starting the nodes")).await;
-        for node in cluster::node_objects(&self.layout) {
-            requests::apply(&client, &node).await?;
+        for node in self.layout.machines() {
+            requests::apply(&client, &cluster::node_object(node, &[])).await?;
         }
         self.start_on_control(second).await?;
         images.await.map_err(|error| system("make the images")(std::io::Error::other(error)))??;
-        for node in self.layout.nodes() {
-            let command = cluster::machine_command(&self.setup.lab, kubernetes, self.layout.family(), node);
-            let name = format!("machine-{}", node.name);
-            self.processes.start(Spec { name, place: node.name.clone(), command }).await?;
+        for node in self.layout.machines() {
+            self.start_machine(kubernetes, node).await?;
         }
         self.until("all nodes are ready", || nodes_are_ready(&client)).await?;
         self.events.progress("all nodes are ready").await;
         Ok(())
+    }
+
+    /// Connects the spare node to the switch, and starts a new machine on it.
+    pub(super) async fn add_spare_node(&self) -> Result<(), Error> {
+        let _one_at_a_time = self.one_fault.lock().await;
+        let Some(kubernetes) = &self.setup.cluster else {
+            return Err(Error::Refused { reason: "only a cluster has a spare node".to_owned() });
+        };
+        let node = self.layout.spare_node();
+        if netns(&node.name).exists() {
+            return Err(Error::Refused { reason: format!("{} has joined already", node.name) });
+        }
+
+        topology::add_host(&self.runner, &self.layout, &node, INTERFACE).await?;
+        cluster::add_node_cgroup(&kubernetes.cgroup, &node.name)?;
+        self.start_machine(kubernetes, &node).await
+    }
+
+    /// Switches the spare node off, and removes it from the network.
+    pub(super) async fn remove_spare_node(&self) -> Result<(), Error> {
+        let _one_at_a_time = self.one_fault.lock().await;
+        let node = self.layout.spare_node();
+        self.crash(&node.name).await?;
+        topology::remove_host(&self.runner, &self.layout, &node.name).await
+    }
+
+    /// Starts a node's machine for the first time.
+    async fn start_machine(&self, kubernetes: &cluster::Setup, node: &Host) -> Result<(), Error> {
+        cluster::write_machine(kubernetes, node)?;
+        let command = cluster::machine_command(&self.setup.lab, kubernetes, self.layout.family(), node);
+        let name = format!("machine-{}", node.name);
+        self.processes.start(Spec { name, place: node.name.clone(), command }).await
     }
 
     /// The API server's response to a GET of `path`.
@@ -145,6 +175,6 @@ async fn nodes_are_ready(client: &Client) -> Result<(), String> {
 pub(super) fn has_log(process: &str, layout: &Layout) -> bool {
     ["containerd", "kubelet", "kube-proxy"].iter().any(|program| {
         let node = process.strip_prefix(program).and_then(|rest| rest.strip_prefix('-'));
-        node.is_some_and(|node| layout.node(node).is_some())
+        layout.machines().any(|machine| node == Some(&machine.name))
     })
 }

@@ -19,6 +19,8 @@ use crate::protocol::{Carrier, Exit};
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     cables: Cables,
+    /// Machines that have crashed and not booted since.
+    crashed: BTreeSet<String>,
     drained: BTreeSet<String>,
     /// Interfaces that are not called `eth0` any more.
     interfaces: BTreeMap<String, String>,
@@ -51,19 +53,18 @@ impl ActiveFaults {
 // === impl Supervisor ===
 
 impl Supervisor {
-    /// Crashes a node: its port at the switch goes down, then everything on it is killed. In this order, so that nothing of the
-    /// dying processes (a TCP reset, a leave message) gets out.
+    /// Crashes a node; it boots when it is healed.
     pub(super) async fn kill_node(&self, node: &str) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         self.machine(node)?;
-        self.plug(node, Carrier::Down).await?;
-        self.processes.kill_all_in(node).await?;
+        self.crash(node).await?;
+        self.active.lock().crashed.insert(node.to_owned());
         self.events.fault(format!("{node} crashed: link down, processes killed")).await;
         Ok(())
     }
 
-    /// Repairs all faults of a node: cable, link, drain, and every process that ran on it. Its interface keeps name and
-    /// hardware address.
+    /// Repairs all faults of a node: cable, link, drain, and every process that ran on it. A crashed node boots. Its interface
+    /// keeps name and hardware address.
     pub(super) async fn heal_node(&self, node: &str) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         let host = self.machine(node)?;
@@ -258,21 +259,46 @@ impl Supervisor {
             self.apply_drained(drained).await?;
         }
         for host in hosts {
-            let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
-            let specs = self.processes.in_place(&host.name);
-            // A crashed node boots with an empty neighbour table.
-            if specs.iter().any(|spec| !running(&spec.name)) {
-                self.runner.ip_batch(&host.name, "neigh flush all\n").await?;
+            if self.active.lock().crashed.contains(&host.name) {
+                self.boot(host).await?;
+                self.active.lock().crashed.remove(&host.name);
             }
+
+            let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
             self.plug(&host.name, Carrier::Up).await?;
             self.set_up(host).await?;
-            for spec in specs {
+            for spec in self.processes.in_place(&host.name) {
                 if !running(&spec.name) {
                     self.processes.start(spec).await?;
                 } else if self.processes.is_paused(&spec.name) {
                     self.processes.set_paused(&spec.name, false).await?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Crashes a machine: its port at the switch goes down, then everything on it is killed. In this order, so that nothing of
+    /// the dying processes (a TCP reset, a leave message) gets out.
+    pub(super) async fn crash(&self, host: &str) -> Result<(), Error> {
+        self.plug(host, Carrier::Down).await?;
+        self.processes.kill_all_in(host).await
+    }
+
+    /// Gives a crashed machine a fresh kernel: a new network namespace and a new cable. The caller starts its processes.
+    async fn boot(&self, host: &Host) -> Result<(), Error> {
+        let host = self.active.lock().host(host);
+        let interface = self.active.lock().interface(&host.name).to_owned();
+        // Held to the end, so that the proxy loads no rules into the old namespace.
+        let proxy_rules = self.proxy_rules.lock().await;
+
+        // A process that was started after the crash would stay in the old namespace.
+        self.processes.kill_all_in(&host.name).await?;
+        topology::remove_host(&self.runner, &self.layout, &host.name).await?;
+        topology::add_host(&self.runner, &self.layout, &host, &interface).await?;
+
+        if let Some(rules) = proxy_rules.get(&host.name) {
+            self.runner.nft(&host.name, rules).await?;
         }
         Ok(())
     }
@@ -285,7 +311,8 @@ impl Supervisor {
     /// Restores addresses and routes after the interface or its carrier was down.
     async fn set_up(&self, host: &Host) -> Result<(), Error> {
         let interface = self.active.lock().interface(&host.name).to_owned();
-        self.runner.ip_batch(&host.name, &topology::host_script(host, &self.layout, &interface)).await
+        self.runner.ip_batch(&host.name, &topology::host_script(host, &self.layout, &interface)).await?;
+        self.restore_network_plugin(host).await
     }
 
     async fn start_again(&self, name: &str) -> Result<(), Error> {

@@ -13,6 +13,7 @@ mod events;
 mod faults;
 mod manifests;
 mod neighbours;
+mod network_plugin;
 mod processes;
 mod proxy;
 mod routers;
@@ -25,6 +26,7 @@ use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use nix::unistd::geteuid;
@@ -44,7 +46,7 @@ use self::events::Events;
 use self::faults::ActiveFaults;
 use self::manifests::Manifests;
 use self::processes::Processes;
-use self::proxy::{Objects, Proxy};
+use self::proxy::{LoadedRules, Objects, Proxy};
 use self::store::ObjectStore;
 use self::topology::Uplink;
 use crate::error::{Error, chain, system};
@@ -69,6 +71,10 @@ struct Supervisor {
     objects: Arc<Mutex<Objects>>,
     /// Objects from which every node's proxy rules were made.
     applied: watch::Receiver<Objects>,
+    /// The proxy's rules of every node.
+    proxy_rules: LoadedRules,
+    /// Whether the stand-in for a network plugin is on.
+    network_plugin: AtomicBool,
     /// Held while a fault is injected.
     one_fault: tokio::sync::Mutex<()>,
     /// The faults that are not repaired yet.
@@ -125,7 +131,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     let options = &setup.options;
     let layout = match &setup.cluster {
         None => Layout::new(options.nodes, options.family),
-        Some(_) => Layout::for_cluster(options.nodes, options.family),
+        Some(cluster) => Layout::for_cluster(options.nodes, options.family).with_control_node(cluster.control_node),
     };
     let layout = layout.with_routers(&options.routers);
     // MetalLB's speakers do not distribute pod routes.
@@ -144,6 +150,8 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
         store,
         objects,
         applied: proxy.applied(),
+        proxy_rules: proxy.loaded(),
+        network_plugin: AtomicBool::new(false),
         one_fault: tokio::sync::Mutex::new(()),
         active: Mutex::default(),
         end: CancellationToken::new(),
@@ -234,6 +242,7 @@ async fn serve_connection(supervisor: Arc<Supervisor>, stream: UnixStream) {
 impl Supervisor {
     /// Starts the processes and emits [`Event::Ready`]; returns only on failure.
     async fn start_everything(&self) -> Result<(), Error> {
+        self.set_network_plugin(!self.layout.has_learned_routes()).await?;
         for spec in routers::specs(&self.layout)? {
             self.processes.start(spec).await?;
         }
@@ -283,6 +292,9 @@ impl Supervisor {
             Request::Get { path } => return Ok(Reply::Text { text: Some(self.get(&path).await?) }),
             Request::Logs { name } => return Ok(Reply::Text { text: self.log(&name)? }),
             Request::EndpointsOn { nodes } => self.endpoints_on(&nodes).await?,
+            Request::NetworkPlugin { enabled } => self.set_network_plugin(enabled).await?,
+            Request::AddSpareNode => self.add_spare_node().await?,
+            Request::RemoveSpareNode => self.remove_spare_node().await?,
             Request::Fault(fault) => return self.inject(fault).await,
             Request::ClientArp { address } => {
                 return Ok(Reply::Mac { mac: neighbours::entry(&self.runner, "client", address).await? });

@@ -29,25 +29,49 @@ const POD_LINK: &str = "pod0";
 /// Builds the network. The supervisor runs in the switch.
 pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> Result<(), Error> {
     set(&["net/ipv6/conf/all/disable_ipv6=0", "net/ipv6/conf/default/accept_dad=0"])?;
-    for host in layout.hosts() {
-        namespaces::create_netns(&host.name, || {
-            set(EVERYWHERE)?;
-            set(settings(host.kind))
-        })?;
-    }
     runner.ip_batch(SWITCH, &switch_script(layout, uplink)).await?;
-    for host in layout.hosts() {
-        runner.ip_batch(&host.name, &host_script(host, layout, INTERFACE)).await?;
-    }
     for node in layout.nodes() {
         if let Some(pod) = layout.pod_of(&node.name) {
             namespaces::create_netns(&pod, || set(EVERYWHERE))?;
-            let (in_node, in_pod) = pod_scripts(node, &pod);
-            runner.ip_batch(&node.name, &in_node).await?;
-            runner.ip_batch(&pod, &in_pod).await?;
         }
     }
+    for host in layout.hosts() {
+        add_host(runner, layout, host, INTERFACE).await?;
+    }
     Ok(())
+}
+
+/// Makes a host's network namespace and its cable, and configures the host as its boot would.
+pub(super) async fn add_host(runner: &Runner, layout: &Layout, host: &Host, interface: &str) -> Result<(), Error> {
+    let Host { name, mac, .. } = host;
+    namespaces::create_netns(name, || {
+        set(EVERYWHERE)?;
+        set(settings(host))
+    })?;
+
+    let cable = format!(
+        "link add {name} type veth peer name {interface} netns {name} address {mac}\n\
+         link set {name} master {BRIDGE} up\n"
+    );
+    runner.ip_batch(SWITCH, &cable).await?;
+    runner.ip_batch(name, &host_script(host, layout, interface)).await?;
+
+    if let Some(pod) = layout.pod_of(name) {
+        let (in_node, in_pod) = pod_scripts(host, &pod);
+        runner.ip_batch(name, &in_node).await?;
+        runner.ip_batch(&pod, &in_pod).await?;
+    }
+    Ok(())
+}
+
+/// Removes a host's cables and its network namespace, and with that all the state of its kernel.
+pub(super) async fn remove_host(runner: &Runner, layout: &Layout, host: &str) -> Result<(), Error> {
+    // The kernel destroys a namespace some time after its last use; the cables' names must be free at once.
+    runner.ip_batch(SWITCH, &format!("link delete {host}\n")).await?;
+    if let Some(pod) = layout.pod_of(host) {
+        runner.ip_batch(&pod, &format!("link delete {INTERFACE}\n")).await?;
+    }
+    namespaces::remove_netns(host)
 }
 
 /// Scripts that connect a pod with its node, as a CNI plugin does: the node has the first address of the pods' network.
@@ -74,10 +98,6 @@ fn switch_script(layout: &Layout, uplink: Uplink) -> String {
          link add {BRIDGE} type bridge stp_state 0 forward_delay 0 mcast_snooping 0\n\
          link set {BRIDGE} up\n"
     );
-    for Host { name, mac, .. } in layout.hosts() {
-        writeln!(script, "link add {name} type veth peer name {INTERFACE} netns {name} address {mac}").ok();
-        writeln!(script, "link set {name} master {BRIDGE} up").ok();
-    }
     if uplink == Uplink::ApiServer {
         writeln!(script, "link set {BRIDGE} address {API_MAC}").ok();
         for address in layout.api_addresses() {
@@ -96,7 +116,9 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
     }
     if host.kind != HostKind::Gateway {
         for gateway in layout.gateways() {
-            writeln!(script, "{} via {gateway}", route(*gateway, "default")).ok();
+            // `default` alone would be IPv4's.
+            let default = if gateway.is_ipv4() { "default" } else { "::/0" };
+            writeln!(script, "route replace {default} via {gateway}").ok();
         }
     }
     if host.kind == HostKind::Client {
@@ -111,20 +133,28 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
             }
         }
     }
-    // The control plane calls webhooks, which are pods.
-    if matches!(host.kind, HostKind::Node | HostKind::Control) {
-        let learns = host.kind == HostKind::Node && layout.has_learned_routes();
-        for other in layout.nodes().filter(|_| !learns) {
-            let Some(pod) = &other.pod else { continue };
-            if other.name == host.name {
-                for address in &pod.addresses {
-                    writeln!(script, "addr replace {address}/{} dev lo", if address.is_ipv4() { 32 } else { 128 }).ok();
-                }
-            } else {
-                for (cidr, gateway) in pod.cidrs.iter().zip(&other.addresses) {
-                    writeln!(script, "{} via {gateway}", route(*gateway, cidr)).ok();
-                }
-            }
+    if !layout.has_learned_routes() {
+        for address in host.pod.iter().flat_map(|pod| &pod.addresses) {
+            writeln!(script, "addr replace {address}/{} dev lo", if address.is_ipv4() { 32 } else { 128 }).ok();
+        }
+    }
+    // A control plane that is no Node has no speaker, and must call webhooks, which are pods.
+    if host.kind == HostKind::Control && host.pod.is_none() {
+        script.push_str(&static_pod_routes("replace", host, layout));
+    }
+    script
+}
+
+/// Script that applies `verb` of `ip route` to a host's static routes to the pods of all other nodes.
+pub(super) fn static_pod_routes(verb: &str, host: &Host, layout: &Layout) -> String {
+    let mut script = String::new();
+    for other in layout.machines() {
+        if other.name == host.name {
+            continue;
+        }
+        let cidrs = other.pod.iter().flat_map(|pod| &pod.cidrs);
+        for (cidr, gateway) in cidrs.zip(&other.addresses) {
+            writeln!(script, "route {verb} {cidr} via {gateway} proto static").ok();
         }
     }
     script
@@ -134,14 +164,6 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
 fn addr(address: IpAddr, interface: &str) -> String {
     let options = if address.is_ipv4() { "broadcast + " } else { "nodad " };
     format!("addr replace {address}/{} {options}dev {interface}", lan_prefix(address))
-}
-
-fn route(gateway: IpAddr, destination: &str) -> String {
-    // `default` alone would be IPv4's.
-    match (gateway, destination) {
-        (IpAddr::V6(_), "default") => "route replace ::/0".to_owned(),
-        _ => format!("route replace {destination}"),
-    }
 }
 
 /// Settings of every host's namespace: IPv6 addresses are usable at once and stay when the link goes down, as IPv4's do;
@@ -154,11 +176,18 @@ const EVERYWHERE: &[&str] = &[
 ];
 
 /// Settings of a host's namespace, made before its interface exists: interfaces inherit `default`.
-fn settings(kind: HostKind) -> &'static [&'static str] {
-    match kind {
-        HostKind::Control => &[],
-        // Flows spread over routers by their ports.
-        HostKind::Client => &["net/ipv4/fib_multipath_hash_policy=1", "net/ipv6/fib_multipath_hash_policy=1"],
+fn settings(host: &Host) -> &'static [&'static str] {
+    match host.kind {
+        HostKind::Control if host.pod.is_none() => &[],
+        // Flows spread over routers by their ports. Routers and nodes share a link, so a router redirects the client to one
+        // node (RFC 4861, 8.2; Linux has no `send_redirects` for IPv6), and a client that obeyed would bypass ECMP.
+        HostKind::Client => &[
+            "net/ipv4/fib_multipath_hash_policy=1",
+            "net/ipv6/fib_multipath_hash_policy=1",
+            "net/ipv4/conf/all/accept_redirects=0",
+            "net/ipv4/conf/default/accept_redirects=0",
+            "net/ipv6/conf/default/accept_redirects=0",
+        ],
         HostKind::Gateway | HostKind::Router(_) => &[
             "net/ipv4/fib_multipath_hash_policy=1",
             "net/ipv6/fib_multipath_hash_policy=1",
@@ -168,7 +197,7 @@ fn settings(kind: HostKind) -> &'static [&'static str] {
             "net/ipv4/conf/default/send_redirects=0",
         ],
         // As a network manager does: the kernel announces the interface's own addresses when its hardware address changes.
-        HostKind::Node => &[
+        HostKind::Node | HostKind::Control => &[
             "net/ipv4/conf/default/arp_notify=1",
             "net/ipv6/conf/default/ndisc_notify=1",
             "net/ipv6/conf/all/forwarding=1",
@@ -203,15 +232,16 @@ mod tests {
     #[test]
     fn every_node_has_its_own_pods_and_a_route_to_every_other_nodes_pods() {
         let layout = Layout::new(3, Family::Dual);
-        let script = host_script(layout.node("node-2").unwrap(), &layout, INTERFACE);
+        let node = layout.node("node-2").unwrap();
+        let script = host_script(node, &layout, INTERFACE) + &static_pod_routes("replace", node, &layout);
         let lines: Vec<&str> = script.lines().collect();
         for line in [
             "addr replace 10.10.0.12/16 broadcast + dev eth0",
             "addr replace fd00:10:10::12/64 nodad dev eth0",
             "addr replace 10.244.2.2/32 dev lo",
             "addr replace fd00:10:244:2::2/128 dev lo",
-            "route replace 10.244.1.0/24 via 10.10.0.11",
-            "route replace fd00:10:244:3::/64 via fd00:10:10::13",
+            "route replace 10.244.1.0/24 via 10.10.0.11 proto static",
+            "route replace fd00:10:244:3::/64 via fd00:10:10::13 proto static",
             "route replace default via 10.10.0.1",
             "route replace ::/0 via fd00:10:10::1",
         ] {

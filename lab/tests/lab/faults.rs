@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ferrolb_lab::{Error, Event, Lab, ProbeOptions};
+use ferrolb_lab::{Error, Event, Family, Lab, ProbeOptions};
 
-use crate::common::{VIP, ask, assign, lab, point_client_at, run, sleepers};
+use crate::common::{VIP, ask, assign, lab, lab_of, point_client_at, run, sleepers};
 
 #[test]
 fn a_probe_measures_the_time_between_a_crash_and_the_clients_new_way() {
@@ -63,4 +63,48 @@ fn a_crash_takes_the_link_and_every_process_and_healing_brings_both_back() {
     lab.wait_for("it serves", |lab| run(lab, "node-2", &["curl", "-s", url]).ok()).unwrap();
     assert!(matches!(lab.kill("node-3"), Err(Error::Refused { .. })));
     assert!(lab.history().iter().all(|event| !matches!(event, Event::Ended { asked: false, .. })));
+}
+
+/// State of a kernel: the command that makes it, and the command whose output has `77` while it is there.
+const KERNEL_STATE: [(&str, &str); 9] = [
+    ("ip route add blackhole 192.0.2.77", "ip route show type blackhole"),
+    ("ip route add blackhole 2001:db8::77", "ip -6 route show type blackhole"),
+    ("ip rule add priority 77 lookup 7", "ip rule show priority 77"),
+    ("ip -6 rule add priority 77 lookup 7", "ip -6 rule show priority 77"),
+    ("nft add table inet planted77", "nft list tables"),
+    ("ip neigh add 10.10.0.77 lladdr 02:00:00:00:00:77 dev lan0", "ip neigh show nud permanent"),
+    ("ip link add bridge77 type bridge", "ip -brief link show type bridge"),
+    ("echo 77 > /proc/sys/net/ipv4/ip_default_ttl", "cat /proc/sys/net/ipv4/ip_default_ttl"),
+    (
+        "conntrack --create --proto udp --src 192.0.2.77 --dst 192.0.2.1 --sport 1 --dport 1 --timeout 3000",
+        "conntrack --dump --src 192.0.2.77",
+    ),
+];
+
+#[test]
+fn a_crashed_node_boots_with_a_fresh_kernel_and_its_own_interface() {
+    let Some(lab) = lab_of(Family::Dual, 2) else { return };
+    let shell = |script: &str| run(&lab, "node-1", &["sh", "-c", script]).unwrap();
+    let mac = "02:00:00:00:01:01";
+    lab.rename("node-1", "lan0").unwrap();
+    lab.change_mac("node-1", mac.parse().unwrap()).unwrap();
+    for (plant, _) in KERNEL_STATE {
+        shell(plant);
+    }
+
+    // Without a crash there is no boot.
+    lab.heal("node-1").unwrap();
+    for (_, show) in KERNEL_STATE {
+        assert!(shell(show).contains("77"), "{show}");
+    }
+
+    lab.kill("node-1").unwrap();
+    lab.heal("node-1").unwrap();
+    for (_, show) in KERNEL_STATE {
+        assert!(!shell(show).contains("77"), "{show}: {}", shell(show));
+    }
+    assert!(shell("ip link show lan0").contains(mac));
+    for url in ["http://10.244.2.2:8080", "http://[fd00:10:244:2::2]:8080"] {
+        lab.wait_for("it reaches the other node's pod", |lab| run(lab, "node-1", &["curl", "-s", url]).ok()).unwrap();
+    }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{API, all_sessions, listed, prefixes, remove, routed, routed_to, serve, sessions, values};
+use super::{API, all_sessions, listed, on_router, prefixes, remove, routed, routed_to, serve, sessions, values};
 use crate::common::{NAMESPACE, Stage};
 use crate::monitoring::prometheus_has_answers;
 use crate::scraping::metrics_of_speakers;
@@ -49,7 +49,9 @@ const OF_BFD: [&str; 5] = [
 
 /// Installs the peers and waits until every node is at every router, watched by BFD.
 fn watched(stage: &Stage) -> Vec<IpAddr> {
-    stage.cluster.install(&values(WATCHED), &["--set", "speaker.bfd.realtime=true"]).unwrap();
+    // With a toleration of their own speakers no longer tolerate every taint, so a taint can keep one away.
+    let flags = ["--set", "speaker.bfd.realtime=true,speaker.tolerations[0].key=unused"];
+    stage.cluster.install(&values(WATCHED), &flags).unwrap();
     serve(stage, "Cluster");
     let addresses = stage.addresses(API);
     assert_eq!(addresses.len(), 2, "{addresses:?}");
@@ -153,6 +155,9 @@ fn spread(stage: &Stage, addresses: &[IpAddr]) {
             })
             .unwrap();
     }
+    // A redirect would leave a cached route, by which later connections bypass the routers.
+    let cached = on_router(stage, "client", &["sh", "-c", "ip route show cache; ip -6 route show cache"]);
+    assert_eq!(cached, "", "the client ignores redirects");
     stage.cluster.serve_from(&["api"], &["node-2".to_owned()]).unwrap();
     routed_to(stage, addresses, &["node-2".to_owned()]);
     serve(stage, "Cluster");

@@ -27,7 +27,7 @@ pub(super) fn measure(
     report.step(&format!("Time to an address: {count} Services, one after the other, in each of {ROUNDS} rounds"))?;
     cluster.kubectl(&["create", "namespace", SAMPLES])?;
     // Not every release distributes routes, so none does here.
-    cluster.static_routes(true)?;
+    cluster.network_plugin(true)?;
 
     for release in releases {
         cluster.load_image(&release.image)?;
@@ -43,7 +43,7 @@ pub(super) fn measure(
         cluster.install(VALUES, &["--set", "routeDistribution.enabled=false"])?;
         own.extend(time(report, cluster, "this build", count)?);
     }
-    cluster.static_routes(false)?;
+    cluster.network_plugin(false)?;
 
     let own = Durations::from_iter(own).median();
     let mut kept = true;

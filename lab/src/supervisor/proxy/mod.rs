@@ -37,6 +37,9 @@ const RECHECK: Duration = Duration::from_millis(100);
 /// Pause before the next attempt after rules could not be loaded: the node was just killed, and `nft` on it.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The rules that are loaded, by node; locked while rules are being loaded.
+pub(super) type LoadedRules = Arc<tokio::sync::Mutex<BTreeMap<String, String>>>;
+
 /// Keeps the rules of all nodes.
 pub(super) struct Proxy {
     runner: Runner,
@@ -45,8 +48,7 @@ pub(super) struct Proxy {
     source: Source,
     /// The objects read last, shared with requests for the lab's state.
     latest: Arc<Mutex<Objects>>,
-    /// Rules that are loaded, by node.
-    loaded: BTreeMap<String, String>,
+    loaded: LoadedRules,
     /// Objects from which the loaded rules of all nodes were made.
     applied: Sender<Objects>,
 }
@@ -59,12 +61,17 @@ impl Proxy {
         source: Source,
         latest: Arc<Mutex<Objects>>,
     ) -> Self {
-        Self { runner, events, layout, source, latest, loaded: BTreeMap::new(), applied: Sender::default() }
+        Self { runner, events, layout, source, latest, loaded: Arc::default(), applied: Sender::default() }
     }
 
     /// Objects from which the rules of all nodes were made; changes when they are loaded.
     pub(super) fn applied(&self) -> Receiver<Objects> {
         self.applied.subscribe()
+    }
+
+    /// The loaded rules, which a node that boots needs again.
+    pub(super) fn loaded(&self) -> LoadedRules {
+        Arc::clone(&self.loaded)
     }
 
     /// Follows the source until it is dropped. Cancel-safe in the only way that matters here: a node's rules are
@@ -102,10 +109,11 @@ impl Proxy {
         let before = std::mem::replace(&mut *self.latest.lock(), objects.clone());
         self.report_differences(&before, &objects).await;
 
+        let mut loaded = self.loaded.lock().await;
         let mut loads = JoinSet::new();
         for node in self.layout.nodes() {
             let rules = rules::rules(&node.name, &objects);
-            if self.loaded.get(&node.name) != Some(&rules) {
+            if loaded.get(&node.name) != Some(&rules) {
                 let (runner, name) = (self.runner.clone(), node.name.clone());
                 loads.spawn(async move {
                     let result = runner.nft(&name, &rules).await;
@@ -116,7 +124,7 @@ impl Proxy {
         let mut complete = true;
         while let Some(Ok((name, rules, result))) = loads.join_next().await {
             match result {
-                Ok(()) => drop(self.loaded.insert(name, rules)),
+                Ok(()) => drop(loaded.insert(name, rules)),
                 Err(error) => {
                     complete = false;
                     self.warn_of(&name, &error).await;

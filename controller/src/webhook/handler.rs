@@ -8,7 +8,7 @@ use ferrolb_source::Cluster;
 use ferrolb_text::{LONGEST_MESSAGE, excerpt};
 use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use prometheus::IntCounterVec;
 use tokio::sync::{Semaphore, watch};
@@ -115,6 +115,9 @@ impl Handle for Webhooks {
             Ok(answer) => {
                 let mut response = response(StatusCode::OK, answer.body);
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+                // The API server would keep the connection for 90 s. If this node died meanwhile, the next review would be
+                // sent on it and time out, although another controller is ready.
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 response
             }
             Err(error @ ReviewError::Answer(_)) => {

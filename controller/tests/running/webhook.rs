@@ -10,10 +10,10 @@ use ferrolb_controller::metrics::Metrics;
 use ferrolb_controller::webhook::Webhooks;
 use ferrolb_controller::webhook::certificate::{SecretData, ServiceName, ca};
 use ferrolb_controller::webhook::handler::{CONVERT, LARGEST_REVIEW, validation_paths};
-use ferrolb_daemon::server::{Limits, Server};
+use ferrolb_daemon::server::{Handle, Limits, Server};
 use ferrolb_daemon::tls::{Identity, TlsArgs};
 use ferrolb_source::{Age, Cluster, ClusterIps, ObjectKey, Service};
-use hyper::StatusCode;
+use hyper::{Request, StatusCode};
 use jiff::Timestamp;
 use prometheus::{IntCounterVec, Registry};
 use serde_json::{Value, json};
@@ -146,6 +146,17 @@ async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning(
     let (_, _, warnings) = webhooks.update(POOL, &first, &pool("first", &["192.0.2.0/27"])).await;
     assert_eq!(warnings, Vec::<String>::new());
     webhooks.end().await;
+}
+
+#[tokio::test]
+async fn an_answer_closes_the_connection_so_that_none_outlives_the_controllers_node() {
+    let (_cluster, state) = watch::channel(Arc::new(state(&[])));
+    let webhooks = Webhooks::new(NAMESPACE, None, state, Metrics::new(&Registry::new()).unwrap().webhook_requests);
+    let body = review("CREATE", NAMESPACE, &pool("first", &["192.0.2.0/28"]), &Value::Null);
+
+    let response = webhooks.handle(Request::post(POOL).body(body.into()).unwrap()).await;
+    assert_eq!(response.status(), StatusCode::OK);
+    assert_eq!(response.headers()["connection"], "close");
 }
 
 #[tokio::test]

@@ -28,10 +28,19 @@ cluster-demo: setup kubernetes ## The same on a real Kubernetes cluster in names
 	@$(CARGO) build --quiet --locked --workspace
 	@$(LAB) cluster demo
 
-kind: image ## The cluster tests' crashes, moves and updates on kind, with the image of `make image` (needs docker, kind, kubectl, helm)
-	$(CARGO) build --locked --workspace
-	lab/kind/run.sh "$$(ls -t target/image/*.tar | head -n 1)" \
-	  $(CARGO) test --locked -p ferrolb-integration --test cluster -- failover:: planned:: node_failure::
+IMAGE = $$(ls -t $(CURDIR)/target/image/*.tar | head -n 1)
+KIND_TESTS = FERROLB_KIND=$(IMAGE) $(CARGO) test --locked --workspace --test cluster --
+FAULTS = 100
+kind: ## On real kind, with the image of `make image`: crashes, moves, updates, BGP, then random faults (FAULTS=100 SEED=7; needs root and Go)
+	@[ "$$(id -u)" -eq 0 ] || { echo "kind: this needs root: run it with sudo" >&2; exit 1; }
+	@lab/setup.sh cluster routers kind
+	@lab/kind/get.sh >/dev/null
+	@$(MAKE) --no-print-directory image
+	$(CARGO) build --locked --workspace --bins --test cluster
+	@rm -rf target/kind/logs
+	$(KIND_TESTS) failover:: planned:: node_failure:: bgp::restarts::
+	$(KIND_TESTS) --ignored --test-threads=1 kind::
+	target/debug/lab cluster chaos --kind --image $(IMAGE) --faults $(FAULTS) $(if $(SEED),--seed $(SEED))
 
 KERNEL_TESTS = $(CARGO) test --locked -p ferrolb-integration --test end_to_end -- --ignored devices::$(CASE)
 test-kernel: ## VLANs, bonds, VRFs, IP-in-IP and kube-proxy's IPVS mode, on Debian's kernel under QEMU (CASE=ipvs: only some)

@@ -66,7 +66,7 @@ impl Kind {
         for (setting, value) in SHADOWED {
             write(&folder.join("settings").join(setting), value)?;
         }
-        for host in machines(layout) {
+        for host in containers(layout) {
             let file = folder.join(format!("{}.flags", container(host)));
             write(&file, &flags(host, layout).join("\n"))?;
         }
@@ -139,13 +139,13 @@ pub(crate) fn configuration_file() -> PathBuf {
 }
 
 /// Whether a host is a container on kind: the control plane or a node.
-pub(crate) fn is_machine(host: &Host) -> bool {
+pub(crate) fn is_container(host: &Host) -> bool {
     matches!(host.kind, HostKind::Control | HostKind::Node)
 }
 
 /// The hosts that are containers on kind.
-pub(crate) fn machines(layout: &Layout) -> impl Iterator<Item = &Host> {
-    layout.hosts().iter().filter(|host| is_machine(host))
+pub(crate) fn containers(layout: &Layout) -> impl Iterator<Item = &Host> {
+    layout.hosts().iter().filter(|host| is_container(host))
 }
 
 /// The name that kind gives to the container of a host (`pkg/cluster/internal/providers/common/namer.go` of kind 0.33).

@@ -317,7 +317,7 @@ impl Lab {
         client::ask(&self.name, request)
     }
 
-    fn done(&self, request: &Request) -> Result<(), Error> {
+    pub(crate) fn done(&self, request: &Request) -> Result<(), Error> {
         let Reply::Done = self.ask(request)? else { return Err(unexpected()) };
         Ok(())
     }

@@ -60,7 +60,7 @@ impl Supervisor {
             let configuration = kind::configuration_file().display().to_string();
             run(&["kind", "create", "cluster", "--retain", "--image", NODE_IMAGE, "--config", &configuration]).await?;
         }
-        for host in kind::machines(&self.layout) {
+        for host in kind::containers(&self.layout) {
             self.connect_container(host).await?;
         }
 
@@ -102,7 +102,7 @@ impl Supervisor {
 
     /// Runs the containers as kind would, with its labels, and waits until their containerd answers.
     async fn run_bare_nodes(&self) -> Result<(), Error> {
-        for host in kind::machines(&self.layout) {
+        for host in kind::containers(&self.layout) {
             let container = kind::container(host);
             let role = if host.kind == HostKind::Control { "control-plane" } else { "worker" };
             let role = format!("--label=io.x-k8s.kind.role={role}");
@@ -114,7 +114,7 @@ impl Supervisor {
             run(&line).await?;
         }
 
-        for host in kind::machines(&self.layout) {
+        for host in kind::containers(&self.layout) {
             self.until(&format!("{} has booted", host.name), || has_booted(host)).await?;
         }
         Ok(())

@@ -14,6 +14,7 @@ mod faults;
 mod kind;
 mod manifests;
 mod neighbours;
+mod network_plugin;
 mod processes;
 mod proxy;
 mod routers;
@@ -26,6 +27,7 @@ use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use nix::unistd::geteuid;
@@ -45,7 +47,7 @@ use self::events::Events;
 use self::faults::ActiveFaults;
 use self::manifests::Manifests;
 use self::processes::Processes;
-use self::proxy::{Objects, Proxy};
+use self::proxy::{LoadedRules, Objects, Proxy};
 use self::store::ObjectStore;
 use self::topology::Uplink;
 use crate::error::{Error, chain, system};
@@ -70,6 +72,10 @@ struct Supervisor {
     objects: Arc<Mutex<Objects>>,
     /// Objects from which every node's proxy rules were made.
     applied: watch::Receiver<Objects>,
+    /// The proxy's rules of every node.
+    proxy_rules: LoadedRules,
+    /// Whether the stand-in for a network plugin is on.
+    network_plugin: AtomicBool,
     /// Held while a fault is injected.
     one_fault: tokio::sync::Mutex<()>,
     /// The faults that are not repaired yet.
@@ -127,7 +133,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     let layout = match &setup.cluster {
         None => Layout::new(options.nodes, options.family),
         Some(cluster) if cluster.kind.is_some() => Layout::for_kind(options.nodes, options.family),
-        Some(_) => Layout::for_cluster(options.nodes, options.family),
+        Some(cluster) => Layout::for_cluster(options.nodes, options.family).with_control_node(cluster.control_node),
     };
     let layout = layout.with_routers(&options.routers);
     // MetalLB's speakers do not distribute pod routes.
@@ -148,6 +154,8 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
         store,
         objects,
         applied: proxy.applied(),
+        proxy_rules: proxy.loaded(),
+        network_plugin: AtomicBool::new(false),
         one_fault: tokio::sync::Mutex::new(()),
         active: Mutex::default(),
         end: CancellationToken::new(),
@@ -174,7 +182,7 @@ async fn build(setup: &Setup, layout: &Layout, runner: &Runner, events: &Events)
     let mut hosts = layout.hosts().to_vec();
     if setup.is_on_kind() {
         // Docker makes their namespaces and cables.
-        hosts.retain(|host| !crate::cluster::kind::is_machine(host));
+        hosts.retain(|host| !crate::cluster::kind::is_container(host));
     }
     topology::build(runner, &Layout::of(layout.family(), hosts, layout.learned_routes()), uplink).await?;
     let manifests = Manifests::new(Path::new(SOURCE_FOLDER));
@@ -243,6 +251,7 @@ async fn serve_connection(supervisor: Arc<Supervisor>, stream: UnixStream) {
 impl Supervisor {
     /// Starts the processes and emits [`Event::Ready`]; returns only on failure.
     async fn start_everything(&self) -> Result<(), Error> {
+        self.set_network_plugin(!self.layout.has_learned_routes()).await?;
         for spec in routers::specs(&self.layout)? {
             self.processes.start(spec).await?;
         }
@@ -295,6 +304,9 @@ impl Supervisor {
             Request::Get { path } => return Ok(Reply::Text { text: Some(self.get(&path).await?) }),
             Request::Logs { name } => return Ok(Reply::Text { text: self.log(&name)? }),
             Request::EndpointsOn { nodes } => self.endpoints_on(&nodes).await?,
+            Request::NetworkPlugin { enabled } => self.set_network_plugin(enabled).await?,
+            Request::AddSpareNode => self.add_spare_node().await?,
+            Request::RemoveSpareNode => self.remove_spare_node().await?,
             Request::Fault(fault) => return self.inject(fault).await,
             Request::ClientArp { address } => {
                 return Ok(Reply::Mac { mac: neighbours::entry(&self.runner, "client", address).await? });

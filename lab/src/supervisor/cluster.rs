@@ -85,8 +85,8 @@ impl Supervisor {
     /// Connects the spare node to the switch, and starts a new machine on it.
     pub(super) async fn add_spare_node(&self) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
-        let Some(kubernetes) = &self.setup.cluster else {
-            return Err(Error::Refused { reason: "only a cluster has a spare node".to_owned() });
+        let Some(kubernetes) = self.setup.cluster.as_ref().filter(|cluster| cluster.kind.is_none()) else {
+            return Err(Error::Refused { reason: "only a cluster in namespaces has a spare node".to_owned() });
         };
         let node = self.layout.spare_node();
         if netns(&node.name).exists() {

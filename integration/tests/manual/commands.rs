@@ -10,11 +10,10 @@ use std::process::Command;
 use std::{env, fs};
 
 use ferrolb_lab::apiserver::{self, ControlPlane, Options};
-use regex::Regex;
 use tempfile::TempDir;
 
-use crate::text::{block, blocks, pages_for_users, read};
-use crate::{root, sources};
+use crate::root;
+use crate::text::{RUN, block, blocks, find_block, pages_for_users};
 
 /// Blocks that no test runs: page, beginning and reason.
 const NOT_RUN: [(&str, &str, &str); 2] = [
@@ -110,11 +109,12 @@ impl Shell {
 
 #[test]
 fn every_block_is_run_by_a_test_or_listed_with_a_reason() {
-    let tests = sources(&root().join("integration/tests")).concat() + &read("release/test.sh");
-    let call = Regex::new(r#"\bblock[( ]\s*"([^"]+\.md)",?\s+"([^"]+)""#).unwrap();
-    let mut known: BTreeSet<String> = call.captures_iter(&tests).map(|call| block(&call[1], &call[2])).collect();
+    let mut known = BTreeSet::new();
+    for (page, beginning) in RUN {
+        known.insert(find_block(page, beginning));
+    }
     for (page, beginning, reason) in NOT_RUN {
-        assert!(known.insert(block(page, beginning)), "`{beginning}` is run, although it {reason}");
+        assert!(known.insert(find_block(page, beginning)), "`{beginning}` is run, although it {reason}");
     }
     for page in pages_for_users() {
         for commands in blocks(&page) {

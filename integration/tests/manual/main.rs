@@ -28,24 +28,6 @@ fn pages() -> Vec<(PathBuf, String)> {
     pages
 }
 
-/// The text of each Rust file below a folder, without unit tests.
-fn sources(folder: &Path) -> Vec<String> {
-    let mut texts = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            texts.extend(sources(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("tests.rs") {
-            texts.push(without_tests(&fs::read_to_string(path).unwrap()));
-        }
-    }
-    texts
-}
-
-fn without_tests(source: &str) -> String {
-    source.split("\nmod tests {").next().unwrap().to_owned()
-}
-
 /// A page without its blocks of code.
 fn prose(page: &str) -> String {
     page.split("```").step_by(2).collect()

@@ -5,6 +5,32 @@
 use std::fs;
 use std::path::Path;
 
+/// The blocks that a test runs, by page and beginning.
+pub(crate) const RUN: [(&str, &str); 19] = [
+    // manual/commands.rs
+    ("README.md", "make image"),
+    ("docs/install.md", "kubectl label namespace"),
+    ("docs/install.md", "kubectl -n kube-system"),
+    ("docs/install.md", "helm uninstall"),
+    ("docs/install.md", "kubectl get crd"),
+    ("docs/routes.md", "cat > imagined.yaml"),
+    ("docs/routes.md", "kubectl label node"),
+    // cluster/
+    ("docs/install.md", "make image"),
+    ("docs/install.md", "kubectl -n ferrolb-system get"),
+    ("docs/install.md", "helm upgrade"),
+    ("docs/install.md", "kubectl create namespace"),
+    ("docs/install.md", "kubectl ferrolb remove-routes"),
+    ("docs/routes.md", "mkdir -p manifests"),
+    ("docs/routes.md", "kubectl -n ferrolb-system create secret"),
+    ("docs/troubleshooting.md", "kubectl ferrolb status"),
+    // release/test.sh
+    ("docs/install.md", "openssl dgst"),
+    ("docs/install.md", "apt install"),
+    ("docs/install.md", "make release REGISTRY"),
+    ("docs/install.md", "skopeo copy"),
+];
+
 /// The text of a file of the repository.
 pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(path)).unwrap()
@@ -28,8 +54,14 @@ pub(crate) fn blocks(page: &str) -> Vec<String> {
     shell.map(|(_, commands)| commands.trim_start().to_owned()).collect()
 }
 
-/// The one block of a page that begins so. Pass literals: the check that no block is forgotten searches for the calls.
+/// A block for a test to run; [`RUN`] must list it.
 pub(crate) fn block(page: &str, beginning: &str) -> String {
+    assert!(RUN.contains(&(page, beginning)), "add `{beginning}` of {page} to RUN");
+    find_block(page, beginning)
+}
+
+/// The one block of a page that begins so.
+pub(crate) fn find_block(page: &str, beginning: &str) -> String {
     let mut found = blocks(page);
     found.retain(|commands| commands.starts_with(beginning));
     assert_eq!(found.len(), 1, "blocks of {page} that begin with `{beginning}`");

@@ -189,8 +189,8 @@ impl<T: Target> Run<'_, T> {
         }
         let (seen, starved) = measurement.finish()?;
         let connections = seen.connections();
-        // The other next hops of a router answer while one is dead.
-        let outage = seen.outage.filter(|_| routed).map(|outage| outage.duration).unwrap_or_default();
+        // The other next hops of a router answer while one is dead. Lost frames make failures that are no outage.
+        let outage = seen.outage.filter(|_| routed && !lossy).map(|outage| outage.duration).unwrap_or_default();
         let outcome = Outcome {
             fault: fault.clone(),
             address,

@@ -10,7 +10,7 @@ use crate::report::{Connections, Durations, millis, row, table};
 
 /// Explanation of the table's columns.
 const LEGEND: &str = "\
-GAP: how long new connections failed; with BGP, those through one of the router's next hops
+GAP: how long new connections failed; with BGP, those through one of the router's next hops. A node without addresses causes none
 REST: time until the right nodes had the addresses
 LOST, OF: new connections that failed, and all that were tried
 RESET, KEPT: long-lived connections that were reset, and all that were open; UNAVOIDABLE: resets of those that passed a failed node

@@ -16,16 +16,14 @@ use super::model::Vantage;
 use super::target::Target;
 use crate::cluster::{Cluster, NAMESPACE, web};
 use crate::error::Error;
+use crate::layout::{Host, NODES_ASN, router_asn};
 
 /// The Services whose addresses are announced in layer 2.
 const IN_LAYER_2: [&str; 2] = ["web", "shop"];
-/// The Service whose addresses are announced to the router.
+/// The Service whose addresses are announced to the routers.
 const ROUTED: &str = "api";
 const SERVICES: [&str; 3] = [IN_LAYER_2[0], IN_LAYER_2[1], ROUTED];
-/// The router. Other routers of the cluster get no routes.
-const ROUTER: &str = "tor-1";
-/// The chart's values. BFD finds a dead node within 0.9 s. The hold time does so where FRR has not begun with BFD yet, some
-/// seconds into a session. A node that was cut off connects within `connectTime`.
+/// The chart's values, without the entries of `bgpPeers`.
 const VALUES: &str = r#"
 ipAddressPools:
 - {name: default, addresses: [10.10.52.0/24, "fd00:10:10::52:0/112"]}
@@ -37,9 +35,10 @@ bgpAdvertisements:
 bfdProfiles:
 - {name: router, receiveInterval: 300, transmitInterval: 300, detectMultiplier: 3}
 bgpPeers:
-- {name: v4, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, bfdProfile: router, holdTime: 3s, connectTime: 2s}
-- {name: v6, myASN: 64512, peerASN: 64601, peerAddress: "fd00:10:10::4", bfdProfile: router, holdTime: 3s, connectTime: 2s}
 "#;
+/// Settings of every peer. BFD finds a dead node within 0.9 s. The hold time does so where FRR has not begun with BFD yet, some
+/// seconds into a session. A node that was cut off connects within `connectTime`.
+const PEER: &str = "bfdProfile: router, holdTime: 3s, connectTime: 2s";
 
 /// A cluster, in namespaces or on kind, with the chart and the Services of a chaos run.
 #[derive(Debug)]
@@ -56,12 +55,19 @@ impl<'a> ClusterTarget<'a> {
     /// addresses in their own order, and the routes to pods depend on interface names.
     pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
 
-    /// Installs the chart on a dual-stack cluster with a router, and creates the Services `web`, `shop` and `api`.
+    /// Installs the chart on a dual-stack cluster with routers, and creates the Services `web`, `shop` and `api`.
     ///
     /// # Errors
     /// When Helm or kubectl fails.
     pub fn install(cluster: &'a Cluster) -> Result<Self, Error> {
-        cluster.install(VALUES, &[])?;
+        let mut values = VALUES.to_owned();
+        for Host { name, addresses, .. } in cluster.lab().layout().routers() {
+            let asns = format!("myASN: {NODES_ASN}, peerASN: {}", router_asn(name));
+            for (number, address) in addresses.iter().enumerate() {
+                writeln!(values, "- {{name: {name}-{number}, peerAddress: \"{address}\", {asns}, {PEER}}}").ok();
+            }
+        }
+        cluster.install(&values, &[])?;
 
         for service in SERVICES {
             let pool = if service == ROUTED { "metallb.io/address-pool: routed" } else { "" };
@@ -211,12 +217,19 @@ impl Target for ClusterTarget<'_> {
         self.lab.answerers(from, addresses)
     }
 
-    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
-        let mut next_hops = BTreeMap::new();
-        for address in self.cluster.addresses("default", ROUTED)? {
-            next_hops.insert(address, self.cluster.lab().next_hops(ROUTER, address)?);
+    fn next_hops(&self) -> Result<Vec<BTreeMap<IpAddr, BTreeSet<String>>>, Error> {
+        let lab = self.cluster.lab();
+        let addresses = self.cluster.addresses("default", ROUTED)?;
+
+        let mut routers = Vec::new();
+        for router in lab.layout().routers() {
+            let mut next_hops = BTreeMap::new();
+            for address in &addresses {
+                next_hops.insert(*address, lab.next_hops(&router.name, *address)?);
+            }
+            routers.push(next_hops);
         }
-        Ok(next_hops)
+        Ok(routers)
     }
 
     fn measure(&self, address: IpAddr) -> Result<LabMeasurement, Error> {

@@ -18,6 +18,8 @@ use crate::protocol::Carrier;
 const LONGEST: Duration = Duration::from_secs(120);
 /// Interval between two connections, limited by the client's source ports.
 const EVERY: Duration = Duration::from_millis(4);
+/// Time without a reported failure after which all next hops work; a connection times out after a second.
+const QUIET: Duration = Duration::from_millis(1_500);
 /// A speaker reloads its gossip encryption key within this time.
 pub(super) const KEY_READ: Duration = Duration::from_secs(3);
 /// The manifest of the nodes.
@@ -144,6 +146,10 @@ pub struct LabMeasurement {
 impl Measurement for LabMeasurement {
     fn wait_until_steady(&self, steady: Duration) -> Result<(), Error> {
         self.probe.wait_until_steady(steady)
+    }
+
+    fn wait_until_none_fails(&self) -> Result<(), Error> {
+        self.probe.wait_until_none_fails(QUIET)
     }
 
     fn finish(self) -> Result<(ProbeReport, Duration), Error> {

@@ -5,13 +5,13 @@
 //!
 //! - exactly one node answers for each address, on either side of a partition, and it is one that is alive, connected and
 //!   not drained while others are;
-//! - the client's router sends each address that is announced by BGP to all such nodes, and to no other;
+//! - each of the client's routers sends each address that is announced by BGP to all such nodes, and to no other;
 //! - the client has got answers again within a bound, and a planned move lost no connection.
 //!
 //! Resets of long-lived connections are counted but are no violation: for some minutes after a node has joined, addresses move
 //! so that all nodes own the same number.
 //!
-//! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
+//! The run observes its [`Target`] from outside only: by ARP and NDP, by the routers' kernels, and by connections. Lost
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
 mod fault;
@@ -80,8 +80,8 @@ type Answerers = BTreeMap<IpAddr, BTreeSet<String>>;
 struct Observation {
     /// Hosts that answer in layer 2, for each side of a partition; the client's side is the first.
     sides: Vec<Answerers>,
-    /// The router's next hops for each address that is announced by BGP.
-    next_hops: Answerers,
+    /// Next hops of the addresses that are announced by BGP, for each router.
+    routers: Vec<Answerers>,
 }
 
 /// State of a run.
@@ -166,7 +166,7 @@ impl<T: Target> Run<'_, T> {
     fn step(&mut self, fault: &Fault, number: usize) -> Result<Result<Outcome, String>, Error> {
         self.target.serve_from(&self.model.backends(fault))?;
         let address = self.watched(fault, number);
-        let routed = self.converged.next_hops.contains_key(&address);
+        let routed = self.converged.routers.iter().any(|router| router.contains_key(&address));
         let before = self.owner(&address);
         let measurement = self.target.measure(address)?;
         measurement.wait_until_steady(STEADY_BEFORE)?;
@@ -184,7 +184,11 @@ impl<T: Target> Run<'_, T> {
             return Ok(Err(violation));
         }
         let rest = began.elapsed();
-        if let Err(error) = measurement.wait_until_steady(STEADY_AFTER) {
+        let mut recovered = measurement.wait_until_steady(STEADY_AFTER);
+        if recovered.is_ok() && routed && !self.model.is_lossy() {
+            recovered = measurement.wait_until_none_fails();
+        }
+        if let Err(error) = recovered {
             return Ok(Err(format!("{address}: {error}")));
         }
         let (seen, starved) = measurement.finish()?;
@@ -217,20 +221,19 @@ impl<T: Target> Run<'_, T> {
 
     /// The nodes that got the client's connections to the address when the target had last converged.
     fn owner(&self, address: &IpAddr) -> String {
-        let in_layer_2 = self.converged.sides.first().and_then(|client| client.get(address));
-        in_layer_2.or(self.converged.next_hops.get(address)).map(names).unwrap_or_default()
+        let mut seen = self.converged.sides.first().into_iter().chain(self.converged.routers.first());
+        seen.find_map(|owners| owners.get(address)).map(names).unwrap_or_default()
     }
 
     /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn. Every second fault is
     /// watched through the router, unless that has no second next hop: a route is gone while its only speaker restarts.
     fn watched(&self, fault: &Fault, number: usize) -> IpAddr {
-        let next_hops = &self.converged.next_hops;
-        let (owners, turn) = match self.converged.sides.first() {
-            Some(client) if next_hops.is_empty() => (client, number),
-            Some(client) if number.is_multiple_of(2) || self.model.required_next_hops().len() < 2 => {
-                (client, number / 2)
-            }
-            Some(_) | None => (next_hops, number / 2),
+        let none = Answerers::new();
+        let client = self.converged.sides.first().unwrap_or(&none);
+        let (owners, turn) = match self.converged.routers.first() {
+            None => (client, number),
+            Some(router) if number % 2 == 1 && self.model.required_next_hops().len() > 1 => (router, number / 2),
+            Some(_) => (client, number / 2),
         };
 
         let mut choice = Vec::new();
@@ -273,13 +276,13 @@ impl<T: Target> Run<'_, T> {
         }
     }
 
-    /// Asks who answers on each side of a partition, and reads the router's routes.
+    /// Asks who answers on each side of a partition, and reads the routers' routes.
     fn observe(&self) -> Result<Observation, Error> {
         let mut sides = Vec::new();
         for side in self.model.sides() {
             sides.push(self.target.answerers(side.vantage, &self.addresses)?);
         }
-        Ok(Observation { sides, next_hops: self.target.next_hops()? })
+        Ok(Observation { sides, routers: self.target.next_hops()? })
     }
 
     /// Describes the addresses with unexpected answers on any side, or with unexpected routes; `None` if there are none.
@@ -299,10 +302,10 @@ impl<T: Target> Run<'_, T> {
 
         let required = self.model.required_next_hops();
         let allowed = sides.into_iter().next().map(|client| client.candidates).unwrap_or_default();
-        for (address, hops) in &observed.next_hops {
+        for (address, hops) in observed.routers.iter().flatten() {
             if hops.is_empty() || !hops.is_superset(&required) || !hops.is_subset(&allowed) {
                 let expected = if required.is_empty() { &allowed } else { &required };
-                wrong.push(format!("the router sends {address} to {}, not to {}", names(hops), names(expected)));
+                wrong.push(format!("a router sends {address} to {}, not to {}", names(hops), names(expected)));
             }
         }
         (!wrong.is_empty()).then(|| wrong.join("; "))

@@ -41,13 +41,12 @@ pub trait Target {
     /// When the requests cannot be sent.
     fn answerers(&self, from: Vantage, addresses: &[IpAddr]) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error>;
 
-    /// The addresses that are announced by BGP, each with the nodes to which the client's router sends it now; empty without a
-    /// router.
+    /// For each of the client's routers: the addresses that are announced by BGP, with the nodes to which it sends them now.
     ///
     /// # Errors
-    /// When the router's routes cannot be read.
-    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
-        Ok(BTreeMap::new())
+    /// When a router's routes cannot be read.
+    fn next_hops(&self) -> Result<Vec<BTreeMap<IpAddr, BTreeSet<String>>>, Error> {
+        Ok(Vec::new())
     }
 
     /// Begins to open connections from the client to an address.
@@ -67,6 +66,12 @@ pub trait Measurement {
     /// # Errors
     /// When connections keep failing.
     fn wait_until_steady(&self, steady: Duration) -> Result<(), Error>;
+
+    /// Waits until no connection has failed for a while. With ECMP, connections succeed steadily also beside a dead next hop.
+    ///
+    /// # Errors
+    /// When some connections keep failing.
+    fn wait_until_none_fails(&self) -> Result<(), Error>;
 
     /// Stops the probe. Returns its report, and the longest time that a process of the target waited for a processor meanwhile.
     ///

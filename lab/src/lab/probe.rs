@@ -137,6 +137,28 @@ impl Probe {
         }
     }
 
+    /// Waits until the probe has reported no failure for as long as `quiet`, counted from now. A connection that times out is
+    /// reported only then, so `quiet` should be longer than the probe's timeout.
+    ///
+    /// # Errors
+    /// [`Error::TimedOut`] after 40 s of the probe's time.
+    pub fn wait_until_none_fails(&self, quiet: Duration) -> Result<(), Error> {
+        let mut since = self.progress()?;
+        let start = since.at;
+        loop {
+            let now = self.progress()?;
+            if now.at.saturating_sub(start) > STEADY_TIMEOUT {
+                return Err(Error::TimedOut { what: "no connection fails".to_owned(), after: STEADY_TIMEOUT });
+            }
+
+            if now.failures != since.failures {
+                since = now;
+            } else if now.at.saturating_sub(since.at) >= quiet {
+                return Ok(());
+            }
+        }
+    }
+
     /// Ends the run now and returns what it found.
     ///
     /// # Errors

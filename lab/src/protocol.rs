@@ -290,6 +290,13 @@ pub struct HostState {
     pub faults: Vec<String>,
 }
 
+impl HostState {
+    /// Whether the host has its carrier and is not cut off.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.link_up && !self.faults.iter().any(|fault| fault == "cut off")
+    }
+}
+
 /// A process that the lab runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessState {

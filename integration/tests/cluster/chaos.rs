@@ -2,19 +2,18 @@
 
 use ferrolb_lab::chaos::{self, ClusterTarget, Limit, Plan};
 
-use crate::bgp::routed;
-use crate::common::{VALUES, say};
+use crate::common::{say, stage};
 
 /// A fixed seed; `lab cluster chaos` uses random ones.
 const SEED: u64 = 1;
 
 #[test]
 fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose_nothing() {
-    let Some(stage) = routed() else { return };
+    let Some(stage) = stage() else { return };
     // Tests on the lab have the others.
     let without = ClusterTarget::WITHOUT.into_iter().chain(["address", "log", "gossip", "key"]);
     let without = without.map(str::to_owned).collect();
-    let target = ClusterTarget::install(&stage.cluster).unwrap();
+    let target = ClusterTarget::in_layer_2(&stage.cluster).unwrap();
     let plan = Plan { seed: SEED, limit: Limit::Faults(20), without };
     let report = chaos::run(&target, &plan, |line| {
         say(line);
@@ -25,6 +24,5 @@ fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose
     for address in stage.addresses("default/shop") {
         assert!(stage.ask(address).starts_with("node-"), "{address}");
     }
-    stage.cluster.kubectl(&["delete", "service,daemonset", "shop", "api"]).unwrap();
-    stage.cluster.install(VALUES, &[]).unwrap();
+    stage.cluster.kubectl(&["delete", "service,daemonset", "shop"]).unwrap();
 }

@@ -16,14 +16,17 @@ use super::model::Vantage;
 use super::target::Target;
 use crate::cluster::{Cluster, NAMESPACE, web};
 use crate::error::Error;
-use crate::layout::{Host, NODES_ASN, router_asn};
 
 /// The Services whose addresses are announced in layer 2.
 const IN_LAYER_2: [&str; 2] = ["web", "shop"];
-/// The Service whose addresses are announced to the routers.
+/// The Service whose addresses are announced to the router.
 const ROUTED: &str = "api";
-const SERVICES: [&str; 3] = [IN_LAYER_2[0], IN_LAYER_2[1], ROUTED];
-/// The chart's values, without the entries of `bgpPeers`.
+/// The line of a Service's spec that asks for both families.
+const DUAL_STACK: &str = "  ipFamilyPolicy: RequireDualStack\n";
+/// The client's router.
+const ROUTER: &str = "tor-1";
+/// The chart's values. BFD finds a dead node within 0.9 s. The hold time does so where FRR has not begun with BFD yet, some
+/// seconds into a session. A node that was cut off connects within `connectTime`.
 const VALUES: &str = r#"
 ipAddressPools:
 - {name: default, addresses: [10.10.52.0/24, "fd00:10:10::52:0/112"]}
@@ -35,10 +38,9 @@ bgpAdvertisements:
 bfdProfiles:
 - {name: router, receiveInterval: 300, transmitInterval: 300, detectMultiplier: 3}
 bgpPeers:
+- {name: v4, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, bfdProfile: router, holdTime: 3s, connectTime: 2s}
+- {name: v6, myASN: 64512, peerASN: 64601, peerAddress: "fd00:10:10::4", bfdProfile: router, holdTime: 3s, connectTime: 2s}
 "#;
-/// Settings of every peer. BFD finds a dead node within 0.9 s. The hold time does so where FRR has not begun with BFD yet, some
-/// seconds into a session. A node that was cut off connects within `connectTime`.
-const PEER: &str = "bfdProfile: router, holdTime: 3s, connectTime: 2s";
 
 /// A cluster, in namespaces or on kind, with the chart and the Services of a chaos run.
 #[derive(Debug)]
@@ -46,6 +48,7 @@ pub struct ClusterTarget<'a> {
     cluster: &'a Cluster,
     /// The part that is the same as in a lab.
     lab: LabTarget<'a>,
+    services: Vec<&'static str>,
 }
 
 // === impl ClusterTarget ===
@@ -55,25 +58,54 @@ impl<'a> ClusterTarget<'a> {
     /// addresses in their own order, and the routes to pods depend on interface names.
     pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
 
-    /// Installs the chart on a dual-stack cluster with routers, and creates the Services `web`, `shop` and `api`.
+    /// Creates the Services `web` and `shop` on a dual-stack cluster whose chart announces in layer 2.
+    ///
+    /// # Errors
+    /// When kubectl fails.
+    pub fn in_layer_2(cluster: &'a Cluster) -> Result<Self, Error> {
+        for service in IN_LAYER_2 {
+            cluster.apply(&web(service, "", DUAL_STACK))?;
+        }
+        Ok(Self { cluster, lab: LabTarget::new(cluster.lab(), 0), services: IN_LAYER_2.to_vec() })
+    }
+
+    /// Installs the chart on a dual-stack cluster with one router, and creates those Services and `api`, which is announced by
+    /// BGP.
     ///
     /// # Errors
     /// When Helm or kubectl fails.
-    pub fn install(cluster: &'a Cluster) -> Result<Self, Error> {
-        let mut values = VALUES.to_owned();
-        for Host { name, addresses, .. } in cluster.lab().layout().routers() {
-            let asns = format!("myASN: {NODES_ASN}, peerASN: {}", router_asn(name));
-            for (number, address) in addresses.iter().enumerate() {
-                writeln!(values, "- {{name: {name}-{number}, peerAddress: \"{address}\", {asns}, {PEER}}}").ok();
-            }
-        }
-        cluster.install(&values, &[])?;
+    pub fn with_router(cluster: &'a Cluster) -> Result<Self, Error> {
+        cluster.install(VALUES, &[])?;
+        let mut target = Self::in_layer_2(cluster)?;
 
-        for service in SERVICES {
-            let pool = if service == ROUTED { "metallb.io/address-pool: routed" } else { "" };
-            cluster.apply(&web(service, pool, "  ipFamilyPolicy: RequireDualStack\n"))?;
+        cluster.apply(&web(ROUTED, "metallb.io/address-pool: routed", DUAL_STACK))?;
+        target.services.push(ROUTED);
+        Ok(target)
+    }
+
+    /// Repairs a node, and waits until it is in use again.
+    fn heal(&self, node: &str) -> Result<(), Error> {
+        let hosts = self.cluster.lab().state()?.hosts;
+        let was_away = hosts.iter().any(|state| state.host.name == node && !state.is_connected());
+        let lease = self.cluster.wait_for(&format!("{node} has a Lease"), |cluster| cluster.lease_renewed(node))?;
+
+        self.lab.inject(&Fault::Heal(node.to_owned()))?;
+        self.cluster.kubectl(&["uncordon", node])?;
+
+        // Kubernetes taints a node that was away for 40 s, and the node's speaker drains it until that taint goes.
+        if was_away {
+            let renewed = |cluster: &Cluster| cluster.lease_renewed(node).filter(|now| *now != lease);
+            self.cluster.wait_for(&format!("the kubelet of {node} is back"), renewed)?;
+            let in_use = |cluster: &Cluster| {
+                let object = cluster.get(&["node", node]).ok()?;
+                (is_ready(&object) && object.pointer("/spec/taints").is_none()).then_some(())
+            };
+            self.cluster.wait_for(&format!("{node} is ready and has no taint"), in_use)?;
         }
-        Ok(Self { cluster, lab: LabTarget::new(cluster.lab(), 0) })
+
+        self.speaker_is_back(node, true)?;
+        // Addresses move before kube-proxy has its rules; connections need both.
+        self.cluster.proxies_follow(&self.services)
     }
 
     /// Kills a node's speaker, and waits until the kubelet has started it again: after several crashes that takes a while.
@@ -150,8 +182,9 @@ fn is_member(cluster: &Cluster, node: &str) -> Option<bool> {
 
 const SPEAKERS: &str = "app.kubernetes.io/component=speaker";
 
-fn is_ready(pod: &Value) -> bool {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
+/// Whether a pod or a Node is ready.
+fn is_ready(object: &Value) -> bool {
+    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
     conditions.into_iter().flatten().any(|condition| {
         let field = |name: &str| condition.get(name).and_then(Value::as_str);
         field("type") == Some("Ready") && field("status") == Some("True")
@@ -171,7 +204,7 @@ impl Target for ClusterTarget<'_> {
     }
 
     fn serve_from(&self, nodes: &[String]) -> Result<(), Error> {
-        self.cluster.serve_from(&SERVICES, nodes)
+        self.cluster.serve_from(&self.services, nodes)
     }
 
     fn inject(&self, fault: &Fault) -> Result<(), Error> {
@@ -186,13 +219,7 @@ impl Target for ClusterTarget<'_> {
             Fault::Rolling(nodes) => nodes.iter().try_for_each(|node| self.replace_speaker(node)),
             Fault::Drain(node) => self.cluster.kubectl(&["cordon", node]).map(drop),
             Fault::Undrain(node) => self.cluster.kubectl(&["uncordon", node]).map(drop),
-            Fault::Heal(node) => {
-                self.lab.inject(fault)?;
-                self.cluster.kubectl(&["uncordon", node])?;
-                self.speaker_is_back(node, true)?;
-                // Addresses move before kube-proxy has its rules; connections need both.
-                self.cluster.proxies_follow(&SERVICES)
-            }
+            Fault::Heal(node) => self.heal(node),
             Fault::ReplaceKey(number, pause) => self.replace_key(*number, *pause),
             Fault::RestartController => self.replace_controllers(),
             Fault::Kill(_)
@@ -217,19 +244,14 @@ impl Target for ClusterTarget<'_> {
         self.lab.answerers(from, addresses)
     }
 
-    fn next_hops(&self) -> Result<Vec<BTreeMap<IpAddr, BTreeSet<String>>>, Error> {
-        let lab = self.cluster.lab();
-        let addresses = self.cluster.addresses("default", ROUTED)?;
-
-        let mut routers = Vec::new();
-        for router in lab.layout().routers() {
-            let mut next_hops = BTreeMap::new();
-            for address in &addresses {
-                next_hops.insert(*address, lab.next_hops(&router.name, *address)?);
+    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
+        let mut next_hops = BTreeMap::new();
+        if self.services.contains(&ROUTED) {
+            for address in self.cluster.addresses("default", ROUTED)? {
+                next_hops.insert(address, self.cluster.lab().next_hops(ROUTER, address)?);
             }
-            routers.push(next_hops);
         }
-        Ok(routers)
+        Ok(next_hops)
     }
 
     fn measure(&self, address: IpAddr) -> Result<LabMeasurement, Error> {

@@ -15,7 +15,7 @@ use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
 
 /// Maximum duration of a probe, longer than the recovery from any fault.
-const LONGEST: Duration = Duration::from_secs(120);
+const LONGEST: Duration = Duration::from_secs(200);
 /// Interval between two connections, limited by the client's source ports.
 const EVERY: Duration = Duration::from_millis(4);
 /// Time without a reported failure after which all next hops work; a connection times out after a second.

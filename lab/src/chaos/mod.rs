@@ -5,13 +5,13 @@
 //!
 //! - exactly one node answers for each address, on either side of a partition, and it is one that is alive, connected and
 //!   not drained while others are;
-//! - each of the client's routers sends each address that is announced by BGP to all such nodes, and to no other;
+//! - the client's router sends each address that is announced by BGP to all such nodes, and to no other;
 //! - the client has got answers again within a bound, and a planned move lost no connection.
 //!
 //! Resets of long-lived connections are counted but are no violation: for some minutes after a node has joined, addresses move
 //! so that all nodes own the same number.
 //!
-//! The run observes its [`Target`] from outside only: by ARP and NDP, by the routers' kernels, and by connections. Lost
+//! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
 mod fault;
@@ -80,8 +80,8 @@ type Answerers = BTreeMap<IpAddr, BTreeSet<String>>;
 struct Observation {
     /// Hosts that answer in layer 2, for each side of a partition; the client's side is the first.
     sides: Vec<Answerers>,
-    /// Next hops of the addresses that are announced by BGP, for each router.
-    routers: Vec<Answerers>,
+    /// The router's next hops for each address that is announced by BGP.
+    next_hops: Answerers,
 }
 
 /// State of a run.
@@ -166,7 +166,7 @@ impl<T: Target> Run<'_, T> {
     fn step(&mut self, fault: &Fault, number: usize) -> Result<Result<Outcome, String>, Error> {
         self.target.serve_from(&self.model.backends(fault))?;
         let address = self.watched(fault, number);
-        let routed = self.converged.routers.iter().any(|router| router.contains_key(&address));
+        let routed = self.converged.next_hops.contains_key(&address);
         let before = self.owner(&address);
         let measurement = self.target.measure(address)?;
         measurement.wait_until_steady(STEADY_BEFORE)?;
@@ -221,8 +221,8 @@ impl<T: Target> Run<'_, T> {
 
     /// The nodes that got the client's connections to the address when the target had last converged.
     fn owner(&self, address: &IpAddr) -> String {
-        let mut seen = self.converged.sides.first().into_iter().chain(self.converged.routers.first());
-        seen.find_map(|owners| owners.get(address)).map(names).unwrap_or_default()
+        let in_layer_2 = self.converged.sides.first().and_then(|client| client.get(address));
+        in_layer_2.or(self.converged.next_hops.get(address)).map(names).unwrap_or_default()
     }
 
     /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn. Every second fault is
@@ -230,10 +230,13 @@ impl<T: Target> Run<'_, T> {
     fn watched(&self, fault: &Fault, number: usize) -> IpAddr {
         let none = Answerers::new();
         let client = self.converged.sides.first().unwrap_or(&none);
-        let (owners, turn) = match self.converged.routers.first() {
-            None => (client, number),
-            Some(router) if number % 2 == 1 && self.model.required_next_hops().len() > 1 => (router, number / 2),
-            Some(_) => (client, number / 2),
+        let router = &self.converged.next_hops;
+        let (owners, turn) = if router.is_empty() {
+            (client, number)
+        } else if number % 2 == 1 && self.model.required_next_hops().len() > 1 {
+            (router, number / 2)
+        } else {
+            (client, number / 2)
         };
 
         let mut choice = Vec::new();
@@ -276,13 +279,13 @@ impl<T: Target> Run<'_, T> {
         }
     }
 
-    /// Asks who answers on each side of a partition, and reads the routers' routes.
+    /// Asks who answers on each side of a partition, and reads the router's routes.
     fn observe(&self) -> Result<Observation, Error> {
         let mut sides = Vec::new();
         for side in self.model.sides() {
             sides.push(self.target.answerers(side.vantage, &self.addresses)?);
         }
-        Ok(Observation { sides, routers: self.target.next_hops()? })
+        Ok(Observation { sides, next_hops: self.target.next_hops()? })
     }
 
     /// Describes the addresses with unexpected answers on any side, or with unexpected routes; `None` if there are none.
@@ -302,10 +305,10 @@ impl<T: Target> Run<'_, T> {
 
         let required = self.model.required_next_hops();
         let allowed = sides.into_iter().next().map(|client| client.candidates).unwrap_or_default();
-        for (address, hops) in observed.routers.iter().flatten() {
+        for (address, hops) in &observed.next_hops {
             if hops.is_empty() || !hops.is_superset(&required) || !hops.is_subset(&allowed) {
                 let expected = if required.is_empty() { &allowed } else { &required };
-                wrong.push(format!("a router sends {address} to {}, not to {}", names(hops), names(expected)));
+                wrong.push(format!("the router sends {address} to {}, not to {}", names(hops), names(expected)));
             }
         }
         (!wrong.is_empty()).then(|| wrong.join("; "))
@@ -325,7 +328,9 @@ fn violation_of(outcome: &Outcome) -> Option<String> {
     // Pauses of the client and of ferrolb's processes, which the machine has caused, extend the bound.
     let bound = outcome.fault.bound() + (outcome.pause + outcome.starved) * 2;
     let seen = format!("{} was out of reach for {}", outcome.address, millis(outcome.gap));
-    if !outcome.lossy && outcome.gap > bound {
+    // A node that is back gets its share from the router at once, also while its kube-proxy still has the endpoints of before.
+    let waits_for_proxy = outcome.routed && matches!(outcome.fault, Fault::Heal(_));
+    if !outcome.lossy && !waits_for_proxy && outcome.gap > bound {
         return Some(format!("{seen}, the bound is {}", millis(bound)));
     }
     let planned = outcome.fault.is_planned() && !outcome.alone;

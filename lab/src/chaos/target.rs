@@ -41,12 +41,13 @@ pub trait Target {
     /// When the requests cannot be sent.
     fn answerers(&self, from: Vantage, addresses: &[IpAddr]) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error>;
 
-    /// For each of the client's routers: the addresses that are announced by BGP, with the nodes to which it sends them now.
+    /// The addresses that are announced by BGP, each with the nodes to which the client's router sends it now; empty without a
+    /// router.
     ///
     /// # Errors
-    /// When a router's routes cannot be read.
-    fn next_hops(&self) -> Result<Vec<BTreeMap<IpAddr, BTreeSet<String>>>, Error> {
-        Ok(Vec::new())
+    /// When the router's routes cannot be read.
+    fn next_hops(&self) -> Result<BTreeMap<IpAddr, BTreeSet<String>>, Error> {
+        Ok(BTreeMap::new())
     }
 
     /// Begins to open connections from the client to an address.

@@ -172,7 +172,7 @@ fn a_violation_names_the_unexpected_answerer() {
     assert!(wrong.starts_with("node-1 answers the client for 10.10.52.0, one of node-2, node-3, node-4"), "{wrong}");
     let both = BTreeSet::from(["node-2".to_owned(), "node-3".to_owned()]);
     let sides = vec![run.addresses.iter().map(|address| (*address, both.clone())).collect()];
-    let wrong = run.wrong(&Observation { sides, routers: Vec::new() }).unwrap();
+    let wrong = run.wrong(&Observation { sides, next_hops: Answerers::new() }).unwrap();
     assert!(wrong.contains("node-2, node-3 answers"), "two are one too many: {wrong}");
 }
 
@@ -190,10 +190,10 @@ fn a_router_must_use_every_node_that_can_serve_and_no_other() {
 
     let wrong = |nodes: &[&str]| {
         let hops = nodes.iter().map(|node| (*node).to_owned()).collect();
-        run.wrong(&Observation { sides: Vec::new(), routers: vec![[("10.20.0.0".parse().unwrap(), hops)].into()] })
+        run.wrong(&Observation { sides: Vec::new(), next_hops: [("10.20.0.0".parse().unwrap(), hops)].into() })
     };
     assert_eq!(wrong(&["node-3", "node-4"]), None);
-    assert_eq!(wrong(&["node-3"]).unwrap(), "a router sends 10.20.0.0 to node-3, not to node-3, node-4");
+    assert_eq!(wrong(&["node-3"]).unwrap(), "the router sends 10.20.0.0 to node-3, not to node-3, node-4");
     for too_many in ["node-1", "node-2"] {
         assert!(wrong(&[too_many, "node-3", "node-4"]).is_some(), "{too_many}");
     }

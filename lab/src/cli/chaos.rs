@@ -115,7 +115,7 @@ pub(super) fn on_cluster(arguments: ClusterChaosArguments) -> Result<u8, Error> 
 
     let without = ClusterTarget::WITHOUT.map(str::to_owned).into();
     let plan = Plan { seed, limit: Limit::Faults(arguments.faults), without };
-    let code = ClusterTarget::install(&cluster).and_then(|target| run_plan(&target, &plan));
+    let code = ClusterTarget::with_router(&cluster).and_then(|target| run_plan(&target, &plan));
     if arguments.kind && !matches!(code, Ok(0)) {
         let folder = cluster::export_logs(cluster.lab().name(), "chaos")?;
         print(&format!("The logs are in {folder}\n"))?;

@@ -56,15 +56,17 @@ impl Cluster {
     /// [`Error::TimedOut`] when one does not.
     pub fn wait_for_lease_renewal(&self) -> Result<(), Error> {
         let renewed = |cluster: &Self| -> Option<Vec<Value>> {
-            let renewed = |node: &str| {
-                let lease = cluster.get(&["lease", node, "--namespace", "kube-node-lease"]).ok()?;
-                lease.pointer("/spec/renewTime").cloned()
-            };
-            cluster.lab().layout().nodes().map(|node| renewed(&node.name)).collect()
+            cluster.lab().layout().nodes().map(|node| cluster.lease_renewed(&node.name)).collect()
         };
         let before = self.wait_for("every node has a Lease", renewed)?;
         self.wait_for("the Leases are renewed", |cluster| {
             renewed(cluster)?.iter().zip(&before).all(|(now, before)| now != before).then_some(())
         })
+    }
+
+    /// The time at which a node's kubelet has last renewed its Lease.
+    pub(crate) fn lease_renewed(&self, node: &str) -> Option<Value> {
+        let lease = self.get(&["lease", node, "--namespace", "kube-node-lease"]).ok()?;
+        lease.pointer("/spec/renewTime").cloned()
     }
 }

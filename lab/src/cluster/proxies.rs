@@ -88,7 +88,7 @@ impl Cluster {
 fn works(host: &HostState, state: &State) -> bool {
     let machine = format!("machine-{}", host.host.name);
     let runs = state.processes.iter().any(|process| process.name == machine && process.pid.is_some());
-    runs && host.link_up && !host.faults.iter().any(|fault| fault == "cut off")
+    runs && host.is_connected()
 }
 
 /// Destinations of the rules of a Service in the namespace `default`, whose port has no name.

@@ -27,7 +27,7 @@ bgpAdvertisements:
 ";
 
 /// The shared cluster with its routers and without the Service; `None` where cluster or routers cannot run.
-pub(crate) fn routed() -> Option<MutexGuard<'static, Stage>> {
+fn routed() -> Option<MutexGuard<'static, Stage>> {
     let stage = stage()?;
     if stage.cluster.lab().layout().routers().next().is_none() {
         ferrolb_lab::skip("BGP, without routers");

@@ -18,6 +18,8 @@ use crate::up::{self, UpOptions};
 
 /// Default name of a cluster.
 pub(super) const DEFAULT_NAME: &str = "cluster";
+/// Commands of Docker that would stop or start a machine behind the lab's back.
+const DOCKER_LIFECYCLE: [&str; 6] = ["kill", "pause", "restart", "rm", "start", "stop"];
 
 /// Subcommands of `lab cluster`.
 #[derive(Debug, Subcommand)]
@@ -99,7 +101,7 @@ pub(super) fn run(name: &str, verb: ClusterVerb) -> Result<u8, Error> {
         ClusterVerb::Up(arguments) => return up(name, arguments),
         ClusterVerb::Kubectl { arguments } => return tool(name, &kubectl(), arguments),
         ClusterVerb::Helm { arguments } => return tool(name, &helm(), arguments),
-        ClusterVerb::Docker { arguments } => return tool(name, &cluster::kind::docker(), arguments),
+        ClusterVerb::Docker { arguments } => return docker(name, arguments),
         ClusterVerb::Crash { node } => Lab::attach(name)?.kill(&node)?,
         ClusterVerb::Restore { node } => Lab::attach(name)?.heal(&node)?,
         ClusterVerb::Cut { host } => Lab::attach(name)?.cut(&host)?,
@@ -136,6 +138,22 @@ fn up(name: &str, ClusterUpArguments { mut options, managed }: ClusterUpArgument
         ..Options::default()
     };
     up::up(&UpOptions { name: name.to_owned(), options: hosts, cluster: Some(options), managed })
+}
+
+fn docker(name: &str, arguments: Vec<String>) -> Result<u8, Error> {
+    let command = arguments.iter().find(|word| *word != "container");
+    if let Some(command) = command.filter(|command| DOCKER_LIFECYCLE.contains(&command.as_str())) {
+        let reason =
+            format!("the lab would lose the node after `docker {command}`: use `cluster crash` and `cluster restore`");
+        return Err(Error::Refused { reason });
+    }
+
+    let processes = Lab::attach(name)?.state()?.processes;
+    if !processes.iter().any(|process| process.name == cluster::kind::ENGINE) {
+        let reason = format!("{name} is not on kind: start a cluster with `cargo lab cluster up --kind`");
+        return Err(Error::Refused { reason });
+    }
+    tool(name, &cluster::kind::docker(), arguments)
 }
 
 fn tool(name: &str, command: &[String], arguments: Vec<String>) -> Result<u8, Error> {

@@ -23,6 +23,8 @@ use crate::requirements::search_path;
 pub(crate) const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kind");
 /// kind's default name of a cluster, and that of its Docker network. Each lab has an engine of its own.
 pub(crate) const NAME: &str = "kind";
+/// Name of the engine among the lab's processes.
+pub(crate) const ENGINE: &str = "dockerd";
 
 /// What runs in the containers of a cluster on kind when it is up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]

@@ -8,7 +8,7 @@ use tokio::process::Command;
 use super::cluster::{CONTROL, nodes_are_ready};
 use super::processes::Spec;
 use super::{Supervisor, command, topology};
-use crate::cluster::kind::{self, Kind, NAME, SCRIPTS};
+use crate::cluster::kind::{self, ENGINE, Kind, NAME, SCRIPTS};
 use crate::cluster::{self, KindMode};
 use crate::error::{Error, chain, system};
 use crate::layout::{BRIDGE, Host, HostKind, INTERFACE, SWITCH};
@@ -84,7 +84,7 @@ impl Supervisor {
         let mut command = kind::environment();
         command.extend(["unshare", "--mount", &format!("{SCRIPTS}/engine.sh")].map(str::to_owned));
         command.extend([kind::files().display().to_string(), kubernetes.cgroup.clone()]);
-        self.processes.start(Spec { name: "dockerd".to_owned(), place: SWITCH.to_owned(), command }).await?;
+        self.processes.start(Spec { name: ENGINE.to_owned(), place: SWITCH.to_owned(), command }).await?;
         self.until("Docker answers", engine_answers).await?;
 
         // The last word is the image's name, or its ID where it has no name.
@@ -172,7 +172,14 @@ async fn load_images(kubernetes: &cluster::Setup) -> Result<(), Error> {
     written.map_err(|error| system("make the images")(std::io::Error::other(error)))??;
 
     for archive in fs::read_dir(cluster::image_folder()).map_err(system("list the image archives"))?.flatten() {
-        run(&["kind", "load", "image-archive", &archive.path().display().to_string()]).await?;
+        let loaded = run(&["kind", "load", "image-archive", &archive.path().display().to_string()]).await;
+        if let (Err(error), Some(image)) = (&loaded, &kubernetes.image)
+            && archive.file_name() == "ferrolb.tar"
+        {
+            let reason = format!("--image {}: not an archive as `make image` writes it: {error}", image.display());
+            return Err(Error::Refused { reason });
+        }
+        loaded?;
     }
     Ok(())
 }
@@ -190,5 +197,10 @@ async fn has_booted(host: &Host) -> Result<(), String> {
 async fn run(line: &[&str]) -> Result<String, Error> {
     let mut command = Command::new("env");
     command.args(kind::environment().iter().skip(1)).args(line);
-    command::run_within(DEADLINE, &mut command, None).await
+
+    match command::run_within(DEADLINE, &mut command, None).await {
+        // The environment would bury the message.
+        Err(Error::Command { message, .. }) => Err(Error::Command { command: line.join(" "), message }),
+        result => result,
+    }
 }

@@ -83,7 +83,7 @@ fn shell(stage: &Stage, host: &str, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A host's routes to pod networks, whoever made them, but for those of its own bridge.
+/// A host's routes to pod networks, of any protocol, except those of its own bridge.
 fn routes_to_pods(stage: &Stage, host: &str) -> Vec<String> {
     let routes = shell(stage, host, "ip route; ip -6 route");
     routes.lines().filter(|route| route.contains("244") && !route.contains("cni0")).map(str::to_owned).collect()

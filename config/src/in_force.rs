@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::copy_on_write::CopyOnWrite;
 use crate::problem::Problem;
 use crate::resources::Resources;
-use crate::{Config, ParseResult, parse};
+use crate::{Config, ParseResult, RouteDistribution, parse, routing};
 
 /// The configuration in force of one component, and the newest configuration if that is refused or not yet committed.
 ///
@@ -24,6 +24,8 @@ use crate::{Config, ParseResult, parse};
 #[derive(Debug, Clone, Default)]
 pub struct InForce {
     config: Option<Arc<Config>>,
+    /// Before the first commit: the part of the newest configuration that routes to pods depend on.
+    routing_only: Option<Arc<Config>>,
     resources: Option<CopyOnWrite<Resources>>,
     newest: Option<Newest>,
 }
@@ -71,14 +73,19 @@ impl InForce {
 
     /// Parses `resources`. A result that equals the configuration in force shares its `Arc`, so that users see no change.
     fn parse(&self, resources: &Resources) -> (Arc<Config>, Vec<Problem>) {
-        let ParseResult { mut config, problems } = parse(resources);
-        if let Some(in_force) = &self.config {
-            config.keep_complete(in_force);
-            if **in_force == config {
-                return (Arc::clone(in_force), problems);
-            }
+        let ParseResult { mut config, mut problems } = parse(resources);
+        if let Some(before) = self.config.as_ref().or(self.routing_only.as_ref()) {
+            config.keep_complete(before);
         }
-        (Arc::new(config), problems)
+        // Values that change to Calico's resources have no mistake: the next speaker has the flag for these.
+        if resources.route_distribution.is_empty() && !resources.calico_in_values {
+            problems.extend(config.route_distribution.as_ref().map(RouteDistribution::removed));
+        }
+
+        match &self.config {
+            Some(in_force) if **in_force == config => (Arc::clone(in_force), problems),
+            Some(_) | None => (Arc::new(config), problems),
+        }
     }
 
     /// The newest configuration, if it is valid and not yet in force.
@@ -92,8 +99,40 @@ impl InForce {
     pub fn commit(&mut self) -> bool {
         let Some(config) = self.candidate().cloned() else { return false };
         self.config = Some(config);
+        self.routing_only = None;
         self.resources = self.newest.as_ref().map(|newest| newest.resources.clone());
         true
+    }
+
+    /// Puts into force what routes to pods depend on, although the newest configuration as a whole is refused or waits.
+    pub fn commit_routing(&mut self) {
+        let Some(newest) = self.newest.as_ref().filter(|_| self.is_stale()) else { return };
+        let mut routing = routing::parse(&newest.resources, &newest.refused);
+        if let Some(before) = self.config.as_ref().or(self.routing_only.as_ref()) {
+            routing.keep_complete(before);
+            routing.calico = routing.calico.or_else(|| before.calico.clone());
+        }
+
+        let Some(in_force) = &mut self.config else {
+            let has_routes = routing.route_distribution.is_some() || routing.calico.is_some();
+            if !has_routes {
+                routing.peers.clear();
+            }
+            self.routing_only = (has_routes || routing.routes_disabled).then(|| Arc::new(routing));
+            return;
+        };
+        // The peers in force stay: the advertisements in force name them.
+        let Config { route_distribution, routes_disabled, calico, .. } = routing;
+        let updated = Config { route_distribution, routes_disabled, calico, ..Config::clone(in_force) };
+        if **in_force != updated {
+            *in_force = Arc::new(updated);
+        }
+    }
+
+    /// The valid peers, `routeDistribution` and Calico's resources that [`commit_routing`](Self::commit_routing) has put into force;
+    /// `None` if routes are not distributed, and once there is a [`config`](Self::config).
+    pub fn routing_only(&self) -> Option<&Arc<Config>> {
+        self.routing_only.as_ref()
     }
 
     /// The configuration in force; `None` until the first one is committed.
@@ -127,12 +166,16 @@ impl InForce {
 impl Config {
     /// Keeps peers and BGP advertisements that refer to missing objects as they are in `before`, the configuration in force, if
     /// they were complete there. So recreating a Secret ends no session, and no route loses a community that may limit its
-    /// propagation.
+    /// propagation. Keeps a `routeDistribution` that is gone, too.
     pub fn keep_complete(&mut self, before: &Self) {
         for (name, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.is_complete()) {
             if let Some(complete) = before.peers.get(name).filter(|peer| peer.is_complete()) {
                 *peer = Arc::clone(complete);
             }
+        }
+        if self.route_distribution.is_none() && !self.routes_disabled {
+            self.route_distribution.clone_from(&before.route_distribution);
+            self.routes_disabled = before.routes_disabled;
         }
         if let Some((routes, before)) = self.route_distribution.as_mut().zip(before.route_distribution.as_ref()) {
             routes.keep_password(before);

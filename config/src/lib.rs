@@ -49,6 +49,7 @@ mod resource;
 mod resources;
 mod route_distribution;
 mod route_distribution_spec;
+mod routing;
 mod secret_string;
 mod selection;
 mod selector_parser;
@@ -100,6 +101,8 @@ pub struct Config {
     pub communities: BTreeMap<String, Community>,
     /// Distribution of pod routes; `None`: another program installs them.
     pub route_distribution: Option<RouteDistribution>,
+    /// Whether the values say `routeDistribution.enabled: false`. Only that removes the routes to pods; values that are missing do not.
+    pub routes_disabled: bool,
     /// Calico's resources, where they are in force.
     pub calico: Option<Arc<Calico>>,
 }
@@ -186,6 +189,7 @@ pub fn parse(resources: &Resources) -> ParseResult {
         peers,
         bfd_profiles,
         communities,
+        routes_disabled: resources.routes_disabled && route_distribution.is_none(),
         route_distribution,
         calico,
     };

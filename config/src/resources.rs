@@ -73,6 +73,9 @@ macro_rules! resources {
             /// The `routeDistribution` of the Helm values. Two that differ are a problem.
             #[serde(default, skip_serializing_if = "Vec::is_empty")]
             pub route_distribution: Vec<Resource<RouteDistributionSpec>>,
+            /// Whether Helm values have `routeDistribution.enabled: false`.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            pub routes_disabled: bool,
             /// The Secrets in the namespace of the configuration, by name.
             pub secrets: BTreeMap<String, SecretInfo>,
             /// Whether Calico's resources are in force. Its default mesh applies even if none exist.
@@ -97,6 +100,7 @@ macro_rules! resources {
             pub fn extend(&mut self, other: Self) {
                 $(self.$list.extend(other.$list);)*
                 self.route_distribution.extend(other.route_distribution);
+                self.routes_disabled |= other.routes_disabled;
                 self.secrets.extend(other.secrets);
                 self.calico |= other.calico;
                 self.calico_in_values |= other.calico_in_values;
@@ -193,6 +197,18 @@ resources! {
     /// Every `IPPool`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     calico_pools: CalicoIpPool as IPPoolSpec,
+}
+
+// === impl Resources ===
+
+impl Resources {
+    /// Takes the `routeDistribution` of `newer`, if that has one.
+    pub fn update_route_distribution(&mut self, newer: &Self) {
+        if newer.routes_disabled || !newer.route_distribution.is_empty() {
+            self.route_distribution.clone_from(&newer.route_distribution);
+            self.routes_disabled = newer.routes_disabled;
+        }
+    }
 }
 
 /// Generates names for resources without one, in their order, and skips names that are in use. Removes an unnamed resource that

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use ferrolb_api::v1alpha1::ConnectionMode;
 
 use crate::bgp::{Bfd, Password, Peer, PeerEndpoint, PeerOptions, RemoteAsn, Timers, secret_password};
-use crate::problem::Problem;
+use crate::problem::{ObjectRef, Problem};
 use crate::resource::unique;
 use crate::resources::Resources;
-use crate::route_distribution_spec::{DEFAULT_PORT, RouteDistributionSpec, RouteMode};
+use crate::route_distribution_spec::{DEFAULT_PORT, KEY, RouteDistributionSpec, RouteMode};
 
 /// Maximum number of prefixes of an address family that a node may advertise to another.
 const MAX_PREFIXES: u32 = 10_000;
@@ -21,6 +21,8 @@ pub struct RouteDistribution {
     asn: u32,
     port: u16,
     password: Password,
+    /// The object with the values.
+    object: ObjectRef,
 }
 
 // === impl RouteDistribution ===
@@ -78,11 +80,20 @@ impl RouteDistribution {
         self.mode == RouteMode::Mesh && matches!(self.password, Password::Missing(_))
     }
 
-    /// Keeps the password of `before` while the Secret is missing, so that no session ends and no route goes.
+    /// Keeps the sessions of `before` as they are, with or without a password, while the Secret is missing.
     pub(crate) fn keep_password(&mut self, before: &Self) {
-        if self.lacks_password() && matches!(before.password, Password::Secret { .. }) {
+        if self.lacks_password() && before.has_mesh() {
             self.password = before.password.clone();
         }
+    }
+
+    /// The problem of a `routeDistribution` that is still in force although no object has it any more.
+    pub(crate) fn removed(&self) -> Problem {
+        let message = "is gone, and the last one stays in force only until the speaker ends; restore it, or set enabled: false to \
+                       remove the routes to pods";
+        Problem::new(self.object.clone(), KEY, "", message)
+            .missing_requirement(format!("{KEY} {message}"))
+            .announcement()
     }
 }
 
@@ -98,7 +109,7 @@ pub(crate) fn parse(resources: &Resources, problems: &mut Vec<Problem>) -> Optio
             Password::Missing(name.to_owned())
         }),
     };
-    Some(RouteDistribution { mode, asn: as_number, port, password })
+    Some(RouteDistribution { mode, asn: as_number, port, password, object: resource.origin.object.clone() })
 }
 
 #[cfg(test)]

@@ -20,6 +20,9 @@ const VERSION: u8 = 3;
 /// each peer.
 const BGP_PEER: u8 = 4;
 
+/// Tag of a node that has no BGP session with another node: one byte, 1. Absent when it has one, or needs none.
+const OUTSIDE_MESH: u8 = 5;
+
 /// Address families in which a node advertises routes to a BGP peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BgpFamilies {
@@ -43,6 +46,9 @@ pub struct Facts {
     /// [`Facts::MAX_PEER_LEN`] bytes; others are left out.
     #[serde(default, rename = "heard", skip_serializing_if = "BTreeMap::is_empty")]
     pub established: BTreeMap<String, BgpFamilies>,
+    /// The node should have BGP sessions with other nodes, and has none.
+    #[serde(default, rename = "outsideMesh", skip_serializing_if = "std::ops::Not::not")]
+    pub outside_mesh: bool,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -91,6 +97,9 @@ impl Facts {
             let families = u8::from(*ipv4) | (u8::from(*ipv6) << 1);
             tlv::write(&mut out, BGP_PEER, &[&[families], name.as_bytes()].concat());
         }
+        if self.outside_mesh {
+            tlv::write(&mut out, OUTSIDE_MESH, &[1]);
+        }
         if !self.version.is_empty() {
             tlv::write(&mut out, VERSION, self.version.as_bytes());
         }
@@ -113,6 +122,7 @@ impl Facts {
                     let peer = item.split_first().and_then(|(bits, name)| Some((text(name)?, families(*bits))));
                     facts.established.extend(peer);
                 }
+                OUTSIDE_MESH => facts.outside_mesh = item.first().is_some_and(|byte| *byte != 0),
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -142,6 +152,7 @@ mod tests {
                 ("tor-2".to_owned(), BgpFamilies::default()),
             ]
             .into(),
+            outside_mesh: true,
             version: "0.1.0".to_owned(),
         }
     }
@@ -172,6 +183,7 @@ mod tests {
                     (format!("{number:0width$}", width = Facts::MAX_PEER_LEN), BgpFamilies { ipv4: true, ipv6: true })
                 })
                 .collect(),
+            outside_mesh: true,
             version: "v".repeat(100),
         };
         let bounded = facts.bounded();

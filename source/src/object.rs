@@ -401,6 +401,12 @@ pub struct Node {
     pub network_unavailable: bool,
     /// Whether the node is draining: cordoned (`spec.unschedulable`), or tainted as a departing node.
     pub drained: bool,
+    /// Whether the condition `Ready` is true; `None`: the Node has no such condition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<bool>,
+    /// `metadata.creationTimestamp`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<Timestamp>,
     /// The node's BGP properties from Calico's annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calico: Option<Box<CalicoNode>>,
@@ -434,6 +440,8 @@ impl Node {
                 spec.unschedulable == Some(true)
                     || taints.any(|taint| DRAIN_TAINTS.contains(&(&*taint.key, &*taint.effect)))
             }),
+            ready: conditions.iter().find(|c| c.type_ == "Ready").map(|ready| ready.status == "True"),
+            created: node.metadata.creation_timestamp.as_ref().map(|time| time.0),
             calico: CalicoNode::of(node),
         }
     }

@@ -53,6 +53,12 @@ impl<'t> ConfigMapData<'t> {
         Problem::new(object.clone(), "data.config", "", message)
     }
 
+    /// The `routeDistribution` of a ConfigMap that [`read`](Self::read) refuses; empty if there is no valid one.
+    pub fn read_route_distribution(&self, object: &ObjectRef) -> Resources {
+        let Some(Ok(routes)) = self.route_distribution.map(yaml::document) else { return Resources::default() };
+        super::route_distribution::alone(object.clone(), "data.routeDistribution", &routes)
+    }
+
     /// The resources of all keys; `object` is the ConfigMap, for problems.
     ///
     /// # Errors

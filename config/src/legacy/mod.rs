@@ -111,6 +111,13 @@ pub fn from_values(values: &Value, file: &str) -> Result<Resources, Vec<Problem>
     reader.finish()
 }
 
+/// The `routeDistribution` of Helm values that [`from_values`] refuses; empty if there is no valid one.
+pub fn route_distribution_of(values: &Value, file: &str) -> Resources {
+    let key = route_distribution_spec::KEY;
+    let Some(routes) = values.get(key) else { return Resources::default() };
+    route_distribution::alone(ObjectRef::new("Values", "", file), key, routes)
+}
+
 /// Reads the legacy configuration at `path` of `object`, which may be empty.
 ///
 /// # Errors

@@ -3,7 +3,16 @@
 use serde_json::Value;
 
 use super::Reader;
+use crate::problem::ObjectRef;
+use crate::resources::Resources;
 use crate::route_distribution_spec::{DEFAULT_ASN, DEFAULT_PORT, KEY, RouteDistributionSpec, RouteMode};
+
+/// The `routeDistribution` at `path` of an object that cannot be read as a whole; empty if it is invalid itself.
+pub(super) fn alone(object: ObjectRef, path: &str, value: &Value) -> Resources {
+    let mut reader = Reader::new(object);
+    reader.route_distribution(path, value);
+    reader.finish().unwrap_or_default()
+}
 
 // === impl Reader ===
 
@@ -21,7 +30,9 @@ impl Reader {
             "removeOnUninstall",
         ];
         let Some(part) = self.part(path, value, &known) else { return };
-        let enabled = self.flag(part, "enabled").unwrap_or_default();
+        let enabled = self.flag(part, "enabled");
+        self.resources.routes_disabled |= enabled == Some(false);
+        let enabled = enabled.unwrap_or_default();
         let mode = match self.text(part, "mode", "mesh").as_deref() {
             None | Some("mesh") => RouteMode::Mesh,
             Some("host-gw") => RouteMode::HostGateway,

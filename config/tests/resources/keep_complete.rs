@@ -68,8 +68,14 @@ fn the_mesh_keeps_its_password_when_the_secret_is_deleted() {
     let values = serde_json::json!({ "enabled": true, "passwordSecret": "mesh" });
     let whole = config(values.clone(), &secret("mesh", "kubernetes.io/basic-auth", "password: eA=="));
     let mut without = config(values, &pool("a", "192.0.2.0/24"));
-    without.keep_complete(&config(serde_json::json!({ "enabled": true }), &pool("a", "192.0.2.0/24")));
-    assert!(!without.route_distribution.as_ref().unwrap().has_mesh(), "never a session without the password");
+    without.keep_complete(&Config::default());
+    assert!(!without.route_distribution.as_ref().unwrap().has_mesh(), "no new session without the password");
+
+    let unprotected = config(serde_json::json!({ "enabled": true }), &pool("a", "192.0.2.0/24"));
+    let mut running = without.clone();
+    running.keep_complete(&unprotected);
+    assert_eq!(running.route_distribution, unprotected.route_distribution, "the sessions in force stay");
+
     without.keep_complete(&whole);
     assert_eq!(without.route_distribution, whole.route_distribution);
     assert!(whole.route_distribution.unwrap().has_mesh());

@@ -21,7 +21,8 @@ fn facts_reach_all_members_in_one_trip_and_the_last_version_counts() {
 fn the_largest_facts_arrive_whole_at_20_percent_loss() {
     let interfaces = (0..64_u8).map(|number| (format!("interface-{number:05}"), [2, 0, 0, 0, 0, number])).collect();
     let peer = |number: u8| (format!("{number:063}"), BgpFamilies { ipv4: true, ipv6: true });
-    let facts = Facts { interfaces, draining: true, established: (0..16).map(peer).collect(), version: "v".repeat(64) };
+    let established = (0..16).map(peer).collect();
+    let facts = Facts { interfaces, draining: true, established, outside_mesh: true, version: "v".repeat(64) };
     for seed in 0..10 {
         let mut sim = Sim::cluster(seed, 9);
         sim.loss = 0.2;

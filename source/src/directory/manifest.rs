@@ -106,7 +106,17 @@ impl Manifest {
             self.problem = Some(problem.clone());
         }
         if self.problem.is_some() {
-            self.content = valid.content.clone();
+            let unreadable = std::mem::replace(&mut self.content, valid.content.clone());
+            if let Content::Config(readable) = unreadable {
+                self.update_route_distribution(&readable);
+            }
+        }
+    }
+
+    /// Takes a `routeDistribution` that could be read by itself: a mistake in a pool must not cut off pods.
+    fn update_route_distribution(&mut self, readable: &Resources) {
+        if let Content::Config(resources) = &mut self.content {
+            resources.update_route_distribution(readable);
         }
     }
 
@@ -247,7 +257,12 @@ impl Reader {
     fn without_version(&self, document: &Value) -> Manifest {
         let (object, place) = (self.file(), self.position.to_string());
         if legacy::is_values(document) {
-            return self.config(ObjectRef::new("Values", "", &*place), legacy::from_values(document, &place));
+            let mut manifest =
+                self.config(ObjectRef::new("Values", "", &*place), legacy::from_values(document, &place));
+            if manifest.problem.is_some() {
+                manifest.update_route_distribution(&legacy::route_distribution_of(document, &place));
+            }
+            return manifest;
         }
         // The text of MetalLB's ConfigMap.
         if document.get("address-pools").is_some() {
@@ -440,7 +455,12 @@ impl Reader {
                 let suspect = problems.into_iter().next().map(|problem| Content::Suspect(Box::new(problem)));
                 self.manifest(object, suspect.unwrap_or(Content::Nothing))
             }
-            read => self.config(object, read),
+            Err(problems) => {
+                let mut manifest = self.invalid_config(problems);
+                manifest.update_route_distribution(&data.read_route_distribution(&object));
+                manifest
+            }
+            read @ Ok(_) => self.config(object, read),
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ferrolb_config::{Kind, KindOrigin, ObjectRef, Problem, Resources};
+use ferrolb_config::{Kind, KindOrigin, ObjectRef, Problem};
 use smallvec::SmallVec;
 
 use super::transform::{ConfigObject, Object};
@@ -181,9 +181,9 @@ impl Store {
         let before = self.tables.get(&kind).and_then(|table| table.objects.get(key));
         if let Some(Object::Config(before)) = before
             && !now.problems.is_empty()
-            && now.resources == Resources::default()
         {
-            now.resources.clone_from(&before.resources);
+            let readable = std::mem::replace(&mut now.resources, before.resources.clone());
+            now.resources.update_route_distribution(&readable);
             now.suspect &= before.suspect;
         }
         Object::Config(now)

@@ -97,7 +97,11 @@ pub(super) fn config_map(map: &core::ConfigMap) -> Option<Object> {
     let read =
         if text.is_empty() { Err(vec![ConfigMapData::without_pools(&reference)]) } else { text.read(&reference) };
     let suspect = read.is_err() && !text.is_certain();
-    Some(Object::Config(Box::new(ConfigObject { suspect, ..config_object(reference, &map.metadata, read, None) })))
+    let mut object = ConfigObject { suspect, ..config_object(reference, &map.metadata, read, None) };
+    if !object.problems.is_empty() {
+        object.resources = text.read_route_distribution(&object.object);
+    }
+    Some(Object::Config(Box::new(object)))
 }
 
 /// Transforms a Calico `BlockAffinity`; `None`: the block is not assigned to a node.

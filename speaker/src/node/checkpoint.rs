@@ -40,7 +40,7 @@ pub struct Checkpoint {
 impl Node {
     /// Takes a checkpoint of this node.
     pub fn checkpoint(&self) -> Checkpoint {
-        let Snapshot { me, options, cluster, view, links, config: _, timers: _ } = &self.snapshot;
+        let Snapshot { me, options, cluster, view, links, config: _, routing_only: _, timers: _ } = &self.snapshot;
         Checkpoint {
             me: me.clone(),
             options: options.clone(),
@@ -61,17 +61,20 @@ impl Node {
             (Some(timers), Some(decided)) => timers.state(decided),
             (None, _) | (_, None) => TimerState::default(),
         };
-        let mut node = Self::of(Snapshot { me, options, config: None, cluster, view, links, timers: state });
+        let mut node =
+            Self::of(Snapshot { me, options, config: None, routing_only: None, cluster, view, links, timers: state });
         // Before the first state of the source, there was no configuration at all.
         let configured = stale || in_force.is_some();
         if let Some(resources) = in_force {
             node.configuration.offer(&resources, &[], |_| false);
             node.configuration.commit();
-            node.snapshot.config = node.configuration.config().cloned();
         }
         if configured {
             node.offer_configuration();
+            node.configuration.commit_routing();
         }
+        node.snapshot.config = node.configuration.config().cloned();
+        node.snapshot.routing_only = node.configuration.routing_only().cloned();
         node.plan = Arc::new(plan(&node.snapshot));
         Self { boot: Some(node.snapshot.view.me.boot), origin: Some(origin), timers, decided, ..node }
     }

@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
+use ferrolb_gossip::NodeName;
 use ferrolb_l2::driver::ObservedState as Layer2Status;
 use ferrolb_l2::{Interface, MacAddr, SysctlKind};
 use ferrolb_source::NodeNetwork;
+use ipnet::IpNet;
 
 use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
@@ -26,6 +28,7 @@ pub struct LocalLinks {
     interfaces: Vec<NodeInterface>,
     gateways: Arc<Vec<Gateway>>,
     other_routes: Arc<BTreeSet<OtherRoute>>,
+    dead_nodes: BTreeSet<NodeName>,
     layer2: Arc<Layer2Status>,
     /// Whether the thread of ARP and NDP hangs.
     hangs: bool,
@@ -46,6 +49,7 @@ impl Default for LocalLinks {
             interfaces: Vec::new(),
             gateways: Arc::default(),
             other_routes: Arc::default(),
+            dead_nodes: BTreeSet::new(),
             layer2: Arc::default(),
             hangs: false,
             stall: 0,
@@ -64,6 +68,7 @@ impl LocalLinks {
             }
             Observation::Gateways(gateways) => self.gateways = Arc::clone(gateways),
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
+            Observation::Unreachable(nodes) => self.dead_nodes.clone_from(nodes),
             Observation::Layer2(status) => self.layer2 = Arc::clone(status),
             Observation::Layer2Hangs(hangs) => self.hangs = *hangs,
             Observation::KernelSettings(settings) => {
@@ -75,7 +80,6 @@ impl LocalLinks {
             | Observation::Bgp(_)
             | Observation::Bfd(_)
             | Observation::SessionStatuses(_)
-            | Observation::Unreachable(_)
             | Observation::StaleRoutes(_)
             | Observation::Unwritten(_) => return false,
         }
@@ -98,7 +102,29 @@ impl LocalLinks {
             macs: self.usable().map(|interface| (interface.name.clone(), interface.mac.octets())).collect(),
             pods_unreachable: before.pods_unreachable,
             foreign_routes: self.foreign_routes(),
+            networks: self.connected_networks(),
+            gateways: self.global_gateways(),
+            dead_nodes: self.dead_nodes.clone(),
         }
+    }
+
+    /// The networks of the links outside of VRFs. Link-local and single addresses are left out: they come and go with pods and Services.
+    fn connected_networks(&self) -> BTreeSet<IpNet> {
+        let mut networks = BTreeSet::new();
+        for link in self.links.iter().filter(|link| !link.loopback && self.links.vrf_of(link).is_none()) {
+            for network in &link.addresses {
+                if network.prefix_len() < network.max_prefix_len() && !is_link_local(network.addr()) {
+                    networks.insert(*network);
+                }
+            }
+        }
+        networks
+    }
+
+    /// The default gateways. One that is an address of this node is left out: Cilium has such a route to its proxy.
+    fn global_gateways(&self) -> BTreeSet<IpAddr> {
+        let addresses = self.gateways.iter().map(|gateway| gateway.address);
+        addresses.filter(|address| !is_link_local(*address) && self.is_gone(*address)).collect()
     }
 
     /// The number of a new stall of ARP and NDP; each is returned once.
@@ -167,10 +193,14 @@ impl LocalLinks {
     }
 }
 
+fn is_link_local(address: IpAddr) -> bool {
+    matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
+}
+
 #[cfg(test)]
 mod tests {
     use ferrolb_fib::links::{Change, Kind, Link};
-    use ferrolb_gossip::{Facts, LostMember, NodeName};
+    use ferrolb_gossip::{Facts, LostMember};
     use ferrolb_source::{Cluster, KernelSetting};
 
     use super::*;

@@ -125,6 +125,7 @@ impl Node {
             me,
             options,
             config: None,
+            routing_only: None,
             cluster: Arc::default(),
             view,
             links: LinkState::default(),
@@ -357,18 +358,23 @@ impl Node {
     /// Applies a new state of the source. Its configuration comes into force if it is valid and keeps the addresses in use.
     fn configure(&mut self, cluster: Arc<Cluster>) {
         self.snapshot.cluster = cluster;
-        self.offer_configuration();
+        let changed = self.offer_configuration();
         if self.configuration.candidate().is_some_and(|candidate| self.keeps_addresses(candidate)) {
             self.configuration.commit();
         }
+        if changed {
+            self.configuration.commit_routing();
+        }
         self.snapshot.config = self.configuration.config().cloned();
+        self.snapshot.routing_only = self.configuration.routing_only().cloned();
     }
 
-    fn offer_configuration(&mut self) {
+    /// Offers the resources of the source. Returns whether they have changed.
+    fn offer_configuration(&mut self) -> bool {
         let Snapshot { me, cluster, .. } = &self.snapshot;
         let labels = cluster.nodes.get(me.as_str()).map(|node| node.labels.clone()).unwrap_or_default();
         let forbids = |problem: &Problem| problem.forbids_announcement(&labels);
-        self.configuration.offer(&cluster.resources, &cluster.problems, forbids);
+        self.configuration.offer(&cluster.resources, &cluster.problems, forbids)
     }
 
     /// Whether a configuration has pools for all addresses that this node announces and that their Services still have. If not, the
@@ -446,6 +452,7 @@ impl Node {
             interfaces,
             draining: self.snapshot.is_drained(),
             established: self.established.clone(),
+            outside_mesh: false,
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         if self.facts.as_ref() != Some(&facts) {

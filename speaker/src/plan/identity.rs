@@ -6,7 +6,7 @@ use super::{BgpPlan, Identity, Snapshot, calico};
 
 /// The identity of this node.
 pub fn identity(snapshot: &Snapshot, plan: &BgpPlan) -> Identity {
-    let config = snapshot.config.as_deref();
+    let config = snapshot.routing().map(AsRef::as_ref);
     if let Some(identity) = config.and_then(|config| calico::identity(snapshot, config.calico.as_deref()?)) {
         return identity;
     }

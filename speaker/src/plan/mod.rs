@@ -8,6 +8,7 @@ mod explain;
 mod groups;
 mod identity;
 mod lookup;
+mod pod_networks;
 mod pod_routes;
 mod reason;
 mod session;
@@ -40,10 +41,11 @@ pub use ferrolb_config::PartitionPolicy;
 pub(crate) use identity::hashed_router_id;
 pub use identity::identity;
 pub use lookup::find_service;
+pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use pod_routes::{ROUTE_METRIC, StaticRoute};
 pub use reason::{Reason, UndefinedCommunity};
 pub use session::{Identity, PeerType, Session};
-pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Options, Snapshot, TimerState};
+pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
@@ -123,6 +125,8 @@ pub struct NodePlan {
     pub unannounced: BTreeMap<ObjectKey, String>,
     /// BGP sessions and routes.
     pub bgp: BgpPlan,
+    /// The pod networks of all Nodes; empty without `routeDistribution`.
+    pub pod_networks: Arc<PodNetworks>,
     /// Static routes to install in the kernel; `None`: another program distributes routes to pods.
     pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
     /// Whether BIRD installs the routes of Calico's resources on this node, and so inherits those that ferrolb has installed.
@@ -146,8 +150,8 @@ pub fn plan(snapshot: &Snapshot) -> NodePlan {
 
 /// Makes the plan, reusing the ranks that the last plan cached.
 pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
-    let Some(config) = &snapshot.config else { return NodePlan::default() };
-    let candidates = candidates(snapshot, config);
+    let Some(config) = snapshot.routing() else { return NodePlan::default() };
+    let candidates = if snapshot.config.is_some() { candidates(snapshot, config) } else { Vec::new() };
     let groups = Groups::of(&candidates);
     let eligible: Eligible = groups.by_claim.iter().map(|(vip, group)| (*vip, group.eligible())).collect();
     let elections = elect(snapshot, &eligible, ranks);
@@ -210,14 +214,17 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
-    plan.bgp = advertiser.finish();
+    if config.route_distribution.is_some() {
+        plan.pod_networks = Arc::new(PodNetworks::new(snapshot));
+    }
+    plan.bgp = advertiser.finish(&plan.pod_networks);
     let by_calico = config.calico.as_ref().and_then(|calico| calico::static_routes(snapshot, calico));
     plan.routes_of_bird = config.calico.is_some() && calico::has_bird(snapshot);
     let by_distribution = config
         .route_distribution
         .as_ref()
         .filter(|_| config.calico.is_none())
-        .map(|_| pod_routes::static_routes(snapshot, config));
+        .map(|routes| pod_routes::static_routes(snapshot, routes.mode, &plan.pod_networks));
     plan.static_routes = by_calico.or(by_distribution).map(Arc::new);
     let rules = config.calico.as_ref().and_then(|calico| calico::install_rules(snapshot, calico));
     plan.install_rules = rules.map(Arc::new);

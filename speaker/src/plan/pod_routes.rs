@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use ferrolb_bgp::policy::{Action, Condition, Filter, PrefixRange, Rule};
 use ferrolb_bgp::rib::{Import, Policy, Route, RouteSet};
+use ferrolb_bgp::wire::{Family, PerFamily};
 use ferrolb_config::addresses::AddressRange;
-use ferrolb_config::{Config, Peer, RouteDistribution, RouteMode};
+use ferrolb_config::{Config, Peer, RouteMode};
 use ferrolb_source::Node;
 use ipnet::IpNet;
 
-use super::Snapshot;
 use super::session::{PeerType, Session};
+use super::{PodNetworks, PodNode, Snapshot};
 
 /// Label of the nodes that are route reflectors.
 const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
@@ -28,17 +29,6 @@ pub enum StaticRoute {
     Blackhole,
     /// Packets go to the node at this address.
     Via(IpAddr),
-}
-
-/// The networks of this node's pods; empty while routes are not distributed.
-pub(super) fn own_networks<'a>(snapshot: &'a Snapshot, config: &Config) -> &'a [IpNet] {
-    let me = config.route_distribution.as_ref().and(snapshot.node(&snapshot.me));
-    me.map(|me| &*me.pod_cidrs).unwrap_or_default()
-}
-
-/// The other nodes, by name.
-fn others(snapshot: &Snapshot) -> impl Iterator<Item = (&String, &Arc<Node>)> {
-    snapshot.cluster.nodes.iter().filter(|(name, _)| **name != *snapshot.me.as_str())
 }
 
 /// Whether a node is a route reflector (RFC 4456): the label counts, whatever its value.
@@ -66,36 +56,30 @@ pub(super) fn policy_of_router(peer: &Peer, config: &Config, own: &[IpNet]) -> P
 }
 
 /// The BGP sessions with other nodes, by name of the peer: with all of them, or, once there are route reflectors, with these.
-pub(super) fn mesh(snapshot: &Snapshot, config: &Config) -> BTreeMap<Arc<str>, Session> {
-    let (Some(routes), Some(me)) = (&config.route_distribution, snapshot.node(&snapshot.me)) else {
-        return BTreeMap::new();
-    };
+pub(super) fn mesh(snapshot: &Snapshot, config: &Config, pods: &PodNetworks) -> BTreeMap<Arc<str>, Session> {
+    let (Some(routes), Some(me)) = (&config.route_distribution, pods.me()) else { return BTreeMap::new() };
     if !routes.has_mesh() {
         return BTreeMap::new();
     }
-    let (own, family) = (own_networks(snapshot, config), |ipv4: bool| move |ip: &&IpAddr| ip.is_ipv4() == ipv4);
-    let advertised: RouteSet = own.iter().map(|network| (*network, Arc::<Route>::default())).collect();
+    let advertised: RouteSet = me.networks.iter().map(|network| (*network, Arc::<Route>::default())).collect();
     let advertised = Arc::new(advertised);
-    let with_reflectors = snapshot.cluster.nodes.values().any(|node| is_reflector(node));
-    let node_reflects = is_reflector(me);
-    let all_networks = || others(snapshot).flat_map(|(_, node)| node.pod_cidrs.iter().copied()).collect();
-    let pod_networks = || snapshot.cluster.nodes.values().flat_map(|node| &node.pod_cidrs);
-    let [pods_v4, pods_v6] = [true, false].map(|ipv4| pod_networks().any(|network| network.addr().is_ipv4() == ipv4));
-    let session = |(name, node): (&String, &Arc<Node>)| {
-        let both = [true, false].map(|ipv4| {
-            let (here, there) =
-                (me.internal_ips.iter().find(family(ipv4)), node.internal_ips.iter().find(family(ipv4)));
-            Some((*here?, *there?))
-        });
+    let reflects = |name: &str| snapshot.cluster.nodes.get(name).is_some_and(|node| is_reflector(node));
+    let with_reflectors = pods.all().any(|(name, node)| node.is_peer && reflects(name));
+    let node_reflects = reflects(snapshot.me.as_str());
+    let all_networks = || pods.others().flat_map(|(_, node)| node.networks.iter().copied()).collect();
+    let pod_networks = || pods.all().flat_map(|(_, node)| &node.networks);
+    let has_pods = PerFamily::from_fn(|family| pod_networks().any(|network| Family::of(network) == family));
+    let session = |(name, node): (&str, &PodNode)| {
+        let both = PerFamily::from_fn(|family| me.addresses.get(family).zip(*node.addresses.get(family)));
         // One session carries both families, over IPv4 where both nodes have it.
-        let (source, address) = both[0].or(both[1])?;
+        let (source, address) = both.ipv4.or(both.ipv6)?;
         // Without `--node-ip` a kubelet reports one InternalIP. The next hop of the other family is an address of the interface.
-        let dual_stack = both.iter().all(Option::is_some) || if address.is_ipv4() { pods_v6 } else { pods_v4 };
-        let peer = routes.peer(address, source, dual_stack);
-        let peer_reflects = is_reflector(node);
+        let other_family = if address.is_ipv4() { has_pods.ipv6 } else { has_pods.ipv4 };
+        let peer = routes.peer(address, source, other_family || (both.ipv4.is_some() && both.ipv6.is_some()));
+        let peer_reflects = reflects(name);
         let policy = Policy {
             // A node may advertise the networks of its own pods only, a route reflector those of all nodes.
-            import: Import::Within(if peer_reflects { all_networks() } else { node.pod_cidrs.clone().into() }),
+            import: Import::Within(if peer_reflects { all_networks() } else { node.networks.clone().into() }),
             reflector_client: node_reflects && !peer_reflects,
             readvertise: node_reflects,
             ..Policy::default()
@@ -103,29 +87,31 @@ pub(super) fn mesh(snapshot: &Snapshot, config: &Config) -> BTreeMap<Arc<str>, S
         let session = Session {
             peer: Arc::new(peer),
             routes: Arc::clone(&advertised),
-            node: Some(Arc::from(name.as_str())),
+            node: Some(Arc::from(name)),
             peer_type: PeerType::NodeMesh,
             policy,
         };
         Some((Arc::from(session.peer.name.as_str()), session))
     };
-    others(snapshot)
-        .filter(|(_, node)| !with_reflectors || node_reflects || is_reflector(node))
+    pods.others()
+        .filter(|(name, node)| node.is_peer && (!with_reflectors || node_reflects || reflects(name)))
         .filter_map(session)
         .collect()
 }
 
 /// The routes that this node installs by itself.
-pub(super) fn static_routes(snapshot: &Snapshot, config: &Config) -> BTreeMap<IpNet, StaticRoute> {
-    let blackholes = own_networks(snapshot, config).iter().map(|network| (*network, StaticRoute::Blackhole));
-    let by_node = |(_, node): (&String, &Arc<Node>)| {
-        let via = |network: &IpNet| {
-            let address = node.internal_ips.iter().find(|ip| ip.is_ipv4() == network.addr().is_ipv4());
-            Some((*network, StaticRoute::Via(*address?)))
-        };
-        node.pod_cidrs.iter().filter_map(via).collect::<Vec<_>>()
-    };
-    let from_nodes = |routes: &RouteDistribution| routes.mode == RouteMode::HostGateway;
-    let nodes = config.route_distribution.as_ref().filter(|routes| from_nodes(routes)).map(|_| others(snapshot));
-    nodes.into_iter().flatten().flat_map(by_node).chain(blackholes).collect()
+pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetworks) -> BTreeMap<IpNet, StaticRoute> {
+    let mut routes: BTreeMap<_, _> = pods.own().iter().map(|network| (*network, StaticRoute::Blackhole)).collect();
+    for (name, node) in pods.others() {
+        // As with Flannel, the routes of host-gw to a dead node stay.
+        if mode == RouteMode::Mesh && snapshot.is_dead(name) {
+            continue;
+        }
+        for network in &node.networks {
+            if let Some(address) = node.next_hop(network) {
+                routes.insert(*network, StaticRoute::Via(address));
+            }
+        }
+    }
+    routes
 }

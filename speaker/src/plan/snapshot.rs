@@ -42,6 +42,8 @@ pub struct Snapshot {
     pub options: Options,
     /// The configuration in force; `None` before the first valid one.
     pub config: Option<Arc<Config>>,
+    /// Before the first valid configuration: its part that routes to pods depend on; `None`: routes are not distributed.
+    pub routing_only: Option<Arc<Config>>,
     /// Services, endpoints and nodes.
     pub cluster: Arc<Cluster>,
     /// Members and claims.
@@ -70,6 +72,28 @@ pub struct LinkState {
     /// Routes that ferrolb did not install, sorted by prefix; only where Calico's resources are in force.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_routes: Vec<ForeignRoute>,
+    /// The connected networks of the main table, each with this node's address in it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub networks: BTreeSet<IpNet>,
+    /// The default gateways that are not link-local.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub gateways: BTreeSet<IpAddr>,
+    /// The nodes that have left gossip, and whose machines do not answer probes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub dead_nodes: BTreeSet<NodeName>,
+}
+
+/// The evidence that a machine runs behind a Node object, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Liveness {
+    /// The condition `Ready` is false or unknown, and no speaker of the node is a member.
+    NotReady,
+    /// The Node has no condition `Ready`, and no speaker of the node is a member.
+    Unknown,
+    /// The condition `Ready` is true.
+    Ready,
+    /// A speaker of the node is a member.
+    Member,
 }
 
 /// A kernel route that another program or the kernel itself installed.
@@ -146,6 +170,11 @@ impl Snapshot {
         self.view.ready && !self.timers.rejoining
     }
 
+    /// The configuration that sessions and kernel routes follow.
+    pub(crate) fn routing(&self) -> Option<&Arc<Config>> {
+        self.config.as_ref().or(self.routing_only.as_ref())
+    }
+
     /// Whether the Node object marks this node as drained.
     pub(crate) fn is_drained(&self) -> bool {
         self.cluster.nodes.get(self.me.as_str()).is_some_and(|node| node.drained)
@@ -169,6 +198,7 @@ impl Snapshot {
             me,
             options,
             config: Some(config),
+            routing_only: None,
             cluster,
             view: Arc::new(view),
             links: LinkState::default(),
@@ -181,6 +211,23 @@ impl Snapshot {
         static PLAIN: LazyLock<Node> = LazyLock::new(Node::default);
         let nodes = &self.cluster.nodes;
         if nodes.is_empty() { Some(&PLAIN) } else { nodes.get(name.as_str()).map(AsRef::as_ref) }
+    }
+
+    /// The evidence that the node with this name runs.
+    pub(crate) fn liveness(&self, name: &str) -> Liveness {
+        if self.view.members.contains_key(name) {
+            return Liveness::Member;
+        }
+        match self.cluster.nodes.get(name).and_then(|node| node.ready) {
+            Some(true) => Liveness::Ready,
+            Some(false) => Liveness::NotReady,
+            None => Liveness::Unknown,
+        }
+    }
+
+    /// Whether a node is known to be dead. One that is a member again is alive, whatever its last probe said.
+    pub(crate) fn is_dead(&self, name: &str) -> bool {
+        self.links.dead_nodes.contains(name) && !self.view.members.contains_key(name)
     }
 
     /// Whether a node has the label that excludes it from load balancers.

@@ -138,6 +138,7 @@ impl World {
             me: name(me),
             options: self.options.clone(),
             config: Some(Arc::clone(&self.config)),
+            routing_only: None,
             cluster: Arc::new(self.cluster.clone()),
             view: Arc::new(self.view.clone()),
             links: self.links.clone(),

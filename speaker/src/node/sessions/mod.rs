@@ -191,7 +191,7 @@ impl Sessions {
         let internal_ips = node.map(|node| node.internal_ips.clone()).unwrap_or_default();
         let identity = identity(snapshot, &plan.bgp);
         let port = identity.listen_port.unwrap_or(bgp::PORT);
-        let calico = snapshot.config.as_ref().and_then(|config| config.calico.as_deref());
+        let calico = snapshot.routing().and_then(|config| config.calico.as_deref());
         let addresses = calico.map(|calico| listen_addresses(snapshot, calico)).unwrap_or_default();
         let interfaces = calico.map(|_| next_hop_interfaces(snapshot)).unwrap_or_default();
         // Calico's other nodes know this one by its BGP Identifier.
@@ -401,7 +401,7 @@ impl Sessions {
         if self.links.is_empty() {
             return;
         }
-        let distribution = snapshot.config.as_ref().and_then(|config| config.route_distribution.as_ref());
+        let distribution = snapshot.routing().and_then(|config| config.route_distribution.as_ref());
         let routes = OwnRoutes {
             static_routes: self.static_routes.clone(),
             of_bird: self.routes_of_bird,

@@ -26,7 +26,7 @@ pub(super) use self::other_nodes::OtherNodes;
 use self::routes::{AttributesByRoute, Contribution, Merger};
 use self::update_groups::{AddressFamilies, Advertisements, UpdateGroups};
 use super::session::{PeerType, Session};
-use super::{Reason, Snapshot, Strategy, UndefinedCommunity, calico, pod_routes};
+use super::{PodNetworks, Reason, Snapshot, Strategy, UndefinedCommunity, calico, pod_routes};
 
 /// The BGP sessions of this node, and the Adj-RIB-Out of each.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -254,14 +254,14 @@ impl<'a> Advertiser<'a> {
     }
 
     /// Builds the plan for all evaluated Services.
-    pub(super) fn finish(self) -> BgpPlan {
+    pub(super) fn finish(self, pods: &PodNetworks) -> BgpPlan {
         let Self { snapshot, config, contributions, services, draining, groups, .. } = self;
-        let networks = pod_routes::own_networks(snapshot, config);
+        let networks = pods.own();
         let mut merger = Merger::new(&config.bgp_advertisements, contributions, networks);
         // Kept apart from the sessions of BGPPeers, which must never be united with each other.
         let mut for_pods = match &config.calico {
             Some(calico) => calico::sessions(snapshot, calico),
-            None => pod_routes::mesh(snapshot, config),
+            None => pod_routes::mesh(snapshot, config, pods),
         };
         let mut sessions = BTreeMap::new();
         for (group, peers) in &groups.0 {

@@ -43,6 +43,8 @@ pub enum Condition {
     Prefix(PrefixRange),
     /// The prefix is not in the range.
     NotPrefix(PrefixRange),
+    /// The prefix is within one of the networks.
+    Within(Networks),
     /// The route was learned from a BGP peer, not originated by this router.
     Learned,
     /// The session is eBGP (`true`) or iBGP (`false`).
@@ -67,6 +69,13 @@ pub struct PrefixRange {
     /// Lengths of the prefixes.
     pub lengths: RangeInclusive<u8>,
 }
+
+/// A set of networks that is searched in logarithmic time and cloned in constant time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Networks(
+    /// Sorted, and none within another.
+    Arc<[IpNet]>,
+);
 
 /// Pattern of interface names, in which `*` matches any text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -155,6 +164,7 @@ impl Condition {
         match self {
             Self::Prefix(range) => range.contains(&subject.prefix),
             Self::NotPrefix(range) => !range.contains(&subject.prefix),
+            Self::Within(networks) => networks.contains(&subject.prefix),
             Self::Learned => subject.learned,
             Self::External(external) => subject.external == *external,
             Self::Interface(pattern) => subject.interface.is_some_and(|interface| pattern.matches(interface)),
@@ -189,6 +199,34 @@ impl PrefixRange {
     /// Whether a prefix is in the range.
     pub fn contains(&self, prefix: &IpNet) -> bool {
         self.network.contains(prefix) && self.lengths.contains(&prefix.prefix_len())
+    }
+}
+
+// === impl Networks ===
+
+impl Networks {
+    /// Whether a prefix is one of the networks, or more specific than one.
+    pub fn contains(&self, prefix: &IpNet) -> bool {
+        // Only the last network that begins at or before the prefix can contain it.
+        let after = self.0.partition_point(|network| network.network() <= prefix.network());
+        let last = after.checked_sub(1).and_then(|index| self.0.get(index));
+        last.is_some_and(|network| network.contains(prefix))
+    }
+}
+
+impl FromIterator<IpNet> for Networks {
+    fn from_iter<T: IntoIterator<Item = IpNet>>(networks: T) -> Self {
+        let mut networks: Vec<IpNet> = networks.into_iter().map(|network| network.trunc()).collect();
+        networks.sort_unstable_by_key(|network| (network.network(), network.prefix_len()));
+        // Adjacent networks are not aggregated: two halves do not allow a route to the whole.
+        networks.dedup_by(|next, kept| kept.contains(&*next));
+        Self(networks.into())
+    }
+}
+
+impl From<Vec<IpNet>> for Networks {
+    fn from(networks: Vec<IpNet>) -> Self {
+        networks.into_iter().collect()
     }
 }
 
@@ -316,8 +354,27 @@ mod tests {
         }
     }
 
+    /// Networks of both families that often overlap, some with host bits set.
+    fn network() -> impl Strategy<Value = IpNet> {
+        (any::<bool>(), any::<u8>(), 0..7_u8).prop_map(|(ipv4, first, length)| {
+            let text = if ipv4 { format!("{first}.0.0.0/{length}") } else { format!("{first:x}00::/{length}") };
+            text.parse().unwrap()
+        })
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 500, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_set_of_networks_contains_what_one_of_them_contains(
+            networks in proptest::collection::vec(network(), 0..12),
+            prefix in network(),
+        ) {
+            let expected = networks.iter().any(|network| network.contains(&prefix));
+            let within = filter(vec![Rule::new([Condition::Within(networks.into())], Action::Accept)]);
+            let subject = Subject { prefix: prefix.trunc(), ..subject("::/0") };
+            prop_assert_eq!(within.apply(&subject, &route(&[])).is_some(), expected);
+        }
 
         #[test]
         fn a_pattern_matches_what_a_regular_search_finds(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {

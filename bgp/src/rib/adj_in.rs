@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use super::import::{self, ImportRejection};
-use super::{Import, Interfaces, LocalRouter, Policy, PrefixCount, Retention, Session, Summary};
+use super::{Import, Interfaces, LocalRouter, Policy, PrefixCount, Retention, Session, Summary, learned};
 use crate::policy::Subject;
 use crate::wire::{Attributes, Community, Family, NextHop, Nlri, PerFamily, Update};
 
@@ -461,13 +461,13 @@ impl Path {
         local: &LocalRouter,
         cache: &mut AttributeCache,
     ) {
-        if self.rejected.is_some_and(|rejected| rejected != ImportRejection::Policy) {
+        if self.rejected.is_some_and(|rejected| !rejected.is_by_policy()) {
             return;
         }
         if let Some(unfiltered) = self.unfiltered.take() {
             self.attributes = unfiltered;
         }
-        let accepted = match import {
+        self.rejected = match import {
             Import::Filtered(filter) => {
                 let subject = Subject {
                     prefix: *prefix,
@@ -476,16 +476,18 @@ impl Path {
                     interface: interface_to(&self.attributes.next_hop, &local.interfaces),
                 };
                 let filtered = filter.apply(&subject, &self.attributes);
-                let accepted = filtered.is_some();
+                let rejected = filtered.is_none().then_some(ImportRejection::Policy);
                 if let Some(Cow::Owned(changed)) = filtered {
                     let changed = cache.intern(changed);
                     self.unfiltered = Some(std::mem::replace(&mut self.attributes, changed));
                 }
-                accepted
+                rejected
             }
-            Import::Nothing | Import::Within(_) | Import::Everything => import.accepts(prefix),
+            Import::Owned(owned) => owned.rejection(prefix, learned::next_hop(&self.attributes, Some(session)).0),
+            Import::Within(networks) => (!networks.contains(prefix)).then_some(ImportRejection::Policy),
+            Import::Everything => None,
+            Import::Nothing => Some(ImportRejection::Policy),
         };
-        self.rejected = (!accepted).then_some(ImportRejection::Policy);
     }
 }
 

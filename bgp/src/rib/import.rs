@@ -27,6 +27,10 @@ pub enum ImportRejection {
     MappedNextHop,
     /// The import policy does not accept the route.
     Policy,
+    /// No node owns exactly this prefix ([`Import::Owned`](super::Import::Owned)).
+    NoOwner,
+    /// The next hop is not the node that owns the prefix ([`Import::Owned`](super::Import::Owned)).
+    NotViaOwner,
 }
 
 /// Sets the attributes that depend on the session, and checks the route.
@@ -113,6 +117,13 @@ fn is_local(next_hop: &NextHop, session: &Session) -> bool {
 
 // === impl ImportRejection ===
 
+impl ImportRejection {
+    /// Whether the import policy is the cause, so that another policy may accept the route.
+    pub(super) const fn is_by_policy(self) -> bool {
+        matches!(self, Self::Policy | Self::NoOwner | Self::NotViaOwner)
+    }
+}
+
 impl fmt::Display for ImportRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -124,6 +135,8 @@ impl fmt::Display for ImportRejection {
             Self::OwnNextHop => "its next hop is an address of this node",
             Self::MappedNextHop => "its next hop is an IPv4-mapped address, which the kernel cannot use",
             Self::Policy => "the import policy does not accept it",
+            Self::NoOwner => "it is not exactly the pod network of another node",
+            Self::NotViaOwner => "its next hop is not the node that has this pod network",
         })
     }
 }

@@ -5,9 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
-
-use crate::policy::Filter;
+use super::OwnedPrefixes;
+use crate::policy::{Filter, Networks};
 use crate::wire::{Parameters, PerFamily, Role};
 
 /// Name of a peer in the configuration; unique.
@@ -53,7 +52,9 @@ pub enum Import {
     #[default]
     Nothing,
     /// Routes to these prefixes, and to more specific ones, take part in the selection of the best path.
-    Within(Arc<[IpNet]>),
+    Within(Networks),
+    /// Routes to exactly these prefixes take part in the selection of the best path, each only with its owner as next hop.
+    Owned(Arc<OwnedPrefixes>),
     /// All routes take part in the selection of the best path.
     Everything,
     /// Routes that this filter accepts take part in the selection of the best path, with the filter's changes.
@@ -166,16 +167,6 @@ impl Import {
     /// Whether the peer's routes are kept.
     pub fn is_open(&self) -> bool {
         *self != Self::Nothing
-    }
-
-    /// Whether a route to this prefix may take part in the selection of the best path.
-    pub(super) fn accepts(&self, prefix: &IpNet) -> bool {
-        match self {
-            Self::Nothing => false,
-            Self::Within(prefixes) => prefixes.iter().any(|allowed| allowed.contains(prefix)),
-            // The result of a filter depends on more than the prefix.
-            Self::Everything | Self::Filtered(_) => true,
-        }
     }
 }
 

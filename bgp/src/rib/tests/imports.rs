@@ -345,6 +345,72 @@ fn a_policy_of_prefixes_keeps_other_routes_out_of_use_until_it_allows_them() {
     assert_eq!(rib.summary(peer).accepted.ipv4, 3);
 }
 
+/// The policy towards a route reflector, from the prefixes and addresses of each node.
+fn owned(nodes: &[(&[&str], &[&str])]) -> Import {
+    let mut owned = OwnedPrefixes::default();
+    for (prefixes, addresses) in nodes {
+        let prefixes: Vec<IpNet> = prefixes.iter().map(|prefix| parse(prefix)).collect();
+        let addresses: Vec<IpAddr> = addresses.iter().map(|address| parse(address)).collect();
+        owned.add(&prefixes, &addresses);
+    }
+    Import::Owned(Arc::new(owned))
+}
+
+#[test]
+fn a_reflector_cannot_redirect_the_prefix_of_another_node() {
+    use ImportRejection::{NoOwner, NotViaOwner};
+    let import = owned(&[
+        (&["10.244.2.0/24", "fd00:2::/64"], &["10.0.0.2", "2001:db8::2"]),
+        (&["10.244.3.0/24", "fd00:3::/64"], &["10.0.0.3", "2001:db8::3"]),
+        (&["10.244.4.0/24", "fd00:4::/64"], &["10.0.0.4"]),
+        (&["10.244.5.0/24"], &["2001:db8::5"]),
+        (&[], &["2001:db8::6"]),
+    ]);
+    let mut session = internal();
+    session.parameters.extended_next_hop.ipv4 = true;
+    let (mut rib, peer, sender) = importing(import, &session, None);
+
+    for (prefix, next_hop, expected) in [
+        ("10.244.3.0/24", "10.0.0.3", None),
+        ("10.244.3.0/24", "2001:db8::3", None),
+        ("fd00:3::/64", "2001:db8::3", None),
+        ("10.244.3.0/24", "10.0.0.2", Some(NotViaOwner)),
+        ("10.244.3.0/24", "10.0.0.99", Some(NotViaOwner)),
+        ("10.244.3.0/24", "2001:db8::99", Some(NotViaOwner)),
+        ("fd00:3::/64", "2001:db8::2", Some(NotViaOwner)),
+        ("10.244.3.0/25", "10.0.0.3", Some(NoOwner)),
+        ("10.244.2.0/23", "10.0.0.2", Some(NoOwner)),
+        ("0.0.0.0/0", "10.0.0.2", Some(NoOwner)),
+        // The owner has no known address in the family of the prefix.
+        ("fd00:4::/64", "2001:db8::99", None),
+        ("fd00:4::/64", "2001:db8::2", Some(NotViaOwner)),
+        ("fd00:4::/64", "2001:db8::6", Some(NotViaOwner)),
+        ("10.244.5.0/24", "2001:db8::5", None),
+        ("10.244.5.0/24", "10.0.0.99", None),
+        ("10.244.5.0/24", "10.0.0.2", Some(NotViaOwner)),
+    ] {
+        let attributes = Attributes::new(NextHop::Address(parse(next_hop)));
+        receive(&mut rib, peer, &session, &sender.announces(&[(prefix, 0)], &attributes)).unwrap();
+        assert_eq!(rib.received_to(peer, &parse(prefix))[0].rejected, expected, "{prefix} via {next_hop}");
+        assert_eq!(rib.best_path(&parse(prefix)).is_some(), expected.is_none(), "{prefix} via {next_hop}");
+    }
+}
+
+#[test]
+fn a_reflected_route_is_checked_again_when_its_owner_changes() {
+    let session = internal();
+    let prefix = "10.244.3.0/24";
+    let (mut rib, peer, sender) = importing(owned(&[]), &session, None);
+    let attributes = Attributes::new(NextHop::Address(parse("10.0.0.3")));
+    receive(&mut rib, peer, &session, &sender.announces(&[(prefix, 0)], &attributes)).unwrap();
+
+    for (address, accepted) in [("10.0.0.3", true), ("10.0.0.4", false), ("10.0.0.3", true)] {
+        let policy = Policy { import: owned(&[(&[prefix], &[address])]), ..Policy::default() };
+        assert!(!rib.set_policy(peer, policy), "the route is known, so no refresh is needed");
+        assert_eq!(rib.best_path(&parse(prefix)).is_some(), accepted, "owner at {address}");
+    }
+}
+
 #[test]
 fn learned_routes_have_the_weighted_next_hops_of_all_equal_cost_paths() {
     let (mut rib, prefix) = (Rib::new(), "192.0.2.0/24");

@@ -1,7 +1,5 @@
 //! Learned routes for the kernel.
 
-use std::sync::Arc;
-
 use ferrolb_bgp::rib::{Import, Policy, Route, WeightedNextHop};
 use ferrolb_bgp::session::RemoteAs;
 use ferrolb_bgp::wire::NextHop;
@@ -28,7 +26,7 @@ pub(super) fn from_router(kind: Kind) -> Result<(), String> {
     let _router = Router { announces: vec![THEIR_ROUTE], ..Router::default() }.start(kind, &cable);
     let mut config = peer();
     let allowed = "198.51.0.0/16".parse().expect("a prefix");
-    config.policy = Policy { import: Import::Within(Arc::new([allowed])), ..Policy::default() };
+    config.policy = Policy { import: Import::Within(vec![allowed].into()), ..Policy::default() };
     let speaker = Speaker::start(&cable, config, set(&[], &Route::default()));
     learns(&speaker, THEIR_ROUTE, THEIRS)
 }

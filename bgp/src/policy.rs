@@ -45,6 +45,8 @@ pub enum Condition {
     NotPrefix(PrefixRange),
     /// The prefix is within one of the networks.
     Within(Networks),
+    /// The prefix is within none of the networks.
+    NotWithin(Networks),
     /// The route was learned from a BGP peer, not originated by this router.
     Learned,
     /// The session is eBGP (`true`) or iBGP (`false`).
@@ -73,8 +75,8 @@ pub struct PrefixRange {
 /// A set of networks that is searched in logarithmic time and cloned in constant time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Networks(
-    /// Sorted, and none within another.
-    Arc<[IpNet]>,
+    /// Sorted, and none within another. No slice, since only an `Arc` of a sized value compares equal to its clones in constant time.
+    Arc<Vec<IpNet>>,
 );
 
 /// Pattern of interface names, in which `*` matches any text.
@@ -117,14 +119,18 @@ impl Filter {
 
     /// The reason of the rule that rejects a route; `None`: no rule with a reason does.
     pub fn rejection(&self, subject: &Subject<'_>, attributes: &Attributes) -> Option<&str> {
-        self.decide(subject, attributes).err().flatten()
+        self.decide(subject, attributes).err().flatten().map(|reason| &**reason)
     }
 
-    fn decide<'a>(
+    /// The attributes of a route after all operations.
+    ///
+    /// # Errors
+    /// The route is rejected, with the reason of the rule if it has one.
+    pub fn decide<'a>(
         &self,
         subject: &Subject<'_>,
         attributes: &'a Attributes,
-    ) -> Result<Cow<'a, Attributes>, Option<&str>> {
+    ) -> Result<Cow<'a, Attributes>, Option<&Arc<str>>> {
         let mut attributes = Cow::Borrowed(attributes);
         for rule in self.0.iter().flat_map(|rules| rules.iter()) {
             if !rule.conditions.iter().all(|condition| condition.holds(subject, &attributes)) {
@@ -135,7 +141,7 @@ impl Filter {
             }
             match rule.action {
                 Action::Accept => return Ok(attributes),
-                Action::Reject => return Err(rule.reason.as_deref()),
+                Action::Reject => return Err(rule.reason.as_ref()),
                 Action::Next => {}
             }
         }
@@ -165,6 +171,7 @@ impl Condition {
             Self::Prefix(range) => range.contains(&subject.prefix),
             Self::NotPrefix(range) => !range.contains(&subject.prefix),
             Self::Within(networks) => networks.contains(&subject.prefix),
+            Self::NotWithin(networks) => !networks.contains(&subject.prefix),
             Self::Learned => subject.learned,
             Self::External(external) => subject.external == *external,
             Self::Interface(pattern) => subject.interface.is_some_and(|interface| pattern.matches(interface)),

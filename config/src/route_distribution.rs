@@ -2,13 +2,11 @@
 
 use std::net::IpAddr;
 
-use ferrolb_api::v1alpha1::ConnectionMode;
-
-use crate::bgp::{Bfd, Password, Peer, PeerEndpoint, PeerOptions, RemoteAsn, Timers, secret_password};
+use crate::bgp::{Password, Peer, secret_password};
 use crate::problem::{ObjectRef, Problem};
 use crate::resource::unique;
 use crate::resources::Resources;
-use crate::route_distribution_spec::{DEFAULT_PORT, KEY, RouteDistributionSpec, RouteMode};
+use crate::route_distribution_spec::{KEY, RouteDistributionSpec, RouteMode};
 
 /// Maximum number of prefixes of an address family that a node may advertise to another.
 const MAX_PREFIXES: u32 = 10_000;
@@ -29,40 +27,16 @@ pub struct RouteDistribution {
 
 impl RouteDistribution {
     /// The BGP peer for the node at `address`, as seen from this node at `source`; `dual_stack`: the session carries
-    /// both families. The peer is named by its address, as in `calicoctl node status`.
+    /// both families.
     pub fn peer(&self, address: IpAddr, source: IpAddr, dual_stack: bool) -> Peer {
-        let name = match (self.port, address) {
-            (DEFAULT_PORT, _) => address.to_string(),
-            (port, IpAddr::V4(_)) => format!("{address}:{port}"),
-            (port, IpAddr::V6(_)) => format!("[{address}]:{port}"),
-        };
-        Peer {
-            name,
-            my_asn: self.asn,
-            remote_asn: RemoteAsn::Fixed(self.asn),
-            local_asn: None,
-            endpoint: PeerEndpoint::Address(address),
-            port: self.port,
-            // The other node identifies this one by its source address.
-            source_address: Some(source),
-            timers: Timers::default(),
-            connect_retry: None,
-            router_id: None,
-            node_selectors: Vec::new(),
-            password: self.password.clone(),
-            bfd: Bfd::Off,
-            // The kernel forwards while a speaker restarts.
-            graceful_restart: true,
-            ebgp_multi_hop: false,
-            vrf: None,
-            dual_stack,
-            // Whichever node starts last connects at once.
-            options: PeerOptions {
-                connection_mode: ConnectionMode::Both,
-                maximum_prefixes: Some(MAX_PREFIXES),
-                ..PeerOptions::default()
-            },
-        }
+        let mut peer = Peer::for_pod_routes(address, self.port, self.asn, self.asn);
+        // The other node identifies this one by its source address.
+        peer.source_address = Some(source);
+        peer.connect_retry = Some(Peer::NODE_CONNECT_RETRY);
+        peer.password = self.password.clone();
+        peer.dual_stack = dual_stack;
+        peer.options.maximum_prefixes = Some(MAX_PREFIXES);
+        peer
     }
 
     /// TCP port on which the nodes accept each other's sessions.

@@ -9,7 +9,9 @@
 //! | [`NodePlan`] | what the node announces and claims, with a [`Reason`] for each address; made by [`plan::plan`] and nothing else | |
 //! | [`Announcement`](plan::Announcement) | an address that the node announces by ARP or NDP | RFC 826, RFC 4861 |
 //! | owner, successor, [`Preemption`](plan::Preemption) | the node that announces an address; the one that claims it next; a planned change of owner | VRRP (RFC 9568) |
-//! | [`BgpPlan`](plan::BgpPlan) | the BGP sessions of the node and the Adj-RIB-Out of each | RFC 4271 |
+//! | router, source | the identity, neighbours and origins of the node as plain data; MetalLB's resources, the mesh or Calico's resources, which add to it | `show running-config` |
+//! | origin | a prefix that the node originates, with its attributes and its cause | RFC 4271 |
+//! | [`BgpPlan`](plan::BgpPlan) | the export of the router: the BGP sessions, the Adj-RIB-Out of each, and the reasons for what is not in it | RFC 4271 |
 //! | update group | peers that receive the same routes | FRR, Cisco |
 //! | draining | the node is cordoned or tainted, and hands over | `kubectl drain`, RFC 8326 |
 //! | [`Recorder`](record::Recorder) | writes the inputs and outputs of a `Node`; [`record::replay`] compares them with this build | |

@@ -9,11 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use ferrolb_config::calico::local_pref;
 use ferrolb_source::directory::Manifests;
-use ferrolb_speaker::plan::{
-    Compat, ForeignOrigin, Identity, Options, Trial, first_election, identity, plan as make_plan,
-};
+use ferrolb_speaker::plan::{Compat, Options, Trial, first_election, is_superseded, plan as make_plan};
 use ferrolb_speaker::{NodePlan, Snapshot};
 
 use self::hypothetical::Hypothetical;
@@ -69,9 +66,8 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
         Some(file) => hypothetical::read(&file, &plan.bgp)?,
         None => Hypothetical::default(),
     };
-    let identity = identity(&snapshot, &plan.bgp);
-    let mut trial = trial(&mut snapshot, &mut plan, &identity, &hypothetical)?;
-    let output = PlanOutput::new(&snapshot, &plan, identity, &mut trial, &hypothetical);
+    let mut trial = trial(&mut snapshot, &mut plan, &hypothetical)?;
+    let output = PlanOutput::new(&snapshot, &plan, &mut trial, &hypothetical);
     let omissions = remarks::omissions(&snapshot);
     if !output.is_empty() {
         for omission in omissions {
@@ -89,14 +85,9 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
 }
 
 /// Runs the trial: receives the hypothetical routes of peers, then advertises the routes that follow from them and from the kernel's.
-fn trial(
-    snapshot: &mut Snapshot,
-    plan: &mut NodePlan,
-    identity: &Identity,
-    hypothetical: &Hypothetical,
-) -> Result<Trial, Failure> {
+fn trial(snapshot: &mut Snapshot, plan: &mut NodePlan, hypothetical: &Hypothetical) -> Result<Trial, Failure> {
     let interfaces = hypothetical.interfaces.clone();
-    let mut trial = Trial::new(snapshot, &plan.bgp, identity.router_id, interfaces, now());
+    let mut trial = Trial::new(snapshot, &plan.bgp, interfaces, now());
     for route in &hypothetical.received {
         trial.receive(&route.peer, &route.prefix, &route.attributes).map_err(|error| {
             Failure::BadInput(format!(
@@ -105,16 +96,14 @@ fn trial(
             ))
         })?;
     }
-    // Traffic follows a migrating Pod: a learned route with a better than normal priority replaces the kernel route.
-    let calico = snapshot.config.as_ref().and_then(|config| config.calico.clone());
-    let replaced = |prefix: &ipnet::IpNet| {
-        let usual =
-            calico.as_ref().map_or(u32::MAX, |calico| local_pref(calico.normal_priority(prefix.addr().is_ipv4())));
-        trial.best_path(prefix).is_some_and(|best| best.attributes.local_pref.is_some_and(|found| found > usual))
-    };
-    let foreign = hypothetical.foreign.iter();
-    let kept = foreign.filter(|route| route.origin == ForeignOrigin::Connected || !replaced(&route.prefix));
-    snapshot.links.foreign_routes = kept.cloned().collect();
+    let mut kept = Vec::new();
+    for route in &hypothetical.foreign {
+        let learned = trial.best_path(&route.prefix).and_then(|best| best.attributes.local_pref);
+        if !is_superseded(snapshot, route, learned) {
+            kept.push(route.clone());
+        }
+    }
+    snapshot.links.foreign_routes = kept;
     if !snapshot.links.foreign_routes.is_empty() {
         *plan = make_plan(snapshot);
     }

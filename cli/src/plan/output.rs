@@ -23,7 +23,7 @@ use crate::output::{Printer, table};
 pub(super) struct PlanOutput<'a> {
     node: &'a str,
     services: &'a [Verdict],
-    bgp: Identity,
+    bgp: Speaker,
     peers: Vec<Peer<'a>>,
     routes: Vec<Route<'a>>,
     received: Vec<ReceivedRow<'a>>,
@@ -31,6 +31,19 @@ pub(super) struct PlanOutput<'a> {
     /// Routes that are not advertised to a peer, or not installed, with the reason.
     #[serde(skip)]
     unused: Vec<[String; 3]>,
+}
+
+/// The identity of the node as a BGP speaker.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Speaker {
+    /// `null`: the node has no session, or several AS numbers.
+    asn: Option<u32>,
+    router_id: Ipv4Addr,
+    /// The IPv4 listen address; `null`: all.
+    listen_address: Option<IpAddr>,
+    /// `null`: the node does not listen.
+    listen_port: Option<u16>,
 }
 
 /// A BGP session.
@@ -120,7 +133,6 @@ impl<'a> PlanOutput<'a> {
     pub(super) fn new(
         snapshot: &'a Snapshot,
         plan: &'a NodePlan,
-        bgp: Identity,
         trial: &mut Trial,
         hypothetical: &'a Hypothetical,
     ) -> Self {
@@ -140,7 +152,7 @@ impl<'a> PlanOutput<'a> {
         let received = received.collect();
         let routes = routes(plan, trial);
         let (kernel, mut unused) = kernel(snapshot, plan, trial);
-        unused.extend(not_advertised(snapshot, plan, trial, hypothetical));
+        unused.extend(not_advertised(plan, trial, hypothetical));
         // The RIB does not keep such routes, so `received` has no row for them.
         for route in hypothetical.received.iter().filter(|route| trial.received(&route.peer, &route.prefix).is_none()) {
             let reason =
@@ -151,7 +163,7 @@ impl<'a> PlanOutput<'a> {
         Self {
             node: snapshot.me.as_str(),
             services: &plan.verdicts,
-            bgp,
+            bgp: Speaker::new(&plan.bgp.identity),
             peers: plan.bgp.sessions.iter().map(|(name, session)| Peer::new(name, session)).collect(),
             routes,
             received,
@@ -191,7 +203,7 @@ impl<'a> PlanOutput<'a> {
                 route.reason.clone().unwrap_or_default(),
             ]
         };
-        let Identity { asn, router_id, listen_address, listen_port } = self.bgp;
+        let Speaker { asn, router_id, listen_address, listen_port } = self.bgp;
         let listener =
             listen_port.map(|port| format!("{}:{port}", listen_address.unwrap_or(Ipv4Addr::UNSPECIFIED.into())));
         let node = vec![self.node.to_owned(), cell(asn), router_id.to_string(), cell(listener)];
@@ -296,6 +308,19 @@ fn cell<T: ToString>(value: Option<T>) -> String {
 fn joined<T: ToString>(values: impl IntoIterator<Item = T>) -> Option<String> {
     let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
     (!values.is_empty()).then(|| values.join(" "))
+}
+
+// === impl Speaker ===
+
+impl Speaker {
+    fn new(identity: &Identity) -> Self {
+        Self {
+            asn: identity.asn,
+            router_id: identity.router_id.address(),
+            listen_address: identity.listen_addresses.iter().copied().find(IpAddr::is_ipv4),
+            listen_port: identity.listen_port,
+        }
+    }
 }
 
 // === impl Peer ===

@@ -1,13 +1,12 @@
 //! Reasons why a route is not accepted or not advertised.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_bgp::policy::Subject;
 use ferrolb_bgp::rib::{ExportRejection, Import, ImportRejection, ReceivedRoute};
 use ferrolb_bgp::wire::{Attributes, NextHop};
-use ferrolb_speaker::plan::calico::rejected_routes;
+use ferrolb_speaker::NodePlan;
 use ferrolb_speaker::plan::{Session, Trial};
-use ferrolb_speaker::{NodePlan, Snapshot};
 use ipnet::IpNet;
 
 use super::hypothetical::Hypothetical;
@@ -26,17 +25,10 @@ pub(super) fn not_accepted(route: &ReceivedRoute, session: &Session, hypothetica
 
 /// Prefix, peer and reason for each route of the node or of the file that is not advertised. Leaves out routes that the node does not
 /// accept.
-pub(super) fn not_advertised(
-    snapshot: &Snapshot,
-    plan: &NodePlan,
-    trial: &Trial,
-    hypothetical: &Hypothetical,
-) -> Vec<[String; 3]> {
-    let mut own = rejected_routes(snapshot, &plan.bgp.sessions);
+pub(super) fn not_advertised(plan: &NodePlan, trial: &Trial, hypothetical: &Hypothetical) -> Vec<[String; 3]> {
     let received = hypothetical.received.iter().map(|route| route.prefix);
     let mut prefixes: BTreeSet<IpNet> = received.filter(|prefix| trial.best_path(prefix).is_some()).collect();
     prefixes.extend(hypothetical.foreign.iter().map(|route| route.prefix));
-    prefixes.extend(own.keys().map(|(_, prefix)| *prefix));
     let mut rows = Vec::new();
     for (name, session) in &plan.bgp.sessions {
         let otherwise = if session.policy.export.is_some() {
@@ -45,10 +37,15 @@ pub(super) fn not_advertised(
             "routes of other programs are not advertised"
         };
         let sent: BTreeSet<IpNet> = trial.advertised(name).into_iter().map(|route| route.prefix).collect();
+        let rejected: BTreeMap<_, _> = plan.bgp.rejected(name).iter().cloned().collect();
+        let mut prefixes = prefixes.clone();
+        prefixes.extend(rejected.keys());
         for prefix in prefixes.difference(&sent).filter(|prefix| carries(session, prefix)) {
-            let reason =
-                own.remove(&(&**name, *prefix)).or_else(|| not_passed_on(*prefix, session, trial, hypothetical));
-            rows.push([prefix.to_string(), name.to_string(), reason.unwrap_or_else(|| otherwise.to_owned())]);
+            let reason = match rejected.get(prefix) {
+                Some(reason) => reason.to_string(),
+                None => not_passed_on(*prefix, session, trial, hypothetical).unwrap_or_else(|| otherwise.to_owned()),
+            };
+            rows.push([prefix.to_string(), name.to_string(), reason]);
         }
     }
     rows

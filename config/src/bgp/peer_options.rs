@@ -12,6 +12,7 @@ use crate::problem::Problem;
 use crate::resource::Resource;
 
 /// A checked `BGPPeerOptions`, as part of a peer.
+#[expect(clippy::struct_excessive_bools, reason = "each stands for a command of a router")]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerOptions {
     /// Side that opens the TCP connection.
@@ -28,6 +29,8 @@ pub struct PeerOptions {
     pub allowed_prefixes: Arc<[IpNet]>,
     /// Number of times that the nodes' AS number may occur in the AS_PATH of an installed route (`allowas-in`).
     pub allowed_local_asns: u8,
+    /// Whether the networks of pods are kept from the peer (`advertisePodNetworks: false`).
+    pub withholds_pod_networks: bool,
     /// Restart time of graceful restart (RFC 4724): 1 to 4,095 s.
     pub graceful_restart_time: Option<Duration>,
     /// Stale time of long-lived graceful restart (RFC 9494): 1 to 16,777,215 s.
@@ -83,6 +86,7 @@ impl Reader<'_> {
             maximum_prefixes: spec.maximum_prefixes,
             allowed_prefixes: self.prefixes(),
             allowed_local_asns: spec.allowed_local_as_numbers,
+            withholds_pod_networks: spec.advertise_pod_networks == Some(false),
             graceful_restart_time: self.seconds(
                 "gracefulRestartTime",
                 spec.graceful_restart_time.as_deref(),

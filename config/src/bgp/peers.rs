@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolb_api::v1alpha1::ConnectionMode;
 use ferrolb_api::v1beta2::{BGPPeerSpec, DynamicASN};
 use thiserror::Error;
 
@@ -17,6 +18,7 @@ use crate::addresses::parse_ip;
 use crate::problem::{Class, ObjectRef, Problem};
 use crate::resource::{Resource, unique};
 use crate::resources::SecretInfo;
+use crate::route_distribution_spec::DEFAULT_PORT;
 use crate::secret_string::SecretString;
 use crate::selector_parser;
 use crate::selectors::{Labels, Selector, any_or_none};
@@ -63,6 +65,37 @@ pub struct Peer {
 }
 
 impl Peer {
+    /// Longest time between two attempts to connect to another node. Its pods may be cut off until the session is back.
+    pub const NODE_CONNECT_RETRY: Duration = Duration::from_secs(3);
+
+    /// A peer that no `BGPPeer` of MetalLB names, with which routes to pods are exchanged. It is named by its address, as in
+    /// `calicoctl node status`.
+    pub fn for_pod_routes(address: IpAddr, port: u16, my_asn: u32, remote_asn: u32) -> Self {
+        let name = if port == DEFAULT_PORT { address.to_string() } else { SocketAddr::new(address, port).to_string() };
+        Self {
+            name,
+            my_asn,
+            remote_asn: RemoteAsn::Fixed(remote_asn),
+            local_asn: None,
+            endpoint: PeerEndpoint::Address(address),
+            port,
+            source_address: None,
+            timers: Timers::default(),
+            connect_retry: None,
+            router_id: None,
+            node_selectors: Vec::new(),
+            password: Password::None,
+            bfd: Bfd::Off,
+            // The kernel forwards while a speaker restarts.
+            graceful_restart: true,
+            ebgp_multi_hop: false,
+            vrf: None,
+            dual_stack: false,
+            // Whichever side starts last connects at once.
+            options: PeerOptions { connection_mode: ConnectionMode::Both, ..PeerOptions::default() },
+        }
+    }
+
     /// Whether a node with these labels has a session with this peer.
     pub fn covers_node(&self, labels: &Labels) -> bool {
         any_or_none(&self.node_selectors, labels)
@@ -106,7 +139,7 @@ pub enum RemoteAsn {
 }
 
 /// Address or interface of a router.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerEndpoint {
     /// The router at this address.
     Address(IpAddr),

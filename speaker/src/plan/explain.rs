@@ -100,7 +100,7 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
             let ads = ads.filter(|ad| ad.pools.contains(pool) && ad.matches_service(&service.labels));
             explanation.advertisements = ads.map(|ad| ad.name.clone()).collect();
             let plan = plan(snapshot);
-            explanation.bgp = bgp::explain(snapshot, config, &plan.bgp, key, service);
+            explanation.bgp = bgp::explain(snapshot, config, &plan, key, service);
             match &explanation.bgp {
                 Some(over_bgp) if explanation.advertisements.is_empty() => over_bgp.summary.clone(),
                 _ => {

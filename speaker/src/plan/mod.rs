@@ -1,18 +1,18 @@
 //! The decision of a node: [`plan()`] makes a [`NodePlan`] from a [`Snapshot`], with a [`Reason`] for every Service.
 
 mod bgp;
-pub mod calico;
 mod election;
 mod eligibility;
 mod explain;
 mod groups;
-mod identity;
 mod lookup;
 mod pod_networks;
 mod pod_routes;
 mod reason;
+mod router;
 mod session;
 mod snapshot;
+mod sources;
 mod strategy;
 mod succession;
 mod trial;
@@ -31,27 +31,25 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 pub use bgp::{
-    AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, DrainPhase, PeerSession, PeerVerdict, RouteAttributes,
+    AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight,
 };
-pub use calico::Compat;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain};
 pub use ferrolb_config::PartitionPolicy;
-pub(crate) use identity::hashed_router_id;
-pub use identity::identity;
 pub use lookup::find_service;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use pod_routes::{ROUTE_METRIC, StaticRoute};
 pub use reason::{Reason, UndefinedCommunity};
-pub use session::{Identity, PeerType, Session};
+pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
+pub use session::{PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
+pub use sources::calico::{self, Compat, is_superseded};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
 pub use unannounced::{UnannouncedAddress, unannounced_addresses};
 
-use bgp::Advertiser;
 use calico::InstallRules;
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
@@ -170,12 +168,17 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         }
     }
     let mut watched = Vec::new();
-    let mut advertiser = Advertiser::new(snapshot, config);
-    for candidate in &candidates {
+    if config.route_distribution.is_some() {
+        plan.pod_networks = Arc::new(PodNetworks::new(snapshot));
+    }
+    let services = candidates.iter().map(|candidate| (candidate.key, candidate.service));
+    let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, services);
+    plan.bgp = BgpPlan { draining: evaluation.draining, ..bgp::export(&router) };
+    drop(router);
+    for (candidate, over_bgp) in candidates.iter().zip(evaluation.reasons) {
         let Some(claim) = candidate.service.ingress.first().map(|first| groups.claim_of(*first)) else { continue };
         let election = elections.get(&claim);
         let reason = l2_reason(snapshot, candidate, claim, election);
-        let over_bgp = advertiser.evaluate(candidate.key, candidate.service);
         let over_l2 = over_bgp.is_none() || has_l2(config, candidate);
         for address in &candidate.service.ingress {
             let verdict = |protocol, reason: &Reason, owner| Verdict {
@@ -214,10 +217,6 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
-    if config.route_distribution.is_some() {
-        plan.pod_networks = Arc::new(PodNetworks::new(snapshot));
-    }
-    plan.bgp = advertiser.finish(&plan.pod_networks);
     let by_calico = config.calico.as_ref().and_then(|calico| calico::static_routes(snapshot, calico));
     plan.routes_of_bird = config.calico.is_some() && calico::has_bird(snapshot);
     let by_distribution = config

@@ -1,26 +1,10 @@
 //! BGP sessions of this node.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ferrolb_bgp::rib::{Policy, RouteSet};
 use ferrolb_config::Peer;
-use serde::Serialize;
-
-/// The identity of a node as a BGP speaker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Identity {
-    /// AS number; `None`: the node has no session, or several AS numbers.
-    pub asn: Option<u32>,
-    /// BGP Identifier.
-    pub router_id: Ipv4Addr,
-    /// Listen address; `None`: all addresses.
-    pub listen_address: Option<IpAddr>,
-    /// TCP listen port; `None`: the node does not listen.
-    pub listen_port: Option<u16>,
-}
 
 /// The type of a BGP peer, in Calico's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -32,8 +32,9 @@ pub struct Trial {
 
 impl Trial {
     /// A RIB in which all sessions of a plan have just come up. `now` is any time.
-    pub fn new(snapshot: &Snapshot, plan: &BgpPlan, router_id: Ipv4Addr, interfaces: Interfaces, now: Instant) -> Self {
+    pub fn new(snapshot: &Snapshot, plan: &BgpPlan, interfaces: Interfaces, now: Instant) -> Self {
         let (mut rib, mut peers) = (Rib::new(), BTreeMap::new());
+        let router_id = plan.identity.router_id.address();
         rib.set_interfaces(interfaces);
         for (name, session) in &plan.sessions {
             let id = rib.add(session.policy.clone());

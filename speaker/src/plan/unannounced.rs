@@ -7,8 +7,8 @@ use ferrolb_config::{BgpAdvertisement, Config};
 use ferrolb_gossip::BgpFamilies;
 use ferrolb_source::{Node, ObjectKey, Protocol, Service, TrafficPolicy};
 
-use super::bgp::OtherNodes;
 use super::eligibility::{Eligibility, EligibilityCache};
+use super::sources::OtherNodes;
 use super::{Candidate, NodePlan, Reason, Snapshot, Verdict};
 
 /// Maximum number of nodes that a message names.

@@ -154,6 +154,21 @@ impl From<&NodePlan> for RecordedPlan {
 }
 
 impl RecordedPlan {
+    /// The same plan with the routes of each peer listed for itself. Which peers share their routes is no decision, and differs between
+    /// releases.
+    fn ungrouped(&self) -> Self {
+        let mut plan = Self { routes: BTreeMap::new(), ..self.clone() };
+        for (peer, first) in &mut plan.sessions {
+            let start = format!("{first} ");
+            for (key, attributes) in self.routes.range(start.clone()..) {
+                let Some(prefix) = key.strip_prefix(&start) else { break };
+                plan.routes.insert(format!("{peer} {prefix}"), Arc::clone(attributes));
+            }
+            first.clone_from(peer);
+        }
+        plan
+    }
+
     /// The entries in which a plan of this build differs from the recorded one, a line for each.
     pub(super) fn differences(&self, ours: &Self) -> Vec<String> {
         if self == ours {
@@ -163,7 +178,11 @@ impl RecordedPlan {
             Ok(Value::Object(maps)) => maps,
             Ok(_) | Err(_) => serde_json::Map::new(),
         };
-        let (recorded, ours) = (maps(self), maps(ours));
+        let (recorded, ours) = if self.sessions == ours.sessions {
+            (maps(self), maps(ours))
+        } else {
+            (maps(&self.ungrouped()), maps(&ours.ungrouped()))
+        };
         let text = |value: Option<&Value>| value.map_or_else(|| "nothing".to_owned(), ToString::to_string);
         let mut lines = Vec::new();
         for (name, recorded) in &recorded {

@@ -254,7 +254,11 @@ impl Player {
         let Step { at, input, outputs: recorded } = step;
         let inputs = comparison.describe(&input);
         let before = Arc::clone(comparison.node.plan());
-        let outputs = comparison.handle(self.origin, at, input.clone());
+        let mut outputs = comparison.handle(self.origin, at, input.clone());
+        // The plan has parts that are not recorded, and releases differ in these.
+        if recorded.plan.is_none() && outputs.plan.as_deref() == Some(&PlanDelta::default()) {
+            outputs.plan = None;
+        }
         if let Some(delta) = &recorded.plan {
             PlanDelta::clone(delta).apply(&mut comparison.recorded);
         }

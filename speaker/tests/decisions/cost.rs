@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_gossip::Identity;
+use ferrolb_source::ObjectKey;
+use ferrolb_speaker::node::Input;
 use ferrolb_speaker::plan::{Ranks, replan};
 
-use crate::world::{World, name};
+use crate::sources::with_host_routes;
+use crate::world::{World, endpoints, name, start, take_outputs};
 
 /// A successor has 300 ms to claim an address, part of which gossip needs.
 #[test]
@@ -36,5 +39,33 @@ fn plans_with_2000_vacant_addresses() {
             begin.elapsed()
         });
         println!("{nodes} nodes: {times:?}, the second one with the ranks of the first");
+    }
+}
+
+/// The thread that plans also claims addresses.
+#[test]
+#[ignore = "measures; run it with --config profile.dev.package.NAME.opt-level=3 for ferrolb-speaker and ferrolb-bgp"]
+#[expect(clippy::disallowed_methods, reason = "real time is what is measured")]
+fn one_endpoint_changes_with_200_peers_and_1000_host_routes() {
+    for (by_calico, resources) in [(false, "MetalLB"), (true, "Calico")] {
+        let mut world = with_host_routes(by_calico);
+        let now = start();
+        let (mut node, _) = world.machine("node-a", now);
+
+        let mut times = Vec::new();
+        for number in 0..9 {
+            let moved = Arc::new(endpoints("[{addresses: [10.244.2.2], nodeName: node-b}]"));
+            world.cluster.endpoints.insert(ObjectKey::new("default", format!("s{number}")), moved);
+            let cluster = Arc::new(world.cluster.clone());
+            let routes = node.plan().bgp.sessions.values().next().unwrap().routes.len();
+
+            let begin = Instant::now();
+            node.handle(now, Input::Cluster(cluster));
+            take_outputs(&mut node);
+            times.push(begin.elapsed());
+            assert!(node.plan().bgp.sessions.values().all(|session| session.routes.len() == routes - 1));
+        }
+        times.sort();
+        println!("by {resources}'s resources: {:?} at least, {:?} as a rule", times[0], times[4]);
     }
 }

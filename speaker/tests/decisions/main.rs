@@ -18,6 +18,8 @@ mod node;
 mod partition;
 mod pod_routes;
 mod properties;
+mod router_ids;
 mod sessions;
 mod shares;
+mod sources;
 mod world;

@@ -330,11 +330,13 @@ impl Graph {
             assert_eq!(speaker.kernel, expected, "node-{node}, reflectors {:?}", self.reflectors);
             // Rejected routes count towards the prefix limit, too.
             for (other, peer) in speaker.peers.range(ROUTERS..).filter(|_| node >= ROUTERS) {
+                let by_policy =
+                    [ImportRejection::Policy, ImportRejection::NoOwner, ImportRejection::NotViaOwner].map(Some);
                 let rejected = speaker
                     .rib
                     .received(*peer)
                     .into_iter()
-                    .find(|route| route.rejected == Some(ImportRejection::Policy) && route.prefix != network(node));
+                    .find(|route| by_policy.contains(&route.rejected) && route.prefix != network(node));
                 assert_eq!(rejected, None, "node-{node} from node-{other}");
             }
         }

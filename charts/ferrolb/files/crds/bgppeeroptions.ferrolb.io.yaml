@@ -40,6 +40,11 @@ spec:
                 default: false
                 description: Whether to send a path identifier with each route (ADD-PATH, RFC 7911), for route reflectors that ask for it.
                 type: boolean
+              advertisePodNetworks:
+                description: |-
+                  Whether the router receives the networks of pods, with `routeDistribution`; absent: it does. With `false` it receives only
+                  the routes to Services.
+                type: boolean
               allowedLocalASNumbers:
                 description: |-
                   Number of times that the nodes' own AS number may occur in the AS path of an installed route (`allowas-in` on other

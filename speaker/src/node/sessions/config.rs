@@ -1,6 +1,6 @@
 //! The driver's configuration of each BGP peer: a validated `BGPPeer` plus the properties of this node.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_api::v1alpha1::{BGPRole, ConnectionMode};
@@ -11,7 +11,7 @@ use ferrolb_bgp::wire::{AddPathMode, PerFamily, Role};
 use ferrolb_config::{Password, Peer, PeerEndpoint, RemoteAsn};
 use ferrolb_fib::links::Links;
 
-use crate::plan::hashed_router_id;
+use crate::plan::RouterId;
 
 /// Delay before a session restarts after the peer has exceeded its prefix limit.
 const PREFIX_LIMIT_RESTART: Duration = Duration::from_secs(300);
@@ -32,9 +32,8 @@ pub(super) struct LocalNode {
     pub(super) internal_ips: Vec<IpAddr>,
     /// Uptime of the node at the start of this speaker; `None`: not known.
     pub(super) uptime: Option<Duration>,
-    /// The BGP Identifier for peers without `routerID`, chosen on first use. It stays when addresses change, since a new one would reset
-    /// every session.
-    pub(super) router_id: Option<Ipv4Addr>,
+    /// The BGP Identifier for peers without `routerID`; `None`: there has been no session yet.
+    pub(super) router_id: Option<RouterId>,
 }
 
 /// The uptime in whole seconds, from the text of `/proc/uptime`.
@@ -49,19 +48,6 @@ impl LocalNode {
     /// `restart_time` of a reboot of the node, when a peer may still keep the routes from before the reboot.
     fn preserves_forwarding(&self, restart_time: Duration) -> bool {
         self.uptime.is_none_or(|uptime| uptime > restart_time)
-    }
-
-    /// A BGP Identifier: the first IPv4 address of the node, else the CRC-32 of its name, as in MetalLB. RFC 6286 section 2.1 only
-    /// requires that it is unique in the AS.
-    pub(super) fn choose_router_id(&self, links: &Links) -> Ipv4Addr {
-        let ipv4 = |address: &IpAddr| match address {
-            IpAddr::V4(address) => Some(*address),
-            IpAddr::V6(_) => None,
-        };
-        let internal = self.internal_ips.iter().find_map(ipv4);
-        let of_links = links.iter().filter(|link| !link.loopback).flat_map(|link| &link.addresses);
-        let found = internal.or_else(|| of_links.map(ipnet::IpNet::addr).find_map(|address| ipv4(&address)));
-        found.unwrap_or_else(|| hashed_router_id(&self.name))
     }
 
     /// The source address of a session: the sourceAddress of the `BGPPeer`, else the InternalIP for a peer that is not directly connected.
@@ -105,7 +91,7 @@ pub(super) fn peer(peer: &Peer, node: &LocalNode, links: &Links) -> PeerConfig {
     let name = PeerName::from(peer.name.as_str());
     PeerConfig {
         preferred_addresses: node.internal_ips.clone(),
-        ..PeerConfig::new(name, transport(peer, node, links), session(peer, node, links))
+        ..PeerConfig::new(name, transport(peer, node, links), session(peer, node))
     }
 }
 
@@ -136,7 +122,7 @@ fn transport(peer: &Peer, node: &LocalNode, links: &Links) -> Transport {
     }
 }
 
-fn session(peer: &Peer, node: &LocalNode, links: &Links) -> Config {
+fn session(peer: &Peer, node: &LocalNode) -> Config {
     let remote_as = match peer.remote_asn {
         RemoteAsn::Fixed(asn) => RemoteAs::Exactly(asn),
         RemoteAsn::Internal => RemoteAs::Internal,
@@ -175,11 +161,7 @@ fn session(peer: &Peer, node: &LocalNode, links: &Links) -> Config {
         strict_role: peer.options.strict_role,
         prefix_limit_restart: Some(PREFIX_LIMIT_RESTART),
         host: Some(node.name.clone()),
-        ..Config::new(
-            peer.my_asn,
-            remote_as,
-            peer.router_id.or(node.router_id).unwrap_or_else(|| node.choose_router_id(links)),
-        )
+        ..Config::new(peer.my_asn, remote_as, peer.router_id.unwrap_or(node.router_id.unwrap_or_default().address()))
     }
 }
 

@@ -28,8 +28,8 @@ pub use self::config::uptime;
 use super::observation::Observation;
 use super::time::Time;
 use super::{Input, Output};
-use crate::plan::calico::{InstallRules, listen_addresses, next_hop_interfaces};
-use crate::plan::{NodePlan, PeerType, Session, Snapshot, StaticRoute, identity};
+use crate::plan::calico::InstallRules;
+use crate::plan::{Identity, NodePlan, PeerType, Session, Snapshot, StaticRoute};
 
 /// Longest time that BFD waits for BGP to come up: a router in BFD strict mode waits for BFD first.
 const BFD_START_DELAY: Duration = Duration::from_secs(5);
@@ -97,8 +97,7 @@ struct BfdSession {
 #[derive(Debug)]
 pub struct Sessions {
     node: LocalNode,
-    listen_port: u16,
-    listen_addresses: Vec<IpAddr>,
+    identity: Identity,
     next_hop_interfaces: Interfaces,
     links: Arc<Links>,
     /// Sessions of the plan by name of the peer.
@@ -136,8 +135,7 @@ impl Sessions {
     pub(super) fn new(node: &str) -> Self {
         Self {
             node: LocalNode { name: node.to_owned(), internal_ips: Vec::new(), uptime: None, router_id: None },
-            listen_port: bgp::PORT,
-            listen_addresses: Vec::new(),
+            identity: Identity::default(),
             next_hop_interfaces: Interfaces::new(),
             links: Arc::default(),
             planned: BTreeMap::new(),
@@ -189,22 +187,15 @@ impl Sessions {
     pub(super) fn plan(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan) {
         let node = snapshot.cluster.nodes.get(snapshot.me.as_str());
         let internal_ips = node.map(|node| node.internal_ips.clone()).unwrap_or_default();
-        let identity = identity(snapshot, &plan.bgp);
-        let port = identity.listen_port.unwrap_or(bgp::PORT);
-        let calico = snapshot.routing().and_then(|config| config.calico.as_deref());
-        let addresses = calico.map(|calico| listen_addresses(snapshot, calico)).unwrap_or_default();
-        let interfaces = calico.map(|_| next_hop_interfaces(snapshot)).unwrap_or_default();
-        // Calico's other nodes know this one by its BGP Identifier.
-        let router_id = calico.map(|_| identity.router_id).or(self.node.router_id);
         let same = self.node.internal_ips == internal_ips
-            && self.node.router_id == router_id
-            && (self.listen_port, &self.listen_addresses) == (port, &addresses)
-            && self.next_hop_interfaces == interfaces;
-        (self.listen_port, self.listen_addresses, self.next_hop_interfaces) = (port, addresses, interfaces);
+            && self.identity == plan.bgp.identity
+            && self.next_hop_interfaces == plan.bgp.next_hop_interfaces;
         let changed = !same || !self.is_planned(&plan.bgp.sessions);
         self.routes_of_bird = plan.routes_of_bird;
-        (self.node.internal_ips, self.node.router_id) = (internal_ips, router_id);
         if changed {
+            self.node.internal_ips = internal_ips;
+            self.identity.clone_from(&plan.bgp.identity);
+            self.next_hop_interfaces.clone_from(&plan.bgp.next_hop_interfaces);
             self.planned.clone_from(&plan.bgp.sessions);
         }
         self.static_routes.clone_from(&plan.static_routes);
@@ -282,7 +273,7 @@ impl Sessions {
         if self.links.is_empty() || (self.planned.is_empty() && self.peers.is_empty()) {
             return;
         }
-        let router_id = self.node.router_id.unwrap_or_else(|| self.node.choose_router_id(&self.links));
+        let router_id = self.identity.router_id.in_use(self.node.router_id, &self.links, &self.node.internal_ips);
         self.node.router_id = Some(router_id);
         let peer = |session: &Session| {
             let mut peer = config::peer(&session.peer, &self.node, &self.links);
@@ -303,8 +294,8 @@ impl Sessions {
         let routes =
             |(peer, session): (&Arc<str>, &Session)| (PeerName::from(peer.as_ref()), Arc::clone(&session.routes));
         self.outputs.push(Output::Bgp(BgpCommand::Configure(Arc::new(BgpConfig {
-            listen_port: self.listen_port,
-            listen_addresses: self.listen_addresses.clone(),
+            listen_port: self.identity.listen_port.unwrap_or(bgp::PORT),
+            listen_addresses: self.identity.listen_addresses.clone(),
             interfaces: self.links.iter().map(interface).collect(),
             next_hop_interfaces: self.next_hop_interfaces.clone(),
             peers: self.peers.clone(),

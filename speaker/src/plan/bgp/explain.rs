@@ -1,15 +1,16 @@
 //! Explains what this node advertises of one Service to which peer, by the same facts and functions as the plan.
 
-use std::collections::BTreeSet;
+use std::net::IpAddr;
 
-use ferrolb_config::{Bfd, Config, Password, Peer};
+use ferrolb_bgp::rib::RouteSet;
+use ferrolb_config::{Bfd, Config, Password};
 use ferrolb_source::{ObjectKey, Service};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::super::{Reason, Snapshot};
-use super::update_groups::AddressFamilies;
-use super::{Advertiser, BgpPlan};
+use super::BgpPlan;
+use crate::plan::router::{AddressFamilies, Advertisements, InactivePeer, Inactivity, Neighbor};
+use crate::plan::{NodePlan, Reason, Snapshot, sources};
 
 /// Whether and how a node advertises a Service over BGP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +28,7 @@ pub struct BgpExplanation {
     pub summary: String,
     /// The BGPAdvertisements of the Service on this node.
     pub advertisements: Vec<String>,
-    /// Every configured peer, in order of name.
+    /// Every router, and every other node that receives a route to the Service; in order of name.
     pub peers: Vec<PeerVerdict>,
 }
 
@@ -43,8 +44,11 @@ pub struct PeerVerdict {
     pub code: String,
     /// The reason as a sentence.
     pub reason: String,
-    /// The advertised prefixes.
+    /// The prefixes that the peer receives and that cover an address of the Service.
     pub prefixes: Vec<IpNet>,
+    /// The node behind the peer; `None`: the peer is a router.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// The session with the peer; `None`: there is none, or no speaker was asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<PeerSession>,
@@ -69,6 +73,10 @@ pub struct PeerSession {
 impl PeerVerdict {
     /// [`code`](Self::code): advertised.
     pub const ANNOUNCED: &str = "announced";
+    /// Advertised by a route that is not there for this Service: a service range, or the aggregate or address of another Service.
+    pub const COVERED: &str = "coveredByRoute";
+    /// The export filter of the peer rejects the route that covers the Service.
+    pub const FILTERED: &str = "rejectedByFilter";
     /// The nodeSelectors of the BGPPeer select other nodes.
     pub const OTHER_NODES: &str = "peerNotOnThisNode";
     /// A Secret or a BFDProfile that the BGPPeer refers to is missing.
@@ -102,82 +110,150 @@ impl BgpExplanation {
 pub(crate) fn explain(
     snapshot: &Snapshot,
     config: &Config,
-    plan: &BgpPlan,
+    plan: &NodePlan,
     key: &ObjectKey,
     service: &Service,
 ) -> Option<BgpExplanation> {
-    let mut advertiser = Advertiser::new(snapshot, config);
-    let reason = advertiser.evaluate(key, service)?;
-    let used: BTreeSet<usize> = advertiser.contributions.iter().map(|each| each.advertisement).collect();
-    let ads: Vec<_> = used.into_iter().filter_map(|ad| config.bgp_advertisements.get(ad)).collect();
-    let verdict = |peer: &Peer| {
-        let own = || ads.iter().filter(|ad| ad.peers.contains(&peer.name));
-        let not_advertised = || {
-            let why = "no BGPAdvertisement of the service is for this peer";
-            own().next().is_none().then(|| (PeerVerdict::NOT_ADVERTISED, why.to_owned()))
-        };
-        let blocker = no_session(snapshot, peer)
-            .or_else(|| (!reason.announces()).then(|| (reason.code(), reason.to_string())))
-            .or_else(not_advertised)
-            .or_else(|| other_family(peer, service));
-        let announced = blocker.is_none();
-        let (code, why) = blocker.unwrap_or_else(|| {
-            if reason == Reason::Eligible {
-                (PeerVerdict::ANNOUNCED, "advertised".to_owned())
-            } else {
-                (reason.code(), reason.to_string())
-            }
-        });
-        let routes = plan.sessions.get(&*peer.name).map(|session| &session.routes).filter(|_| announced);
-        let prefixes = own().flat_map(|ad| service.ingress.iter().map(|address| ad.route(*address)));
-        let prefixes: BTreeSet<IpNet> =
-            prefixes.filter(|prefix| routes.is_some_and(|routes| routes.get(prefix).is_some())).collect();
-        PeerVerdict {
-            peer: peer.name.clone(),
-            announced,
-            code: code.to_owned(),
-            reason: why,
-            prefixes: prefixes.into_iter().collect(),
-            session: None,
+    let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, [(key, service)].into_iter());
+    let reason = evaluation.reasons.into_iter().next().flatten()?;
+    let advertisements = router.services.first().map(|routed| routed.advertisements.clone()).unwrap_or_default();
+    let subject =
+        Subject { addresses: &service.ingress, reason: &reason, advertisements: &advertisements, plan: &plan.bgp };
+
+    let mut peers: Vec<PeerVerdict> = router.inactive.iter().map(inactive_verdict).collect();
+    for neighbor in router.neighbors() {
+        let verdict = subject.verdict(neighbor);
+        // Other nodes are peers for the sake of pods, and there may be thousands.
+        if verdict.announced || neighbor.node.is_none() || neighbor.exports.advertisements.is_some() {
+            peers.push(verdict);
         }
-    };
+    }
+    peers.sort_by(|a, b| a.peer.cmp(&b.peer));
+
+    let advertisements = advertisements.iter().filter_map(|index| router.advertisements.get(*index));
     let mut explanation = BgpExplanation {
         node: snapshot.me.to_string(),
         announce: reason.announces(),
         code: reason.code().to_owned(),
         reason: reason.to_string(),
         summary: String::new(),
-        advertisements: ads.iter().map(|ad| ad.name.clone()).collect(),
-        peers: config.peers.values().map(|peer| verdict(peer)).collect(),
+        advertisements: advertisements.map(|advertisement| advertisement.name.clone()).collect(),
+        peers,
     };
     explanation.summarise();
     Some(explanation)
 }
 
-/// Reason why this node has no session with a peer.
-fn no_session(snapshot: &Snapshot, peer: &Peer) -> Option<(&'static str, String)> {
-    let Some(me) = snapshot.node(&snapshot.me) else {
-        return Some((Reason::NodeUnknown.code(), Reason::NodeUnknown.to_string()));
-    };
-    if !peer.covers_node(&me.labels) {
-        return Some((PeerVerdict::OTHER_NODES, "no session: the peer's nodeSelectors select other nodes".to_owned()));
-    }
-    let missing = match (&peer.password, &peer.bfd) {
-        (Password::Missing(name), _) => format!("no session before there is a Secret {name:?} with a password"),
-        (_, Bfd::Missing(name)) => format!("no session before there is a BFDProfile {name:?}"),
-        _ => return None,
-    };
-    Some((PeerVerdict::INCOMPLETE, missing))
+/// The Service that is explained.
+struct Subject<'a> {
+    addresses: &'a [IpAddr],
+    reason: &'a Reason,
+    /// The BGPAdvertisements that advertise the Service from this node.
+    advertisements: &'a Advertisements,
+    plan: &'a BgpPlan,
 }
 
-/// Reason why no address of a Service can be advertised to a peer.
-fn other_family(peer: &Peer, service: &Service) -> Option<(&'static str, String)> {
-    let carried = AddressFamilies::of_session(peer);
-    let family = if carried.ipv4 { "IPv4" } else { "IPv6" };
-    (!carried.intersects(AddressFamilies::of(&service.ingress))).then(|| {
-        let why = format!(
-            "its session carries {family} only, and the service has no such address; see dualStackAddressFamily"
-        );
-        (PeerVerdict::OTHER_FAMILY, why)
-    })
+// === impl Subject ===
+
+impl Subject<'_> {
+    /// The verdict for a neighbour, from the routes that it receives.
+    fn verdict(&self, neighbor: &Neighbor) -> PeerVerdict {
+        let name = &neighbor.peer.name;
+        let session = self.plan.sessions.get(name.as_str());
+        let prefixes = session.map(|session| covering(&session.routes, self.addresses)).unwrap_or_default();
+        let (code, reason) = if prefixes.is_empty() { self.why_not(neighbor) } else { self.why(neighbor) };
+        PeerVerdict {
+            peer: name.clone(),
+            announced: !prefixes.is_empty(),
+            code: code.to_owned(),
+            reason,
+            prefixes,
+            node: neighbor.node.as_deref().map(str::to_owned),
+            session: None,
+        }
+    }
+
+    /// Code and reason for a neighbour that has a route to the Service.
+    fn why(&self, neighbor: &Neighbor) -> (&'static str, String) {
+        if !neighbor.exports.has_any(self.advertisements) {
+            let why = "advertised by a route that covers the address, and not by a BGPAdvertisement of the service";
+            return (PeerVerdict::COVERED, why.to_owned());
+        }
+        if *self.reason == Reason::Eligible {
+            return (PeerVerdict::ANNOUNCED, "advertised".to_owned());
+        }
+        (self.reason.code(), self.reason.to_string())
+    }
+
+    /// Code and reason for a neighbour that has no route to the Service.
+    fn why_not(&self, neighbor: &Neighbor) -> (&'static str, String) {
+        let carried = AddressFamilies::of_session(&neighbor.peer);
+        if neighbor.exports.has_any(self.advertisements) {
+            let family = if carried.ipv4 { "IPv4" } else { "IPv6" };
+            let why = format!(
+                "its session carries {family} only, and the service has no such address; see dualStackAddressFamily"
+            );
+            return (PeerVerdict::OTHER_FAMILY, why);
+        }
+
+        // The most specific one, which comes last.
+        let mut rejected = self.plan.rejected(&neighbor.peer.name).iter().rev();
+        let rejected = rejected.find(|(prefix, _)| self.addresses.iter().any(|address| prefix.contains(address)));
+        if let Some((prefix, why)) = rejected {
+            return (PeerVerdict::FILTERED, format!("{prefix} is not advertised: {why}"));
+        }
+
+        if !self.reason.announces() {
+            return (self.reason.code(), self.reason.to_string());
+        }
+        let why = match neighbor.exports.advertisements {
+            Some(_) => "no BGPAdvertisement of the service is for this peer",
+            None => {
+                "BGPAdvertisements apply only to BGPPeers of metallb.io: add one for this router, or add the pool to \
+                 serviceLoadBalancerIPs of the BGPConfiguration"
+            }
+        };
+        (PeerVerdict::NOT_ADVERTISED, why.to_owned())
+    }
+}
+
+/// The prefixes of a set that cover one of the addresses, in order.
+fn covering(routes: &RouteSet, addresses: &[IpAddr]) -> Vec<IpNet> {
+    let mut found = Vec::new();
+    for address in addresses {
+        let prefixes = std::iter::successors(Some(IpNet::from(*address)), IpNet::supernet);
+        found.extend(prefixes.filter(|prefix| routes.get(prefix).is_some()));
+    }
+    found.sort_unstable();
+    found.dedup();
+    found
+}
+
+/// The verdict for a BGPPeer without a session.
+fn inactive_verdict(inactive: &InactivePeer<'_>) -> PeerVerdict {
+    let InactivePeer { peer, cause } = inactive;
+    let (code, reason) = match cause {
+        Inactivity::NodeUnknown => (Reason::NodeUnknown.code(), Reason::NodeUnknown.to_string()),
+        Inactivity::NotAMember => (Reason::NotAMember.code(), Reason::NotAMember.to_string()),
+        Inactivity::OtherNodes => {
+            (PeerVerdict::OTHER_NODES, "no session: the peer's nodeSelectors select other nodes".to_owned())
+        }
+        Inactivity::Incomplete => {
+            let missing = match (&peer.password, &peer.bfd) {
+                (Password::Missing(name), _) => format!("a Secret {name:?} with a password"),
+                (_, Bfd::Missing(name)) => format!("a BFDProfile {name:?}"),
+                _ => "all that the BGPPeer refers to".to_owned(),
+            };
+            (PeerVerdict::INCOMPLETE, format!("no session before there is {missing}"))
+        }
+    };
+    PeerVerdict {
+        peer: peer.name.clone(),
+        announced: false,
+        code: code.to_owned(),
+        reason,
+        prefixes: Vec::new(),
+        node: None,
+        session: None,
+    }
 }

@@ -6,14 +6,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use ferrolb_api::v1alpha1::LinkBandwidth;
-use ferrolb_bgp::rib::{Route, RouteBandwidth, RouteSet};
+use ferrolb_bgp::rib::{Route, RouteBandwidth};
 use ferrolb_bgp::wire;
 use ferrolb_config::{BgpAdvertisement, Community, Conflict, ExtendedCommunity};
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::update_groups::{Advertisements, UpdateGroup};
+use crate::plan::router::{Advertisements, Exports, Origin, Router, ServiceRoute};
 
 /// The path attributes of a route as `ferrolb plan` and records show them. ORIGIN, AS_PATH and NEXT_HOP follow from the session.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -94,20 +94,6 @@ impl fmt::Display for RouteConflict {
     }
 }
 
-/// The contribution of one Service and advertisement to the route of a prefix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Contribution {
-    pub(super) prefix: IpNet,
-    /// Index of the advertisement.
-    pub(super) advertisement: usize,
-    /// Index of the Service.
-    pub(super) service: usize,
-    /// Whether this node is draining and others advertise the Service too.
-    pub(super) draining: bool,
-    /// The endpoints behind this node; 0 where no advertisement has a link bandwidth.
-    pub(super) endpoints: u16,
-}
-
 /// Inputs of a merged route: its advertisements, whether all its Services are draining, and the number of endpoints.
 type MergeKey = (Advertisements, bool, u16);
 
@@ -123,14 +109,10 @@ struct MergedRoute {
 /// advertisements specify.
 pub(crate) type AttributesByRoute = BTreeMap<(Arc<Route>, Option<IpNet>), Arc<RouteAttributes>>;
 
-/// Merges contributions into the routes of each update group.
+/// Merges the origins of Services into routes, which all update groups share.
 #[derive(Debug)]
 pub(super) struct Merger<'a> {
-    advertisements: &'a [BgpAdvertisement],
-    /// Sorted.
-    contributions: Vec<Contribution>,
-    /// The networks of this node's pods, which every peer receives.
-    networks: &'a [IpNet],
+    router: &'a Router<'a>,
     merged: BTreeMap<MergeKey, MergedRoute>,
     attributes: AttributesByRoute,
 }
@@ -138,56 +120,50 @@ pub(super) struct Merger<'a> {
 // === impl Merger ===
 
 impl<'a> Merger<'a> {
-    pub(super) fn new(
-        advertisements: &'a [BgpAdvertisement],
-        mut contributions: Vec<Contribution>,
-        networks: &'a [IpNet],
-    ) -> Self {
-        contributions.sort_unstable();
-        let plain = (!networks.is_empty()).then(|| ((Arc::default(), None), Arc::default()));
-        Self {
-            advertisements,
-            contributions,
-            networks,
-            merged: BTreeMap::new(),
-            attributes: plain.into_iter().collect(),
-        }
+    pub(super) const fn new(router: &'a Router<'a>) -> Self {
+        Self { router, merged: BTreeMap::new(), attributes: BTreeMap::new() }
     }
 
-    /// The routes for the peers of an update group.
-    pub(super) fn routes(&mut self, group: &UpdateGroup) -> RouteSet {
-        let Self { advertisements, contributions, networks, merged, attributes: by_route } = self;
-        let networks = networks.iter().filter(|network| group.families.contains(network.addr()));
-        let by_prefix = contributions.chunk_by(|a, b| a.prefix == b.prefix);
-        let routes = by_prefix.filter_map(|all| {
-            let prefix = all.first()?.prefix;
-            if !group.families.contains(prefix.addr()) {
-                return None;
-            }
-            let key = merge_key(all.iter().filter(|each| group.advertisements.contains(&each.advertisement)))?;
-            let merged = merged.entry(key).or_insert_with_key(|key| {
-                let attributes = Arc::new(merge(advertisements, key));
-                let route = Arc::new(Route::from(&*attributes));
-                by_route.insert((Arc::clone(&route), None), Arc::clone(&attributes));
-                MergedRoute { route, attributes, first: prefix }
-            });
-            if merged.attributes.graceful_shutdown {
-                by_route.insert((Arc::clone(&merged.route), Some(prefix)), Arc::clone(&merged.attributes));
-            }
-            Some((prefix, Arc::clone(&merged.route)))
+    /// The route without attributes.
+    pub(super) fn plain_route(&mut self) -> Arc<Route> {
+        let route = Arc::<Route>::default();
+        self.attributes.entry((Arc::clone(&route), None)).or_default();
+        route
+    }
+
+    /// The route that the Services among the origins of a prefix need towards a neighbour; `None`: none needs one.
+    pub(super) fn service_route(
+        &mut self,
+        prefix: IpNet,
+        origins: &[Origin<'_>],
+        exports: &Exports,
+    ) -> Option<Arc<Route>> {
+        let services = origins.iter().filter_map(Origin::service);
+        let key = merge_key(services.filter(|route| exports.has(route.advertisement)))?;
+        let merged = self.merged.entry(key).or_insert_with_key(|key| {
+            let attributes = Arc::new(merge(self.router.advertisements, key));
+            let route = Arc::new(Route::from(&*attributes));
+            self.attributes.insert((Arc::clone(&route), None), Arc::clone(&attributes));
+            MergedRoute { route, attributes, first: prefix }
         });
-        networks.map(|network| (*network, Arc::default())).chain(routes).collect()
+        merged.first = merged.first.min(prefix);
+
+        if merged.attributes.graceful_shutdown {
+            self.attributes.insert((Arc::clone(&merged.route), Some(prefix)), Arc::clone(&merged.attributes));
+        }
+        Some(Arc::clone(&merged.route))
     }
 
-    /// The conflicts in all merged routes, sorted. `service` returns the Service at an index.
-    pub(super) fn conflicts<'k>(&self, service: impl Fn(usize) -> Option<&'k ObjectKey>) -> Vec<RouteConflict> {
+    /// The conflicts in all merged routes, sorted.
+    pub(super) fn conflicts(&self) -> Vec<RouteConflict> {
+        let Router { advertisements: all, origins, services, .. } = self.router;
         let mut found: BTreeMap<(Conflict, usize, usize), IpNet> = BTreeMap::new();
         for ((advertisements, ..), MergedRoute { first: prefix, .. }) in &self.merged {
             for attribute in [Conflict::LocalPref, Conflict::AsPathPrepend, Conflict::Med] {
-                let value = |ad: &usize| Some((*ad, self.advertisements.get(*ad)?.value(attribute)?));
+                let value = |ad: &usize| Some((*ad, all.get(*ad)?.value(attribute)?));
                 let values: Vec<(usize, u32)> = advertisements.iter().filter_map(value).collect();
-                let all = values.iter().map(|(_, value)| *value);
-                let best = if attribute == Conflict::LocalPref { all.max() } else { all.min() };
+                let each = values.iter().map(|(_, value)| *value);
+                let best = if attribute == Conflict::LocalPref { each.max() } else { each.min() };
                 let Some((used, _)) = values.iter().find(|(_, value)| Some(*value) == best) else { continue };
                 for (overruled, _) in values.iter().filter(|(_, value)| Some(*value) != best) {
                     let first = found.entry((attribute, *used, *overruled)).or_insert(*prefix);
@@ -196,13 +172,13 @@ impl<'a> Merger<'a> {
             }
         }
         let value = |attribute: Conflict, prefix: IpNet, advertisement: usize| {
-            let at =
-                self.contributions.partition_point(|each| (each.prefix, each.advertisement) < (prefix, advertisement));
-            let advertisement = self.advertisements.get(advertisement)?;
+            let from = origins.get(origins.partition_point(|origin| origin.prefix < prefix)..)?;
+            let route = from.iter().filter_map(Origin::service).find(|route| route.advertisement == advertisement)?;
+            let advertisement = all.get(advertisement)?;
             Some(AttributeValue {
                 value: advertisement.value(attribute)?,
                 advertisement: advertisement.name.clone(),
-                service: service(self.contributions.get(at)?.service)?.clone(),
+                service: services.get(route.service)?.key.clone(),
             })
         };
         let conflict = |((attribute, used, overruled), prefix)| {
@@ -221,7 +197,7 @@ impl<'a> Merger<'a> {
 }
 
 /// The inputs of the route of a prefix; `None`: no Service needs the route.
-fn merge_key<'a>(contributions: impl Iterator<Item = &'a Contribution>) -> Option<MergeKey> {
+fn merge_key<'a>(contributions: impl Iterator<Item = &'a ServiceRoute>) -> Option<MergeKey> {
     // The route is draining only if all its Services are.
     let (mut advertisements, mut draining) = (Advertisements::new(), true);
     let mut endpoints: BTreeMap<usize, u16> = BTreeMap::new();

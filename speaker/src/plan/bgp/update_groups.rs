@@ -1,107 +1,54 @@
-//! Update groups: peers that receive the same routes, which are computed once for the group.
+//! Update groups: neighbours that receive the same routes, which are computed once for the group.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::sync::Arc;
+use ferrolb_bgp::policy::Filter;
 
-use ferrolb_config::{Config, Peer};
-use smallvec::SmallVec;
+use crate::plan::router::{AddressFamilies, Exports, Neighbor, Router};
 
-use super::super::Snapshot;
-
-/// Indices in [`Config::bgp_advertisements`], ascending.
-pub(super) type Advertisements = SmallVec<[usize; 4]>;
-
-/// Properties that all peers of an update group share.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct UpdateGroup {
-    /// The BGPAdvertisements for these peers.
-    pub(super) advertisements: Advertisements,
-    /// The address families that the sessions carry.
-    pub(super) families: AddressFamilies,
-}
-
-/// The peers that this node has sessions with, by update group.
+/// Neighbours with equal [`ExportPolicy`].
 #[derive(Debug)]
-pub(super) struct UpdateGroups(pub(super) BTreeMap<UpdateGroup, Vec<Arc<Peer>>>);
-
-/// A set of address families: those of a Service's addresses, or those that a session carries.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct AddressFamilies {
-    pub(super) ipv4: bool,
-    pub(super) ipv6: bool,
+pub(super) struct UpdateGroup<'r> {
+    pub(super) policy: ExportPolicy<'r>,
+    pub(super) neighbors: Vec<&'r Neighbor>,
 }
 
-// === impl UpdateGroups ===
+/// Everything of a neighbour that decides which routes of this node it receives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ExportPolicy<'r> {
+    /// The address families that the session carries.
+    pub(super) families: AddressFamilies,
+    pub(super) exports: &'r Exports,
+    pub(super) withholds_pod_networks: bool,
+    /// The local AS number of an eBGP session with a filter, which sees it in the AS_PATH.
+    pub(super) external_asn: Option<u32>,
+    pub(super) filter: Option<&'r Filter>,
+}
 
-impl UpdateGroups {
-    pub(super) fn new(snapshot: &Snapshot, config: &Config) -> Self {
-        let me = snapshot.node(&snapshot.me).filter(|_| snapshot.view.members.contains_key(&snapshot.me));
-        let here = |peer: &Peer| me.is_some_and(|me| peer.covers_node(&me.labels)) && peer.is_complete();
-        let mut groups: BTreeMap<UpdateGroup, Vec<Arc<Peer>>> = BTreeMap::new();
-        for peer in config.peers.values().filter(|peer| here(peer)) {
-            let all = config.bgp_advertisements.iter().enumerate();
-            let advertisements = all.filter(|(_, ad)| ad.peers.contains(&peer.name)).map(|(index, _)| index).collect();
-            let group = UpdateGroup { advertisements, families: AddressFamilies::of_session(peer) };
-            groups.entry(group).or_default().push(Arc::clone(peer));
+/// The update groups of a router. A mesh is one group for each family.
+pub(super) fn update_groups<'r>(router: &'r Router<'_>) -> Vec<UpdateGroup<'r>> {
+    let mut groups: Vec<UpdateGroup<'r>> = Vec::new();
+    for neighbor in router.neighbors() {
+        let policy = ExportPolicy::of(neighbor);
+        match groups.iter_mut().find(|group| group.policy == policy) {
+            Some(group) => group.neighbors.push(neighbor),
+            None => groups.push(UpdateGroup { policy, neighbors: vec![neighbor] }),
         }
-        Self(groups)
     }
-
-    /// The address families in which peers receive a Service with these advertisements.
-    pub(super) fn families(&self, advertisements: &Advertisements) -> AddressFamilies {
-        let groups = self.0.keys().filter(|group| group.has_any(advertisements));
-        groups.fold(AddressFamilies::default(), |all, group| all.union(group.families))
-    }
-
-    /// The names of the peers that receive a Service with these advertisements and address families, in order.
-    pub(super) fn peers(&self, advertisements: &Advertisements, families: AddressFamilies) -> Arc<[Arc<str>]> {
-        let receives = |group: &UpdateGroup| group.families.intersects(families) && group.has_any(advertisements);
-        let peers = self.0.iter().filter(|(group, _)| receives(group)).flat_map(|(_, peers)| peers);
-        let mut names: Vec<Arc<str>> = peers.map(|peer| Arc::from(peer.name.as_str())).collect();
-        names.sort_unstable();
-        names.into()
-    }
+    groups
 }
 
-// === impl UpdateGroup ===
+// === impl ExportPolicy ===
 
-impl UpdateGroup {
-    fn has_any(&self, advertisements: &Advertisements) -> bool {
-        advertisements.iter().any(|advertisement| self.advertisements.contains(advertisement))
-    }
-}
-
-// === impl AddressFamilies ===
-
-impl AddressFamilies {
-    pub(super) const ALL: Self = Self { ipv4: true, ipv6: true };
-
-    pub(super) fn of(addresses: &[IpAddr]) -> Self {
-        Self { ipv4: addresses.iter().any(IpAddr::is_ipv4), ipv6: addresses.iter().any(IpAddr::is_ipv6) }
-    }
-
-    pub(super) fn of_session(peer: &Peer) -> Self {
-        Self { ipv4: peer.carries_ipv4(), ipv6: peer.carries_ipv6() }
-    }
-
-    pub(super) fn union(self, other: Self) -> Self {
-        Self { ipv4: self.ipv4 || other.ipv4, ipv6: self.ipv6 || other.ipv6 }
-    }
-
-    pub(super) fn intersection(self, other: Self) -> Self {
-        Self { ipv4: self.ipv4 && other.ipv4, ipv6: self.ipv6 && other.ipv6 }
-    }
-
-    pub(super) fn intersects(self, other: Self) -> bool {
-        self.intersection(other) != Self::default()
-    }
-
-    pub(super) fn is_superset(self, other: Self) -> bool {
-        self.union(other) == self
-    }
-
-    pub(super) fn contains(self, address: IpAddr) -> bool {
-        if address.is_ipv4() { self.ipv4 } else { self.ipv6 }
+impl<'r> ExportPolicy<'r> {
+    fn of(neighbor: &'r Neighbor) -> Self {
+        let peer = &neighbor.peer;
+        let filter = neighbor.policy.export.as_ref();
+        let sees_asn = filter.is_some() && !peer.is_internal();
+        Self {
+            families: AddressFamilies::of_session(peer),
+            exports: &neighbor.exports,
+            withholds_pod_networks: peer.options.withholds_pod_networks,
+            external_asn: sees_asn.then_some(peer.local_asn.unwrap_or(peer.my_asn)),
+            filter,
+        }
     }
 }

@@ -71,6 +71,7 @@ mod tests {
             code: PeerVerdict::ANNOUNCED.to_owned(),
             reason: "advertised".to_owned(),
             prefixes: prefixes.iter().map(|prefix| prefix.parse().unwrap()).collect(),
+            node: None,
             session: None,
         };
         let over_bgp = BgpExplanation {

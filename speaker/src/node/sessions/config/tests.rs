@@ -33,7 +33,12 @@ pub(crate) fn at(address: &str) -> Peer {
 
 pub(crate) fn node(internal: &[&str]) -> LocalNode {
     let internal_ips = internal.iter().map(|ip| ip.parse().unwrap()).collect();
-    LocalNode { name: "node-1".to_owned(), internal_ips, uptime: None, router_id: None }
+    LocalNode {
+        name: "node-1".to_owned(),
+        internal_ips,
+        uptime: None,
+        router_id: Some(RouterId::Derived([10, 0, 0, 7].into())),
+    }
 }
 
 pub(crate) fn links(addresses: &[&str]) -> Links {
@@ -71,9 +76,9 @@ fn an_external_router_is_one_hop_away_without_ebgp_multi_hop() {
 
 #[test]
 fn a_session_carries_its_own_address_family_and_both_with_dual_stack() {
-    let (node, links) = (node(&["10.0.0.7"]), Links::default());
+    let node = node(&["10.0.0.7"]);
     let enabled = |router: &Peer| {
-        let families = session(router, &node, &links).families;
+        let families = session(router, &node).families;
         (families.ipv4.enabled, families.ipv6.enabled, families.ipv4.extended_next_hop)
     };
     assert_eq!(enabled(&at("192.0.2.1")), (true, false, false));
@@ -81,15 +86,7 @@ fn a_session_carries_its_own_address_family_and_both_with_dual_stack() {
     assert_eq!(enabled(&Peer { dual_stack: true, ..at("192.0.2.1") }), (true, true, false));
     assert_eq!(enabled(&Peer { dual_stack: true, ..at("2001:db8::1") }), (true, true, true));
     assert_eq!(enabled(&router(PeerEndpoint::Interface("eth1".to_owned()))), (true, true, true));
-    assert!(session(&router(PeerEndpoint::Interface("eth1".to_owned())), &node, &links).validate().is_ok());
-}
-
-#[test]
-fn the_router_id_is_the_ipv4_address_of_the_node_or_follows_from_its_name() {
-    assert_eq!(node(&["fd00::7", "10.0.0.7"]).choose_router_id(&Links::default()), Ipv4Addr::new(10, 0, 0, 7));
-    assert_eq!(node(&["fd00::7"]).choose_router_id(&links(&["192.0.2.9/24"])), Ipv4Addr::new(192, 0, 2, 9));
-    let of_name = node(&["fd00::7"]).choose_router_id(&Links::default());
-    assert_eq!(of_name, Ipv4Addr::from(crc32fast::hash(b"node-1").to_le_bytes()));
+    assert!(session(&router(PeerEndpoint::Interface("eth1".to_owned())), &node).validate().is_ok());
 }
 
 #[test]
@@ -123,6 +120,7 @@ fn options_are_part_of_the_session_and_the_transport() {
         maximum_prefixes: Some(10),
         allowed_prefixes: std::sync::Arc::default(),
         allowed_local_asns: 0,
+        withholds_pod_networks: false,
         graceful_restart_time: Some(Duration::from_secs(30)),
         long_lived_stale_time: Some(Duration::from_secs(600)),
         add_path: true,
@@ -144,10 +142,10 @@ fn options_are_part_of_the_session_and_the_transport() {
 
 #[test]
 fn an_option_resets_a_session_only_if_it_is_negotiated() {
-    let (node, links) = (node(&[]), Links::default());
+    let node = node(&[]);
     let change = |options: PeerOptions| {
         let (before, after) = (at("192.0.2.1"), Peer { options, ..at("192.0.2.1") });
-        session(&before, &node, &links).change(&session(&after, &node, &links))
+        session(&before, &node).change(&session(&after, &node))
     };
     let usual = PeerOptions::default();
     assert_eq!(change(PeerOptions { maximum_prefixes: Some(10), ..usual.clone() }), Change::Nothing);
@@ -157,8 +155,8 @@ fn an_option_resets_a_session_only_if_it_is_negotiated() {
 
 #[test]
 fn graceful_restart_is_negotiated_for_peers_that_ask_for_it() {
-    let (node, links) = (node(&[]), Links::default());
-    let kept = |router: &Peer| session(router, &node, &links).graceful_restart.unwrap().families;
+    let node = node(&[]);
+    let kept = |router: &Peer| session(router, &node).graceful_restart.unwrap().families;
     assert_eq!(kept(&at("192.0.2.1")), PerFamily { ipv4: false, ipv6: false });
     assert_eq!(kept(&Peer { graceful_restart: true, ..at("192.0.2.1") }), PerFamily { ipv4: true, ipv6: false });
 }

@@ -6,45 +6,53 @@ use std::net::IpAddr;
 
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_bgp::policy::InterfacePattern;
-use ferrolb_config::calico::ServiceNetworks;
+use ferrolb_config::calico::{ServiceNetworks, local_pref};
 use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
 use ipnet::IpNet;
 
-use super::{Local, peering};
+use super::Local;
+use super::peering::Peering;
+use crate::plan::router::{Network, NetworkKind, Origin, OriginCause, Router};
 use crate::plan::snapshot::{ForeignOrigin, ForeignRoute};
 
 /// Interfaces whose networks are never advertised: those of Pods, and that of kube-proxy's IPVS.
 const NEVER_ADVERTISED: [&str; 2] = ["cali*", "kube-ipvs*"];
 
-/// A route that this node originates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Origin<'a> {
-    /// Outgoing interface; `None`: there is none.
-    pub(super) interface: Option<&'a str>,
-    /// Priority: the metric in the kernel.
-    pub(super) priority: u32,
-}
-
-/// All routes that this node originates, by prefix. Precedence: connected networks, then routes from resources, then other kernel routes.
-pub(super) fn all<'a>(local: &Local<'a>) -> BTreeMap<IpNet, Origin<'a>> {
-    let normal = |prefix: &IpNet| local.calico.normal_priority(prefix.addr().is_ipv4());
+/// Adds one origin for each prefix. Precedence: connected networks, then routes from resources, then other kernel routes.
+pub(super) fn add<'a>(
+    router: &mut Router<'a>,
+    local: &Local<'a>,
+    services: &BTreeSet<IpNet>,
+    peerings: &[Peering<'a>],
+) {
+    let foreign = &local.snapshot.links.foreign_routes;
     let mut all = BTreeMap::new();
-    let (connected, kernel): (Vec<_>, Vec<_>) =
-        local.snapshot.links.foreign_routes.iter().partition(|route| route.origin == ForeignOrigin::Connected);
-    for ForeignRoute { prefix, interface, .. } in connected.into_iter().filter(|route| is_advertised(local, route)) {
-        all.insert(*prefix, Origin { interface: Some(interface), priority: normal(prefix) });
+    for route in foreign {
+        if route.origin == ForeignOrigin::Connected && is_advertised(local, route) {
+            all.insert(route.prefix, (NetworkKind::Connected, Some(route.interface.as_str()), 0));
+        }
     }
-    let gateways = peering::gateways(local).map(|(peer, _)| IpNet::from(peer));
-    for prefix in blocks(local).map(|(network, _)| network).chain(services(local)).chain(gateways) {
-        all.entry(prefix).or_insert(Origin { interface: None, priority: normal(&prefix) });
+    for (block, _) in blocks(local) {
+        all.entry(block).or_insert((NetworkKind::PodBlock, None, 0));
     }
-    for ForeignRoute { prefix, interface, origin } in kernel {
-        let ForeignOrigin::Kernel { metric } = origin else { continue };
+    for prefix in services {
+        all.entry(*prefix).or_insert((NetworkKind::ServiceRange, None, 0));
+    }
+    for (peer, _) in peerings.iter().filter_map(Peering::gateway) {
+        all.entry(IpNet::from(peer)).or_insert((NetworkKind::Peer, None, 0));
+    }
+    for route in foreign {
+        if let ForeignOrigin::Kernel { metric } = route.origin {
+            all.entry(route.prefix).or_insert((NetworkKind::Kernel, Some(route.interface.as_str()), metric));
+        }
+    }
+
+    for (prefix, (kind, interface, metric)) in all {
         // A route without a metric has the normal priority.
-        let priority = if *metric == 0 { normal(prefix) } else { *metric };
-        all.entry(*prefix).or_insert(Origin { interface: Some(interface), priority });
+        let priority = if metric == 0 { local.calico.normal_priority(prefix.addr().is_ipv4()) } else { metric };
+        let network = Network { kind, local_pref: local_pref(priority), interface };
+        router.origins.push(Origin { prefix, cause: OriginCause::Network(network) });
     }
-    all
 }
 
 /// Whether the network of an interface may be advertised.

@@ -8,9 +8,9 @@ use ferrolb_config::{Config, Peer};
 use ferrolb_gossip::NodeName;
 use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
-use super::super::Snapshot;
-use super::update_groups::{AddressFamilies, Advertisements};
-use super::{conflict, usable};
+use super::conditions::{conflict, usable};
+use crate::plan::Snapshot;
+use crate::plan::router::{AddressFamilies, Advertisements};
 
 /// The other live nodes that may advertise, with their advertised address families.
 #[derive(Debug)]

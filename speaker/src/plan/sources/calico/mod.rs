@@ -1,0 +1,182 @@
+//! Calico's resources as a source: this node's BGP sessions, the routes that it advertises, and the routes that it installs.
+//!
+//! Applies only with `--compat calico`. Unlike ferrolb's own route distribution, each address family has its own session, every route that
+//! no filter rejects is accepted and re-advertised, and LOCAL_PREF is 2147483647 minus the metric of the route.
+
+mod filter;
+mod install;
+mod origins;
+mod peering;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+
+use ferrolb_api::labels::{BGP_DAEMON, DAEMON_FERROLB};
+use ferrolb_bgp::rib::Interfaces;
+use ferrolb_config::calico::{Calico, local_pref};
+use ferrolb_source::{CalicoNode, Node};
+use ipnet::IpNet;
+use ring::digest::{SHA256, digest};
+
+use crate::plan::router::{PodNetwork, Router};
+use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot, StaticRoute};
+
+pub(crate) use install::IPIP_INTERFACE;
+pub use install::{InstallRules, Tunnel};
+
+/// Another product whose BGP resources are in force.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Compat {
+    /// Calico.
+    Calico,
+}
+
+/// This node together with its Calico configuration.
+#[derive(Debug, Clone, Copy)]
+struct Local<'a> {
+    snapshot: &'a Snapshot,
+    calico: &'a Calico,
+    node: &'a Node,
+    bgp: &'a CalicoNode,
+}
+
+// === impl Local ===
+
+impl<'a> Local<'a> {
+    /// Returns `None` if Calico has given the node no address, or if BIRD runs its BGP.
+    fn new(snapshot: &'a Snapshot, calico: &'a Calico) -> Option<Self> {
+        if has_bird(snapshot) {
+            return None;
+        }
+        let node = snapshot.node(&snapshot.me)?;
+        let bgp = node.calico.as_deref()?;
+        Some(Self { snapshot, calico, node, bgp })
+    }
+
+    fn name(&self) -> &'a str {
+        self.snapshot.me.as_str()
+    }
+
+    fn asn(&self) -> u32 {
+        self.bgp.asn.unwrap_or(self.calico.asn)
+    }
+}
+
+/// Whether BIRD speaks BGP on this node.
+pub(in crate::plan) fn has_bird(snapshot: &Snapshot) -> bool {
+    let daemon = snapshot.node(&snapshot.me).and_then(|node| node.labels.get(BGP_DAEMON));
+    snapshot.options.labelled_nodes_only && daemon != Some(DAEMON_FERROLB)
+}
+
+/// The address of a node in a family.
+fn address(node: &CalicoNode, ipv4: bool) -> Option<IpAddr> {
+    if ipv4 { node.ipv4 } else { node.ipv6 }.map(|network| network.addr())
+}
+
+/// The addresses of a node, IPv4 first.
+fn addresses(node: &CalicoNode) -> impl Iterator<Item = IpAddr> + use<> {
+    node.ipv4.into_iter().chain(node.ipv6).map(|network| network.addr())
+}
+
+/// Adds the identity, the neighbours and the origins of this node, unless it speaks no BGP.
+pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &'a Calico) {
+    let Some(local) = Local::new(snapshot, calico) else { return };
+    router.identity = identity(&local);
+    router.installs_routes = true;
+    router.next_hop_interfaces = next_hop_interfaces(snapshot);
+    add_pod_networks(router, &local);
+
+    let services = origins::services(&local);
+    let peerings = peering::peerings(&local);
+    origins::add(router, &local, &services, &peerings);
+
+    let exports = filter::rules(&local, &services);
+    for peering in &peerings {
+        router.add_neighbor(peering.neighbor(&local, &exports));
+    }
+}
+
+/// Adds the IPPools and the blocks of all nodes.
+fn add_pod_networks<'a>(router: &mut Router<'a>, local: &Local<'a>) {
+    let services = &local.calico.services;
+    for pool in &local.calico.pools {
+        // An IPPool may exist only for the addresses of Services.
+        let mut ranges = services.load_balancer.iter().chain(&services.external).chain(&services.cluster);
+        if !ranges.any(|range| range.contains(&pool.network) || pool.network.contains(range)) {
+            router.pod_networks.push(PodNetwork { network: pool.network, node: None });
+        }
+    }
+
+    let cluster = &local.snapshot.cluster;
+    for block in &cluster.blocks {
+        router.pod_networks.push(PodNetwork { network: block.network, node: Some(&block.node) });
+    }
+    if cluster.blocks.is_empty() {
+        for (name, node) in &cluster.nodes {
+            for network in &node.pod_cidrs {
+                router.pod_networks.push(PodNetwork { network: *network, node: Some(name) });
+            }
+        }
+    }
+}
+
+/// The rules by which learned routes are installed; `None`: the node speaks no BGP.
+pub(in crate::plan) fn install_rules(snapshot: &Snapshot, calico: &Calico) -> Option<InstallRules> {
+    Some(InstallRules::new(&Local::new(snapshot, calico)?))
+}
+
+/// The static routes of this node: to its blocks, and to peers behind a gateway; `None`: the node speaks no BGP.
+pub(in crate::plan) fn static_routes(snapshot: &Snapshot, calico: &Calico) -> Option<BTreeMap<IpNet, StaticRoute>> {
+    let local = Local::new(snapshot, calico)?;
+    let is_ours = |network: &IpNet| install::is_ours(&calico.pools, calico.installs, network);
+    let blocks = origins::blocks(&local).filter(|(network, _)| is_ours(network));
+    let blackholes = blocks.map(|(network, _)| (network, StaticRoute::Blackhole));
+    let gateways = peering::gateways(&local).map(|(peer, gateway)| (IpNet::from(peer), StaticRoute::Via(gateway)));
+    Some(gateways.chain(blackholes).collect())
+}
+
+/// The interfaces that lead to next hops, according to the kernel's routes. Routes to Pods are left out, because each change filters all
+/// learned routes again.
+fn next_hop_interfaces(snapshot: &Snapshot) -> Interfaces {
+    let routes = snapshot.links.foreign_routes.iter();
+    let mut routes: Vec<_> = routes.filter(|route| !route.interface.starts_with("cali")).collect();
+    // Of several routes to a prefix, the last one wins.
+    routes.sort_by_key(|route| match route.origin {
+        ForeignOrigin::Connected => Reverse(0),
+        ForeignOrigin::Kernel { metric } => Reverse(metric),
+    });
+    routes.into_iter().map(|route| (route.prefix, route.interface.as_str().into())).collect()
+}
+
+/// Whether a learned route with this LOCAL_PREF takes the place of a kernel route. Traffic follows a migrating Pod, whose route has a better
+/// than normal priority.
+pub fn is_superseded(snapshot: &Snapshot, route: &ForeignRoute, learned: Option<u32>) -> bool {
+    let Some(calico) = snapshot.config.as_ref().and_then(|config| config.calico.as_deref()) else { return false };
+    let usual = local_pref(calico.normal_priority(route.prefix.addr().is_ipv4()));
+    route.origin != ForeignOrigin::Connected && learned.is_some_and(|learned| learned > usual)
+}
+
+fn identity(local: &Local<'_>) -> Identity {
+    let ipv4 = address(local.bgp, true);
+    let router_id = match ipv4 {
+        Some(IpAddr::V4(address)) => address,
+        // As `CALICO_ROUTER_ID=hash`, for nodes without an IPv4 address: the first octets of the SHA-256 of the node's name, below 224.
+        Some(IpAddr::V6(_)) | None => {
+            let digest = digest(&SHA256, local.name().as_bytes());
+            let [first, second, third, fourth] = digest.as_ref().first_chunk().copied().unwrap_or_default();
+            Ipv4Addr::new(if first > 223 { first - 32 } else { first }, second, third, fourth)
+        }
+    };
+
+    let mut listen_addresses = Vec::new();
+    if local.calico.binds_to_node_address {
+        listen_addresses.extend(addresses(local.bgp));
+    }
+    Identity {
+        asn: Some(local.asn()),
+        router_id: RouterId::Assigned(router_id),
+        listen_addresses,
+        listen_port: Some(local.calico.port(local.name())),
+    }
+}

@@ -1,0 +1,114 @@
+//! `routeDistribution` as a source: the pod networks of the Node objects, and the sessions between nodes.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ferrolb_bgp::rib::{Import, OwnedPrefixes, Policy};
+use ferrolb_bgp::wire::{Family, PerFamily};
+use ferrolb_config::{Peer, RouteDistribution, RouteMode};
+
+use crate::plan::router::{Exports, Neighbor, Origin, OriginCause, PodNetwork, Router};
+use crate::plan::{PeerType, PodNetworks, PodNode, RouterId, Snapshot};
+
+/// Label of the nodes that are route reflectors.
+const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
+
+/// Adds the pod networks of all Nodes, and originates those of this one.
+pub(super) fn add_networks<'a>(router: &mut Router<'a>, pods: &'a PodNetworks) {
+    router.installs_routes = true;
+    for (name, node) in pods.all() {
+        for network in &node.networks {
+            router.pod_networks.push(PodNetwork { network: *network, node: Some(name) });
+        }
+    }
+    for network in pods.own() {
+        router.origins.push(Origin { prefix: *network, cause: OriginCause::PodNetwork });
+    }
+}
+
+/// Adds the other nodes as neighbours: all of them, or, once there are route reflectors, only these.
+pub(super) fn add_neighbors(
+    router: &mut Router<'_>,
+    snapshot: &Snapshot,
+    distribution: &RouteDistribution,
+    pods: &PodNetworks,
+) {
+    // Two nodes with one identifier have no session, and nothing shows that the address of a link is this node's alone.
+    if distribution.mode == RouteMode::Mesh
+        && let RouterId::Fallback(hash) = router.identity.router_id
+    {
+        router.identity.router_id = RouterId::Derived(hash);
+    }
+    if !distribution.has_mesh() {
+        return;
+    }
+    router.identity.listen_port = Some(distribution.port());
+
+    let Some(me) = pods.me() else { return };
+    let with_reflectors = pods.all().any(|(name, node)| node.is_peer && is_reflector(snapshot, name));
+    let node_reflects = is_reflector(snapshot, snapshot.me.as_str());
+    let mut has_pods = PerFamily::<bool>::default();
+    for network in pods.all().flat_map(|(_, node)| &node.networks) {
+        *has_pods.get_mut(Family::of(network)) = true;
+    }
+    // One value for all sessions, whatever the number of nodes.
+    let of_all = with_reflectors.then(|| Arc::new(owned_by_all(pods, snapshot.me.as_str())));
+
+    for (name, node) in pods.others() {
+        let peer_reflects = is_reflector(snapshot, name);
+        if !node.is_peer || (with_reflectors && !node_reflects && !peer_reflects) {
+            continue;
+        }
+        let Some(peer) = peer(distribution, me, node, has_pods) else { continue };
+
+        let import = match &of_all {
+            None => Import::Within(node.networks.clone().into()),
+            // A route reflector passes on the routes of all nodes. Where the next hop of a client is not known, those of all others are.
+            Some(of_all) if peer_reflects || node.networks.iter().any(|network| node.next_hop(network).is_none()) => {
+                Import::Owned(Arc::clone(of_all))
+            }
+            Some(_) => {
+                let mut owned = OwnedPrefixes::default();
+                owned.add(&node.networks, &addresses(node));
+                Import::Owned(Arc::new(owned))
+            }
+        };
+        let policy = Policy {
+            import,
+            reflector_client: node_reflects && !peer_reflects,
+            readvertise: node_reflects,
+            ..Policy::default()
+        };
+        let exports = Exports { pod_networks: true, ..Exports::default() };
+        router.add_neighbor(Neighbor::new(Arc::new(peer), Some(name), PeerType::NodeMesh, policy, exports));
+    }
+}
+
+/// The pod networks of all other nodes, each with the next hops that it may have.
+fn owned_by_all(pods: &PodNetworks, me: &str) -> OwnedPrefixes {
+    let mut owned = OwnedPrefixes::default();
+    for (name, node) in pods.all() {
+        let networks = if name == me { &[] } else { node.networks.as_slice() };
+        owned.add(networks, &addresses(node));
+    }
+    owned
+}
+
+fn addresses(node: &PodNode) -> Vec<IpAddr> {
+    node.addresses.iter().filter_map(|(_, address)| *address).collect()
+}
+
+/// Whether a node is a route reflector (RFC 4456): the label counts, whatever its value.
+fn is_reflector(snapshot: &Snapshot, name: &str) -> bool {
+    snapshot.cluster.nodes.get(name).is_some_and(|node| node.labels.contains_key(REFLECTOR_LABEL))
+}
+
+/// The session with another node; `None`: the two have no address family in common.
+fn peer(distribution: &RouteDistribution, me: &PodNode, node: &PodNode, has_pods: PerFamily<bool>) -> Option<Peer> {
+    let both = PerFamily::from_fn(|family| me.addresses.get(family).zip(*node.addresses.get(family)));
+    // One session carries both families, over IPv4 where both nodes have it.
+    let (source, address) = both.ipv4.or(both.ipv6)?;
+    // Without `--node-ip` a kubelet reports one InternalIP. The next hop of the other family is an address of the interface.
+    let other_family = if address.is_ipv4() { has_pods.ipv6 } else { has_pods.ipv4 };
+    Some(distribution.peer(address, source, other_family || (both.ipv4.is_some() && both.ipv6.is_some())))
+}

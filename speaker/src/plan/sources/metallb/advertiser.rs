@@ -1,0 +1,234 @@
+//! The Services that this node advertises by BGPAdvertisements, and reasons for the others.
+//!
+//! There is no election: every eligible node advertises, and routers spread traffic over all of them (ECMP). So membership and gossip
+//! matter in only two cases: a draining node withdraws the routes that other nodes advertise too, and with `fallbackToAllNodes` a node
+//! advertises as a fallback for nodes whose routes reach no router.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ferrolb_config::{BgpAdvertisement, Config};
+use ferrolb_source::{Endpoint, Family, Node, ObjectKey, Service, TrafficPolicy};
+
+use super::conditions::{conflict, usable};
+use super::other_nodes::OtherNodes;
+use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
+use crate::plan::{DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity};
+
+/// Evaluates one Service after the other, and adds their origins to a router.
+#[derive(Debug)]
+pub(super) struct Advertiser<'a, 'r> {
+    router: &'r mut Router<'a>,
+    snapshot: &'a Snapshot,
+    config: &'a Config,
+    /// Reason why this node advertises no Service at all.
+    excluded: Option<Reason>,
+    /// The nodes that can replace this one; `None`: it is not draining.
+    replacements: Option<OtherNodes<'a>>,
+    /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
+    fallback_for: Option<OtherNodes<'a>>,
+    /// The advertisements on this node, by pool. Pools that are advertised from other nodes only have none.
+    pools: BTreeMap<&'a str, Advertisements>,
+    /// Conflicts between advertisements of a pool.
+    conflicts: BTreeMap<(&'a str, Advertisements), Option<Reason>>,
+    pub(super) draining: BTreeMap<ObjectKey, DrainPhase>,
+}
+
+// === impl Advertiser ===
+
+impl<'a, 'r> Advertiser<'a, 'r> {
+    pub(super) fn new(snapshot: &'a Snapshot, config: &'a Config, router: &'r mut Router<'a>) -> Self {
+        let me = snapshot.node(&snapshot.me);
+        let covers = |ad: &BgpAdvertisement| me.is_some_and(|me| ad.covers_node(&me.labels));
+        let mut pools: BTreeMap<&str, Advertisements> = BTreeMap::new();
+        for (index, ad) in config.bgp_advertisements.iter().enumerate() {
+            for pool in &ad.pools {
+                let of_pool = pools.entry(pool).or_default();
+                if covers(ad) {
+                    of_pool.push(index);
+                }
+            }
+        }
+        let draining = me.is_some_and(|me| me.drained) && snapshot.options.strategy == Strategy::Balanced;
+        let replacements = || OtherNodes::new(snapshot, config, |name, node| !snapshot.is_draining(name, node));
+        Self {
+            excluded: exclusion(snapshot, me),
+            replacements: draining.then(replacements),
+            fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config, |_, _| true)),
+            router,
+            snapshot,
+            config,
+            pools,
+            conflicts: BTreeMap::new(),
+            draining: BTreeMap::new(),
+        }
+    }
+
+    /// Evaluates a Service with addresses. Returns why this node advertises it or not; `None`: its pool has no BGPAdvertisement.
+    pub(super) fn evaluate(&mut self, key: &'a ObjectKey, service: &'a Service) -> Option<Reason> {
+        if self.config.bgp_advertisements.is_empty() {
+            return None;
+        }
+        let Some(pool) = self.config.pool_of(&service.ingress) else { return Some(Reason::IpNotAllowed) };
+        let Some(local) = self.pools.get(pool.name.as_str()) else {
+            // If there is any L2Advertisement, the L2 verdict reports that the pool is not advertised.
+            return self.config.l2_advertisements.is_empty().then_some(Reason::NotOnThisNode);
+        };
+        let usable = |ad: &&usize| {
+            let ad = self.config.bgp_advertisements.get(**ad);
+            ad.is_some_and(|ad| ad.is_complete() && ad.matches_service(&service.labels))
+        };
+        let advertisements: Advertisements = local.iter().filter(usable).copied().collect();
+        let blocker = self.blocker(&pool.name, &advertisements, key, service);
+        let is_fallback =
+            blocker == Some(Reason::NoLocalEndpoints) && self.needs_fallback(&pool.name, &advertisements, key, service);
+        if blocker.is_some() && !is_fallback {
+            return blocker;
+        }
+        let phase = self.drain(&pool.name, &advertisements, key, service);
+        if phase == Some(DrainPhase::Withdrawn) {
+            return Some(Reason::Drained);
+        }
+        self.advertise(key, service, advertisements, phase.is_some());
+        Some(match (phase, is_fallback) {
+            (Some(_), _) => Reason::Draining,
+            (None, true) => Reason::StandingIn,
+            (None, false) => Reason::Eligible,
+        })
+    }
+
+    fn advertise(&mut self, key: &'a ObjectKey, service: &'a Service, advertisements: Advertisements, draining: bool) {
+        let all = &self.config.bgp_advertisements;
+        let weighted =
+            advertisements.iter().any(|ad| all.get(*ad).is_some_and(|ad| ad.options.link_bandwidth.is_some()));
+        for address in &service.ingress {
+            let endpoints = if weighted { self.endpoints_behind(key, service, *address) } else { 0 };
+            for advertisement in &advertisements {
+                let Some(prefix) = all.get(*advertisement).map(|ad| ad.route(*address)) else { continue };
+                let service = self.router.services.len();
+                let route = ServiceRoute { advertisement: *advertisement, service, draining, endpoints };
+                self.router.origins.push(Origin { prefix, cause: OriginCause::Service(route) });
+            }
+        }
+        self.router.services.push(RoutedService { key, addresses: &service.ingress, advertisements });
+    }
+
+    /// The drain phase of a Service; `None`: this node is not draining, or no other node advertises the Service in the same families.
+    fn drain(
+        &mut self,
+        pool: &'a str,
+        advertisements: &Advertisements,
+        key: &ObjectKey,
+        service: &Service,
+    ) -> Option<DrainPhase> {
+        let others = self.replacements.as_mut()?;
+        let mut carried = AddressFamilies::default();
+        for neighbor in self.router.neighbors().filter(|neighbor| neighbor.exports.has_any(advertisements)) {
+            carried = carried.union(AddressFamilies::of_session(&neighbor.peer));
+        }
+        let families = carried.intersection(AddressFamilies::of(&service.ingress));
+        if families == AddressFamilies::default() || !others.advertised(pool, key, service).is_superset(families) {
+            return None;
+        }
+        let due = self.snapshot.timers.withdrawn.contains(key);
+        let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
+        self.draining.insert(key.clone(), phase);
+        Some(phase)
+    }
+
+    /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.
+    fn needs_fallback(
+        &mut self,
+        pool: &'a str,
+        advertisements: &Advertisements,
+        key: &ObjectKey,
+        service: &Service,
+    ) -> bool {
+        let mut all = advertisements.iter().filter_map(|ad| self.config.bgp_advertisements.get(*ad));
+        let enabled = all.any(|ad| ad.options.fallback_to_all_nodes);
+        let Some(others) = self.fallback_for.as_mut().filter(|_| enabled) else { return false };
+        let served = usable(self.snapshot.cluster.endpoints_of(key)).next().is_some();
+        served && !others.advertised(pool, key, service).intersects(AddressFamilies::of(&service.ingress))
+    }
+
+    /// Number of ready endpoints that receive the traffic that reaches this node for an address. With `externalTrafficPolicy: Cluster` each
+    /// node forwards to all endpoints, so every node counts as 1.
+    fn endpoints_behind(&self, key: &ObjectKey, service: &Service, address: IpAddr) -> u16 {
+        if service.traffic_policy == TrafficPolicy::Cluster {
+            return 1;
+        }
+        // kube-proxy uses terminating endpoints only where none is ready.
+        let serves = |endpoint: &&Endpoint| {
+            endpoint.node.as_deref() == Some(self.snapshot.me.as_str())
+                && endpoint.family == Some(Family::of(address))
+                && !endpoint.terminating
+        };
+        let count = usable(self.snapshot.cluster.endpoints_of(key)).filter(serves).count();
+        u16::try_from(count).unwrap_or(u16::MAX).max(1)
+    }
+
+    /// Reason why this node does not advertise a Service of a pool, checked in MetalLB's order.
+    fn blocker(
+        &mut self,
+        pool: &'a str,
+        advertisements: &Advertisements,
+        key: &ObjectKey,
+        service: &Service,
+    ) -> Option<Reason> {
+        if let Some(reason @ (Reason::NotAMember | Reason::NodeUnknown)) = &self.excluded {
+            return Some(reason.clone());
+        }
+        let local = self.pools.get(pool).filter(|local| !local.is_empty());
+        let Some(local) = local else { return Some(Reason::NotOnThisNode) };
+        if advertisements.is_empty() {
+            return Some(unmatched(self.config, local, service));
+        }
+        if advertisements.len() > 1 {
+            let known = self.conflicts.entry((pool, advertisements.clone()));
+            if let Some(reason) = known.or_insert_with(|| conflict(self.config, pool, advertisements)) {
+                return Some(reason.clone());
+            }
+        }
+        self.excluded.clone().or_else(|| {
+            let mut usable = usable(self.snapshot.cluster.endpoints_of(key));
+            match service.traffic_policy {
+                TrafficPolicy::Cluster => usable.next().is_none().then_some(Reason::NoEndpoints),
+                TrafficPolicy::Local => {
+                    let local = usable.any(|endpoint| endpoint.node.as_deref() == Some(self.snapshot.me.as_str()));
+                    (!local).then_some(Reason::NoLocalEndpoints)
+                }
+            }
+        })
+    }
+}
+
+/// Whether this node may advertise as a fallback for other nodes (`fallbackToAllNodes`).
+fn may_be_fallback(snapshot: &Snapshot, config: &Config) -> bool {
+    let enabled = config.bgp_advertisements.iter().any(|ad| ad.options.fallback_to_all_nodes);
+    // Before gossip is ready, nothing is known of the other nodes' sessions.
+    let has_gossip = snapshot.is_ready() && !snapshot.links.gossip_address_gone;
+    enabled && has_gossip && snapshot.node(&snapshot.me).is_some_and(|me| !snapshot.is_draining(&snapshot.me, me))
+}
+
+/// Reason why a node advertises no Service at all.
+fn exclusion(snapshot: &Snapshot, me: Option<&Node>) -> Option<Reason> {
+    // A running speaker is always a member of its own view, but `ferrolb plan` also plans for nodes that are down.
+    if !snapshot.view.members.contains_key(&snapshot.me) {
+        return Some(Reason::NotAMember);
+    }
+    let Some(me) = me else { return Some(Reason::NodeUnknown) };
+    if me.network_unavailable {
+        return Some(Reason::NodeNetworkUnavailable);
+    }
+    snapshot.is_excluded(me).then_some(Reason::NodeLabeledExcludeBalancers)
+}
+
+/// Reason why none of the advertisements of a pool on this node can be used for a Service.
+fn unmatched(config: &Config, local: &Advertisements, service: &Service) -> Reason {
+    let mut local = local.iter().filter_map(|ad| config.bgp_advertisements.get(*ad));
+    let incomplete = local.find(|ad| !ad.is_complete() && ad.matches_service(&service.labels));
+    incomplete.map_or(Reason::NoMatchingBgpAdvertisement, |ad| {
+        let (advertisement, communities) = (ad.name.clone(), ad.undefined.iter().cloned().collect());
+        Reason::UndefinedCommunity(Box::new(UndefinedCommunity { advertisement, communities }))
+    })
+}

@@ -1,0 +1,83 @@
+//! MetalLB's resources as a source: each `BGPPeer` is a neighbour, and `BGPAdvertisement`s make origins of Services.
+
+mod advertiser;
+mod conditions;
+mod other_nodes;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ferrolb_bgp::rib::Policy;
+use ferrolb_config::addresses::AddressRange;
+use ferrolb_config::{Config, Peer};
+use ferrolb_source::{ObjectKey, Service};
+
+use self::advertiser::Advertiser;
+pub(in crate::plan) use self::other_nodes::OtherNodes;
+use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Router};
+use crate::plan::{DrainPhase, PeerType, Reason, Snapshot};
+
+/// The result of evaluating Services against the BGPAdvertisements.
+#[derive(Debug)]
+pub(in crate::plan) struct Evaluation {
+    /// For each Service in turn, why this node advertises it or not; `None`: its pool has no BGPAdvertisement.
+    pub(in crate::plan) reasons: Vec<Option<Reason>>,
+    /// While this node is draining: the Services that other nodes advertise too, with the phase of their withdrawal.
+    pub(in crate::plan) draining: BTreeMap<ObjectKey, DrainPhase>,
+}
+
+/// Adds the BGPPeers, and the routes of `services`.
+pub(super) fn add<'a>(
+    router: &mut Router<'a>,
+    snapshot: &'a Snapshot,
+    config: &'a Config,
+    services: impl Iterator<Item = (&'a ObjectKey, &'a Service)>,
+) -> Evaluation {
+    router.advertisements = &config.bgp_advertisements;
+    router.local_networks.extend(config.pools.values().flat_map(|pool| &pool.ranges).flat_map(AddressRange::cidrs));
+
+    for peer in config.peers.values() {
+        match inactivity(snapshot, peer) {
+            Some(cause) => router.inactive.push(InactivePeer { peer, cause }),
+            None => router.add_neighbor(neighbor(config, peer)),
+        }
+    }
+
+    let mut advertiser = Advertiser::new(snapshot, config, router);
+    let mut reasons = Vec::new();
+    for (key, service) in services {
+        reasons.push(advertiser.evaluate(key, service));
+    }
+    Evaluation { reasons, draining: advertiser.draining }
+}
+
+/// Reason why this node has no session with a peer.
+fn inactivity(snapshot: &Snapshot, peer: &Peer) -> Option<Inactivity> {
+    let Some(me) = snapshot.node(&snapshot.me) else { return Some(Inactivity::NodeUnknown) };
+    if !peer.covers_node(&me.labels) {
+        return Some(Inactivity::OtherNodes);
+    }
+    if !peer.is_complete() {
+        return Some(Inactivity::Incomplete);
+    }
+    if !snapshot.view.members.contains_key(&snapshot.me) {
+        return Some(Inactivity::NotAMember);
+    }
+    None
+}
+
+fn neighbor(config: &Config, peer: &Arc<Peer>) -> Neighbor {
+    let mut advertisements = Advertisements::new();
+    for (index, advertisement) in config.bgp_advertisements.iter().enumerate() {
+        if advertisement.peers.contains(&peer.name) {
+            advertisements.push(index);
+        }
+    }
+    let exports = Exports { advertisements: Some(advertisements), pod_networks: true, ..Exports::default() };
+
+    // The clients of a route reflector accept only routes to pods, but those of a router would count towards their prefix limit.
+    let policy =
+        Policy { no_advertise: true, allowed_local_asns: peer.options.allowed_local_asns, ..Policy::default() };
+    let peer_type = if peer.node_selectors.is_empty() { PeerType::GlobalPeer } else { PeerType::NodePeer };
+    Neighbor::new(Arc::clone(peer), None, peer_type, policy, exports)
+}

@@ -107,7 +107,15 @@ fn view(answers: &Answers, more_warnings: &[String], printer: Printer) -> String
         let peers = explanation.bgp.iter().flat_map(|bgp| &bgp.peers);
         peers.map(|peer| ((*node).to_owned(), peer.clone())).collect()
     };
-    let peers: Vec<(String, PeerVerdict)> = all.iter().flat_map(peers).collect();
+    let mut peers: Vec<(String, PeerVerdict)> = all.iter().flat_map(peers).collect();
+    // A mesh would fill the table with a row for each pair of nodes.
+    let count = peers.len();
+    peers.retain(|(_, peer)| peer.node.is_none() || peer.code != PeerVerdict::COVERED);
+    if peers.len() < count {
+        let count = count - peers.len();
+        text = text
+            + &format!("\nPeers that are nodes receive a route too, in {count} sessions; --output json lists them.\n");
+    }
     let headings = ["PEER", "ANNOUNCED", "SESSION", "SINCE", "PREFIXES", "WHY"];
     let rows = peers.iter().map(|(node, peer)| (node.as_str(), peer));
     text + &answers
@@ -134,7 +142,8 @@ fn headline(explanation: &Explanation, summary: &str, printer: Printer) -> Strin
 }
 
 fn is_announced(bgp: &BgpExplanation) -> bool {
-    bgp.peers.iter().any(|peer| peer.announced)
+    // A peer may also have a route for the sake of another Service.
+    bgp.announce && bgp.peers.iter().any(|peer| peer.announced)
 }
 
 /// The result in one sentence; for a Service that is announced only over BGP, a summary of all nodes.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_source::directory::Manifests;
-use ferrolb_speaker::plan::{Compat, Options, Trial, first_election, is_superseded, plan as make_plan};
+use ferrolb_speaker::plan::{Compat, ForeignOrigin, Options, Trial, first_election, is_superseded, plan as make_plan};
 use ferrolb_speaker::{NodePlan, Snapshot};
 
 use self::hypothetical::Hypothetical;
@@ -86,6 +86,13 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
 
 /// Runs the trial: receives the hypothetical routes of peers, then advertises the routes that follow from them and from the kernel's.
 fn trial(snapshot: &mut Snapshot, plan: &mut NodePlan, hypothetical: &Hypothetical) -> Result<Trial, Failure> {
+    // No router may take a part of a connected network.
+    let connected = hypothetical.foreign.iter().filter(|route| route.origin == ForeignOrigin::Connected);
+    snapshot.links.networks.extend(connected.map(|route| route.prefix));
+    if !snapshot.links.networks.is_empty() {
+        *plan = make_plan(snapshot);
+    }
+
     let interfaces = hypothetical.interfaces.clone();
     let mut trial = Trial::new(snapshot, &plan.bgp, interfaces, now());
     for route in &hypothetical.received {

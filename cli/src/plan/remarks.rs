@@ -2,6 +2,7 @@
 
 use ferrolb_source::Cluster;
 use ferrolb_speaker::Snapshot;
+use ferrolb_speaker::plan::{distributes_routes, has_peers, unused_source};
 
 use crate::output::{Failure, remark};
 
@@ -43,7 +44,7 @@ fn distance(a: &str, b: &str) -> usize {
 
 /// Sentences about what is in the manifests and has no row in the plan.
 pub(super) fn omissions(snapshot: &Snapshot) -> Vec<String> {
-    let Snapshot { cluster, me, options, .. } = snapshot;
+    let Snapshot { cluster, options, .. } = snapshot;
     let mut sentences = Vec::new();
 
     let services = cluster.services.iter().filter(|(_, service)| service.is_ours(options.class.as_deref()));
@@ -55,12 +56,7 @@ pub(super) fn omissions(snapshot: &Snapshot) -> Vec<String> {
         ));
     }
 
-    let has_calico_address = cluster.nodes.get(me.as_str()).is_some_and(|node| node.calico.is_some());
-    if cluster.resources.calico && !has_calico_address {
-        sentences.push(format!(
-            "Calico's resources do not apply to {me}: it has no annotation projectcalico.org/IPv4Address or IPv6Address on a Node"
-        ));
-    }
+    sentences.extend(unused_source(snapshot));
 
     let Some(config) = &snapshot.config else { return sentences };
     if cluster.nodes.is_empty() && config.route_distribution.is_some() {
@@ -89,8 +85,7 @@ pub(super) fn why_empty(snapshot: &Snapshot) -> Vec<String> {
     }
 
     let Some(config) = &snapshot.config else { return sentences };
-    let has_peers = !config.peers.is_empty() || config.calico.as_ref().is_some_and(|calico| !calico.peers.is_empty());
-    sentences.push(if !has_peers {
+    sentences.push(if !has_peers(config) {
         "there is no BGPPeer".to_owned()
     } else if snapshot.view.members.contains_key(me) {
         format!("no BGPPeer applies to {me}")
@@ -98,7 +93,7 @@ pub(super) fn why_empty(snapshot: &Snapshot) -> Vec<String> {
         format!("{me} is not among the members, so it has no sessions with routers")
     });
 
-    sentences.push(if config.calico.is_some() || config.route_distribution.is_some() {
+    sentences.push(if distributes_routes(config) {
         format!("{me} has no network of pods, and no other node to exchange routes with")
     } else {
         "routeDistribution is not enabled".to_owned()

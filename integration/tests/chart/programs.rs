@@ -7,7 +7,7 @@ use clap::{Arg, Args, Command};
 use ferrolb_config::{Conflict, Interfaces};
 use ferrolb_controller::run::ControllerArgs;
 use ferrolb_speaker::Reason;
-use ferrolb_speaker::plan::UndefinedCommunity;
+use ferrolb_speaker::plan::{CoveringRoute, NetworkKind, UndefinedCommunity};
 use ferrolb_speaker::run::SpeakerArgs;
 
 use crate::reference::current;
@@ -71,6 +71,8 @@ fn reasons() -> Vec<Reason> {
         StandingIn,
         Draining,
         Drained,
+        Covered(Box::new(CoveringRoute { prefix: "192.0.2.0/24".parse().unwrap(), kind: NetworkKind::ServiceRange })),
+        NotCovered,
         NotOnThisNode,
         UndefinedCommunity(Box::new(UndefinedCommunity {
             advertisement: "ADVERTISEMENT".to_owned(),

@@ -1,4 +1,12 @@
 //! The decision of a node: [`plan()`] makes a [`NodePlan`] from a [`Snapshot`], with a [`Reason`] for every Service.
+//!
+//! BGP takes one path, whichever resources configure it:
+//!
+//! ```text
+//! sources::metallb ─┐                                        ┌─> sessions and their routes
+//! sources::mesh    ─┼─> Router ─> update groups ─> export ───┼─> verdicts, explanations, events
+//! sources::calico  ─┘                                        └─> reasons for routes that are not advertised
+//! ```
 
 mod bgp;
 mod election;
@@ -40,11 +48,12 @@ pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use pod_routes::{ROUTE_METRIC, StaticRoute};
-pub use reason::{Reason, UndefinedCommunity};
+pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
 pub use sources::calico::{self, Compat, is_superseded};
+pub use sources::{distributes_routes, has_peers, unused_source};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
@@ -175,12 +184,12 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, services);
     plan.bgp = BgpPlan { draining: evaluation.draining, ..bgp::export(&router) };
     drop(router);
-    for (candidate, over_bgp) in candidates.iter().zip(evaluation.reasons) {
+    for (candidate, by_advertisement) in candidates.iter().zip(evaluation.reasons) {
         let Some(claim) = candidate.service.ingress.first().map(|first| groups.claim_of(*first)) else { continue };
         let election = elections.get(&claim);
         let reason = l2_reason(snapshot, candidate, claim, election);
-        let over_l2 = over_bgp.is_none() || has_l2(config, candidate);
         for address in &candidate.service.ingress {
+            let over_bgp = plan.bgp.reason(candidate.key, *address, by_advertisement.as_ref());
             let verdict = |protocol, reason: &Reason, owner| Verdict {
                 service: candidate.key.clone(),
                 address: *address,
@@ -189,7 +198,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
                 reason: reason.clone(),
                 owner,
             };
-            if over_l2 {
+            if over_bgp.is_none() || has_l2(config, candidate) {
                 let owner = election.and_then(Election::announcer).cloned();
                 plan.verdicts.push(verdict(Protocol::Layer2, &reason, owner));
             }
@@ -210,7 +219,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         if let Some(allowed) = failed(snapshot, candidate, claim) {
             plan.failed.insert(candidate.key.clone(), allowed);
         }
-        if let Some(reason) = unannounced::unannounced(snapshot, config, candidate) {
+        if let Some(reason) = unannounced::unannounced(snapshot, config, &plan.bgp, candidate) {
             plan.unannounced.insert(candidate.key.clone(), reason);
         }
     }

@@ -4,7 +4,19 @@ use std::fmt;
 
 use ferrolb_config::{Conflict, Interfaces};
 use ferrolb_gossip::NodeName;
+use ipnet::IpNet;
 use serde::{Serialize, Serializer};
+
+use super::NetworkKind;
+
+/// A route that covers the address of a Service, and that no BGPAdvertisement causes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CoveringRoute {
+    /// The prefix.
+    pub prefix: IpNet,
+    /// The kind of the network.
+    pub kind: NetworkKind,
+}
 
 /// Communities that a BGPAdvertisement names and no `Community` object defines.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -99,6 +111,10 @@ pub enum Reason {
     Draining,
     /// BGP: this node is draining, and has withdrawn the address.
     Drained,
+    /// BGP: this node advertises a route that covers the address, without a BGPAdvertisement.
+    Covered(Box<CoveringRoute>),
+    /// BGP: the address is in a service range, but no peer receives a route to it from this node.
+    NotCovered,
     /// BGP: the BGPAdvertisements of the pool select other nodes.
     NotOnThisNode,
     /// BGP: no BGPAdvertisement of the pool on this node selects the Service.
@@ -117,7 +133,15 @@ pub enum Reason {
 impl Reason {
     /// Whether the address is announced from this node.
     pub fn announces(&self) -> bool {
-        matches!(self, Self::Owner | Self::HandingOver { .. } | Self::Eligible | Self::StandingIn | Self::Draining)
+        matches!(
+            self,
+            Self::Owner
+                | Self::HandingOver { .. }
+                | Self::Eligible
+                | Self::StandingIn
+                | Self::Draining
+                | Self::Covered(_)
+        )
     }
 
     /// The reason as one word; MetalLB's word where MetalLB logs the same reason.
@@ -147,6 +171,8 @@ impl Reason {
             Self::ConflictingAdvertisements { advertisements, .. } => {
                 return ("conflictingAdvertisements", advertisements.join(","));
             }
+            Self::Covered(route) => return ("coveredByRoute", route.prefix.to_string()),
+            Self::NotCovered => "noCoveringRoute",
             Self::Owner => "owner",
             Self::NotReady => "notReady",
             Self::NotAMember => "notAMember",
@@ -232,6 +258,11 @@ impl fmt::Display for Reason {
             Self::Drained => {
                 f.write_str("this node is draining and has withdrawn the address, which other nodes announce")
             }
+            Self::Covered(route) => write!(f, "this node advertises {route}, which covers the address"),
+            Self::NotCovered => f.write_str(
+                "the address is in a service range, but no peer receives a route to it from this node; check the \
+                 endpoints, the exclude label and the export filters",
+            ),
             Self::NotOnThisNode => f.write_str("no BGPAdvertisement of the pool selects this node"),
             Self::NoMatchingBgpAdvertisement => {
                 f.write_str("no BGPAdvertisement of the pool for this node selects this service")
@@ -251,6 +282,12 @@ impl fmt::Display for Reason {
                 )
             }
         }
+    }
+}
+
+impl fmt::Display for CoveringRoute {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.prefix, self.kind)
     }
 }
 

@@ -13,10 +13,11 @@ use ferrolb_bgp::wire::{
     Attributes, EncodeError, Family, Message, Packer, Parameters, PerFamily, Template, decode, encode_end_of_rib,
 };
 use ferrolb_config::{Peer, PeerEndpoint, RemoteAsn};
+use ferrolb_source::Family as IpFamily;
 use ipnet::IpNet;
 use tokio_util::bytes::BytesMut;
 
-use super::{BgpPlan, Snapshot};
+use super::{BgpPlan, Snapshot, sources};
 
 /// Octets that are written to a peer at a time.
 const BATCH: usize = 1 << 16;
@@ -133,28 +134,23 @@ fn established(
     parameters: Parameters,
     router_id: Ipv4Addr,
 ) -> rib::Session {
-    let me = snapshot.node(&snapshot.me);
-    let own = |ipv4: bool| {
-        let by_calico = me.and_then(|me| me.calico.as_deref()).and_then(|bgp| if ipv4 { bgp.ipv4 } else { bgp.ipv6 });
-        let internal = || me?.internal_ips.iter().find(|ip| ip.is_ipv4() == ipv4).copied();
-        by_calico.map(|network| network.addr()).or_else(internal)
-    };
+    let own = |family| sources::address_of(snapshot, snapshot.me.as_str(), family);
     let remote = match peer.endpoint {
         PeerEndpoint::Address(address) => address,
         PeerEndpoint::Interface(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     let unspecified = || if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let local = peer.source_address.or_else(|| own(remote.is_ipv4())).unwrap_or_else(unspecified);
+    let local = peer.source_address.or_else(|| own(IpFamily::of(remote))).unwrap_or_else(unspecified);
     let asn = peer.local_asn.unwrap_or(peer.my_asn);
     let ipv4_of = |address: Option<IpAddr>| match address {
         Some(IpAddr::V4(address)) => Some(address),
         Some(IpAddr::V6(_)) | None => None,
     };
-    let ipv6 = match own(false) {
+    let ipv6 = match own(IpFamily::V6) {
         Some(IpAddr::V6(address)) => Some(address),
         Some(IpAddr::V4(_)) | None => None,
     };
-    let peer_node = node.and_then(|name| snapshot.cluster.nodes.get(name)?.calico.as_deref()?.ipv4);
+    let peer_node = node.and_then(|name| sources::address_of(snapshot, name, IpFamily::V4));
     rib::Session {
         parameters,
         enhanced_refresh: false,
@@ -166,11 +162,10 @@ fn established(
             RemoteAsn::Internal => asn,
             RemoteAsn::External => 0,
         },
-        peer_router_id: ipv4_of(peer_node.map(|network| network.addr()).or(Some(remote)))
-            .unwrap_or(Ipv4Addr::UNSPECIFIED),
+        peer_router_id: ipv4_of(peer_node.or(Some(remote))).unwrap_or(Ipv4Addr::UNSPECIFIED),
         peer_address: remote,
         role: None,
-        addresses: LocalAddresses { local, ipv4: ipv4_of(own(true)), ipv6, link_local: None, interface: None },
+        addresses: LocalAddresses { local, ipv4: ipv4_of(own(IpFamily::V4)), ipv6, link_local: None, interface: None },
         keeps_stale: PerFamily::default(),
         notification_restart: false,
     }

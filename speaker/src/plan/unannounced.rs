@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ferrolb_config::{BgpAdvertisement, Config};
+use ferrolb_config::Config;
 use ferrolb_gossip::BgpFamilies;
-use ferrolb_source::{Node, ObjectKey, Protocol, Service, TrafficPolicy};
+use ferrolb_source::{ObjectKey, Protocol, Service, TrafficPolicy};
 
+use super::bgp::Receivers;
 use super::eligibility::{Eligibility, EligibilityCache};
-use super::sources::OtherNodes;
-use super::{Candidate, NodePlan, Reason, Snapshot, Verdict};
+use super::sources::{OtherNodes, any_member_may_advertise};
+use super::{BgpPlan, Candidate, NetworkKind, NodePlan, Reason, Snapshot, Verdict};
 
 /// Maximum number of nodes that a message names.
 const MAX_NAMED: usize = 3;
@@ -53,18 +54,19 @@ pub fn unannounced_addresses(
         if has_endpoints && pool.is_some_and(|pool| other_nodes.advertise(pool, key, service, *address)) {
             continue;
         }
-        // Calico's resources advertise these networks without an advertisement, and so without a verdict.
-        let mut by_calico = config.calico.iter().flat_map(|calico| &calico.services.load_balancer);
-        if by_calico.any(|network| network.contains(address)) {
+        let receivers = plan.bgp.networks.receivers(*address);
+        if is_sent_in_network(snapshot, &plan.bgp, established, *address, receivers) {
             continue;
         }
 
         let reason = match pool {
+            _ if receivers != Receivers::None => no_session(*address),
             None => Reason::IpNotAllowed.to_string(),
             Some(pool) if !has_advertisement(config, pool) => no_advertisement(pool),
             Some(_) if !has_endpoints => Reason::NoEndpoints.to_string(),
             Some(_) => protocol_reasons(snapshot, plan, &mut eligibility, service, verdicts),
         };
+        let reason = reason + &stranded_route(&plan.bgp, &[*address]);
         found.push(UnannouncedAddress { service: key.clone(), address: *address, has_endpoints, reason });
     }
     found
@@ -73,8 +75,60 @@ pub fn unannounced_addresses(
 /// Whether this node advertises an address over an established session.
 fn is_sent(plan: &NodePlan, established: &BTreeMap<String, BgpFamilies>, key: &ObjectKey, address: IpAddr) -> bool {
     let Some(advertised) = plan.bgp.services.get(key) else { return false };
-    let mut sessions = advertised.peers.iter().filter_map(|peer| established.get(&**peer));
-    sessions.any(|families| if address.is_ipv4() { families.ipv4 } else { families.ipv6 })
+    advertised.peers.iter().filter_map(|peer| established.get(&**peer)).any(|families| carries(*families, address))
+}
+
+/// Whether a network that covers an address may be advertised over an established session with a router, of this node or of another.
+fn is_sent_in_network(
+    snapshot: &Snapshot,
+    plan: &BgpPlan,
+    established: &BTreeMap<String, BgpFamilies>,
+    address: IpAddr,
+    receivers: Receivers,
+) -> bool {
+    if receivers != Receivers::OwnRouters {
+        return receivers == Receivers::Unknown;
+    }
+    for (peer, families) in established {
+        let Some(session) = plan.sessions.get(peer.as_str()) else { continue };
+        let mut covering = plan.networks.covering(address);
+        if carries(*families, address) && covering.any(|(route, _)| session.routes.get(&route.prefix).is_some()) {
+            return true;
+        }
+    }
+
+    if !plan.networks.is_in_range(address) {
+        return false;
+    }
+    for member in snapshot.view.members.keys().filter(|member| **member != snapshot.me) {
+        // A node of an earlier version reports nothing.
+        let Some(facts) = snapshot.view.facts.get(member) else { return true };
+        if facts.established.values().any(|families| carries(*families, address)) {
+            return true;
+        }
+    }
+    false
+}
+
+const fn carries(families: BgpFamilies, address: IpAddr) -> bool {
+    if address.is_ipv4() { families.ipv4 } else { families.ipv6 }
+}
+
+fn no_session(address: IpAddr) -> String {
+    let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+    format!("no established BGP session carries {family} for it")
+}
+
+/// A clause about a route that covers one of the addresses and reaches no router; empty: there is none.
+fn stranded_route(plan: &BgpPlan, addresses: &[IpAddr]) -> String {
+    for address in addresses.iter().filter(|address| plan.networks.receivers(**address) == Receivers::None) {
+        // Filters keep connected networks and the default route from routers as a rule.
+        let mut covering = plan.networks.covering(*address);
+        if let Some((route, _)) = covering.find(|(route, _)| route.kind == NetworkKind::ServiceRange) {
+            return format!("; {route} reaches no router: add a BGPPeer for one, or check its export filters");
+        }
+    }
+    String::new()
 }
 
 fn has_advertisement(config: &Config, pool: &str) -> bool {
@@ -125,7 +179,7 @@ fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String
         Some(advertised) if advertised.peers.is_empty() => {
             format!("no BGPPeer of {} is for its BGPAdvertisement and for {family}", snapshot.me)
         }
-        Some(_) => format!("no established BGP session carries {family} for it"),
+        Some(_) => no_session(verdict.address),
         None if verdict.reason == Reason::NoLocalEndpoints => {
             format!("no node with an endpoint has an established BGP session that carries {family} for it")
         }
@@ -135,31 +189,34 @@ fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String
 
 /// The lasting reason why no node announces a Service, for its event; `None`: a node may announce it, or another event gives the reason. The first
 /// member by name reports for all.
-pub(super) fn unannounced(snapshot: &Snapshot, config: &Config, candidate: &Candidate<'_>) -> Option<String> {
+pub(super) fn unannounced(
+    snapshot: &Snapshot,
+    config: &Config,
+    plan: &BgpPlan,
+    candidate: &Candidate<'_>,
+) -> Option<String> {
     let members = &snapshot.view.members;
     let is_alone = members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
     let reports = snapshot.is_ready() && !is_alone && members.keys().next() == Some(&snapshot.me);
     if !reports || snapshot.cluster.awaits_bgp || !candidate.eligibility.eligible.is_empty() {
         return None;
     }
-    let (labels, pool) = (&candidate.service.labels, config.pool_of(&candidate.service.ingress)?);
-    let mut of_pool = config.bgp_advertisements.iter().filter(|ad| ad.pools.contains(&pool.name)).peekable();
-    let has_bgp = of_pool.peek().is_some();
-    let may_advertise = |ad: &BgpAdvertisement| {
-        // Routers may be peers by Calico's resources, too.
-        let has_peer = |node: &Node| {
-            let mut peers = config.peers.values().filter(|peer| ad.peers.contains(&peer.name) && peer.is_complete());
-            config.calico.is_some() || peers.any(|peer| peer.covers_node(&node.labels))
-        };
-        let covers = |node: &Node| !snapshot.is_excluded(node) && ad.covers_node(&node.labels) && has_peer(node);
-        members.keys().filter_map(|name| snapshot.node(name)).any(covers)
-    };
-    if of_pool.any(|ad| ad.matches_service(labels) && may_advertise(ad)) {
+    let service = candidate.service;
+    let pool = &config.pool_of(&service.ingress)?.name;
+    if any_member_may_advertise(snapshot, config, pool, service)
+        || service.ingress.iter().any(|address| plan.networks.receivers(*address) != Receivers::None)
+    {
         return None;
     }
+    Some(lasting_reason(config, pool, candidate)? + &stranded_route(plan, &service.ingress))
+}
+
+/// The reason why neither L2 nor a BGPAdvertisement announces a Service of a pool; `None`: it needs no event.
+fn lasting_reason(config: &Config, pool: &str, candidate: &Candidate<'_>) -> Option<String> {
+    let has_bgp = config.bgp_advertisements.iter().any(|ad| ad.pools.contains(pool));
     match &candidate.eligibility.nowhere {
         Some(Reason::NotAdvertised { pool }) if has_bgp => {
-            let what = "the service and a node that may announce and has a BGPPeer";
+            let what = "the service and a node that may announce and has a BGPPeer of metallb.io";
             Some(format!("no BGPAdvertisement of pool {pool:?} selects {what}"))
         }
         Some(Reason::NotAdvertised { pool }) => Some(no_advertisement(pool)),

@@ -353,7 +353,11 @@ impl Comparison {
             found.push(format!("next deadline: recorded {recorded}, this build {ours}"));
         }
         if recorded.plan.is_some() || ours.plan.is_some() {
-            let plan_differences = self.recorded.differences(&self.ours);
+            let plan_differences = if ["0.1.0", "0.2.0"].contains(&self.header.version.as_str()) {
+                self.recorded.differences(&self.ours.with_range_verdicts_of(&self.recorded))
+            } else {
+                self.recorded.differences(&self.ours)
+            };
             found.extend(plan_differences.iter().filter(|line| !self.differences.contains(line)).cloned());
             self.differences = plan_differences;
         }

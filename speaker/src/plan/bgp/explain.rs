@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ferrolb_bgp::rib::RouteSet;
 use ferrolb_config::{Bfd, Config, Password};
-use ferrolb_source::{ObjectKey, Service};
+use ferrolb_source::{ObjectKey, Protocol, Service};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -106,7 +106,7 @@ impl BgpExplanation {
     }
 }
 
-/// Explains a Service; `None`: its pool has no BGPAdvertisement.
+/// Explains a Service; `None`: it has no BGP verdict.
 pub(crate) fn explain(
     snapshot: &Snapshot,
     config: &Config,
@@ -114,11 +114,11 @@ pub(crate) fn explain(
     key: &ObjectKey,
     service: &Service,
 ) -> Option<BgpExplanation> {
-    let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, [(key, service)].into_iter());
-    let reason = evaluation.reasons.into_iter().next().flatten()?;
+    let verdicts = plan.verdicts.iter().filter(|verdict| verdict.protocol == Protocol::Bgp && verdict.service == *key);
+    let reason = &verdicts.min_by_key(|verdict| !verdict.announce)?.reason;
+    let (router, _) = sources::router(snapshot, config, &plan.pod_networks, [(key, service)].into_iter());
     let advertisements = router.services.first().map(|routed| routed.advertisements.clone()).unwrap_or_default();
-    let subject =
-        Subject { addresses: &service.ingress, reason: &reason, advertisements: &advertisements, plan: &plan.bgp };
+    let subject = Subject { addresses: &service.ingress, reason, advertisements: &advertisements, plan: &plan.bgp };
 
     let mut peers: Vec<PeerVerdict> = router.inactive.iter().map(inactive_verdict).collect();
     for neighbor in router.neighbors() {

@@ -10,6 +10,7 @@ use ferrolb_bgp::rib::{Route, RouteSet};
 use ferrolb_bgp::wire::{AsPath, AsSegment, Attributes, NextHop, SegmentKind};
 use ipnet::IpNet;
 
+use super::covering::{CoveringRoutes, Reach};
 use super::routes::Merger;
 use super::update_groups::{ExportPolicy, UpdateGroup, update_groups};
 use super::{AdvertisedService, BgpPlan, Rejections};
@@ -23,11 +24,12 @@ pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
     let mut plan = BgpPlan {
         identity: router.identity.clone(),
         next_hop_interfaces: router.next_hop_interfaces.clone(),
+        networks: CoveringRoutes::new(router.service_ranges.clone()),
         ..BgpPlan::default()
     };
 
     for group in &groups {
-        let (routes, rejected) = export_to(group, router, &mut merger);
+        let (routes, rejected) = export_to(group, router, &mut merger, &mut plan.networks);
         let routes = Arc::new(routes);
         let mut peers = Vec::new();
         for neighbor in &group.neighbors {
@@ -64,13 +66,20 @@ pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
     plan
 }
 
-/// The routes that a group receives, and the rejected ones with their reasons.
+/// The routes that a group receives, and the rejected ones with their reasons. Notes in `networks` whom each of those reaches.
 fn export_to(
     group: &UpdateGroup<'_>,
     router: &Router<'_>,
     merger: &mut Merger<'_>,
+    networks: &mut CoveringRoutes,
 ) -> (RouteSet, Vec<(IpNet, Arc<str>)>) {
     let policy = &group.policy;
+    let has_router = group.neighbors.iter().any(|neighbor| neighbor.node.is_none());
+    let reach = if has_router { Reach::Routers } else { Reach::Nodes };
+    if has_router {
+        networks.offer(policy.exports.networks);
+    }
+
     let mut filter = GroupFilter::new(policy);
     let mut routes = Vec::new();
     let mut rejected = Vec::new();
@@ -88,7 +97,9 @@ fn export_to(
                 (OriginCause::PodNetwork, _) if policy.withholds_pod_networks => Err(WITHHELD.into()),
                 (OriginCause::PodNetwork, _) if policy.exports.pod_networks => Ok(merger.plain_route()),
                 (OriginCause::Network(network), Some(filter)) if policy.exports.networks.contains(prefix.addr()) => {
-                    filter.apply(prefix, network)
+                    let result = filter.apply(prefix, network);
+                    networks.add(prefix, network.kind, if result.is_ok() { reach } else { Reach::Nobody });
+                    result
                 }
                 (OriginCause::Service(_) | OriginCause::PodNetwork | OriginCause::Network(_), _) => continue,
             };

@@ -1,12 +1,14 @@
 //! Adj-RIB-Out of this node: the prefixes that it advertises to each BGP peer, with their attributes, and reasons for the others. [`export`]
 //! makes it from the [`Router`](super::router::Router).
 
+mod covering;
 mod explain;
 mod export;
 mod routes;
 mod update_groups;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_bgp::policy::Filter;
@@ -19,8 +21,10 @@ pub use explain::{BgpExplanation, PeerSession, PeerVerdict};
 pub(super) use export::export;
 pub use routes::{AttributeValue, RouteAttributes, RouteConflict, Weight};
 
+use self::covering::CoveringRoutes;
+pub(super) use self::covering::Receivers;
 use self::routes::AttributesByRoute;
-use super::{DrainPhase, Identity, Session};
+use super::{DrainPhase, Identity, Reason, Session};
 
 /// The BGP sessions of this node, and the Adj-RIB-Out of each.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -42,6 +46,8 @@ pub struct BgpPlan {
     pub(crate) attributes: AttributesByRoute,
     /// The routes of this node that are kept from peers, by update group.
     pub(crate) rejections: Vec<Rejections>,
+    /// The networks that this node originates without a BGPAdvertisement.
+    pub(crate) networks: CoveringRoutes,
 }
 
 /// The routes of this node that the peers of an update group do not receive.
@@ -86,6 +92,18 @@ impl BgpPlan {
                     rules.share(list, old_lists.and_then(|old| old.0.get(index)));
                 }
             }
+        }
+    }
+
+    /// The reason why this node advertises an address of a Service or not, given that of its BGPAdvertisements; `None`: BGP has nothing to
+    /// do with the address.
+    pub(super) fn reason(&self, key: &ObjectKey, address: IpAddr, by_advertisement: Option<&Reason>) -> Option<Reason> {
+        let Some(by_advertisement) = by_advertisement else { return self.networks.reason(address) };
+        match self.networks.reason(address) {
+            Some(covered @ Reason::Covered(_)) if self.services.get(key).is_none_or(|it| it.peers.is_empty()) => {
+                Some(covered)
+            }
+            Some(_) | None => Some(by_advertisement.clone()),
         }
     }
 

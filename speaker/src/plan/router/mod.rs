@@ -38,6 +38,8 @@ pub(super) struct Router<'a> {
     pub(super) advertisements: &'a [BgpAdvertisement],
     /// The Services that origins refer to by index.
     pub(super) services: Vec<RoutedService<'a>>,
+    /// The ranges whose addresses nodes advertise without a BGPAdvertisement.
+    pub(super) service_ranges: ServiceRanges,
     /// Whether this node installs learned routes in its kernel. Otherwise `allowedPrefixes` has no effect.
     pub(super) installs_routes: bool,
     /// The pools, and the connected networks of this node.
@@ -83,6 +85,14 @@ pub enum DrainPhase {
     GracefulShutdown,
     /// Withdrawn.
     Withdrawn,
+}
+
+/// Ranges of Service addresses that all nodes advertise, as a whole or address by address.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ServiceRanges {
+    pub(super) networks: Vec<IpNet>,
+    /// Whether other nodes advertise them to routers that are no neighbours of this one.
+    pub(super) has_other_routers: bool,
 }
 
 /// A network of pods.

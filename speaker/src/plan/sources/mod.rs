@@ -11,10 +11,12 @@ pub mod calico;
 mod mesh;
 mod metallb;
 
-use ferrolb_config::Config;
-use ferrolb_source::{ObjectKey, Service};
+use std::net::IpAddr;
 
-pub(super) use self::metallb::{Evaluation, OtherNodes};
+use ferrolb_config::Config;
+use ferrolb_source::{Family, ObjectKey, Service};
+
+pub(super) use self::metallb::{Evaluation, OtherNodes, any_member_may_advertise};
 use super::router::{Router, choose_router_id};
 use super::{PodNetworks, Snapshot};
 
@@ -43,4 +45,34 @@ pub(super) fn router<'a>(
 
     router.finish(snapshot.me.as_str());
     (router, evaluation)
+}
+
+/// The address in a family from which a node speaks BGP, unless a session has its own.
+pub(super) fn address_of(snapshot: &Snapshot, name: &str, family: Family) -> Option<IpAddr> {
+    let node = snapshot.cluster.nodes.get(name)?;
+    let in_force = snapshot.routing().is_some_and(|config| config.calico.is_some());
+    let of_calico = node.calico.as_deref().filter(|_| in_force).into_iter().flat_map(calico::addresses);
+    of_calico.chain(node.internal_ips.iter().copied()).find(|address| Family::of(*address) == family)
+}
+
+/// Whether any source has a `BGPPeer`.
+pub fn has_peers(config: &Config) -> bool {
+    !config.peers.is_empty() || config.calico.as_ref().is_some_and(|calico| !calico.peers.is_empty())
+}
+
+/// Whether any source distributes routes to pods.
+pub const fn distributes_routes(config: &Config) -> bool {
+    config.route_distribution.is_some() || config.calico.is_some()
+}
+
+/// A sentence about a source that is in force, and cannot apply to this node.
+pub fn unused_source(snapshot: &Snapshot) -> Option<String> {
+    let Snapshot { cluster, me, .. } = snapshot;
+    let has_address = cluster.nodes.get(me.as_str()).is_some_and(|node| node.calico.is_some());
+    if !cluster.resources.calico || has_address {
+        return None;
+    }
+    Some(format!(
+        "Calico's resources do not apply to {me}: it has no annotation projectcalico.org/IPv4Address or IPv6Address on a Node"
+    ))
 }

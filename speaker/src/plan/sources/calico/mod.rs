@@ -14,12 +14,12 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ferrolb_api::labels::{BGP_DAEMON, DAEMON_FERROLB};
 use ferrolb_bgp::rib::Interfaces;
-use ferrolb_config::calico::{Calico, local_pref};
+use ferrolb_config::calico::{Calico, Remote, local_pref};
 use ferrolb_source::{CalicoNode, Node};
 use ipnet::IpNet;
 use ring::digest::{SHA256, digest};
 
-use crate::plan::router::{PodNetwork, Router};
+use crate::plan::router::{PodNetwork, Router, ServiceRanges};
 use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot, StaticRoute};
 
 pub(crate) use install::IPIP_INTERFACE;
@@ -75,12 +75,13 @@ fn address(node: &CalicoNode, ipv4: bool) -> Option<IpAddr> {
 }
 
 /// The addresses of a node, IPv4 first.
-fn addresses(node: &CalicoNode) -> impl Iterator<Item = IpAddr> + use<> {
+pub(super) fn addresses(node: &CalicoNode) -> impl Iterator<Item = IpAddr> + use<> {
     node.ipv4.into_iter().chain(node.ipv6).map(|network| network.addr())
 }
 
 /// Adds the identity, the neighbours and the origins of this node, unless it speaks no BGP.
 pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &'a Calico) {
+    router.service_ranges = service_ranges(snapshot, calico);
     let Some(local) = Local::new(snapshot, calico) else { return };
     router.identity = identity(&local);
     router.installs_routes = true;
@@ -95,6 +96,20 @@ pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &
     for peering in &peerings {
         router.add_neighbor(peering.neighbor(&local, &exports));
     }
+}
+
+/// The ranges of LoadBalancer addresses, which count even where this node speaks no BGP.
+fn service_ranges(snapshot: &Snapshot, calico: &Calico) -> ServiceRanges {
+    let local = Local::new(snapshot, calico);
+    // Nodes with BIRD report no sessions.
+    let mut has_other_routers = snapshot.options.labelled_nodes_only;
+    for peer in calico.peers.iter().filter(|peer| matches!(peer.remote, Remote::Address { .. })) {
+        if has_other_routers || local.is_some_and(|local| peer.covers(local.name(), &local.node.labels)) {
+            continue;
+        }
+        has_other_routers = snapshot.cluster.nodes.iter().any(|(name, node)| peer.covers(name, &node.labels));
+    }
+    ServiceRanges { networks: calico.services.load_balancer.clone(), has_other_routers }
 }
 
 /// Adds the IPPools and the blocks of all nodes.

@@ -13,7 +13,7 @@ use ferrolb_config::{Config, Peer};
 use ferrolb_source::{ObjectKey, Service};
 
 use self::advertiser::Advertiser;
-pub(in crate::plan) use self::other_nodes::OtherNodes;
+pub(in crate::plan) use self::other_nodes::{OtherNodes, any_member_may_advertise};
 use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Router};
 use crate::plan::{DrainPhase, PeerType, Reason, Snapshot};
 

@@ -2,13 +2,12 @@
 //! about one does not delay another.
 
 mod competing_routes;
-mod fib;
 mod follow;
 mod gateways;
-mod kernel_routes;
+mod kernel;
 mod links;
-mod loop_prevention;
 mod netlink;
+mod notifications;
 mod other_routes;
 mod route_filter;
 mod route_message;
@@ -21,10 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::competing_routes::CompetingRoutes;
-pub use self::fib::Fib;
-pub use self::kernel_routes::KernelRoutes;
-pub use self::loop_prevention::LoopPrevention;
-pub use self::other_routes::{BIRD, PROTOCOL};
+pub use self::kernel::{NetlinkKernel, read_fib};
 
 use crate::links::Links;
 use crate::routes::{Gateway, OtherRoute};
@@ -43,7 +39,7 @@ pub fn follow_gateways(tracker: &TaskTracker, cancel: CancellationToken) -> watc
     follow::follow(tracker, cancel)
 }
 
-/// Unicast routes of the main table that are neither of the protocol number [`PROTOCOL`] nor of [`BIRD`]. Otherwise like [`follow_links`].
+/// Unicast routes of the main table that are neither this program's nor BIRD's. Otherwise like [`follow_links`].
 pub fn follow_other_routes(
     tracker: &TaskTracker,
     cancel: CancellationToken,

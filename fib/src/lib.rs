@@ -1,4 +1,4 @@
-//! The kernel's forwarding side as this node sees it: links, their addresses, and default gateways.
+//! The kernel's forwarding side as this node sees it: links, their addresses, default gateways, and routes.
 //!
 //! | noun | what it is | Linux |
 //! | --- | --- | --- |
@@ -8,15 +8,24 @@
 //! | [`routes::Gateway`] | a router that a default route leads to | `ip route`, `ip neighbour` |
 //! | [`routes::Route`], [`routes::NextHop`] | a route that this program installs in the main table, and the routers that it leads to | `ip route` |
 //! | [`routes::OtherRoute`] | a route that another program made, such as the network plugin for a pod | |
-//! | `driver::Fib` | the routes of this program, each installed, stale or refused | `ip route show proto 179` |
-//! | `driver::KernelRoutes` | writes the `Fib` under a protocol number of its own | |
+//! | [`routes::RouteEntry`] | a route of any program, as the kernel reports it | `ip route show table all` |
+//! | [`plan::KernelPlan`] | what the kernel should hold besides the routes that BGP learns | |
+//! | [`reconciler::Reconciler`] | the state machine that makes the kernel hold it, and reports what does not work | |
+//! | [`Fib`] | the routes of this program, each installed, stale or refused | `ip route show proto 179` |
+//! | [`kernel::Kernel`] | what the reconciler asks of a kernel: `driver::NetlinkKernel`, or [`memory::MemoryKernel`] in tests | `rtnetlink(7)` |
 //! | `driver::CompetingRoutes` | the routes of other programs as text, to name one that conflicts | `ip route` |
-//! | `driver::LoopPrevention` | refuses packets to networks of Services that a router sends back | `ip rule`, `ip route show table 179` |
 //!
-//! `driver` follows these tables by rtnetlink: dump, apply notifications, dump again when some were lost. The rest does no
+//! `driver` follows tables by rtnetlink: dump, apply notifications, dump again when some were lost. The rest does no
 //! I/O and builds without the feature `driver`.
 
 #[cfg(feature = "driver")]
 pub mod driver;
+mod fib;
+pub mod kernel;
 pub mod links;
+pub mod memory;
+pub mod plan;
+pub mod reconciler;
 pub mod routes;
+
+pub use fib::Fib;

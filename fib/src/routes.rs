@@ -1,10 +1,21 @@
 //! Routes of this node.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use crate::links::Links;
+
+/// Protocol number of the routes of this program (`proto 179`).
+pub const PROTOCOL: u8 = 179;
+/// Protocol number of BIRD's routes, which this program takes over where it replaces BIRD.
+pub const BIRD: u8 = 12;
+/// Number of the main table.
+pub const MAIN_TABLE: u8 = 254;
+
+/// `ESRCH`: there is no such route.
+pub(crate) const NOT_THERE: i32 = 3;
 /// `EEXIST`: the table has a route with the same prefix and metric.
 pub(crate) const EXISTS: i32 = 17;
 
@@ -66,6 +77,78 @@ pub struct NextHop {
     pub on_link: bool,
 }
 
+/// A route of any program in any table, as the kernel reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RouteEntry {
+    /// Number of the table.
+    pub table: u8,
+    /// Protocol number: names the program that made the route.
+    pub protocol: u8,
+    /// The prefix.
+    pub prefix: IpNet,
+    /// Metric; 0 if the route has none.
+    pub metric: u32,
+    /// Type.
+    pub kind: RouteKind,
+    /// The paths of a unicast route.
+    pub hops: Vec<Hop>,
+}
+
+/// The type of a [`RouteEntry`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RouteKind {
+    /// Packets are forwarded.
+    Unicast,
+    /// Packets are dropped silently.
+    Blackhole,
+    /// Packets are refused.
+    Unreachable,
+    /// Another type, by its name in `ip route`.
+    Other(&'static str),
+}
+
+/// One path of a [`RouteEntry`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Hop {
+    /// Index of the interface.
+    pub interface: u32,
+    /// `None`: the destination is on the link.
+    pub gateway: Option<IpAddr>,
+    /// Share of the packets, 1 to 256.
+    pub weight: u16,
+    /// As [`NextHop::on_link`].
+    pub on_link: bool,
+}
+
+/// The route that BGP has selected for a prefix.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct BgpRoute {
+    /// The next hops of all paths that are equally good; empty: the route is withdrawn.
+    pub next_hops: Vec<BgpNextHop>,
+    /// LOCAL_PREF of the best path; 0: it has none.
+    pub local_pref: u32,
+}
+
+/// A next hop as BGP has it: it may be behind routers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct BgpNextHop {
+    /// The address.
+    pub address: IpAddr,
+    /// Index of the interface, for a link-local address.
+    pub interface: Option<u32>,
+    /// Share of the packets, 1 to 256.
+    pub weight: u16,
+}
+
+/// A version of IP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Family {
+    /// IPv4.
+    V4,
+    /// IPv6.
+    V6,
+}
+
 /// State of a route that this program installs in the kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Installation {
@@ -105,6 +188,94 @@ impl Route {
     /// A route that drops packets.
     pub const fn blackhole(metric: u32) -> Self {
         Self { metric, target: Target::Blackhole }
+    }
+
+    /// The next hops; none unless the route is a unicast one.
+    pub fn next_hops(&self) -> &[NextHop] {
+        match &self.target {
+            Target::Unicast(next_hops) => next_hops,
+            Target::Blackhole | Target::Unreachable => &[],
+        }
+    }
+}
+
+// === impl RouteEntry ===
+
+impl RouteEntry {
+    /// A route of the main table to one router, without a metric.
+    pub fn via(protocol: u8, prefix: IpNet, gateway: IpAddr, interface: u32) -> Self {
+        let hops = vec![Hop { interface, gateway: Some(gateway), weight: 1, on_link: false }];
+        Self { table: MAIN_TABLE, protocol, prefix, metric: 0, kind: RouteKind::Unicast, hops }
+    }
+
+    /// The route as this program would write it; `None`: it writes no route of this kind.
+    pub fn route(&self) -> Option<Route> {
+        let target = match self.kind {
+            RouteKind::Blackhole => Target::Blackhole,
+            RouteKind::Unreachable => Target::Unreachable,
+            RouteKind::Other(_) => return None,
+            RouteKind::Unicast => {
+                let mut next_hops = Vec::with_capacity(self.hops.len());
+                for &Hop { interface, gateway, weight, on_link } in &self.hops {
+                    next_hops.push(NextHop { gateway: gateway?, interface, weight, on_link });
+                }
+                return Route::to(next_hops, self.metric);
+            }
+        };
+        Some(Route { metric: self.metric, target })
+    }
+
+    /// The route in the words of `ip route`. `links` name the interfaces.
+    pub fn describe(&self, links: &Links) -> String {
+        let mut text = format!("{} ", self.prefix);
+        match self.kind {
+            RouteKind::Unicast => {
+                for hop in &self.hops {
+                    if let Some(gateway) = hop.gateway {
+                        write!(text, "via {gateway} ").ok();
+                    }
+                    write!(text, "dev {} ", links.name(hop.interface)).ok();
+                }
+            }
+            RouteKind::Blackhole => text.push_str("blackhole "),
+            RouteKind::Unreachable => text.push_str("unreachable "),
+            RouteKind::Other(name) => text.extend([name, " "]),
+        }
+
+        let protocol = protocol_name(self.protocol).map_or_else(|| self.protocol.to_string(), str::to_owned);
+        format!("{text}proto {protocol} metric {}", self.metric)
+    }
+}
+
+/// The name of a protocol number (`RTPROT_*` in Linux `include/uapi/linux/rtnetlink.h`).
+const fn protocol_name(protocol: u8) -> Option<&'static str> {
+    Some(match protocol {
+        2 => "kernel",
+        3 => "boot",
+        4 => "static",
+        9 => "ra",
+        11 => "zebra",
+        BIRD => "bird",
+        16 => "dhcp",
+        18 => "keepalived",
+        42 => "babel",
+        186 => "bgp",
+        187 => "isis",
+        188 => "ospf",
+        189 => "rip",
+        _ => return None,
+    })
+}
+
+// === impl Family ===
+
+impl Family {
+    /// The family of a prefix.
+    pub const fn of(prefix: &IpNet) -> Self {
+        match prefix {
+            IpNet::V4(_) => Self::V4,
+            IpNet::V6(_) => Self::V6,
+        }
     }
 }
 

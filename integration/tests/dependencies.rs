@@ -25,7 +25,7 @@ const ALLOWED: [(&str, &[&str]); 16] = [
     ("fib", &["table"]),
     ("table", &[]),
     ("daemon", &["text"]),
-    ("cli", &["text", "api", "config", "source", "daemon", "speaker", "bgp"]),
+    ("cli", &["text", "api", "config", "source", "daemon", "speaker", "bgp", "fib"]),
     ("lab", &["text", "api", "config"]),
     (
         "integration",

@@ -22,6 +22,7 @@
 pub mod admin;
 mod excluded_interfaces;
 pub mod faults;
+mod learned_routes;
 pub mod metrics;
 pub mod node;
 pub mod plan;
@@ -29,5 +30,6 @@ pub mod reachability;
 pub mod record;
 pub mod run;
 
+pub use learned_routes::{LearnedRoutes, bgp_route};
 pub use node::Node;
 pub use plan::{NodePlan, PartitionPolicy, Reason, Snapshot, Strategy};

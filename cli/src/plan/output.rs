@@ -8,9 +8,9 @@ use ferrolb_bgp::rib::NextHopMode;
 use ferrolb_bgp::session::GracefulRestart;
 use ferrolb_bgp::wire::{Attributes, NextHop};
 use ferrolb_config::{Community, ExtendedCommunity, Password, PeerEndpoint, RemoteAsn};
-use ferrolb_speaker::plan::calico::Tunnel;
-use ferrolb_speaker::plan::{Identity, RouteAttributes, Session, StaticRoute, Trial, Verdict, Weight};
-use ferrolb_speaker::{NodePlan, Snapshot};
+use ferrolb_fib::plan::{NotInstalled, Owner, ROUTE_METRIC, StaticRoute, Tunnel};
+use ferrolb_speaker::plan::{Identity, RouteAttributes, Session, Trial, Verdict, Weight};
+use ferrolb_speaker::{NodePlan, Snapshot, bgp_route};
 use ipnet::IpNet;
 use serde::Serialize;
 
@@ -224,7 +224,7 @@ fn routes<'a>(plan: &'a NodePlan, trial: &Trial) -> Vec<Route<'a>> {
     let mut configured: BTreeMap<(&str, IpNet), &Arc<RouteAttributes>> =
         plan.bgp.advertised().map(|(peer, prefix, attributes)| ((peer, prefix), attributes)).collect();
     // Pod networks have no configured attributes.
-    let is_network = |prefix: &IpNet| plan.static_routes.as_ref().is_some_and(|own| own.contains_key(prefix));
+    let is_network = |prefix: &IpNet| plan.kernel.static_routes.get(prefix) == Some(&StaticRoute::Blackhole);
     for name in plan.bgp.sessions.keys() {
         for sent in trial.advertised(name) {
             let configured = configured.remove(&(&**name, sent.prefix)).filter(|_| !is_network(&sent.prefix));
@@ -241,38 +241,38 @@ fn routes<'a>(plan: &'a NodePlan, trial: &Trial) -> Vec<Route<'a>> {
 
 /// The routes that ferrolb installs, and the learned ones that it does not, with the reason.
 fn kernel(snapshot: &Snapshot, plan: &NodePlan, trial: &mut Trial) -> (Vec<KernelRoute>, Vec<[String; 3]>) {
-    let Some(own) = &plan.static_routes else { return (Vec::new(), Vec::new()) };
-    let own_route = |(prefix, route): (&IpNet, &StaticRoute)| {
-        let (kind, next_hops) = match route {
-            StaticRoute::Blackhole => ("blackhole", Vec::new()),
-            StaticRoute::Via(address) => ("unicast", vec![*address]),
-        };
-        KernelRoute { prefix: *prefix, kind, next_hops, metric: 0, tunnel: None }
-    };
-    let mut routes: Vec<KernelRoute> = own.iter().map(own_route).collect();
-    let mut unused = Vec::new();
-    for learned in trial.learned() {
-        let prefix = learned.prefix;
-        let mut not_installed = |reason: &str| {
-            unused.push([prefix.to_string(), "the kernel".to_owned(), reason.to_owned()]);
-        };
-        let is_foreign = snapshot.links.foreign_routes.iter().any(|route| route.prefix == prefix);
-        if is_foreign || own.contains_key(&prefix) {
-            not_installed("this node has a route to it");
-            continue;
-        }
-        let next_hops: Vec<IpAddr> = learned.next_hops.iter().map(|hop| hop.address).collect();
-        let installed = match &plan.install_rules {
-            Some(rules) => rules.installation(&prefix, &next_hops, learned.local_pref),
-            None => Some((ferrolb_speaker::plan::ROUTE_METRIC, Tunnel::None)),
-        };
-        let Some((metric, tunnel)) = installed else {
-            not_installed("it is for Calico's agent or kube-proxy");
-            continue;
-        };
-        let tunnel = (tunnel == Tunnel::Ipip).then_some("ipip");
-        routes.push(KernelRoute { prefix, kind: "unicast", next_hops, metric, tunnel });
+    if plan.kernel.owner != Owner::Ferrolb {
+        return (Vec::new(), Vec::new());
     }
+
+    let mut learned = BTreeMap::new();
+    let mut unused = Vec::new();
+    for route in trial.learned() {
+        let (prefix, route) = bgp_route(route);
+        let is_foreign = snapshot.links.foreign_routes.iter().any(|route| route.prefix == prefix);
+        let reason = match plan.kernel.installation(&prefix, &route) {
+            Ok((metric, tunnel)) if !is_foreign => {
+                let next_hops = route.next_hops.iter().map(|hop| hop.address).collect();
+                let tunnel = (tunnel == Tunnel::Ipip).then_some("ipip");
+                learned.insert(prefix, KernelRoute { prefix, kind: "unicast", next_hops, metric, tunnel });
+                continue;
+            }
+            Err(NotInstalled::OtherProgram) if !is_foreign => "it is for Calico's agent or kube-proxy",
+            Ok(_) | Err(_) => "this node has a route to it",
+        };
+        unused.push([prefix.to_string(), "the kernel".to_owned(), reason.to_owned()]);
+    }
+
+    let mut routes = Vec::new();
+    for (prefix, route) in plan.kernel.static_routes.iter().filter(|(prefix, _)| !learned.contains_key(prefix)) {
+        let (kind, next_hops) = match route.address() {
+            Some(address) => ("unicast", vec![address]),
+            None if *route == StaticRoute::Blackhole => ("blackhole", Vec::new()),
+            None => continue,
+        };
+        routes.push(KernelRoute { prefix: *prefix, kind, next_hops, metric: ROUTE_METRIC, tunnel: None });
+    }
+    routes.extend(learned.into_values());
     (routes, unused)
 }
 

@@ -9,35 +9,32 @@
 
 use std::io;
 
-use ipnet::IpNet;
-use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
-use rtnetlink::packet_route::route::{RouteAttribute, RouteHeader, RouteMessage, RouteProtocol};
-use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
+use rtnetlink::packet_core::{
+    NLM_F_ACK, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_MULTIPART, NLM_F_REQUEST, NLMSG_DONE, NetlinkMessage, NetlinkPayload,
+};
+use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{Socket, SocketAddr};
 
-use super::route_message::own_route;
-use crate::routes::Route;
-
 /// Requests in one write. The answers to all of them fit into the receive buffer, if all fail.
-const BATCH: usize = 256;
+pub(super) const BATCH: usize = 256;
 /// Receive buffer of the socket, in octets.
 const SOCKET_BUFFER: usize = 1 << 20;
 /// Longest datagram of the kernel: that of a dump.
 pub(super) const DATAGRAM: usize = 1 << 16;
 
-/// A socket for requests about routes, with the requests of the next write.
+/// `ENOENT`, `EOPNOTSUPP`, `EAFNOSUPPORT`: the kernel has no such table yet, no policy routing, or no IPv6.
+const NOTHING_TO_DUMP: [i32; 3] = [2, 95, 97];
+
+/// A socket for requests about routes.
 #[derive(Debug)]
 pub(super) struct Netlink {
     socket: Socket,
+    /// The address of the socket, which the kernel puts into the notifications that its requests cause.
+    port: u32,
     sequence: u32,
+    sent: Vec<u8>,
     received: Vec<u8>,
-    /// Requests of the next write.
-    requests: Vec<u8>,
-    /// Offset of the last request.
-    last: usize,
-    /// The prefix of each request.
-    prefixes: Vec<IpNet>,
 }
 
 // === impl Netlink ===
@@ -45,108 +42,133 @@ pub(super) struct Netlink {
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
-        socket.bind_auto()?;
+        let port = socket.bind_auto()?.port_number();
         socket.connect(&SocketAddr::new(0, 0))?;
         socket.set_rx_buf_sz(SOCKET_BUFFER)?;
         // Kernels without these send longer errors, and routes of others in a dump.
         socket.set_cap_ack(true).ok();
         socket.set_netlink_get_strict_chk(true).ok();
-        let (received, requests, prefixes) = (Vec::with_capacity(DATAGRAM), Vec::new(), Vec::new());
-        Ok(Self { socket, sequence: 0, received, requests, last: 0, prefixes })
+        Ok(Self { socket, port, sequence: 0, sent: Vec::new(), received: Vec::with_capacity(DATAGRAM) })
     }
 
-    /// Sends one request and calls `take` with each answer, until `take` returns `true`.
-    pub(super) fn request(
+    pub(super) const fn port(&self) -> u32 {
+        self.port
+    }
+
+    /// Sends a request for one object; `None`: the kernel answers with an error.
+    pub(super) fn get(&mut self, message: RouteNetlinkMessage) -> io::Result<Option<RouteNetlinkMessage>> {
+        self.sent.clear();
+        self.encode(message, 0);
+        self.socket.send(&self.sent, 0)?;
+
+        let mut found = None;
+        self.receive(|answer| {
+            if let NetlinkPayload::InnerMessage(object) = answer.payload {
+                found = Some(object);
+            }
+            true
+        })?;
+        Ok(found)
+    }
+
+    /// Hands each object of a dump to `take`. Returns whether the dump is complete: it was not interrupted and ended without an error.
+    pub(super) fn dump(
         &mut self,
         message: RouteNetlinkMessage,
-        flags: u16,
-        mut take: impl FnMut(NetlinkPayload<RouteNetlinkMessage>) -> bool,
-    ) -> io::Result<()> {
-        let mut octets = Vec::new();
-        let request = self.encode(message, flags, &mut octets);
-        self.socket.send(&octets, 0)?;
-        self.receive(|sequence, payload| sequence == request && take(payload))
+        mut take: impl FnMut(RouteNetlinkMessage),
+    ) -> io::Result<bool> {
+        self.sent.clear();
+        self.encode(message, NLM_F_DUMP);
+        self.socket.send(&self.sent, 0)?;
+
+        let mut complete = true;
+        self.receive(|answer| {
+            complete &= !spoils_dump(&answer);
+            let NetlinkPayload::InnerMessage(object) = answer.payload else { return true };
+            take(object);
+            false
+        })?;
+        Ok(complete)
     }
 
-    /// Hands all routes of a table and protocol number to `take`.
-    pub(super) fn dump(&mut self, of: (u8, RouteProtocol), mut take: impl FnMut(IpNet, Route)) -> io::Result<()> {
-        for address_family in [AddressFamily::Inet, AddressFamily::Inet6] {
-            let mut message = RouteMessage::default();
-            message.header = RouteHeader { address_family, protocol: of.1, ..RouteHeader::default() };
-            message.attributes.push(RouteAttribute::Table(of.0.into()));
-            self.request(RouteNetlinkMessage::GetRoute(message), NLM_F_DUMP, |payload| match payload {
-                NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewRoute(route)) => {
-                    if let Some((prefix, route)) = own_route(&route, of) {
-                        take(prefix, route);
-                    }
-                    false
-                }
-                // Also an error: there is no such table yet.
-                _ => true,
-            })?;
+    /// Writes at most [`BATCH`] requests, each with its flags. Returns the positions of those that the kernel refused, with its error
+    /// numbers.
+    pub(super) fn write(
+        &mut self,
+        requests: impl ExactSizeIterator<Item = (RouteNetlinkMessage, u16)>,
+    ) -> io::Result<Vec<(usize, i32)>> {
+        let Some(last_position) = requests.len().checked_sub(1) else { return Ok(Vec::new()) };
+        let first = self.sequence.wrapping_add(1);
+        self.sent.clear();
+        for (position, (message, flags)) in requests.enumerate() {
+            // Errors are answered in any case, success only where it is asked for.
+            self.encode(message, if position == last_position { flags | NLM_F_ACK } else { flags });
         }
-        Ok(())
-    }
+        self.socket.send(&self.sent, 0)?;
 
-    /// Adds a request about a prefix to the next write. Returns whether the write is due.
-    pub(super) fn push(&mut self, message: RouteNetlinkMessage, flags: u16, prefix: IpNet) -> bool {
-        let mut requests = std::mem::take(&mut self.requests);
-        self.last = requests.len();
-        self.encode(message, flags, &mut requests);
-        self.requests = requests;
-        self.prefixes.push(prefix);
-        self.prefixes.len() >= BATCH
-    }
-
-    /// Writes the requests. Returns those that the kernel refused, with its error numbers.
-    pub(super) fn write(&mut self) -> io::Result<Vec<(IpNet, i32)>> {
-        let (mut octets, prefixes) = (std::mem::take(&mut self.requests), std::mem::take(&mut self.prefixes));
-        let last = octets.get_mut(self.last..).and_then(|request| request.first_chunk_mut::<8>());
-        let Some([.., low, high]) = last else { return Ok(Vec::new()) };
-        // Errors are answered in any case, success only where it is asked for.
-        [*low, *high] = (u16::from_ne_bytes([*low, *high]) | NLM_F_ACK).to_ne_bytes();
-        self.socket.send(&octets, 0)?;
-        let last = self.sequence;
-        let first = last.wrapping_add(1).wrapping_sub(u32::try_from(prefixes.len()).unwrap_or_default());
         let mut refused = Vec::new();
-        self.receive(|sequence, payload| {
-            let NetlinkPayload::Error(error) = payload else { return false };
-            let index = usize::try_from(sequence.wrapping_sub(first)).unwrap_or(usize::MAX);
-            if let Some(prefix) = prefixes.get(index).filter(|_| error.code.is_some()) {
-                refused.push((*prefix, error.raw_code().abs()));
+        self.receive(|answer| {
+            let NetlinkPayload::Error(error) = answer.payload else { return false };
+            let position = answer.header.sequence_number.wrapping_sub(first) as usize;
+            if error.code.is_some() {
+                refused.push((position, error.raw_code().abs()));
             }
-            sequence == last
+            position == last_position
         })?;
         Ok(refused)
     }
 
-    /// Appends a request. Returns its sequence number.
-    fn encode(&mut self, message: RouteNetlinkMessage, flags: u16, octets: &mut Vec<u8>) -> u32 {
+    /// Appends a request.
+    fn encode(&mut self, message: RouteNetlinkMessage, flags: u16) {
         self.sequence = self.sequence.wrapping_add(1);
         let mut message = NetlinkMessage::from(message);
         message.header.flags = NLM_F_REQUEST | flags;
         message.header.sequence_number = self.sequence;
         message.finalize();
-        let begin = octets.len();
-        octets.resize(begin.saturating_add(message.buffer_len()).next_multiple_of(4), 0);
-        if let Some(place) = octets.get_mut(begin..) {
+        let begin = self.sent.len();
+        self.sent.resize(begin.saturating_add(message.buffer_len()).next_multiple_of(4), 0);
+        if let Some(place) = self.sent.get_mut(begin..) {
             message.serialize(place);
         }
-        self.sequence
     }
 
-    fn receive(&mut self, mut take: impl FnMut(u32, NetlinkPayload<RouteNetlinkMessage>) -> bool) -> io::Result<()> {
+    /// Calls `take` with each answer, until it returns `true`. The socket is not used again after an error, so no answer is a late one.
+    fn receive(&mut self, mut take: impl FnMut(NetlinkMessage<RouteNetlinkMessage>) -> bool) -> io::Result<()> {
         loop {
             self.received.clear();
             self.socket.recv(&mut self.received, 0)?;
-            for message in messages(&self.received) {
-                let message = NetlinkMessage::<RouteNetlinkMessage>::deserialize(message).map_err(io::Error::other)?;
-                if take(message.header.sequence_number, message.payload) {
+            for octets in messages(&self.received) {
+                let message = match NetlinkMessage::deserialize(octets) {
+                    Ok(message) => message,
+                    // Another program's route with an attribute that cannot be decoded does not hide the rest of a dump.
+                    Err(_) if is_part_of_dump(octets) => continue,
+                    Err(error) => return Err(io::Error::other(error)),
+                };
+                if take(message) {
                     return Ok(());
                 }
             }
         }
     }
+}
+
+/// Whether a message says that its dump lacks objects. An error that occurs during a dump is the payload of `NLMSG_DONE` (Linux
+/// `netlink_dump_done`).
+fn spoils_dump(message: &NetlinkMessage<RouteNetlinkMessage>) -> bool {
+    let error = match &message.payload {
+        NetlinkPayload::InnerMessage(_) => 0,
+        NetlinkPayload::Done(done) => done.code.saturating_abs(),
+        NetlinkPayload::Error(error) => error.raw_code().saturating_abs(),
+        _ => return true,
+    };
+    message.header.flags & NLM_F_DUMP_INTR != 0 || (error != 0 && !NOTHING_TO_DUMP.contains(&error))
+}
+
+/// Whether a message is one object among several.
+fn is_part_of_dump(message: &[u8]) -> bool {
+    let Some([_, _, _, _, kind_0, kind_1, flags_0, flags_1]) = message.first_chunk() else { return false };
+    let flags = u16::from_ne_bytes([*flags_0, *flags_1]);
+    flags & NLM_F_MULTIPART != 0 && u16::from_ne_bytes([*kind_0, *kind_1]) != NLMSG_DONE
 }
 
 /// The messages of a datagram, by their `nlmsg_len`.

@@ -14,13 +14,8 @@ use rtnetlink::{Handle, MulticastGroup};
 
 use super::follow::Table;
 use super::route_filter::RouteFilter;
-use super::route_message::{Hop, metric, next_hops, prefix};
-use crate::routes::OtherRoute;
-
-/// Protocol number of the routes that `KernelRoutes` writes in this speaker (`proto 179`).
-pub const PROTOCOL: u8 = 179;
-/// Protocol number of BIRD's routes, which this program takes over where it replaces BIRD.
-pub const BIRD: u8 = 12;
+use super::route_message::{metric, next_hops, prefix};
+use crate::routes::{BIRD, Hop, OtherRoute, PROTOCOL};
 
 impl Table for BTreeSet<OtherRoute> {
     const NAME: &'static str = "routes of other programs";

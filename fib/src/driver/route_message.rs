@@ -13,7 +13,7 @@ use rtnetlink::packet_route::route::{
     RouteProtocol, RouteType, RouteVia,
 };
 
-use crate::routes::{NextHop, Route, Target};
+use crate::routes::{Hop, NextHop, RouteEntry, RouteKind, Target};
 
 /// The message about a route; `None`: one that is to be removed, wherever it leads.
 pub(super) fn message(
@@ -83,24 +83,22 @@ fn gateway(prefix: IpNet, next_hop: &NextHop) -> RouteAttribute {
     }
 }
 
-/// Prefix and route of a message, if it is of this table and protocol number.
-pub(super) fn own_route(message: &RouteMessage, of: (u8, RouteProtocol)) -> Option<(IpNet, Route)> {
+/// The route that a message is about.
+pub(super) fn entry(message: &RouteMessage) -> Option<RouteEntry> {
     let RouteHeader { table, protocol, kind, .. } = message.header;
-    if (table, protocol) != of {
-        return None;
-    }
-    let (prefix, metric) = (prefix(message)?, metric(message));
-    match kind {
-        RouteType::BlackHole => return Some((prefix, Route::blackhole(metric))),
-        RouteType::Unreachable => return Some((prefix, Route { metric, target: Target::Unreachable })),
-        _ => {}
-    }
-    let next_hops = next_hops(message)?.into_iter();
-    let hop = |Hop { interface, gateway, weight, on_link }: Hop| {
-        // Without a gateway it is not ours.
-        Some(NextHop { gateway: gateway?, interface, weight, on_link })
+    let kind = match kind {
+        RouteType::Unicast => RouteKind::Unicast,
+        RouteType::BlackHole => RouteKind::Blackhole,
+        RouteType::Unreachable => RouteKind::Unreachable,
+        RouteType::Prohibit => RouteKind::Other("prohibit"),
+        RouteType::Throw => RouteKind::Other("throw"),
+        RouteType::Local => RouteKind::Other("local"),
+        RouteType::Broadcast => RouteKind::Other("broadcast"),
+        RouteType::Multicast => RouteKind::Other("multicast"),
+        _ => RouteKind::Other("other"),
     };
-    Some((prefix, Route::to(next_hops.filter_map(hop).collect(), metric)?))
+    let hops = if kind == RouteKind::Unicast { next_hops(message).unwrap_or_default() } else { Vec::new() };
+    Some(RouteEntry { table, protocol: protocol.into(), prefix: prefix(message)?, metric: metric(message), kind, hops })
 }
 
 /// The prefix that a message is about.
@@ -122,15 +120,6 @@ pub(super) fn metric(message: &RouteMessage) -> u32 {
         _ => None,
     });
     metrics.next().unwrap_or_default()
-}
-
-/// A next hop as the kernel has it.
-pub(super) struct Hop {
-    pub(super) interface: u32,
-    /// `None`: the destination is on the link.
-    pub(super) gateway: Option<IpAddr>,
-    weight: u16,
-    on_link: bool,
 }
 
 /// The next hops of a message; `None`: it has none.

@@ -10,7 +10,16 @@ mod lab;
 #[cfg(test)]
 mod loop_prevention;
 #[cfg(test)]
+mod next_hops;
+#[cfg(test)]
 mod other_routes;
+#[cfg(test)]
+mod process;
+#[cfg(test)]
+mod repair;
+#[cfg(test)]
+#[path = "../common/rib.rs"]
+mod rib;
 #[path = "../../../lab/src/skip.rs"]
 pub mod skip;
 

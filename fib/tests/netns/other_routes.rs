@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ferrolb_fib::driver::{KernelRoutes, PROTOCOL};
-use ferrolb_fib::routes::{OtherRoute, Route};
+use ferrolb_fib::routes::OtherRoute;
 
 use super::net;
 use crate::lab::run;
@@ -28,8 +27,7 @@ fn routes_of_pods_and_interfaces_are_followed_and_own_ones_are_not_among_them() 
         };
         let first = route("10.65.0.5/32", 11, 0);
         routes.see("what was there before", are(std::slice::from_ref(&first))).await;
-        let mut own = KernelRoutes::open(PROTOCOL).expect("a socket");
-        own.set([(net("10.65.0.0/26"), Some(Route::blackhole(0)))]).expect("set");
+        lab.ip("route add 10.65.0.0/26 via 192.0.2.2 proto 179");
         lab.ip("route add 10.65.0.6 dev cali1 proto 80 metric 512");
         let second = route("10.65.0.6/32", 11, 512);
         routes.see("a new one", are(&[first.clone(), second.clone()])).await;

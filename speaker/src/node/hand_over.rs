@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolb_fib::plan::Owner;
 use ferrolb_gossip as gossip;
 
 use super::time::Time;
@@ -51,7 +52,8 @@ impl Node {
             plan.l2.iter_mut().for_each(|announcement| announcement.handing_over = true);
             self.outputs.push_back(Output::Plan(Arc::clone(&self.plan)));
         }
-        self.sessions.shut_down(now, drained);
+        // The pods of a drained node need their routes as long as they run.
+        self.sessions.shut_down(now, drained && self.plan.kernel.owner != Owner::Ferrolb);
         self.outputs.extend(self.sessions.take_outputs());
     }
 

@@ -80,7 +80,7 @@ impl LocalLinks {
             | Observation::Bgp(_)
             | Observation::Bfd(_)
             | Observation::SessionStatuses(_)
-            | Observation::StaleRoutes(_)
+            | Observation::KernelRoutes(_)
             | Observation::Unwritten(_) => return false,
         }
         true

@@ -5,6 +5,7 @@ mod checkpoint;
 mod disputes;
 mod hand_over;
 mod interfaces;
+mod kernel;
 mod links;
 mod observation;
 mod recent_claims;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_config::{Config, InForce, Problem};
+use ferrolb_fib::plan::Desired;
 use ferrolb_gossip::{self as gossip, BgpFamilies, Facts, NodeName, View};
 use ferrolb_l2::Interface;
 use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
@@ -28,13 +30,14 @@ use crate::plan::{Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, T
 pub use checkpoint::Checkpoint;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
+use kernel::KernelRoutes;
 pub use links::LocalLinks;
 pub use observation::Observation;
 use observation::PendingChanges;
 pub(crate) use reports::COMPONENT;
 use reports::Reports;
 pub use reports::{Key, Report, SessionStatuses};
-pub use sessions::{BgpCommand, BgpConfig, OwnRoutes, Sessions, uptime};
+pub use sessions::{BgpCommand, BgpConfig, Sessions, uptime};
 pub use time::Time;
 pub use timers::Timers;
 
@@ -76,7 +79,7 @@ pub enum Output {
     /// Change BGP or BFD.
     Bgp(BgpCommand),
     /// Install these routes.
-    KernelRoutes(OwnRoutes),
+    KernelRoutes(Desired),
     /// Announce by ARP and NDP on these interfaces.
     Interfaces(Vec<Interface>),
     /// Write this status object or event.
@@ -111,6 +114,7 @@ pub struct Node {
     boot: Option<u64>,
     links: LocalLinks,
     sessions: Sessions,
+    kernel: KernelRoutes,
     reports: Reports,
     unreported: PendingChanges,
     outputs: VecDeque<Output>,
@@ -165,6 +169,7 @@ impl Node {
         Self {
             links: LocalLinks::default(),
             sessions: Sessions::new(snapshot.me.as_str()),
+            kernel: KernelRoutes::default(),
             reports: Reports::new(snapshot.me.as_str()),
             unreported: PendingChanges::default(),
             snapshot,
@@ -237,7 +242,7 @@ impl Node {
     pub fn handle_deadline(&mut self, now: Instant) {
         let now = self.begin(now);
         if self.sessions.next_deadline().is_some_and(|at| at <= now) {
-            self.sessions.expire(now, &self.snapshot);
+            self.sessions.expire(now);
             self.outputs.extend(self.sessions.take_outputs());
         }
         match self.phase {
@@ -256,7 +261,8 @@ impl Node {
     /// Time at which to call [`Node::handle_deadline`].
     pub fn next_deadline(&self) -> Option<Instant> {
         let reports = self.reports.next_deadline().filter(|_| self.phase == Phase::Working);
-        let next = self.next_time().into_iter().chain(self.sessions.next_deadline()).chain(reports).min();
+        let kernel = self.kernel.next_deadline().filter(|_| self.phase == Phase::Working);
+        let next = [self.next_time(), self.sessions.next_deadline(), kernel, reports].into_iter().flatten().min();
         Some(self.origin? + next?.elapsed())
     }
 
@@ -419,6 +425,8 @@ impl Node {
             self.outputs.push_back(Output::Plan(Arc::clone(&self.plan)));
         }
         self.sessions.plan(now, &self.snapshot, &self.plan);
+        // Before the sessions change: their learned routes must stay in the kernel if another program takes over.
+        self.update_kernel(now);
         self.outputs.extend(self.sessions.take_outputs());
         let NodePlan { claims, releases, .. } = &*self.plan;
         if !claims.is_empty() {

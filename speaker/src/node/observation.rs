@@ -8,6 +8,7 @@ use ferrolb_bfd::driver::ObservedState as BfdStatus;
 use ferrolb_bgp::driver::Status;
 use ferrolb_config::any_or_none;
 use ferrolb_fib::links::Links;
+use ferrolb_fib::reconciler;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
 use ferrolb_gossip::NodeName;
 use ferrolb_l2::AddressClaim;
@@ -44,8 +45,8 @@ pub enum Observation {
     SessionStatuses(SessionStatuses),
     /// The nodes whose machines do not answer probes.
     Unreachable(BTreeSet<NodeName>),
-    /// Whether the kernel has routes from before this process was started.
-    StaleRoutes(bool),
+    /// The state of the routes that this node installs.
+    KernelRoutes(Arc<reconciler::Report>),
     /// Reports that could not be written.
     Unwritten(Vec<Report>),
 }
@@ -68,8 +69,9 @@ impl Node {
         if self.links.observe(&observation) {
             self.follow_links(&observation);
         }
-        self.sessions.observe(now, &self.snapshot, &observation);
+        self.sessions.observe(now, &observation);
         self.outputs.extend(self.sessions.take_outputs());
+        self.observe_kernel(now, &observation);
         if let Observation::AddressSeen(AddressClaim { vip, mac, interface, .. }) = &observation {
             tracing::debug!(%vip, %mac, interface, "address announced by another host");
             self.outputs.push_back(Output::Handle(Input::AddressSeen { vip: *vip, mac: mac.octets() }));
@@ -122,7 +124,7 @@ impl Node {
             | Observation::Bgp(_)
             | Observation::Bfd(_)
             | Observation::Unreachable(_)
-            | Observation::StaleRoutes(_) => {}
+            | Observation::KernelRoutes(_) => {}
         }
     }
 

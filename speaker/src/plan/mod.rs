@@ -7,6 +7,7 @@ mod eligibility;
 mod explain;
 mod groups;
 mod identity;
+mod kernel;
 mod lookup;
 mod pod_networks;
 mod pod_routes;
@@ -23,10 +24,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_config::{Config, Interfaces};
+use ferrolb_fib::plan::KernelPlan;
 use ferrolb_gossip::{Claim, Facts, NodeName, View, WinningClaim, rank};
 use ferrolb_l2::{MacAddr, Peers};
 use ferrolb_source::{ObjectKey, Protocol, Service};
-use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -42,7 +43,6 @@ pub(crate) use identity::hashed_router_id;
 pub use identity::identity;
 pub use lookup::find_service;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
-pub use pod_routes::{ROUTE_METRIC, StaticRoute};
 pub use reason::{Reason, UndefinedCommunity};
 pub use session::{Identity, PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
@@ -52,7 +52,6 @@ pub use trial::Trial;
 pub use unannounced::{UnannouncedAddress, unannounced_addresses};
 
 use bgp::Advertiser;
-use calico::InstallRules;
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
@@ -127,12 +126,8 @@ pub struct NodePlan {
     pub bgp: BgpPlan,
     /// The pod networks of all Nodes; empty without `routeDistribution`.
     pub pod_networks: Arc<PodNetworks>,
-    /// Static routes to install in the kernel; `None`: another program distributes routes to pods.
-    pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    /// Whether BIRD installs the routes of Calico's resources on this node, and so inherits those that ferrolb has installed.
-    pub routes_of_bird: bool,
-    /// The rules by which learned routes are installed; `None`: all are, with [`ROUTE_METRIC`].
-    pub install_rules: Option<Arc<InstallRules>>,
+    /// What the kernel should hold.
+    pub kernel: Arc<KernelPlan>,
 }
 
 /// A Service with addresses, and where it may be announced.
@@ -218,16 +213,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         plan.pod_networks = Arc::new(PodNetworks::new(snapshot));
     }
     plan.bgp = advertiser.finish(&plan.pod_networks);
-    let by_calico = config.calico.as_ref().and_then(|calico| calico::static_routes(snapshot, calico));
-    plan.routes_of_bird = config.calico.is_some() && calico::has_bird(snapshot);
-    let by_distribution = config
-        .route_distribution
-        .as_ref()
-        .filter(|_| config.calico.is_none())
-        .map(|routes| pod_routes::static_routes(snapshot, routes.mode, &plan.pod_networks));
-    plan.static_routes = by_calico.or(by_distribution).map(Arc::new);
-    let rules = config.calico.as_ref().and_then(|calico| calico::install_rules(snapshot, calico));
-    plan.install_rules = rules.map(Arc::new);
+    plan.kernel = Arc::new(kernel::plan(snapshot, config, &plan.pod_networks));
     plan
 }
 

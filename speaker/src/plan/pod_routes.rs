@@ -1,15 +1,13 @@
-//! Routes between the pods of all nodes (`routeDistribution`): the networks that this node advertises, the nodes that it has BGP sessions with,
-//! and the routes that it installs by itself.
+//! Routes between the pods of all nodes (`routeDistribution`): the networks that this node advertises, and the nodes that it has BGP sessions with.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_bgp::policy::{Action, Condition, Filter, PrefixRange, Rule};
 use ferrolb_bgp::rib::{Import, Policy, Route, RouteSet};
 use ferrolb_bgp::wire::{Family, PerFamily};
 use ferrolb_config::addresses::AddressRange;
-use ferrolb_config::{Config, Peer, RouteMode};
+use ferrolb_config::{Config, Peer};
 use ferrolb_source::Node;
 use ipnet::IpNet;
 
@@ -18,18 +16,6 @@ use super::{PodNetworks, PodNode, Snapshot};
 
 /// Label of the nodes that are route reflectors.
 const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
-
-/// Metric of the routes in the kernel. Connected networks, and routes that were added by hand, have a lower one.
-pub const ROUTE_METRIC: u32 = 1790;
-
-/// A route that this node installs in its kernel whatever others advertise.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StaticRoute {
-    /// Packets to a pod that is not there are dropped, and do not leave the node again by its default route.
-    Blackhole,
-    /// Packets go to the node at this address.
-    Via(IpAddr),
-}
 
 /// Whether a node is a route reflector (RFC 4456): the label counts, whatever its value.
 fn is_reflector(node: &Node) -> bool {
@@ -97,21 +83,4 @@ pub(super) fn mesh(snapshot: &Snapshot, config: &Config, pods: &PodNetworks) -> 
         .filter(|(name, node)| node.is_peer && (!with_reflectors || node_reflects || reflects(name)))
         .filter_map(session)
         .collect()
-}
-
-/// The routes that this node installs by itself.
-pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetworks) -> BTreeMap<IpNet, StaticRoute> {
-    let mut routes: BTreeMap<_, _> = pods.own().iter().map(|network| (*network, StaticRoute::Blackhole)).collect();
-    for (name, node) in pods.others() {
-        // As with Flannel, the routes of host-gw to a dead node stay.
-        if mode == RouteMode::Mesh && snapshot.is_dead(name) {
-            continue;
-        }
-        for network in &node.networks {
-            if let Some(address) = node.next_hop(network) {
-                routes.insert(*network, StaticRoute::Via(address));
-            }
-        }
-    }
-    routes
 }

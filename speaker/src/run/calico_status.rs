@@ -1,5 +1,6 @@
 //! The status of `CalicoNodeStatus` objects: the state of BGP on this node, in the form in which Calico's agent reports that of BIRD.
 
+use ferrolb_fib::plan::Owner;
 use ferrolb_source::StatusRequest;
 use ipnet::IpNet;
 use jiff::Timestamp;
@@ -18,7 +19,7 @@ impl Speaker {
     /// Updates the `CalicoNodeStatus` objects that are due.
     pub(super) fn answer_status_requests(&mut self) {
         // Calico's agent answers for BIRD.
-        if self.node.plan().routes_of_bird {
+        if self.node.plan().kernel.owner == Owner::Bird {
             return;
         }
         let requests = &self.node.snapshot().cluster.status_requests;

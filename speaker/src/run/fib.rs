@@ -5,9 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_bgp::rib::PeerName;
-use ferrolb_fib::driver::{CompetingRoutes, Fib, PROTOCOL};
+use ferrolb_fib::Fib;
+use ferrolb_fib::driver::{CompetingRoutes, read_fib};
 use ferrolb_fib::links::Links;
-use ferrolb_fib::routes::{Installation, NextHop, Route, Target};
+use ferrolb_fib::plan::{Owner, StaticRoute};
+use ferrolb_fib::routes::{Installation, NextHop, PROTOCOL, Route, Target};
 use ipnet::IpNet;
 use serde::{Serialize, Serializer};
 
@@ -15,7 +17,6 @@ use super::bgp::received_row;
 use super::routes::Routes;
 use super::speaker::Speaker;
 use crate::admin::{KernelNextHop, KernelRoute, RouteExplanation, RoutePath};
-use crate::plan::StaticRoute;
 
 /// The kernel's main table at one moment.
 pub(super) struct MainTable {
@@ -74,7 +75,7 @@ impl Speaker {
             };
             let own = match installed {
                 Some(own) => own,
-                None => tokio::task::spawn_blocking(|| Fib::read(PROTOCOL)).await??,
+                None => tokio::task::spawn_blocking(read_fib).await??,
             };
             Ok(MainTable { own, others: CompetingRoutes::read(PROTOCOL, &links).await?, links })
         }
@@ -82,8 +83,7 @@ impl Speaker {
 
     /// Returns the function that explains the route to a destination. That function may run on another thread.
     pub(super) fn route_explainer(&self, destination: IpNet) -> impl FnOnce(&MainTable) -> RouteExplanation + use<> {
-        let (sessions, rib, static_routes) =
-            (self.node.sessions(), self.bgp.rib(), self.node.plan().static_routes.clone());
+        let (sessions, rib, plan) = (self.node.sessions(), self.bgp.rib(), Arc::clone(&self.node.plan().kernel));
         let peers = sessions.peers().iter().map(|peer| (peer.name.clone(), sessions.node_of(&peer.name).cloned()));
         let peers: Vec<(PeerName, Option<Arc<str>>)> = peers.collect();
         let without_address = self.node_without_address(&destination);
@@ -106,9 +106,13 @@ impl Speaker {
             let found = covering.find(|(prefix, paths)| !paths.is_empty() || is_installed(prefix));
             let (prefix, paths) = found.unwrap_or((destination, Vec::new()));
             let kernel = installed.map(|route| table.row(route));
-            let mut summary = match (&static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
+            let is_plain = installed.is_some_and(|(_, route, state)| {
+                state == Installation::Installed && table.others.competing_with(&prefix, route.metric).is_none()
+            });
+            let static_routes = (plan.owner == Owner::Ferrolb).then_some(&plan.static_routes);
+            let mut summary = match (static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
                 (None, _) => "this speaker installs no routes: routeDistribution is not enabled".to_owned(),
-                (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths),
+                (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths, is_plain),
                 (Some(_), None) if !paths.is_empty() => {
                     format!("{prefix}: no route is installed, as no path can be used")
                 }
@@ -143,22 +147,22 @@ pub(super) fn parse_destination(text: &str) -> Result<IpNet, String> {
     })
 }
 
-/// One sentence about an installed route and its origin.
-fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath]) -> String {
+/// One sentence about an installed route and its origin. The state is left out if the route `is_plain`: installed, and not overridden.
+fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath], is_plain: bool) -> String {
     let prefix = &route.prefix;
-    let origin = match own {
-        Some(StaticRoute::Blackhole) => {
+    let best = paths.iter().find(|path| path.route.remarks.iter().any(|remark| remark == "best"));
+    let origin = match (own, best) {
+        (Some(StaticRoute::Blackhole), _) => {
             return format!("{prefix}: pods of this node; packets to others of its addresses are dropped");
         }
-        Some(StaticRoute::Via(_)) => "by its Node object".to_owned(),
-        None => {
-            let best = paths.iter().find(|path| path.route.remarks.iter().any(|remark| remark == "best"));
-            let from = best.map(|path| path.node.as_ref().unwrap_or(&path.peer));
-            from.map_or_else(|| "from before a restart".to_owned(), |from| format!("advertised by {from}"))
+        (Some(StaticRoute::Gateway(_)), _) | (Some(StaticRoute::Node(_)), None) => "by its Node object".to_owned(),
+        (Some(StaticRoute::Node(_)) | None, Some(best)) => {
+            format!("advertised by {}", best.node.as_ref().unwrap_or(&best.peer))
         }
+        (None, None) => "from before a restart".to_owned(),
     };
     let next_hops: Vec<String> =
         route.next_hops.iter().map(|hop| format!("{} dev {}", hop.gateway, hop.interface)).collect();
-    let state = if route.state == "installed" { String::new() } else { format!("; {}", route.state) };
+    let state = if is_plain { String::new() } else { format!("; {}", route.state) };
     format!("{prefix}: via {}, {origin}{state}", next_hops.join(" and "))
 }

@@ -159,7 +159,7 @@ impl Speaker {
             let message = format!("a watch has failed within the last minute, so changes may be missed: {error}");
             found.push(Fault::new(FaultCode::WatchFailed, "API", "server", message));
         }
-        if let Some(refused @ 1..) = self.routes.as_ref().map(|routes| routes.counts().refused) {
+        if let Some(refused @ 1..) = self.node.kernel_report().map(|report| report.counts.refused) {
             let message =
                 format!("its kernel refuses {refused} routes to pods; `ferrolb bgp fib` lists them with the reasons");
             found.push(Fault::new(FaultCode::PodsUnreachable, "Node", &self.args.node_name, message));

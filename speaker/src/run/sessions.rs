@@ -1,5 +1,7 @@
 //! Connects the node to the BGP and BFD drivers, and reports the state of the sessions.
 
+use ferrolb_fib::plan::Owner;
+
 use super::bgp;
 use super::routes::{RouteSpec, Routes};
 use super::speaker::Speaker;
@@ -30,11 +32,14 @@ impl Speaker {
         if self.node.phase() != Phase::Working {
             return Ok(());
         }
-        let desired = RouteSpec { own: self.last.routes.clone(), rib: self.bgp.rib() };
+        let owner = self.last.routes.plan.owner;
+        let spec = RouteSpec { desired: self.last.routes.clone(), rib: self.bgp.rib() };
         if let Some(routes) = &self.routes {
-            routes.set(desired);
-        } else if desired.own.static_routes.is_some() || desired.own.of_bird {
-            self.routes = Some(Routes::spawn(self.links.clone(), desired).map_err(RunError::Routes)?);
+            routes.set(spec);
+        } else if owner != Owner::Unknown {
+            self.routes = Some(Routes::spawn(self.links.clone(), spec).map_err(RunError::Routes)?);
+        }
+        if matches!(owner, Owner::Ferrolb | Owner::Bird) {
             self.unreachable.get_or_insert_with(|| reachability::watch(self.gossip.view.clone(), &self.io));
         }
         Ok(())

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_daemon::{Readiness, Watchdog};
 use ferrolb_fib::links::Links;
+use ferrolb_fib::plan::Desired;
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
 use ferrolb_gossip::{self as gossip, Handle as Gossip, KeyRing};
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
@@ -27,7 +28,7 @@ use super::routes::{self, Routes};
 use super::{RunError, SpeakerArgs, now, sleep_until, stall};
 use crate::admin::PendingRequest;
 use crate::metrics::Metrics;
-use crate::node::{Input, Node, Observation, Output, OwnRoutes, Phase};
+use crate::node::{Input, Node, Observation, Output, Phase};
 use crate::plan::{NodePlan, l2_peers, unannounced_addresses};
 use crate::record::Recorder;
 
@@ -58,7 +59,7 @@ pub(super) struct Speaker {
     pub(super) bgp: BgpSpeaker,
     /// The task that closes the BGP sessions; `None` before the node orders that.
     pub(super) bgp_end: Option<JoinHandle<()>>,
-    /// `None` while routes are not distributed.
+    /// `None` while the kernel is left alone.
     pub(super) routes: Option<Routes>,
     /// Kernel routes that ferrolb did not install; `None` without `--compat`.
     pub(super) other_routes: Option<watch::Receiver<Arc<BTreeSet<OtherRoute>>>>,
@@ -80,7 +81,7 @@ pub(super) struct LastValues {
     /// Interfaces and address families whose kernel settings were checked last.
     pub(super) checked: (Vec<Interface>, BTreeSet<Family>),
     /// The routes that this node installs besides the learned ones.
-    pub(super) routes: OwnRoutes,
+    pub(super) routes: Desired,
     /// Time of the next update of each `CalicoNodeStatus`, by name.
     pub(super) answers: BTreeMap<String, Instant>,
 }
@@ -123,9 +124,7 @@ impl Speaker {
                 Some(routes) = next(&mut self.other_routes) => {
                     self.node.observe(now(), Observation::OtherRoutes(routes));
                 }
-                counts = routes::changed(&mut self.routes) => {
-                    self.node.observe(now(), Observation::StaleRoutes(counts.stale > 0));
-                }
+                report = routes::changed(&mut self.routes) => self.node.observe(now(), Observation::KernelRoutes(report)),
                 changed = self.source.cluster.changed() => {
                     changed.map_err(|_closed| RunError::Ended("the source"))?;
                     self.cluster_changed().await?;
@@ -162,8 +161,8 @@ impl Speaker {
     fn tick(&mut self) {
         self.metrics.gossip(&self.gossip.counters());
         self.metrics.update_errors.inc_by(self.reports.lost());
-        if let Some(routes) = &self.routes {
-            let RouteCounts { installed, stale, refused } = routes.counts();
+        if let Some(report) = self.node.kernel_report() {
+            let RouteCounts { installed, stale, refused } = report.counts;
             let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
             self.metrics.routes(counts, self.node.sessions().mesh());
         }

@@ -8,6 +8,7 @@ use ferrolb_bgp::driver::{MalformedAttributes, PeerStatus, Remote, Status};
 use ferrolb_bgp::{rib, session};
 use ferrolb_config::{Resources, legacy, parse};
 use ferrolb_fib::links::{Change, Link, Links};
+use ferrolb_fib::plan::{NodeAddress, Owner, StaticRoute};
 use ferrolb_source::CalicoNode;
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::{BgpCommand, BgpConfig, Input, Observation, Output};
@@ -115,20 +116,17 @@ fn bird_gets_the_routes_of_nodes_without_the_label_only() {
     let mut world = World::new();
     world.cluster.resources = Resources { calico: true, ..resources("{}") }.into();
     world.config = Arc::new(parse(&world.cluster.resources).config);
-    let found = |world: &World| {
-        let plan = plan(&world.snapshot("node-a"));
-        (plan.static_routes.is_some(), plan.routes_of_bird)
-    };
+    let found = |world: &World| plan(&world.snapshot("node-a")).kernel.owner;
     let address = |address: &str| Some(Box::new(CalicoNode { ipv4: address.parse().ok(), ..CalicoNode::default() }));
     world.node("node-a", |node| node.calico = address("192.0.2.1/24"));
-    assert_eq!(found(&world), (true, false));
+    assert_eq!(found(&world), Owner::Ferrolb);
     world.node("node-a", |node| node.calico = None);
-    assert_eq!(found(&world), (false, false), "without a BGP address the routes are removed");
+    assert_eq!(found(&world), Owner::Nobody, "without a BGP address the routes are removed");
     world.node("node-a", |node| node.calico = address("192.0.2.1/24"));
     world.options.labelled_nodes_only = true;
-    assert_eq!(found(&world), (false, true));
+    assert_eq!(found(&world), Owner::Bird);
     world.node("node-a", |node| node.labels.insert("ferrolb.io/bgp-daemon", "ferrolb"));
-    assert_eq!(found(&world), (true, false));
+    assert_eq!(found(&world), Owner::Ferrolb);
 }
 
 /// Two nodes with IPv4 addresses and dual-stack pod networks, with these values.
@@ -154,12 +152,22 @@ fn the_mesh_carries_ipv6_pod_networks_between_nodes_that_report_only_ipv4_addres
 }
 
 #[test]
-fn a_speaker_that_starts_without_the_meshs_password_does_not_remove_stale_routes_at_once() {
+fn a_speaker_that_starts_without_the_meshs_password_keeps_a_route_to_each_pod_network() {
     let world = distributing(&json!({ "routeDistribution": { "enabled": true, "passwordSecret": "mesh" } }));
     let (mut node, _) = world.machine("node-a", start());
     node.observe(start(), links());
-    let complete = |output| if let Output::KernelRoutes(routes) = output { Some(routes.complete) } else { None };
-    assert_eq!(take_outputs(&mut node).into_iter().filter_map(complete).collect::<Vec<_>>(), [false]);
+    let desired = |output| if let Output::KernelRoutes(desired) = output { Some(desired) } else { None };
+    let plan = take_outputs(&mut node).into_iter().find_map(desired).unwrap().plan;
+    let route = |network: &str| plan.static_routes[&network.parse().unwrap()];
+    assert_eq!(route("10.244.2.0/24"), StaticRoute::Node(NodeAddress::Routed([192, 0, 2, 2].into())));
+    assert_eq!(route("fd00:2::/64"), StaticRoute::Node(NodeAddress::Unknown));
+}
+
+#[test]
+fn only_an_explicit_switch_removes_the_routes() {
+    let owner = |values| distributing(&values).plan("node-a").kernel.owner;
+    assert_eq!(owner(json!({})), Owner::Unknown);
+    assert_eq!(owner(json!({ "routeDistribution": { "enabled": false } })), Owner::Nobody);
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn a_replayed_scenario_leads_to_the_same_decisions_octet_for_octet() {
 fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_times() {
     let folder = tempfile::tempdir().unwrap();
     let mut scenario = Scenario::new(folder.path(), 1 << 20);
-    scenario.observe(Observation::StaleRoutes(false));
+    scenario.observe(Observation::KernelRoutes(Arc::default()));
     scenario.forward(Duration::from_micros(183));
     scenario.run();
     scenario.end();

@@ -18,8 +18,9 @@ use ferrolb_bfd::driver::{ObservedState as BfdStatus, Parameters, Peer as BfdPee
 use ferrolb_bgp::driver::{self as bgp, Bfd, Interface, PeerConfig, PeerStatus, Removal, Status};
 use ferrolb_bgp::rib::{Interfaces, PeerName, RouteSet};
 use ferrolb_bgp::session::{BfdFailure, DownReason, State, Stop};
-use ferrolb_config::{Bfd as BfdOption, PeerEndpoint, RouteDistribution};
+use ferrolb_config::{Bfd as BfdOption, PeerEndpoint};
 use ferrolb_fib::links::{Link, Links};
+use ferrolb_fib::plan::Owner;
 use ferrolb_gossip::{BgpFamilies, NodeName};
 use ipnet::IpNet;
 
@@ -28,13 +29,11 @@ pub use self::config::uptime;
 use super::observation::Observation;
 use super::time::Time;
 use super::{Input, Output};
-use crate::plan::calico::{InstallRules, listen_addresses, next_hop_interfaces};
-use crate::plan::{NodePlan, PeerType, Session, Snapshot, StaticRoute, identity};
+use crate::plan::calico::{listen_addresses, next_hop_interfaces};
+use crate::plan::{NodePlan, PeerType, Session, Snapshot, identity};
 
 /// Longest time that BFD waits for BGP to come up: a router in BFD strict mode waits for BFD first.
 const BFD_START_DELAY: Duration = Duration::from_secs(5);
-/// Longest wait for the other nodes to advertise their pod networks before this node announces Services whose pods may run there.
-const POD_ROUTES_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which routes are advertised with GRACEFUL_SHUTDOWN before the sessions end.
 const SHUTDOWN_NOTICE: Duration = Duration::from_millis(500);
 
@@ -70,19 +69,6 @@ pub struct BgpConfig {
     pub removal: Removal,
 }
 
-/// The routes that this node installs in its kernel besides those learned over BGP.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OwnRoutes {
-    /// `None`: routes are not distributed, and all are removed.
-    pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    /// Without `static_routes`: the routes are left to BIRD instead of being removed.
-    pub of_bird: bool,
-    /// The rules by which learned routes are installed; `None`: all are.
-    pub install_rules: Option<Arc<InstallRules>>,
-    /// All peers have sent their initial routes, so any route left by an earlier process is stale.
-    pub complete: bool,
-}
-
 /// The BFD session of a BGP peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct BfdSession {
@@ -113,17 +99,8 @@ pub struct Sessions {
     bfd_due: BTreeMap<PeerName, Time>,
     /// Peers that are unreachable nodes.
     unreachable: BTreeSet<PeerName>,
-    /// The static routes of the plan.
-    static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    install_rules: Option<Arc<InstallRules>>,
-    routes_of_bird: bool,
-    routes: OwnRoutes,
-    /// The kernel has routes from before this process was started.
-    stale_routes: bool,
-    /// Deadline for the routes to the pods of other nodes; `None`: this node does not distribute routes.
-    routes_due: Option<Time>,
-    /// The kernel has the routes to the pods of other nodes, or their deadline has passed.
-    reaches_pods: bool,
+    /// How the sessions with removed peers end.
+    removal: Removal,
     /// Time at which the sessions end, and the reason.
     ends: Option<(Time, Stop)>,
     outputs: Vec<Output>,
@@ -148,13 +125,7 @@ impl Sessions {
             bfd_parameters: BTreeMap::new(),
             bfd_due: BTreeMap::new(),
             unreachable: BTreeSet::new(),
-            static_routes: None,
-            install_rules: None,
-            routes_of_bird: false,
-            routes: OwnRoutes::default(),
-            stale_routes: false,
-            routes_due: None,
-            reaches_pods: false,
+            removal: Removal::Deleted,
             ends: None,
             outputs: Vec::new(),
         }
@@ -172,17 +143,15 @@ impl Sessions {
 
     /// Time at which to call [`expire`](Self::expire).
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        let routes = self.routes_due.filter(|_| !self.reaches_pods);
-        self.bfd_due.values().copied().chain(routes).chain(self.ends_at()).min()
+        self.bfd_due.values().copied().chain(self.ends_at()).min()
     }
 
     /// Acts on deadlines that have passed.
-    pub(super) fn expire(&mut self, now: Time, snapshot: &Snapshot) {
+    pub(super) fn expire(&mut self, now: Time) {
         if let Some((_, stop)) = self.ends.take_if(|(at, _)| *at <= now) {
             return self.outputs.push(Output::Bgp(BgpCommand::End(stop)));
         }
         self.set_bfd(now);
-        self.install(now, snapshot);
     }
 
     /// Applies a new plan or a change of the Node object.
@@ -202,16 +171,10 @@ impl Sessions {
             && self.next_hop_interfaces == interfaces;
         (self.listen_port, self.listen_addresses, self.next_hop_interfaces) = (port, addresses, interfaces);
         let changed = !same || !self.is_planned(&plan.bgp.sessions);
-        self.routes_of_bird = plan.routes_of_bird;
+        self.removal = if plan.kernel.owner == Owner::Bird { Removal::TakenOver } else { Removal::Deleted };
         (self.node.internal_ips, self.node.router_id) = (internal_ips, router_id);
         if changed {
             self.planned.clone_from(&plan.bgp.sessions);
-        }
-        self.static_routes.clone_from(&plan.static_routes);
-        self.install_rules.clone_from(&plan.install_rules);
-        // Install before the sessions change: their learned routes must stay in the kernel if another program takes over.
-        self.install(now, snapshot);
-        if changed {
             self.configure(now);
         }
     }
@@ -230,7 +193,7 @@ impl Sessions {
     }
 
     /// Handles an observation.
-    pub(super) fn observe(&mut self, now: Time, snapshot: &Snapshot, observation: &Observation) {
+    pub(super) fn observe(&mut self, now: Time, observation: &Observation) {
         match observation {
             Observation::Links(links) => {
                 self.links = Arc::clone(links);
@@ -242,17 +205,16 @@ impl Sessions {
                 self.inform_bgp();
             }
             Observation::Unreachable(nodes) => self.set_unreachable(nodes),
-            Observation::StaleRoutes(stale) => self.stale_routes = *stale,
             Observation::Gateways(_)
+            | Observation::KernelRoutes(_)
             | Observation::OtherRoutes(_)
             | Observation::KernelSettings(_)
             | Observation::Layer2(_)
             | Observation::Layer2Hangs(_)
             | Observation::AddressSeen(_)
             | Observation::SessionStatuses(_)
-            | Observation::Unwritten(_) => return,
+            | Observation::Unwritten(_) => {}
         }
-        self.install(now, snapshot);
     }
 
     fn bgp(&mut self, now: Time, status: Arc<Status>) {
@@ -309,7 +271,7 @@ impl Sessions {
             next_hop_interfaces: self.next_hop_interfaces.clone(),
             peers: self.peers.clone(),
             routes: self.planned.iter().map(routes).collect(),
-            removal: if self.routes_of_bird { Removal::TakenOver } else { Removal::Deleted },
+            removal: self.removal,
         }))));
     }
 
@@ -396,31 +358,9 @@ impl Sessions {
         self.unreachable = now;
     }
 
-    /// Sets the routes to install, once the links are known.
-    fn install(&mut self, now: Time, snapshot: &Snapshot) {
-        if self.links.is_empty() {
-            return;
-        }
-        let distribution = snapshot.routing().and_then(|config| config.route_distribution.as_ref());
-        let routes = OwnRoutes {
-            static_routes: self.static_routes.clone(),
-            of_bird: self.routes_of_bird,
-            install_rules: self.install_rules.clone(),
-            // Without the password there are no sessions to wait for, but the routes of the earlier process are still right.
-            complete: self.is_complete(|_| true) && !distribution.is_some_and(RouteDistribution::lacks_password),
-        };
-        if self.routes != routes {
-            self.routes = routes;
-            self.outputs.push(Output::KernelRoutes(self.routes.clone()));
-        }
-        if self.routes.static_routes.is_some() && !self.reaches_pods {
-            self.check_pod_routes(now, snapshot);
-        }
-    }
-
     /// Whether every peer whose routes are imported has sent all of them. Considers routers, and the nodes for which `counts` holds. There
     /// are no sessions while the links are unknown.
-    fn is_complete(&self, counts: impl Fn(&str) -> bool) -> bool {
+    pub(super) fn is_complete(&self, counts: impl Fn(&str) -> bool) -> bool {
         let complete = |name: &Arc<str>| {
             let peer = self.status.peers.get(&PeerName::from(name.as_ref()));
             peer.is_some_and(|peer| peer.routes.complete)
@@ -431,30 +371,12 @@ impl Sessions {
         sessions.all(|(name, _)| complete(name))
     }
 
-    /// Reports to the node whether the kernel has the routes to the pods of other members. Waits at most [`POD_ROUTES_TIMEOUT`] for them.
-    /// Routes left by an earlier process suffice.
-    fn check_pod_routes(&mut self, now: Time, snapshot: &Snapshot) {
-        let view = &snapshot.view;
-        let is_member = |node: &str| view.members.keys().any(|member| member.as_str() == node);
-        let learned = view.ready && self.is_complete(is_member);
-        let late = now >= *self.routes_due.get_or_insert(now + POD_ROUTES_TIMEOUT);
-        self.reaches_pods = learned || self.stale_routes || late;
-        if late && !learned && !self.stale_routes {
-            tracing::warn!("some nodes have not advertised their pods yet; announcing Services anyway");
-        }
-        if self.reaches_pods == snapshot.links.pods_unreachable {
-            self.outputs.push(Output::Handle(Input::PodsUnreachable(!self.reaches_pods)));
-        }
-    }
-
     /// Starts to close all sessions. Graceful restart helpers lose the connection without a NOTIFICATION. Other peers, and all peers of a
     /// drained node, receive the routes with GRACEFUL_SHUTDOWN (RFC 8326) and then a NOTIFICATION (Cease 6/2).
     pub(super) fn shut_down(&mut self, now: Time, drained: bool) {
         if self.peers.is_empty() {
             return;
         }
-        // The pods of a drained node need their routes as long as they run.
-        let drained = drained && self.static_routes.is_none();
         let mut notice = false;
         for peer in &mut self.peers {
             let loses_routes = |peer: &PeerStatus| peer.session.session.is_some() && (drained || !keeps_routes(peer));

@@ -7,10 +7,11 @@ use ferrolb_bgp::policy::{Action, Condition, InterfacePattern, PrefixRange, Rule
 use ferrolb_bgp::rib::{Route, RouteSet};
 use ferrolb_bgp::wire::{AsPath, AsSegment, Attributes, NextHop, SegmentKind};
 use ferrolb_config::calico::local_pref;
+use ferrolb_fib::plan::IPIP_INTERFACE;
 use ipnet::IpNet;
 
+use super::Local;
 use super::origins::{self, Origin};
-use super::{Local, install};
 use crate::plan::Session;
 
 /// The rules for all peers, in Calico's order.
@@ -23,8 +24,8 @@ pub(super) fn rules(local: &Local<'_>) -> Arc<[Rule]> {
     let hidden = calico.pools.iter().filter(|pool| !pool.exported);
     rules.extend(hidden.map(|pool| Rule::reject([within(&pool.network)], "its IPPool has disableBGPExport")));
     // Routes that Calico's agent derived from those of other nodes do not originate here.
-    let tunnels = ["*.cali", "*.calico", install::IPIP_INTERFACE].into_iter();
-    let tunnels = tunnels.filter(|name| *name != install::IPIP_INTERFACE || !calico.installs.ipip);
+    let tunnels = ["*.cali", "*.calico", IPIP_INTERFACE].into_iter();
+    let tunnels = tunnels.filter(|name| *name != IPIP_INTERFACE || !calico.installs.ipip);
     let reason = "routes through Calico's tunnels are not advertised over iBGP";
     rules.extend(tunnels.map(|name| Rule::reject([Condition::External(false), interface(name)], reason)));
     rules.push(Rule::reject([interface("bpf*.cali")], "routes of Calico's eBPF interfaces stay on the node"));

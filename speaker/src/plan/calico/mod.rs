@@ -21,10 +21,9 @@ use ferrolb_source::{CalicoNode, Node};
 use ipnet::IpNet;
 use ring::digest::{SHA256, digest};
 
-use super::{ForeignOrigin, Identity, Session, Snapshot, StaticRoute};
+use super::{ForeignOrigin, Identity, Session, Snapshot};
 
-pub(crate) use install::IPIP_INTERFACE;
-pub use install::{InstallRules, Tunnel};
+pub(super) use install::kernel_plan;
 
 /// Another product whose BGP resources are in force.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -111,21 +110,6 @@ pub(super) fn unite(metallb: &Session, calico: &Session) -> Session {
         peer_type: metallb.peer_type,
         policy: calico.policy.clone(),
     }
-}
-
-/// The rules by which learned routes are installed; `None`: the node speaks no BGP.
-pub(super) fn install_rules(snapshot: &Snapshot, calico: &Calico) -> Option<InstallRules> {
-    Some(InstallRules::new(&Local::new(snapshot, calico)?))
-}
-
-/// The static routes of this node: to its blocks, and to peers behind a gateway; `None`: the node speaks no BGP.
-pub(super) fn static_routes(snapshot: &Snapshot, calico: &Calico) -> Option<BTreeMap<IpNet, StaticRoute>> {
-    let local = Local::new(snapshot, calico)?;
-    let is_ours = |network: &IpNet| install::is_ours(&calico.pools, calico.installs, network);
-    let blocks = origins::blocks(&local).filter(|(network, _)| is_ours(network));
-    let blackholes = blocks.map(|(network, _)| (network, StaticRoute::Blackhole));
-    let gateways = peering::gateways(&local).map(|(peer, gateway)| (IpNet::from(peer), StaticRoute::Via(gateway)));
-    Some(gateways.chain(blackholes).collect())
 }
 
 /// The addresses that this node listens on (`bindMode: NodeIP`); empty: all.

@@ -15,7 +15,6 @@ mod explain;
 mod groups;
 mod lookup;
 mod pod_networks;
-mod pod_routes;
 mod reason;
 mod router;
 mod session;
@@ -31,10 +30,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_config::{Config, Interfaces};
+use ferrolb_fib::plan::KernelPlan;
 use ferrolb_gossip::{Claim, Facts, NodeName, View, WinningClaim, rank};
 use ferrolb_l2::{MacAddr, Peers};
 use ferrolb_source::{ObjectKey, Protocol, Service};
-use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -47,19 +46,17 @@ pub use explain::{Explanation, NodeVerdict, explain};
 pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
-pub use pod_routes::{ROUTE_METRIC, StaticRoute};
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
-pub use sources::calico::{self, Compat, is_superseded};
+pub use sources::calico::{Compat, is_superseded};
 pub use sources::{distributes_routes, has_peers, unused_source};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
 pub use unannounced::{UnannouncedAddress, unannounced_addresses};
 
-use calico::InstallRules;
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
@@ -134,12 +131,8 @@ pub struct NodePlan {
     pub bgp: BgpPlan,
     /// The pod networks of all Nodes; empty without `routeDistribution`.
     pub pod_networks: Arc<PodNetworks>,
-    /// Static routes to install in the kernel; `None`: another program distributes routes to pods.
-    pub static_routes: Option<Arc<BTreeMap<IpNet, StaticRoute>>>,
-    /// Whether BIRD installs the routes of Calico's resources on this node, and so inherits those that ferrolb has installed.
-    pub routes_of_bird: bool,
-    /// The rules by which learned routes are installed; `None`: all are, with [`ROUTE_METRIC`].
-    pub install_rules: Option<Arc<InstallRules>>,
+    /// What the kernel should hold.
+    pub kernel: Arc<KernelPlan>,
 }
 
 /// A Service with addresses, and where it may be announced.
@@ -226,16 +219,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
-    let by_calico = config.calico.as_ref().and_then(|calico| calico::static_routes(snapshot, calico));
-    plan.routes_of_bird = config.calico.is_some() && calico::has_bird(snapshot);
-    let by_distribution = config
-        .route_distribution
-        .as_ref()
-        .filter(|_| config.calico.is_none())
-        .map(|routes| pod_routes::static_routes(snapshot, routes.mode, &plan.pod_networks));
-    plan.static_routes = by_calico.or(by_distribution).map(Arc::new);
-    let rules = config.calico.as_ref().and_then(|calico| calico::install_rules(snapshot, calico));
-    plan.install_rules = rules.map(Arc::new);
+    plan.kernel = Arc::new(sources::kernel_plan(snapshot, config, &plan.pod_networks));
     plan
 }
 

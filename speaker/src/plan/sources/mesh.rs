@@ -1,11 +1,14 @@
 //! `routeDistribution` as a source: the pod networks of the Node objects, and the sessions between nodes.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_bgp::rib::{Import, OwnedPrefixes, Policy};
 use ferrolb_bgp::wire::{Family, PerFamily};
 use ferrolb_config::{Peer, RouteDistribution, RouteMode};
+use ferrolb_fib::plan::{NodeAddress, StaticRoute};
+use ipnet::IpNet;
 
 use crate::plan::router::{Exports, Neighbor, Origin, OriginCause, PodNetwork, Router};
 use crate::plan::{PeerType, PodNetworks, PodNode, RouterId, Snapshot};
@@ -111,4 +114,24 @@ fn peer(distribution: &RouteDistribution, me: &PodNode, node: &PodNode, has_pods
     // Without `--node-ip` a kubelet reports one InternalIP. The next hop of the other family is an address of the interface.
     let other_family = if address.is_ipv4() { has_pods.ipv6 } else { has_pods.ipv4 };
     Some(distribution.peer(address, source, other_family || (both.ipv4.is_some() && both.ipv6.is_some())))
+}
+
+/// A route for the pod networks of each Node.
+pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetworks) -> BTreeMap<IpNet, StaticRoute> {
+    let mut routes: BTreeMap<_, _> = pods.own().iter().map(|network| (*network, StaticRoute::Blackhole)).collect();
+    for (name, node) in pods.others() {
+        // As with Flannel, the routes of host-gw to a dead node stay.
+        if mode == RouteMode::Mesh && snapshot.is_dead(name) {
+            continue;
+        }
+        for network in &node.networks {
+            let address = match (node.next_hop(network), mode) {
+                (Some(address), RouteMode::Mesh) => NodeAddress::Routed(address),
+                (Some(address), RouteMode::HostGateway) => NodeAddress::OnLink(address),
+                (None, _) => NodeAddress::Unknown,
+            };
+            routes.insert(*network, StaticRoute::Node(address));
+        }
+    }
+    routes
 }

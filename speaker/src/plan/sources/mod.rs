@@ -7,13 +7,14 @@
 //! | [`mesh`] | other nodes, by `routeDistribution` | the pod networks of this Node |
 //! | [`calico`] | Calico's mesh and `BGPPeer`s | blocks, service ranges, connected and kernel routes |
 
-pub mod calico;
+pub(super) mod calico;
 mod mesh;
 mod metallb;
 
 use std::net::IpAddr;
 
 use ferrolb_config::Config;
+use ferrolb_fib::plan::{KernelPlan, Owner};
 use ferrolb_source::{Family, ObjectKey, Service};
 
 pub(super) use self::metallb::{Evaluation, OtherNodes, any_member_may_advertise};
@@ -45,6 +46,23 @@ pub(super) fn router<'a>(
 
     router.finish(snapshot.me.as_str());
     (router, evaluation)
+}
+
+/// What the kernel of this node should hold.
+pub(super) fn kernel_plan(snapshot: &Snapshot, config: &Config, pods: &PodNetworks) -> KernelPlan {
+    if let Some(calico) = &config.calico {
+        return calico::kernel_plan(snapshot, calico);
+    }
+
+    match &config.route_distribution {
+        Some(distribution) => KernelPlan {
+            owner: Owner::Ferrolb,
+            static_routes: mesh::static_routes(snapshot, distribution.mode, pods),
+            ..KernelPlan::default()
+        },
+        None if config.routes_disabled => KernelPlan { owner: Owner::Nobody, ..KernelPlan::default() },
+        None => KernelPlan::default(),
+    }
 }
 
 /// The address in a family from which a node speaks BGP, unless a session has its own.

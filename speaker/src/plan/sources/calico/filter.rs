@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use ferrolb_bgp::policy::{Action, Condition, InterfacePattern, PrefixRange, Rule};
 use ferrolb_config::calico::local_pref;
+use ferrolb_fib::plan::IPIP_INTERFACE;
 use ipnet::IpNet;
 
-use super::{Local, install, origins};
+use super::{Local, origins};
 
 /// The rules for all peers, in Calico's order. `services` are the prefixes that this node advertises for Services.
 pub(super) fn rules(local: &Local<'_>, services: &BTreeSet<IpNet>) -> Arc<[Rule]> {
@@ -19,8 +20,8 @@ pub(super) fn rules(local: &Local<'_>, services: &BTreeSet<IpNet>) -> Arc<[Rule]
     let hidden = calico.pools.iter().filter(|pool| !pool.exported);
     rules.extend(hidden.map(|pool| Rule::reject([within(&pool.network)], "its IPPool has disableBGPExport")));
     // Routes that Calico's agent derived from those of other nodes do not originate here.
-    let tunnels = ["*.cali", "*.calico", install::IPIP_INTERFACE].into_iter();
-    let tunnels = tunnels.filter(|name| *name != install::IPIP_INTERFACE || !calico.installs.ipip);
+    let tunnels = ["*.cali", "*.calico", IPIP_INTERFACE].into_iter();
+    let tunnels = tunnels.filter(|name| *name != IPIP_INTERFACE || !calico.installs.ipip);
     let reason = "routes through Calico's tunnels are not advertised over iBGP";
     rules.extend(tunnels.map(|name| Rule::reject([Condition::External(false), interface(name)], reason)));
     rules.push(Rule::reject([interface("bpf*.cali")], "routes of Calico's eBPF interfaces stay on the node"));

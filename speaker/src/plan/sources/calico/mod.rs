@@ -9,21 +9,18 @@ mod origins;
 mod peering;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ferrolb_api::labels::{BGP_DAEMON, DAEMON_FERROLB};
 use ferrolb_bgp::rib::Interfaces;
 use ferrolb_config::calico::{Calico, Remote, local_pref};
 use ferrolb_source::{CalicoNode, Node};
-use ipnet::IpNet;
 use ring::digest::{SHA256, digest};
 
 use crate::plan::router::{PodNetwork, Router, ServiceRanges};
-use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot, StaticRoute};
+use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot};
 
-pub(crate) use install::IPIP_INTERFACE;
-pub use install::{InstallRules, Tunnel};
+pub(super) use install::kernel_plan;
 
 /// Another product whose BGP resources are in force.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -64,7 +61,7 @@ impl<'a> Local<'a> {
 }
 
 /// Whether BIRD speaks BGP on this node.
-pub(in crate::plan) fn has_bird(snapshot: &Snapshot) -> bool {
+fn has_bird(snapshot: &Snapshot) -> bool {
     let daemon = snapshot.node(&snapshot.me).and_then(|node| node.labels.get(BGP_DAEMON));
     snapshot.options.labelled_nodes_only && daemon != Some(DAEMON_FERROLB)
 }
@@ -134,21 +131,6 @@ fn add_pod_networks<'a>(router: &mut Router<'a>, local: &Local<'a>) {
             }
         }
     }
-}
-
-/// The rules by which learned routes are installed; `None`: the node speaks no BGP.
-pub(in crate::plan) fn install_rules(snapshot: &Snapshot, calico: &Calico) -> Option<InstallRules> {
-    Some(InstallRules::new(&Local::new(snapshot, calico)?))
-}
-
-/// The static routes of this node: to its blocks, and to peers behind a gateway; `None`: the node speaks no BGP.
-pub(in crate::plan) fn static_routes(snapshot: &Snapshot, calico: &Calico) -> Option<BTreeMap<IpNet, StaticRoute>> {
-    let local = Local::new(snapshot, calico)?;
-    let is_ours = |network: &IpNet| install::is_ours(&calico.pools, calico.installs, network);
-    let blocks = origins::blocks(&local).filter(|(network, _)| is_ours(network));
-    let blackholes = blocks.map(|(network, _)| (network, StaticRoute::Blackhole));
-    let gateways = peering::gateways(&local).map(|(peer, gateway)| (IpNet::from(peer), StaticRoute::Via(gateway)));
-    Some(gateways.chain(blackholes).collect())
 }
 
 /// The interfaces that lead to next hops, according to the kernel's routes. Routes to Pods are left out, because each change filters all

@@ -41,7 +41,7 @@ pub struct PeerConfig {
 /// State of the BFD session with a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bfd {
-    /// The BFD session is up.
+    /// The BFD session is up, or the peer's machine is known to answer. Each report ends a pause between attempts to connect.
     Up,
     /// The BFD session went down.
     Down(BfdFailure),
@@ -73,10 +73,11 @@ pub enum Removal {
     TakenOver,
 }
 
-/// State of a peer's BFD session. The failure count reveals a flap between two reads of the state.
+/// State of a peer's BFD session. The counts reveal what has happened between two reads of the state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct BfdState {
     pub(super) up: bool,
+    pub(super) recoveries: u64,
     pub(super) failures: u64,
     pub(super) last_failure: Option<BfdFailure>,
 }
@@ -114,9 +115,12 @@ impl Removal {
 impl BfdState {
     pub(super) fn update(&mut self, bfd: Bfd) {
         self.up = bfd == Bfd::Up;
-        if let Bfd::Down(failure) = bfd {
-            self.failures = self.failures.saturating_add(1);
-            self.last_failure = Some(failure);
+        match bfd {
+            Bfd::Up => self.recoveries = self.recoveries.saturating_add(1),
+            Bfd::Down(failure) => {
+                self.failures = self.failures.saturating_add(1);
+                self.last_failure = Some(failure);
+            }
         }
     }
 }

@@ -15,6 +15,8 @@ pub struct Interface {
     pub index: u32,
     /// Administratively up (`IFF_UP`). The addresses of an interface that is down are not used.
     pub up: bool,
+    /// Frames can pass: the interface and its lower layer are up.
+    pub carrier: bool,
     /// All addresses, link-local ones too.
     pub addresses: Vec<IpAddr>,
 }
@@ -86,7 +88,7 @@ mod tests {
 
     fn interface(index: u32, addresses: &[&str]) -> Interface {
         let addresses = addresses.iter().map(|address| address.parse().unwrap()).collect();
-        Interface { name: format!("eth{index}"), index, up: true, addresses }
+        Interface { name: format!("eth{index}"), index, up: true, carrier: true, addresses }
     }
 
     fn endpoints(local: &str, remote: &str) -> Endpoints {

@@ -1,7 +1,8 @@
 //! Adj-RIB-In: the routes that one peer advertises (RFC 4271 section 3.2), and how long stale ones stay.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use super::import::{self, ImportRejection};
-use super::{Import, Interfaces, LocalRouter, Policy, PrefixCount, Retention, Session, Summary, learned};
+use super::{Import, Interfaces, LocalRouter, PeerFailure, Policy, PrefixCount, Retention, Session, Summary, learned};
 use crate::policy::Subject;
 use crate::wire::{Attributes, Community, Family, NextHop, Nlri, PerFamily, Update};
 
@@ -48,6 +49,8 @@ pub struct ReceivedRoute {
     pub rejected: Option<ImportRejection>,
     /// Received in an earlier session.
     pub stale: bool,
+    /// Failure of the peer, which makes the route the last choice; `None`: none is known.
+    pub failure: Option<PeerFailure>,
     /// The best path of its prefix (Loc-RIB).
     pub best: bool,
     /// The step of the selection at which the route lost to the best path, such as "LOCAL_PREF". Only
@@ -62,6 +65,7 @@ pub(super) struct AdjRibIn {
     /// The current session, or the last one while its routes are kept.
     pub(super) session: Option<Arc<Session>>,
     pub(super) up: bool,
+    pub(super) failure: Option<PeerFailure>,
     /// The paths to each prefix, in the order of their identifiers.
     paths: PerFamily<Table<SmallVec<[Path; 1]>>>,
     counts: PerFamily<PathCounts>,
@@ -339,6 +343,40 @@ impl AdjRibIn {
         removed
     }
 
+    /// Sets or clears the failure of the peer. Returns the prefixes whose paths are gone or rank differently.
+    pub(super) fn set_failure(&mut self, failure: Option<PeerFailure>) -> Vec<IpNet> {
+        let before = std::mem::replace(&mut self.failure, failure);
+        let mut changed = Vec::new();
+        if failure == Some(PeerFailure::Unreachable) {
+            changed = self.remove_paths_via_peer();
+        }
+        if before.is_some() != failure.is_some() {
+            changed.extend(self.paths.ipv4.prefixes().chain(self.paths.ipv6.prefixes()));
+        }
+        changed
+    }
+
+    /// Removes the paths whose next hop is the peer's machine. Returns their prefixes.
+    fn remove_paths_via_peer(&mut self) -> Vec<IpNet> {
+        let Some(session) = self.session.clone() else { return Vec::new() };
+        let peer_address = session.peer_address.to_canonical();
+        let next_hop = |path: &Path| learned::next_hop(&path.attributes, Some(&session)).0;
+
+        // The session does not show the peer's address in the other family. The routes that the peer originates do.
+        let mut addresses: BTreeSet<IpAddr> = BTreeSet::from([peer_address]);
+        for (_, path) in self.paths() {
+            if path.is_originated_by(session.peer_asn) && next_hop(path).is_ipv4() != peer_address.is_ipv4() {
+                addresses.insert(next_hop(path));
+            }
+        }
+
+        let mut removed = Vec::new();
+        for family in Family::ALL {
+            removed.extend(self.change_all(family, |_, path| (!addresses.contains(&next_hop(&path))).then_some(path)));
+        }
+        removed
+    }
+
     /// Handles BoRR (RFC 7313): marks all routes of the family as stale.
     pub(super) fn refresh_begins(&mut self, now: Instant, family: Family) {
         if self.counts.get(family).all > 0 {
@@ -451,6 +489,13 @@ impl AdjRibIn {
 // === impl Path ===
 
 impl Path {
+    /// Whether the peer has originated the path: it was not reflected, and has passed no AS but the peer's.
+    fn is_originated_by(&self, peer_asn: u32) -> bool {
+        let received = self.unfiltered.as_ref().unwrap_or(&self.attributes);
+        let mut asns = received.as_path.0.iter().flat_map(|segment| &segment.asns);
+        received.originator_id.is_none() && asns.all(|asn| *asn == peer_asn)
+    }
+
     /// Applies the import policy to the path as it was received. A path that failed a check of the session (a loop, for example) stays
     /// rejected.
     fn filter(

@@ -32,16 +32,22 @@ pub(super) struct Candidate<'a> {
     pub(super) session: &'a Session,
     /// Whether the kernel has a route to the next hop.
     pub(super) resolvable: bool,
+    /// Whether the peer has a [`PeerFailure`](super::PeerFailure).
+    pub(super) failed: bool,
 }
 
 /// A step of the selection: its name, and a function that keeps the paths that are best by it.
 type Step = (&'static str, fn(&mut Vec<Candidate<'_>>));
 
 /// The steps up to e) of RFC 4271 section 9.1.2.2. Step e), the interior cost, is skipped: this speaker has no interior routing.
-const PREFERENCES: [Step; 7] = [
+const PREFERENCES: [Step; 8] = [
     // Deviation: section 9.1.2 excludes unresolvable routes. Here they are the last choice, as in BIRD (`bgp_rte_better`), so that a route
     // reflector that briefly loses its address withdraws nothing from its clients.
     ("unresolvable next hop", |paths| keep_lowest(paths, |path| !path.resolvable)),
+    // Deviation: RFC 4724 section 4.2 ranks stale paths like others, and RFC 5882 section 4.3.2 keeps them after a BFD failure without
+    // the C bit, which leaves a dead router in use for its restart time. BIRD (`bgp_bfd_notify`) and FRR (`bgpd/bgp_bfd.c`) by default
+    // treat every BFD failure as one of the path. The last choice is right both for a dead router and for one that restarts.
+    ("failed peer", |paths| keep_lowest(paths, |path| path.failed)),
     // RFC 9494 section 4.3.
     ("LLGR_STALE", |paths| keep_lowest(paths, |path| path.attributes.communities.contains(&Community::LLGR_STALE))),
     // Section 9.1.1: the degree of preference.

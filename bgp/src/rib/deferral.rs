@@ -33,6 +33,15 @@ impl Deferral {
         }
     }
 
+    /// Defers again once a route reflector has no client left, as when it is cut off. The clients keep what it has reflected, and an
+    /// End-of-RIB to the first one that returns would remove that client's routes to all others.
+    pub(super) fn restart_without_clients(&mut self, now: Instant, adj_in: &BTreeMap<PeerId, AdjRibIn>) {
+        if !adj_in.values().any(|adj_in| adj_in.policy.reflector_client && adj_in.up) {
+            *self = Self::Waiting;
+            self.start(now);
+        }
+    }
+
     pub(super) const fn deadline(self) -> Option<Instant> {
         match self {
             Self::All(until) | Self::Clients(until) => Some(until),

@@ -40,6 +40,7 @@ impl LocRib {
                 attributes: &path.attributes,
                 session,
                 resolvable: !self.unresolvable.contains(&learned::next_hop(&path.attributes, Some(session)).0),
+                failed: adj_in.failure.is_some(),
             }));
         }
         candidates

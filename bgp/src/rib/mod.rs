@@ -39,7 +39,9 @@ pub use export::ExportRejection;
 pub use import::ImportRejection;
 pub use learned::{LearnedRoute, WeightedNextHop};
 pub use owned_prefixes::OwnedPrefixes;
-pub use peer::{Import, LocalAddresses, NextHopMode, PeerId, PeerName, Policy, PrefixLimit, Retention, Session};
+pub use peer::{
+    Import, LocalAddresses, NextHopMode, PeerFailure, PeerId, PeerName, Policy, PrefixLimit, Retention, Session,
+};
 pub use route::{Route, RouteBandwidth};
 pub use route_set::RouteSet;
 pub use summary::{PrefixCount, Summary};
@@ -245,7 +247,18 @@ impl Rib {
         self.pending.remove(&peer);
         if let Some(adj_in) = self.adj_in.get_mut(&peer) {
             let removed = adj_in.down(now, retention);
+            if adj_in.policy.reflector_client {
+                self.deferral.restart_without_clients(now, &self.adj_in);
+            }
             self.select(removed);
+        }
+    }
+
+    /// Sets or clears the failure of a peer. Its paths leave every ECMP set that has a path of a working peer, or return there.
+    pub fn set_failure(&mut self, peer: PeerId, failure: Option<PeerFailure>) {
+        if let Some(adj_in) = self.adj_in.get_mut(&peer) {
+            let changed = adj_in.set_failure(failure);
+            self.select(changed);
         }
     }
 
@@ -438,6 +451,7 @@ impl Rib {
             attributes: Arc::clone(&path.attributes),
             rejected: path.rejected,
             stale: path.stale,
+            failure: self.adj_in.get(&peer).and_then(|adj_in| adj_in.failure),
             best: self.loc_rib.get(&prefix).is_some_and(|best| best.peer == peer && best.path_id == path.id),
             lost_by: None,
         }

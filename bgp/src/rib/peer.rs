@@ -145,6 +145,17 @@ pub enum Retention {
     },
 }
 
+/// A failure that makes the paths of a peer the last choice, for as long as its session or graceful restart keeps them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum PeerFailure {
+    /// The BFD session has failed, which may be a restart of the peer.
+    Bfd,
+    /// The link to the directly connected peer has lost its carrier.
+    Carrier,
+    /// The peer's machine is down. Paths through that machine are removed; those that the peer has reflected lead elsewhere, and stay.
+    Unreachable,
+}
+
 /// Whether an IPv6 next hop is valid beyond its link. Routers without a global address send `::`, the link-local address, or their IPv4
 /// address in mapped form.
 pub(super) fn is_global(address: Ipv6Addr) -> bool {
@@ -167,6 +178,18 @@ impl Import {
     /// Whether the peer's routes are kept.
     pub fn is_open(&self) -> bool {
         *self != Self::Nothing
+    }
+}
+
+// === impl PeerFailure ===
+
+impl fmt::Display for PeerFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bfd => "BFD has failed",
+            Self::Carrier => "the link has lost its carrier",
+            Self::Unreachable => "the peer is unreachable",
+        })
     }
 }
 

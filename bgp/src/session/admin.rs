@@ -1,11 +1,11 @@
-//! Administrative events: start, stop, configuration, BFD, prefix limits and route refresh.
+//! Administrative events: start, stop, configuration, prefix limits and route refresh.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use super::open::CapabilitySet;
 use super::peer::AdminState;
-use super::{BfdFailure, Change, CloseMode, Config, DownReason, Message, Mode, Peer, Session, State, Stop, graceful};
+use super::{Change, CloseMode, Config, DownReason, Message, Mode, Peer, Session, State, Stop, graceful};
 use crate::wire::notification::cease;
 use crate::wire::{Family, Notification, RefreshKind, RouteRefresh};
 
@@ -75,17 +75,6 @@ impl Peer {
                 self.restart_keepalive_timer(now, id);
             }
         }
-    }
-
-    pub(super) fn bfd_down(&mut self, now: Instant, failure: BfdFailure) {
-        let Some((id, session)) = self.established() else { return };
-        let cease = match failure {
-            BfdFailure::Session { .. } => Notification::cease(cease::BFD_DOWN),
-            BfdFailure::Unreachable => Notification::cease_with(cease::RESET, "your address did not answer probes"),
-        };
-        // Whatever has failed, the peer must not use this node any more (RFC 9384).
-        let notification = graceful::final_notification(Some(session), cease);
-        self.end(now, id, DownReason::Bfd(failure), Some(notification));
     }
 
     /// RFC 4486 section 4: the session ends, and stays down as configured.

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::super::testing::*;
-use super::super::{Config, Event, GracefulRestart, Input, LongLived, Message, Output, Refresh, Retry};
+use super::super::{BfdFailure, Config, Event, GracefulRestart, Input, LongLived, Message, Output, Refresh, Retry};
 use super::*;
 use crate::rib::Retention;
 use crate::wire::{PerFamily, RefreshKind, RouteRefresh};

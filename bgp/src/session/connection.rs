@@ -21,6 +21,8 @@ pub(super) struct Connection {
     pub(super) keepalive_timer: Option<Instant>,
     /// Deadline for the peer to read unsent bytes (RFC 9687).
     pub(super) send_hold_timer: Option<Instant>,
+    /// Deadline for the link of an established session to have its carrier again.
+    pub(super) carrier_timer: Option<Instant>,
 }
 
 /// Side that opened a connection.
@@ -52,7 +54,17 @@ pub(super) enum Phase {
 impl Connection {
     pub(super) fn new(id: ConnectionId, direction: Direction, now: Instant, phase: Phase) -> Self {
         let (open_timer, hold_timer, keepalive_timer, send_hold_timer) = (None, None, None, None);
-        Self { id, direction, since: now, phase, open_timer, hold_timer, keepalive_timer, send_hold_timer }
+        Self {
+            id,
+            direction,
+            since: now,
+            phase,
+            open_timer,
+            hold_timer,
+            keepalive_timer,
+            send_hold_timer,
+            carrier_timer: None,
+        }
     }
 
     /// State of RFC 4271 section 8.2.2.
@@ -92,13 +104,18 @@ impl Connection {
 
     /// The next deadline of a timer.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        [self.open_timer, self.hold_timer, self.keepalive_timer, self.send_hold_timer].into_iter().flatten().min()
+        [self.open_timer, self.hold_timer, self.keepalive_timer, self.send_hold_timer, self.carrier_timer]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// The expired timer that ends the connection, if any.
     pub(super) fn expired(&self, now: Instant) -> Option<DownReason> {
         let expired = |timer: Option<Instant>| timer.is_some_and(|deadline| deadline <= now);
-        if expired(self.hold_timer) {
+        if expired(self.carrier_timer) {
+            Some(DownReason::NoCarrier)
+        } else if expired(self.hold_timer) {
             Some(DownReason::HoldTimer)
         } else {
             expired(self.send_hold_timer).then_some(DownReason::SendHoldTimer)

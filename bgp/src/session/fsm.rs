@@ -155,6 +155,7 @@ impl Peer {
         self.summary.established += 1;
         self.log_limit.reset();
         self.output(Output::Established { connection: id, session });
+        self.set_failure(None);
     }
 
     fn receive_route_refresh(&mut self, message: RouteRefresh) {
@@ -236,6 +237,7 @@ impl Peer {
             Some(DownReason::SendHoldTimer) => {
                 return self.end(now, id, DownReason::SendHoldTimer, Some(Notification::send_hold_timer_expired()));
             }
+            Some(DownReason::NoCarrier) => return self.end(now, id, DownReason::NoCarrier, None),
             Some(reason) => return self.end(now, id, reason, Some(Notification::hold_timer_expired())),
             None => {}
         }
@@ -295,7 +297,8 @@ impl Peer {
         reason: DownReason,
         notification: Option<Notification>,
     ) {
-        let how = if reason == DownReason::SendHoldTimer { CloseMode::Abort } else { CloseMode::Flush };
+        let cannot_send = matches!(reason, DownReason::SendHoldTimer | DownReason::NoCarrier);
+        let how = if cannot_send { CloseMode::Abort } else { CloseMode::Flush };
         let Some(connection) = self.close(id, notification, how) else { return };
         if let Phase::Established { session, since } = connection.phase {
             let stable = now.saturating_duration_since(since) >= timers::STABLE;

@@ -14,7 +14,7 @@ pub(super) fn retention(session: &Session, reason: &DownReason) -> PerFamily<Ret
 /// Whether the end of a session counts as a restart of the peer or of this speaker.
 fn is_restart(session: &Session, reason: &DownReason) -> bool {
     match reason {
-        DownReason::Closed(_) | DownReason::Replaced => true,
+        DownReason::Closed(_) | DownReason::Replaced | DownReason::NoCarrier => true,
         // RFC 4724 section 4: a NOTIFICATION ends graceful restart. RFC 8538 section 4: only a Hard Reset does.
         DownReason::Received(notification) | DownReason::Sent(notification) => {
             session.notification_restart && !notification.is_hard_reset()
@@ -36,15 +36,27 @@ fn is_restart(session: &Session, reason: &DownReason) -> bool {
 pub(super) fn stop_notification(session: Option<&Session>, stop: &Stop) -> Option<Notification> {
     let last = |notification| final_notification(session, notification);
     match stop {
-        Stop::Shutdown { .. } if session.is_some_and(|session| session.peer_helps.iter().any(|(_, helps)| *helps)) => {
-            None
-        }
+        Stop::Shutdown { .. } if session.is_some_and(peer_helps) => None,
         Stop::Shutdown { text } => Some(Notification::cease_with(cease::SHUTDOWN, text)),
         Stop::Disabled { text } | Stop::Drained { text } => Some(last(Notification::cease_with(cease::SHUTDOWN, text))),
         Stop::Deleted => Some(last(Notification::cease(cease::DECONFIGURED))),
         Stop::Reset { text } => Some(Notification::cease_with(cease::RESET, text)),
         Stop::Reconfigured => Some(Notification::cease(cease::CONFIGURATION)),
     }
+}
+
+/// The NOTIFICATION for a peer whose machine seems to be down; `None`: it would end graceful restart. A peer that receives it was only cut
+/// off for a moment, and still needs the routes of this speaker.
+pub(super) fn unreachable_notification(session: &Session) -> Option<Notification> {
+    if peer_helps(session) && !session.notification_restart {
+        return None;
+    }
+    Some(Notification::cease_with(cease::RESET, "your address did not answer probes"))
+}
+
+/// Whether the peer keeps routes of this speaker during a restart.
+fn peer_helps(session: &Session) -> bool {
+    session.peer_helps.iter().any(|(_, helps)| *helps)
 }
 
 /// The NOTIFICATION after which the peer keeps no route of this speaker: a Hard Reset where both speakers support it (RFC 8538 section 5.1,

@@ -51,6 +51,8 @@ fn routes_are_retained_after_a_restart_and_dropped_after_other_ends() {
         (DownReason::PrefixLimit(Family::Ipv4), false, false),
         (bfd(false), true, true),
         (bfd(true), false, false),
+        (DownReason::Bfd(BfdFailure::Unreachable), true, true),
+        (DownReason::NoCarrier, true, true),
     ];
     let (plain, with) = (session(false), session(true));
     assert!(!plain.notification_restart && with.notification_restart);

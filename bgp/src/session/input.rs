@@ -77,8 +77,12 @@ pub enum Input {
     },
     /// The BFD session of the peer went from up to down, not to administratively down.
     BfdDown(BfdFailure),
-    /// The BFD session of the peer is up. Ends a pause between attempts to connect.
+    /// The BFD session of the peer is up, or its machine is known to answer. Ends a pause between attempts to connect.
     BfdUp,
+    /// The link to a directly connected peer has lost its carrier. The session ends unless the carrier returns within 5 s.
+    CarrierLost,
+    /// That link has its carrier again. Ends a pause between attempts to connect.
+    CarrierRestored,
     /// The peer exceeded its prefix limit ([`TooManyPrefixes`](crate::rib::TooManyPrefixes)).
     PrefixLimit {
         /// Address family of the limit.
@@ -133,19 +137,18 @@ pub enum BfdFailure {
         /// C bit of the peer: its BFD does not share the fate of its control plane (RFC 5880 section 4.1).
         control_plane_independent: bool,
     },
-    /// The peer's machine does not answer probes. No BFD session is involved.
+    /// The peer's machine does not answer probes. No BFD session is involved. Graceful restart applies to the routes that lead elsewhere:
+    /// a route reflector is not in their path (RFC 4456 section 10).
     Unreachable,
 }
 
 // === impl BfdFailure ===
 
 impl BfdFailure {
-    /// Whether the path has failed, and not just the peer's control plane. Then graceful restart does not apply (RFC 5882 section 4.3).
+    /// Whether the C bit shows that the path has failed, and not just the peer's control plane. Then graceful restart does not apply (RFC
+    /// 5882 section 4.3.1).
     pub const fn is_of_path(self) -> bool {
-        match self {
-            Self::Session { control_plane_independent } => control_plane_independent,
-            Self::Unreachable => true,
-        }
+        matches!(self, Self::Session { control_plane_independent: true })
     }
 }
 

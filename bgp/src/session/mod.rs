@@ -25,6 +25,7 @@ mod connection;
 mod fsm;
 mod graceful;
 mod input;
+mod liveness;
 mod log_limit;
 mod message;
 mod negotiate;

@@ -11,6 +11,7 @@ use super::testing::*;
 use super::{
     BfdFailure, Config, ConnectionId, GracefulRestart, Input, Message, Mode, Output, Peer, RemoteAs, Retry, State, Stop,
 };
+use crate::rib::PeerFailure;
 use crate::wire::{Capability, Family, Notification, PerFamily, RefreshKind, RouteRefresh};
 
 /// An event. Connections are chosen by a number.
@@ -32,7 +33,9 @@ enum Op {
     Pending(usize),
     Progress(usize, bool),
     BfdDown(bool),
+    Unreachable,
     BfdUp,
+    Carrier(bool),
     PrefixLimit,
     Refresh,
     Advance(u32),
@@ -67,7 +70,9 @@ fn op() -> impl Strategy<Value = Op> {
         2 => which().prop_map(Op::Pending),
         2 => (which(), any::<bool>()).prop_map(|(which, pending)| Op::Progress(which, pending)),
         1 => any::<bool>().prop_map(Op::BfdDown),
+        1 => Just(Op::Unreachable),
         1 => Just(Op::BfdUp),
+        3 => any::<bool>().prop_map(Op::Carrier),
         1 => Just(Op::PrefixLimit),
         2 => Just(Op::Refresh),
         3 => (0..3_000_u32).prop_map(Op::Advance),
@@ -103,6 +108,7 @@ struct Model {
     /// Whether an OPEN was sent on a connection.
     sent_open: BTreeMap<ConnectionId, bool>,
     up: Option<ConnectionId>,
+    failure: Option<PeerFailure>,
     state: State,
 }
 
@@ -116,6 +122,7 @@ impl Model {
             open: BTreeSet::new(),
             sent_open: BTreeMap::new(),
             up: None,
+            failure: None,
             state: State::Idle,
         }
     }
@@ -174,7 +181,10 @@ impl Model {
             Op::Pending(which) => Input::Pending { connection: self.which(which)? },
             Op::Progress(which, pending) => Input::Progress { connection: self.which(which)?, pending },
             Op::BfdDown(control_plane_independent) => Input::BfdDown(BfdFailure::Session { control_plane_independent }),
+            Op::Unreachable => Input::BfdDown(BfdFailure::Unreachable),
             Op::BfdUp => Input::BfdUp,
+            Op::Carrier(true) => Input::CarrierRestored,
+            Op::Carrier(false) => Input::CarrierLost,
             Op::PrefixLimit => Input::PrefixLimit { family: Family::Ipv6, max: 5 },
             Op::Refresh => Input::Refresh { family: Family::Ipv4 },
             Op::Advance(_) | Op::Deadline => return None,
@@ -209,6 +219,10 @@ impl Model {
         assert_eq!(self.up, self.peer.established().map(|up| up.0));
         assert_eq!(self.up.is_some(), self.state == State::Established);
         assert_eq!(self.peer.summary().session.is_some(), self.up.is_some());
+        // The paths of an established session are the last choice only until the carrier returns or the session ends.
+        let waits_for_carrier = self.peer.connections.iter().any(|connection| connection.carrier_timer.is_some());
+        assert_eq!(waits_for_carrier, self.up.is_some() && self.failure.is_some());
+        assert!(!waits_for_carrier || self.failure == Some(PeerFailure::Carrier));
         // The session has the connections that are open.
         assert!(self.peer.connections.len() <= 2);
         for connection in &self.peer.connections {
@@ -246,6 +260,7 @@ impl Model {
                 assert_eq!(self.up.take(), Some(connection));
                 assert!(!self.open.contains(&connection), "it is closed first");
             }
+            Output::Failure(failure) => assert_ne!(std::mem::replace(&mut self.failure, failure), failure),
             Output::Refresh { .. } => assert!(self.up.is_some()),
             Output::State { from, to } => {
                 assert_eq!(std::mem::replace(&mut self.state, to), from);
@@ -295,7 +310,7 @@ fn random_events_reach_sessions_and_collisions() {
     let strategy = (any::<u8>(), prop::collection::vec(op(), 400));
     let mut runner = proptest::test_runner::TestRunner::new(cases());
     let (mut established, mut collisions) = (0, 0);
-    for _ in 0..30 {
+    for _ in 0..50 {
         let (first, ops) = strategy.new_tree(&mut runner).expect("no filter").current();
         let mut model = Model::new(first);
         model.step(Op::Start);

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::{BfdFailure, ConnectionId, Message, Session, State, Stop};
-use crate::rib::Retention;
+use crate::rib::{PeerFailure, Retention};
 use crate::wire::{Family, Notification, PerFamily};
 
 /// An action for the driver. The driver carries out actions in order.
@@ -46,6 +46,8 @@ pub enum Output {
         /// How long the routes of the peer are kept.
         keep: PerFamily<Retention>,
     },
+    /// The peer has failed, or works again (`None`): for [`Rib::set_failure`](crate::rib::Rib::set_failure).
+    Failure(Option<PeerFailure>),
     /// The RIB has to handle a ROUTE-REFRESH of the peer.
     Refresh {
         /// Address family of the routes.
@@ -69,7 +71,7 @@ pub enum Output {
 pub enum CloseMode {
     /// After all messages are sent, within a second.
     Flush,
-    /// At once, since the peer reads nothing.
+    /// At once, since the peer reads nothing or its link has no carrier.
     Abort,
 }
 
@@ -101,6 +103,8 @@ pub enum DownReason {
     SendHoldTimer,
     /// The BFD session failed (6/10), or the peer is unreachable (6/4).
     Bfd(BfdFailure),
+    /// The link to the directly connected peer stayed without carrier.
+    NoCarrier,
     /// The session was stopped.
     Stopped(Stop),
     /// A negotiated parameter changed in the configuration (6/6).
@@ -147,6 +151,7 @@ impl fmt::Display for DownReason {
             Self::Bfd(BfdFailure::Unreachable) => {
                 f.write_str("the peer is unreachable: its address does not answer probes")
             }
+            Self::NoCarrier => f.write_str("the link to the peer has lost its carrier"),
             Self::Stopped(stop) => write!(f, "{stop}"),
             Self::Configuration => f.write_str("the configuration has changed"),
             Self::PrefixLimit(family) => write!(f, "the peer advertises more {family} prefixes than allowed"),

@@ -15,6 +15,7 @@ use super::{
     CloseMode, Config, ConfigError, DownReason, Event, Input, LastError, Message, Mode, Output, Session, State,
     Summary, timers,
 };
+use crate::rib::PeerFailure;
 use crate::wire::Notification;
 
 /// How long a NOTIFICATION stays the last error while later attempts fail without one: after an error BIRD closes connections for up to
@@ -37,6 +38,8 @@ pub struct Peer {
     pub(super) restarted: bool,
     /// Until when OPENs have the R bit (RFC 4724 section 3).
     pub(super) restarting_until: Option<Instant>,
+    /// The last [`Output::Failure`].
+    pub(super) failure: Option<PeerFailure>,
     /// Capabilities of the next OPEN.
     pub(super) capabilities: CapabilitySet,
     /// State and counters, except `next_attempt` and `session`, which are derived on reading.
@@ -76,6 +79,7 @@ impl Peer {
             pause_state: State::Active,
             restarted,
             restarting_until: None,
+            failure: None,
             capabilities: CapabilitySet::All,
             summary: Summary::default(),
             log_limit: LogLimit::default(),
@@ -116,13 +120,9 @@ impl Peer {
             }
             Input::Progress { connection, pending } => self.restart_send_hold_timer(now, connection, pending),
             Input::BfdDown(failure) => self.bfd_down(now, failure),
-            Input::BfdUp => {
-                // A router in BFD strict mode may still refuse the first attempt, so restart the backoff.
-                self.summary.failures = 0;
-                if self.connect_retry_timer.is_some() {
-                    self.connect(now);
-                }
-            }
+            Input::BfdUp => self.bfd_up(now),
+            Input::CarrierLost => self.carrier_lost(now),
+            Input::CarrierRestored => self.carrier_restored(now),
             Input::PrefixLimit { family, max } => self.prefix_limit(now, family, max),
             Input::Refresh { family } => self.request_routes(family),
         }

@@ -11,6 +11,12 @@ use super::{Config, Retry};
 /// Longest TCP handshake. The kernel sends three more SYNs in this time.
 pub(super) const CONNECT: Duration = Duration::from_secs(10);
 
+/// Time after which the kernel takes the first SYN for lost (RFC 6298 section 2.1).
+pub(super) const SYN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a session outlives the carrier of its link. A card that is reset, or negotiates its speed again, is back sooner.
+pub(super) const CARRIER_DELAY: Duration = Duration::from_secs(5);
+
 /// How long this side does not connect after the peer has connected: that would only cause a collision.
 pub(super) const COLLISION_AVOIDANCE: Duration = Duration::from_secs(5);
 

@@ -15,6 +15,7 @@ pub(crate) fn interfaces() -> Vec<Interface> {
         let interface = found.entry(name.clone()).or_insert_with(|| Interface {
             index: if_nametoindex(name.as_str()).expect("an interface"),
             up: entry.flags.contains(InterfaceFlags::IFF_UP),
+            carrier: entry.flags.contains(InterfaceFlags::IFF_RUNNING),
             addresses: Vec::new(),
             name,
         });

@@ -32,6 +32,11 @@ impl Simulation {
         self.log(&format!("fault: {fault:?}"));
         match fault {
             Fault::NetworkDown(time) => self.down_until = Some(self.now + time),
+            Fault::CarrierLoss(node, time) => {
+                self.down_until = Some(self.now + time);
+                self.input(node, Input::CarrierLost);
+                self.after(time, Event::CarrierRestored { node });
+            }
             Fault::Reset => {
                 for stream in 0..self.streams.len() {
                     if self.streams[stream].is_alive() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use ferrolb_bgp::rib::{Import, LocalAddresses, PeerId, Policy, Retention, Rib, Route, RouteSet};
+use ferrolb_bgp::rib::{Import, LocalAddresses, PeerFailure, PeerId, Policy, Retention, Rib, Route, RouteSet};
 use ferrolb_bgp::session::{Refresh, Session};
 use ferrolb_bgp::wire::{Attributes, Community, Family, PerFamily, Update};
 use ipnet::IpNet;
@@ -72,6 +72,10 @@ impl PeerRib {
         self.inner.down(now, self.peer, keep);
     }
 
+    pub(crate) fn set_failure(&mut self, failure: Option<PeerFailure>) {
+        self.inner.set_failure(self.peer, failure);
+    }
+
     pub(crate) fn refresh(&mut self, now: Instant, family: Family, refresh: Refresh) {
         match refresh {
             Refresh::Request => self.inner.refresh(self.peer, family),
@@ -106,6 +110,7 @@ impl PeerRib {
         received
             .map(|route| {
                 assert!(!route.stale, "{} is stale at rest", route.prefix);
+                assert_eq!(route.failure, None, "{} is the last choice at rest", route.prefix);
                 ((route.prefix, route.path_id), comparable(&route.attributes))
             })
             .collect()

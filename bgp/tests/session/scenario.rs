@@ -14,6 +14,8 @@ use rand::rngs::StdRng;
 pub(crate) enum Fault {
     /// The network drops all packets for this time.
     NetworkDown(Duration),
+    /// The link of the node has no carrier for this time.
+    CarrierLoss(usize, Duration),
     /// A middlebox resets all connections.
     Reset,
     /// `kill -9`, and a new process after this time.
@@ -56,7 +58,7 @@ impl Fault {
     pub(crate) fn random(random: &mut StdRng) -> Self {
         let node = random.random_range(0..2);
         let text = || "asked for".to_owned();
-        match random.random_range(0..22) {
+        match random.random_range(0..24) {
             0 | 1 => Self::NetworkDown(outage(random)),
             2 | 3 => Self::Reset,
             4 => Self::Crash(node, outage(random) / 10),
@@ -76,6 +78,8 @@ impl Fault {
             16 => Self::Bfd(node, BfdFailure::Session { control_plane_independent: random.random() }),
             17 => Self::PrefixLimit(node),
             18 => Self::Refresh(node, if random.random() { Family::Ipv4 } else { Family::Ipv6 }),
+            19 => Self::Bfd(node, BfdFailure::Unreachable),
+            20 => Self::CarrierLoss(node, outage(random)),
             _ => Self::Routes(node),
         }
     }

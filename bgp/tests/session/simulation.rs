@@ -69,6 +69,9 @@ pub(crate) enum Event {
     BfdUp {
         node: usize,
     },
+    CarrierRestored {
+        node: usize,
+    },
     Fault(Fault),
 }
 
@@ -137,7 +140,7 @@ impl Simulation {
     /// Ends all faults, and starts both speakers.
     fn heal(&mut self) {
         self.log("healed");
-        self.events.retain(|_, event| !matches!(event, Event::Fault(_)));
+        self.events.retain(|_, event| !matches!(event, Event::Fault(_) | Event::CarrierRestored { .. }));
         self.down_until = None;
         // Delayed segments arrive now.
         let late = |event: &Event| matches!(event, Event::Arrive { .. } | Event::Stalled { .. });
@@ -154,6 +157,7 @@ impl Simulation {
                 let generation = self.nodes[node].generation;
                 self.boot(node, generation);
             }
+            self.input(node, Input::CarrierRestored);
             self.input(node, Input::Start);
         }
     }
@@ -217,6 +221,7 @@ impl Simulation {
             Event::Reset { stream, at } => self.reset(stream, at),
             Event::Boot { node, generation } => self.boot(node, generation),
             Event::BfdUp { node } => self.input(node, Input::BfdUp),
+            Event::CarrierRestored { node } => self.input(node, Input::CarrierRestored),
             Event::Fault(fault) => self.fault(fault),
         }
     }
@@ -288,6 +293,7 @@ impl Simulation {
                 assert_ne!(reason, DownReason::SendHoldTimer);
                 report.replaced += u64::from(reason == DownReason::Replaced);
             }
+            Output::Failure(failure) => process.rib.set_failure(failure),
             Output::Refresh { family, refresh } => {
                 assert!(process.up.is_some());
                 process.rib.refresh(now, family, refresh);

@@ -126,7 +126,11 @@ impl RouterSessions {
                     peer.handle(now, Input::Message { connection, message: Message::Keepalive });
                 }
                 Output::Established { .. } | Output::Down { .. } | Output::State { .. } => changed = true,
-                Output::Send { .. } | Output::Close { .. } | Output::Refresh { .. } | Output::Log(_) => {}
+                Output::Send { .. }
+                | Output::Close { .. }
+                | Output::Failure(_)
+                | Output::Refresh { .. }
+                | Output::Log(_) => {}
             }
         }
         if changed {

@@ -199,6 +199,7 @@ impl Node {
             }
             Input::View(view) => {
                 timers.members(now, &self.snapshot.view, &view);
+                self.sessions.connect_to_new_members(&self.snapshot.view, &view);
                 self.snapshot.view = view;
             }
             Input::Links(links) => {

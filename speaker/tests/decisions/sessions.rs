@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_bgp::driver::{MalformedAttributes, PeerStatus, Remote, Status};
+use ferrolb_bgp::driver::{Bfd, MalformedAttributes, PeerStatus, Remote, Status};
 use ferrolb_bgp::{rib, session};
 use ferrolb_config::{Resources, legacy, parse};
 use ferrolb_fib::links::{Change, Link, Links};
@@ -144,6 +144,32 @@ fn distributing(values: &serde_json::Value) -> World {
         });
     }
     world
+}
+
+#[test]
+fn a_node_that_returns_to_gossip_or_has_a_new_speaker_is_connected_to_at_once() {
+    let mut world = distributing(&json!({ "routeDistribution": { "enabled": true } }));
+    let (mut node, _) = world.machine("node-a", start());
+    node.observe(start(), links());
+    let mut connected = |world: &World| {
+        let mut peers = Vec::new();
+        for output in world.send_view(&mut node, start()) {
+            if let Output::Bgp(BgpCommand::Bfd(peer, Bfd::Up)) = output {
+                peers.push(peer.to_string());
+            }
+        }
+        peers
+    };
+    assert_eq!(connected(&world), [""; 0], "nothing has changed");
+
+    let (name, mut member) = world.view.members.remove_entry("node-b").unwrap();
+    assert_eq!(connected(&world), [""; 0]);
+    world.view.members.insert(name.clone(), member.clone());
+    assert_eq!(connected(&world), ["192.0.2.2"]);
+
+    member.boot += 1;
+    world.view.members.insert(name, member);
+    assert_eq!(connected(&world), ["192.0.2.2"]);
 }
 
 #[test]

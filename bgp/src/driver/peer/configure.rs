@@ -8,7 +8,7 @@ use super::super::interface;
 use super::super::socket::with_scope;
 use super::super::status::Problem;
 use super::super::transport::{Remote, Ttl};
-use super::{PeerSpec, Task};
+use super::{DirectLink, PeerSpec, Task};
 use crate::rib::LocalAddresses;
 use crate::session::{Change, ConnectionId, Endpoints, Input, Stop};
 use crate::wire::Family;
@@ -27,7 +27,35 @@ impl Task {
         self.close_connections_without_device();
         self.apply_config(&spec);
         self.set_router(spec.router);
+        self.check_carrier();
         self.set_bfd(spec.bfd);
+    }
+
+    /// The link of a session with these local addresses; `None`: the peer is not directly connected. As in FRR (`bgp_ifp_down`), the TTL
+    /// decides that; a link-local peer is on the link whatever the TTL.
+    pub(super) fn direct_link(&self, addresses: &LocalAddresses) -> Option<DirectLink> {
+        let transport = &self.config.transport;
+        if !matches!(transport.ttl, Ttl::Adjacent | Ttl::Security(1)) && transport.remote.interface().is_none() {
+            return None;
+        }
+        let interface = self.interfaces.iter().find(|interface| Some(interface.index) == addresses.interface)?;
+        Some(DirectLink { name: interface.name.clone(), carrier: interface.carrier, abandoned: None })
+    }
+
+    /// Reports a change of the carrier of the peer's link. A link that was deleted has none.
+    fn check_carrier(&mut self) {
+        let Some(link) = &mut self.link else { return };
+        let carrier = interface::named(&self.interfaces, &link.name).is_some_and(|interface| interface.carrier);
+        if link.carrier == carrier {
+            return;
+        }
+
+        link.carrier = carrier;
+        tracing::info!(peer = %self.config.name, interface = link.name, carrier, "carrier of a BGP peer's link changed");
+        if let Some(connection) = link.abandoned.take() {
+            connection.abort();
+        }
+        self.input(if carrier { Input::CarrierRestored } else { Input::CarrierLost });
     }
 
     /// Closes the connections whose VRF or interface was deleted. Their session would look established until its hold timer expires.
@@ -114,7 +142,7 @@ impl Task {
             }
             self.input(Input::BfdDown(failure));
         }
-        if bfd.up && (!old.up || failed) {
+        if bfd.up && bfd.recoveries != old.recoveries {
             self.input(Input::BfdUp);
         }
     }

@@ -70,6 +70,16 @@ pub(super) enum Command {
 /// An attempt to connect.
 type Connecting = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
+/// The link to a directly connected peer.
+struct DirectLink {
+    name: String,
+    /// The carrier as last reported to the state machine.
+    carrier: bool,
+    /// The connection of a session that has ended for lack of carrier. Its TCP reset waits for the carrier: a router that still had the
+    /// old session would refuse a new one (RFC 4271 section 6.8).
+    abandoned: Option<Connection>,
+}
+
 /// The task of one peer.
 pub(super) struct Task {
     shared: Arc<SharedState>,
@@ -91,6 +101,8 @@ pub(super) struct Task {
     connections: BTreeMap<ConnectionId, Connection>,
     /// The established session, and its local next hop addresses.
     session: Option<(Arc<Session>, LocalAddresses)>,
+    /// The link of the last session; `None`: there was none, or the peer is not directly connected.
+    link: Option<DirectLink>,
     /// The RIB may have messages for the peer.
     has_routes: bool,
     /// Parameters of a connection before its session is up.
@@ -143,6 +155,7 @@ impl Task {
             connecting: BTreeMap::new(),
             connections: BTreeMap::new(),
             session: None,
+            link: None,
             has_routes: false,
             initial: Arc::default(),
             problem: None,

@@ -30,6 +30,7 @@ impl Task {
                     tracing::info!(peer = %self.config.name, %reason, "BGP session went down");
                     self.down(keep);
                 }
+                Output::Failure(failure) => self.shared.with_rib(|rib| rib.set_failure(self.id, failure)),
                 Output::Refresh { family, refresh } => self.refresh(family, refresh),
                 Output::State { from, to } => self.log_state(from, to),
                 Output::Log(event) => self.log(&event),
@@ -122,7 +123,10 @@ impl Task {
             CloseMode::Flush => {
                 self.tracker.spawn(closed.flush());
             }
-            CloseMode::Abort => closed.abort(),
+            CloseMode::Abort => match &mut self.link {
+                Some(link) if !link.carrier => link.abandoned = Some(closed),
+                Some(_) | None => closed.abort(),
+            },
         }
     }
 
@@ -135,6 +139,7 @@ impl Task {
             tracing::debug!(error = &error as &dyn std::error::Error, "TCP_USER_TIMEOUT was not set");
         }
         self.session = Some((session, addresses));
+        self.link = self.direct_link(&addresses);
         self.has_routes = true;
         self.shared.with_rib(|rib| rib.established(now(), self.id, for_rib));
     }

@@ -28,6 +28,7 @@ fn row(change: impl FnOnce(&mut Attributes, &mut Session)) -> Row {
 fn winner(rows: &[&Row]) -> usize {
     let candidates = rows.iter().enumerate().map(|(number, row)| Candidate {
         resolvable: true,
+        failed: false,
         peer: PeerId(u32::try_from(number).unwrap()),
         path_id: row.path_id,
         attributes: &row.attributes,

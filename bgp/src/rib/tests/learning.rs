@@ -17,13 +17,19 @@ enum Step {
     RefreshBegins { peer: usize, second: bool },
     RefreshEnds { peer: usize, second: bool },
     Import { peer: usize, open: bool },
+    Failure { peer: usize, failure: Option<PeerFailure> },
     Pass(u16),
 }
 
 const PEERS: usize = 3;
 const PREFIXES: [&str; 5] = ["192.0.2.0/24", "0.0.0.0/0", "255.255.255.255/32", "::/0", "2001:db8:5::/48"];
 
+/// The kind of route that a peer has learned from another AS, and passes on with the next hop unchanged.
+const PASSED_ON: u8 = 2;
+
 fn step() -> impl Strategy<Value = Step> {
+    let failures = vec![PeerFailure::Bfd, PeerFailure::Carrier, PeerFailure::Unreachable];
+    let failure = proptest::option::of(proptest::sample::select(failures));
     let (peer, prefix) = (0..PEERS, 0..PREFIXES.len());
     prop_oneof![
         8 => (peer.clone(), prefix.clone(), 0..6_u8)
@@ -35,6 +41,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (peer.clone(), any::<bool>()).prop_map(|(peer, second)| Step::End { peer, second }),
         1 => (peer.clone(), any::<bool>()).prop_map(|(peer, second)| Step::RefreshBegins { peer, second }),
         1 => (peer.clone(), any::<bool>()).prop_map(|(peer, second)| Step::RefreshEnds { peer, second }),
+        3 => (peer.clone(), failure).prop_map(|(peer, failure)| Step::Failure { peer, failure }),
         1 => (peer, any::<bool>()).prop_map(|(peer, open)| Step::Import { peer, open }),
         3 => (0..400_u16).prop_map(Step::Pass),
     ]
@@ -47,9 +54,10 @@ fn route(peer: usize, kind: u8, family: Family) -> Attributes {
     if kind == 4 {
         asns.push(64_512);
     }
+    let host = if kind == PASSED_ON { 99 } else { peer + 2 };
     let next_hop = match family {
-        Family::Ipv4 => parse(&format!("10.0.0.{}", peer + 2)),
-        Family::Ipv6 => parse(&format!("2001:db8::{}", peer + 2)),
+        Family::Ipv4 => parse(&format!("10.0.0.{host}")),
+        Family::Ipv6 => parse(&format!("2001:db8::{host}")),
     };
     Attributes {
         as_path: AsPath(vec![AsSegment { kind: SegmentKind::Sequence, asns }]),
@@ -65,6 +73,7 @@ struct Harness {
     peers: Vec<(PeerId, Session, bool, Import)>,
     /// The prefixes that each peer has advertised in its present session and not withdrawn.
     fresh: Vec<BTreeSet<IpNet>>,
+    failures: [Option<PeerFailure>; PEERS],
     /// The best paths by the outputs.
     followed: BTreeMap<IpNet, Option<BestPath>>,
 }
@@ -82,7 +91,14 @@ impl Harness {
             (rib.add(policy), session, false, Import::Everything)
         });
         let peers = peers.collect();
-        Self { rib, now: start(), peers, fresh: vec![BTreeSet::new(); PEERS], followed: BTreeMap::new() }
+        Self {
+            rib,
+            now: start(),
+            peers,
+            fresh: vec![BTreeSet::new(); PEERS],
+            failures: [None; PEERS],
+            followed: BTreeMap::new(),
+        }
     }
 
     fn step(&mut self, step: &Step) {
@@ -153,6 +169,7 @@ impl Harness {
                 }
                 *was = import;
             }
+            Step::Failure { peer, failure } => self.set_failure(peer, failure),
             Step::Pass(seconds) => {
                 self.now += Duration::from_secs(seconds.into());
                 while let Some(due) = self.rib.next_deadline().filter(|due| *due <= self.now) {
@@ -163,6 +180,25 @@ impl Harness {
         }
     }
 
+    /// Sets a failure, and checks that only the routes through an unreachable peer go.
+    fn set_failure(&mut self, peer: usize, failure: Option<PeerFailure>) {
+        let id = self.peers[peer].0;
+        let prefixes = |routes: &[ReceivedRoute]| routes.iter().map(|route| route.prefix).collect::<Vec<_>>();
+        let mut expected = self.rib.received(id);
+        if failure == Some(PeerFailure::Unreachable) {
+            let via = |route: &ReceivedRoute| learned::next_hop(&route.attributes, None).0;
+            let shows_ipv6_address =
+                expected.iter().any(|route| via(route).is_ipv6() && route.attributes.as_path.hops() == 1);
+            let elsewhere: [IpAddr; 2] = ["10.0.0.99", "2001:db8::99"].map(parse);
+            expected.retain(|route| elsewhere.contains(&via(route)) || (via(route).is_ipv6() && !shows_ipv6_address));
+            self.fresh[peer].retain(|prefix| prefixes(&expected).contains(prefix));
+        }
+
+        self.rib.set_failure(id, failure);
+        self.failures[peer] = failure;
+        assert_eq!(prefixes(&self.rib.received(id)), prefixes(&expected));
+    }
+
     fn check(&mut self) {
         for prefix in changed(&mut self.rib) {
             self.followed.insert(prefix, self.rib.best_path(&prefix).cloned());
@@ -171,6 +207,7 @@ impl Harness {
         let mut any_stale = false;
         for (number, (id, _, up, import)) in self.peers.iter().enumerate() {
             let learned = &known[number];
+            assert!(learned.iter().all(|one| one.failure == self.failures[number]));
             let summary = self.rib.summary(*id);
             let count = |family, which: &dyn Fn(&ReceivedRoute) -> bool| {
                 learned.iter().filter(|one| Family::of(&one.prefix) == family && which(one)).count()
@@ -200,11 +237,20 @@ impl Harness {
                 let paths = learned.iter().filter(|one| one.prefix == prefix && one.rejected.is_none());
                 candidates.extend(paths.map(|one| Candidate {
                     resolvable: true,
+                    failed: one.failure.is_some(),
                     peer: *peer,
                     path_id: one.path_id,
                     attributes: &one.attributes,
                     session,
                 }));
+            }
+            // The path of a failed peer carries traffic only where no other peer has one.
+            if let Some(best) = self.rib.best_path(&prefix)
+                && candidates.iter().any(|candidate| !candidate.failed)
+            {
+                for used in std::iter::once(best).chain(&best.multipath) {
+                    assert!(candidates.iter().any(|candidate| candidate.peer == used.peer && !candidate.failed));
+                }
             }
             let expected = select(candidates).map(|(best, _)| (best.peer, Arc::clone(best.attributes)));
             let found = self.rib.best_path(&prefix).map(|best| (best.peer, Arc::clone(&best.attributes)));

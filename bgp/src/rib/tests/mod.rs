@@ -3,6 +3,7 @@
 mod adj_out;
 mod best_path;
 mod exports;
+mod failures;
 mod imports;
 mod learned_exports;
 mod learning;

@@ -20,7 +20,7 @@ use ferrolb_bgp::rib::{Interfaces, PeerName, RouteSet};
 use ferrolb_bgp::session::{BfdFailure, DownReason, State, Stop};
 use ferrolb_config::{Bfd as BfdOption, PeerEndpoint, RouteDistribution};
 use ferrolb_fib::links::{Link, Links};
-use ferrolb_gossip::{BgpFamilies, NodeName};
+use ferrolb_gossip::{BgpFamilies, NodeName, View};
 use ipnet::IpNet;
 
 use self::config::LocalNode;
@@ -375,8 +375,19 @@ impl Sessions {
         }
     }
 
-    /// Sets the unreachable nodes and drops their routes at once. A node that has only lost its speaker still forwards, and still answers
-    /// probes.
+    /// Connects at once to the nodes that have joined gossip, have rejoined it, or have a new speaker.
+    pub(super) fn connect_to_new_members(&mut self, before: &View, after: &View) {
+        for (name, session) in &self.planned {
+            let Some(node) = session.node.as_deref() else { continue };
+            let member = after.members.get(node);
+            if member.is_some() && member != before.members.get(node) {
+                self.outputs.push(Output::Bgp(BgpCommand::Bfd(PeerName::from(name.as_ref()), Bfd::Up)));
+            }
+        }
+    }
+
+    /// Sets the unreachable nodes, and drops the routes through them at once. A node that has only lost its speaker still forwards, and
+    /// still answers probes.
     fn set_unreachable(&mut self, nodes: &BTreeSet<NodeName>) {
         let unreachable = |session: &&Session| session.node.as_deref().is_some_and(|node| nodes.contains(node));
         let now: BTreeSet<PeerName> = self
@@ -566,7 +577,7 @@ fn keeps_routes(peer: &PeerStatus) -> bool {
 /// Converts a link to an interface of the BGP driver.
 fn interface(link: &Link) -> Interface {
     let addresses = link.addresses.iter().map(IpNet::addr).collect();
-    Interface { name: link.name.clone(), index: link.index, up: link.up, addresses }
+    Interface { name: link.name.clone(), index: link.index, up: link.up, carrier: link.up && link.carrier, addresses }
 }
 
 /// The address of a peer, and the interface of an unnumbered one.

@@ -202,6 +202,7 @@ pub(in crate::run) fn received_row(route: &ReceivedRoute) -> BgpRoute {
     if route.stale {
         remarks.push("stale".to_owned());
     }
+    remarks.extend(route.failure.map(|failure| format!("last choice: {failure}")));
     remarks.extend(route.lost_by.map(|step| format!("not best: {step}")));
     remarks.extend(route.rejected.map(|why| why.to_string()));
     row(&route.prefix.to_string(), route.path_id, &route.attributes, remarks)

@@ -38,3 +38,5 @@ mod record;
 #[cfg(test)]
 mod routes;
 mod status;
+#[cfg(test)]
+mod uplinks;

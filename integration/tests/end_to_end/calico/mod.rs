@@ -3,6 +3,7 @@
 
 mod changes;
 mod fabric;
+mod reflector;
 
 use std::path::Path;
 

@@ -22,7 +22,7 @@ pub struct Key([u8; Key::LEN]);
 ///
 /// To replace a key without a restart, take all nodes through these key rings, and start each step only when the
 /// previous one has reached all of them: old; old, new; new, old; new.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct KeyRing {
     keys: Vec<Key>,
 }

@@ -2,7 +2,7 @@
 //! delay the answers to probes.
 //!
 //! The thread inherits priority and CPU affinity from the caller of [`spawn`]. All queues are bounded; only the latest
-//! [`View`](crate::View) is kept.
+//! [`View`] is kept.
 
 mod error;
 mod handle;
@@ -21,10 +21,11 @@ pub use self::handle::Handle;
 
 use self::run::Driver;
 use crate::config::Config;
-use crate::identity::{NodeName, canonical};
+use crate::identity::{Identity, NodeName, canonical};
 use crate::key::KeyRing;
 use crate::machine::Gossip;
 use crate::profile::Profile;
+use crate::view::View;
 
 /// Requested size of the socket's receive buffer in bytes: room for the datagrams of a few hundred nodes that join at
 /// once. The kernel caps it at `net.core.rmem_max`.
@@ -35,20 +36,63 @@ const RECEIVE_BUFFER: usize = 1 << 20;
 /// # Errors
 /// When the socket cannot be bound or the thread cannot be started. Nothing runs then.
 pub fn spawn(mut config: Config) -> Result<Handle, Error> {
-    let addr = config.advertise;
+    let (socket, advertise) = bind(config.advertise)?;
+    config.advertise = advertise;
+
+    let gossip = Gossip::new(config, now());
+    start(gossip.view(), socket, |driver| driver.run(gossip))
+}
+
+/// Like [`spawn`], for a node that has no keys yet. The state machine starts at the first [`Input::Keys`](crate::Input::Keys).
+/// Until then nothing is sent and the view is not [ready](View::ready), however long that takes: the other members are unknown.
+///
+/// # Errors
+/// As [`spawn`].
+pub fn spawn_without_keys(
+    name: NodeName,
+    advertise: SocketAddr,
+    profile: Profile,
+    cluster_id: String,
+) -> Result<Handle, Error> {
+    let (socket, advertise) = bind(advertise)?;
+    let view = Arc::new(View::new(Identity::new(name.clone(), advertise, boot_stamp())));
+
+    start(view, socket, move |mut driver| {
+        let Some((keys, commands)) = driver.wait_for_keys() else { return };
+        // The boot stamp is taken only now: the machine derives its wall clock from it.
+        let config = match Config::new(name, advertise, profile, cluster_id, keys) {
+            Ok(config) => config,
+            Err(error) => return tracing::error!(error = &error as &dyn std::error::Error, "gossip cannot start"),
+        };
+
+        let mut gossip = Gossip::new(config, now());
+        driver.views.send_replace(gossip.view());
+        for command in commands {
+            gossip.handle(now(), command);
+        }
+        driver.run(gossip);
+    })
+}
+
+/// Binds the non-blocking gossip socket; also returns its address.
+fn bind(addr: SocketAddr) -> Result<(UdpSocket, SocketAddr), Error> {
     let unusable = |source| Error::Socket { addr, source };
     let socket = UdpSocket::bind(addr).map_err(|source| Error::from_bind(addr, source))?;
     socket.set_nonblocking(true).map_err(unusable)?;
     let advertise = canonical(socket.local_addr().map_err(unusable)?);
-    config.advertise = advertise;
     // With a smaller buffer, rare bursts lose datagrams; push-pull repairs that.
     socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER).ok();
+    Ok((socket, advertise))
+}
 
+/// Starts the thread, which calls `run`.
+fn start(view: Arc<View>, socket: UdpSocket, run: impl FnOnce(Driver) + Send + 'static) -> Result<Handle, Error> {
+    let advertise = view.me.addr;
     let no_thread = |source| Error::Thread { source };
-    let (driver, commands) = Driver::new(Gossip::new(config, now()), socket).map_err(no_thread)?;
+    let (driver, commands) = Driver::new(view, socket).map_err(no_thread)?;
     let (view, counters, turns) =
         (driver.views.subscribe(), driver.counters.subscribe(), Arc::downgrade(&driver.turns));
-    let thread = thread::Builder::new().name("gossip".to_owned()).spawn(|| driver.run()).map_err(no_thread)?;
+    let thread = thread::Builder::new().name("gossip".to_owned()).spawn(|| run(driver)).map_err(no_thread)?;
     Ok(Handle { view, turns, counters, commands: Arc::new(commands), thread, advertise })
 }
 

@@ -1,6 +1,7 @@
 //! Loop of the gossip thread.
 
 use std::io::{self, Read};
+use std::mem::discriminant;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use super::handle::CommandSender;
 use super::now;
 use crate::counters::Counters;
+use crate::key::KeyRing;
 use crate::machine::{Gossip, Input, Output};
 use crate::view::View;
 
@@ -45,9 +47,8 @@ const DATAGRAM: u64 = 0;
 /// Data of epoll's events of the stream that wakes the thread.
 const WAKE: u64 = 1;
 
-/// State of the gossip thread.
+/// The socket and the channels of the gossip thread.
 pub(super) struct Driver {
-    gossip: Gossip,
     /// The gossip socket, non-blocking.
     socket: UdpSocket,
     /// Whether `socket` is an IPv6 socket.
@@ -69,8 +70,8 @@ pub(super) struct Driver {
 // === impl Driver ===
 
 impl Driver {
-    /// Creates a driver on a non-blocking socket, and the sender of its commands.
-    pub(super) fn new(gossip: Gossip, socket: UdpSocket) -> io::Result<(Self, CommandSender)> {
+    /// Creates a driver on a non-blocking socket, and the sender of its commands. `view` holds until a state machine runs.
+    pub(super) fn new(view: Arc<View>, socket: UdpSocket) -> io::Result<(Self, CommandSender)> {
         let (queue, commands) = mpsc::channel(COMMANDS);
         let (stream, wake) = UnixStream::pair()?;
         stream.set_nonblocking(true)?;
@@ -78,8 +79,7 @@ impl Driver {
         epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, DATAGRAM))?;
         epoll.add(&wake, EpollEvent::new(EpollFlags::EPOLLIN, WAKE))?;
         let driver = Self {
-            views: watch::Sender::new(gossip.view()),
-            gossip,
+            views: watch::Sender::new(view),
             ipv6: socket.local_addr()?.is_ipv6(),
             socket,
             wake,
@@ -94,30 +94,67 @@ impl Driver {
         Ok((driver, CommandSender { queue, stream }))
     }
 
-    /// Runs the state machine until the thread is stopped, its handle is dropped, or a second after leaving.
-    pub(super) fn run(mut self) {
+    /// Waits for [`Input::Keys`]. Returns the keys, and the last command of each other kind that came before them: each of
+    /// those that a node sends before it is ready replaces the previous one. `None`: the thread is to end, as in
+    /// [`run`](Self::run).
+    pub(super) fn wait_for_keys(&mut self) -> Option<(KeyRing, Vec<Input<'static>>)> {
+        let mut commands: Vec<Input<'static>> = Vec::new();
         let mut end = None;
         loop {
             self.turns.fetch_add(1, Ordering::Relaxed);
-            let busy = self.deliver() || !self.commands.is_empty();
-            let deadline = if busy { Some(now()) } else { self.gossip.next_deadline().into_iter().chain(end).min() };
+            let stopped = self.wait(end);
+            if stopped || end.is_some_and(|end| end <= now()) {
+                return None;
+            }
+
+            // Without a key no datagram can be read, and an old one must not be read later.
+            for _ in 0..BATCH {
+                if self.socket.recv_from(&mut [0; BUFFER]).is_err() {
+                    break;
+                }
+            }
+
+            while let Ok(command) = self.commands.try_recv() {
+                if end.is_some() {
+                    continue;
+                }
+                if let Input::Keys(keys) = command {
+                    self.suspended = time_suspended();
+                    return Some((keys, commands));
+                }
+                if matches!(command, Input::Leave) {
+                    end = now().checked_add(LINGER);
+                }
+                commands.retain(|earlier| discriminant(earlier) != discriminant(&command));
+                commands.push(command);
+            }
+        }
+    }
+
+    /// Runs the state machine until the thread is stopped, its handle is dropped, or a second after leaving.
+    pub(super) fn run(mut self, mut gossip: Gossip) {
+        let mut end = None;
+        loop {
+            self.turns.fetch_add(1, Ordering::Relaxed);
+            let busy = self.deliver(&mut gossip) || !self.commands.is_empty();
+            let deadline = if busy { Some(now()) } else { gossip.next_deadline().into_iter().chain(end).min() };
             let stopped = self.wait(deadline);
-            self.detect_suspend();
+            self.detect_suspend(&mut gossip);
             // Datagrams come before commands and timers, whatever the reason to wake up.
-            self.read();
+            self.read(&mut gossip);
             if stopped && self.commands.is_empty() || end.is_some_and(|end| end <= now()) {
-                while self.deliver() {}
+                while self.deliver(&mut gossip) {}
                 return;
             }
             if let Ok(command) = self.commands.try_recv() {
                 if matches!(command, Input::Leave) && end.is_none() {
                     end = now().checked_add(LINGER);
                 }
-                self.gossip.handle(now(), command);
+                gossip.handle(now(), command);
             }
             let now = now();
-            if self.gossip.next_deadline().is_some_and(|due| due <= now) {
-                self.gossip.handle_deadline(now);
+            if gossip.next_deadline().is_some_and(|due| due <= now) {
+                gossip.handle_deadline(now);
             }
         }
     }
@@ -137,24 +174,24 @@ impl Driver {
 
     /// Reports a suspend of the host to the state machine: the monotonic clock, which drives all timers here, stops
     /// during a suspend.
-    fn detect_suspend(&mut self) {
+    fn detect_suspend(&mut self, gossip: &mut Gossip) {
         let total = time_suspended();
         let suspended = total.saturating_sub(self.suspended);
         self.suspended = self.suspended.max(total);
         if suspended >= SHORTEST_SUSPEND {
             tracing::warn!(seconds = suspended.as_secs_f64(), "host was suspended");
-            self.gossip.handle(now(), Input::Suspended(suspended));
+            gossip.handle(now(), Input::Suspended(suspended));
         }
     }
 
     /// Hands datagrams to the state machine until there are none, or for one batch.
-    fn read(&mut self) {
+    fn read(&mut self, gossip: &mut Gossip) {
         let mut buffer = [0; BUFFER];
         for _ in 0..BATCH {
             match self.socket.recv_from(&mut buffer) {
                 Ok((length, from)) => {
                     let bytes = buffer.get(..length).unwrap_or_default();
-                    self.gossip.handle(now(), Input::Datagram { from, bytes });
+                    gossip.handle(now(), Input::Datagram { from, bytes });
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => {
@@ -172,10 +209,10 @@ impl Driver {
 
     /// Sends up to one batch of the state machine's datagrams, and publishes its view and counters. Returns whether
     /// there may be more.
-    fn deliver(&mut self) -> bool {
+    fn deliver(&mut self, gossip: &mut Gossip) -> bool {
         let mut more = true;
         for _ in 0..BATCH {
-            match self.gossip.poll() {
+            match gossip.poll() {
                 Some(Output::Send { to, bytes }) => self.send(to, &bytes),
                 Some(Output::View(view)) => {
                     self.views.send_replace(view);
@@ -187,7 +224,7 @@ impl Driver {
             }
         }
         let (send_errors, receive_errors) = (self.send_errors, self.receive_errors);
-        self.counters.send_replace(Counters { send_errors, receive_errors, ..self.gossip.counters() });
+        self.counters.send_replace(Counters { send_errors, receive_errors, ..gossip.counters() });
         more
     }
 
@@ -242,7 +279,7 @@ mod tests {
     async fn each_command_wakes_the_thread_and_the_end_of_the_sender_stops_it() {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let gossip = Gossip::new(config("a", socket.local_addr().unwrap()), now());
-        let (driver, commands) = Driver::new(gossip, socket).unwrap();
+        let (driver, commands) = Driver::new(gossip.view(), socket).unwrap();
         let events = || driver.epoll.wait(&mut [EpollEvent::empty()], EpollTimeout::ZERO).unwrap();
         assert_eq!(events(), 0);
         commands.send(Input::Leave).await.unwrap();
@@ -272,11 +309,11 @@ mod tests {
             gossip.handle(now(), Input::Datagram { from: addr(0), bytes: &bytes });
         }
 
-        let (driver, commands) = Driver::new(gossip, socket).unwrap();
+        let (driver, commands) = Driver::new(gossip.view(), socket).unwrap();
         let mut counters = driver.counters.subscribe();
         let vips = (0..3_000).map(|number| IpAddr::from(Ipv4Addr::from_bits(0xc612_0000 + number))).collect();
         commands.send(Input::Claim { vips, view: None }).await.unwrap();
-        let thread = std::thread::spawn(|| driver.run());
+        let thread = std::thread::spawn(|| driver.run(gossip));
         counters.wait_for(|counters| counters.sent > 100_000).await.unwrap();
         drop(commands);
         thread.join().unwrap();

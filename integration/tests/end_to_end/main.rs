@@ -26,6 +26,8 @@ mod failover;
 #[cfg(test)]
 mod faults;
 #[cfg(test)]
+mod gossip_key;
+#[cfg(test)]
 mod guarded;
 #[cfg(test)]
 mod hangs;

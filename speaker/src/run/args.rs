@@ -53,6 +53,10 @@ pub struct SpeakerArgs {
     /// Folder of MetalLB's memberlist Secret, from which a key is derived if there is no --gossip-key-file.
     #[arg(long, env = "METALLB_ML_SECRET_KEY_PATH", value_name = "DIR")]
     pub ml_secret_key_path: Option<PathBuf>,
+    /// Secret that is mounted as the key file or as --ml-secret-key-path. The speaker then reads the keys from the API server, sooner
+    /// than a kubelet delivers them, and waits for them if there are none [default: only the file is read].
+    #[arg(long, env = "FERROLB_GOSSIP_SECRET", value_name = "NAME")]
+    pub gossip_secret: Option<String>,
     /// Failure detection, from short detection times to tolerance for stalls: fast, default, relaxed or safe.
     #[arg(long, env = "FERROLB_GOSSIP_PROFILE", value_name = "PROFILE")]
     pub gossip_profile: Option<String>,
@@ -228,6 +232,11 @@ impl SpeakerArgs {
             Some(Compat::Calico) => Component::CalicoSpeaker,
             None => Component::Speaker,
         }
+    }
+
+    /// Whether the speaker waits for missing or invalid gossip keys instead of exiting: it does if it has routes to install.
+    pub(super) fn starts_without_keys(&self, cluster: &Cluster) -> bool {
+        self.gossip_secret.is_some() || self.compat.is_some() || !cluster.resources.route_distribution.is_empty()
     }
 
     /// The flags that a record contains besides the [`Options`]; none is a secret.

@@ -1,9 +1,11 @@
-//! The gossip encryption keys: read from a file, and reloaded when it changes.
+//! The gossip encryption keys: read from a file or from the Secret behind it, and reloaded when they change.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::error::Error as StdError;
+use std::path::PathBuf;
 use std::time::Duration;
+use std::{fs, io};
 
+use ferrolb_daemon::error_chain;
 use ferrolb_gossip::driver::KeyFileError;
 use ferrolb_gossip::{Key, KeyError, KeyRing};
 use thiserror::Error;
@@ -23,6 +25,25 @@ pub enum KeysError {
     /// The Secret of a MetalLB installation cannot be used.
     #[error("{path}: the secret cannot be used", path = .0.display())]
     Secret(PathBuf, #[source] KeyError),
+    /// The entry of the Secret that `--gossip-secret` names cannot be used.
+    #[error("the entry {entry:?} of the Secret {name} holds no usable keys")]
+    Entry {
+        /// Name of the Secret.
+        name: String,
+        /// Key in the Secret's data.
+        entry: String,
+        /// Cause.
+        #[source]
+        source: Box<dyn StdError + Send + Sync>,
+    },
+    /// The Secret that `--gossip-secret` names does not exist, or lacks the entry.
+    #[error("there is no Secret {name} with the entry {entry:?}")]
+    NoEntry {
+        /// Name of the Secret.
+        name: String,
+        /// Key in the Secret's data.
+        entry: String,
+    },
     /// No file was specified.
     #[error(
         "there is no key for gossip; set --gossip-key-file to a file with the encryption key, for example from \
@@ -31,93 +52,181 @@ pub enum KeysError {
     None,
 }
 
-/// The file with the keys.
+/// The keys of a speaker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Keys {
+    /// The last valid keys.
+    Valid(KeyRing),
+    /// There has been no valid key since the start. The text completes "waits for".
+    Awaited(String),
+}
+
+/// The format of a file or of a Secret's entry.
+#[derive(Debug, Clone, Copy)]
+enum Format {
+    /// A key on each line.
+    Lines,
+    /// The random text of MetalLB's memberlist Secret.
+    Memberlist,
+}
+
+/// The Secret that is mounted as the key file, as the API server has it.
 #[derive(Debug, Clone)]
-pub(super) enum KeySource {
-    /// A file with a key on each line.
-    File(PathBuf),
-    /// The file `secretkey` of MetalLB's memberlist Secret.
-    Secret(PathBuf),
+pub(super) struct Secret {
+    pub(super) name: String,
+    /// `None`: the entry has not been seen.
+    pub(super) content: watch::Receiver<Option<Vec<u8>>>,
+}
+
+/// The file with the keys, and the Secret behind it.
+#[derive(Debug, Clone)]
+pub(super) struct KeySource {
+    path: PathBuf,
+    format: Format,
+    /// `None` without `--gossip-secret`.
+    pub(super) secret: Option<Secret>,
+}
+
+// === impl Keys ===
+
+impl Keys {
+    /// The state without a valid key, for this reason.
+    pub(super) fn awaited(error: &KeysError) -> Self {
+        Self::Awaited(format!("the gossip encryption key: {}", error_chain(error)))
+    }
+
+    fn log(&self, previous: Option<&Self>) {
+        let encrypts = KeyRing::STEP.as_secs();
+        let accepted = 2 * encrypts;
+        match (previous, self) {
+            (_, Self::Awaited(awaited)) => {
+                tracing::warn!("no layer 2 address is announced while the speaker waits for {awaited}");
+            }
+            (None, Self::Valid(_)) => {}
+            (Some(Self::Awaited(_)), Self::Valid(ring)) => {
+                tracing::info!(keys = ring.len(), "gossip encryption keys read; joining the other speakers");
+            }
+            (Some(Self::Valid(previous)), Self::Valid(ring)) if ring.contains_primary_of(previous) => tracing::info!(
+                keys = ring.len(),
+                "gossip encryption keys replaced; removed ones are accepted for {accepted} s more"
+            ),
+            (Some(Self::Valid(_)), Self::Valid(ring)) => tracing::info!(
+                keys = ring.len(),
+                "gossip encryption keys replaced; the old one encrypts for {encrypts} s more and \
+                 is accepted for {accepted} s, so that all nodes get the new one meanwhile"
+            ),
+        }
+    }
+}
+
+// === impl KeysError ===
+
+impl KeysError {
+    /// Whether there are no keys at all, rather than invalid ones.
+    fn is_absence(&self) -> bool {
+        match self {
+            Self::File(KeyFileError::Read { source, .. }) => source.kind() == io::ErrorKind::NotFound,
+            Self::NoEntry { .. } | Self::None => true,
+            Self::File(KeyFileError::Ring { .. }) | Self::Secret(..) | Self::Entry { .. } => false,
+        }
+    }
 }
 
 // === impl KeySource ===
 
 impl KeySource {
-    pub(super) fn new(file: Option<&PathBuf>, secret: Option<&PathBuf>) -> Result<Self, KeysError> {
-        match (file, secret) {
-            (Some(file), _) => Ok(Self::File(file.clone())),
-            (None, Some(folder)) => Ok(Self::Secret(folder.join("secretkey"))),
-            (None, None) => Err(KeysError::None),
-        }
+    pub(super) fn new(file: Option<&PathBuf>, memberlist: Option<&PathBuf>) -> Result<Self, KeysError> {
+        let (path, format) = match (file, memberlist) {
+            (Some(file), _) => (file.clone(), Format::Lines),
+            (None, Some(folder)) => (folder.join("secretkey"), Format::Memberlist),
+            (None, None) => return Err(KeysError::None),
+        };
+        Ok(Self { path, format, secret: None })
     }
 
-    fn path(&self) -> &Path {
-        match self {
-            Self::File(path) | Self::Secret(path) => path,
-        }
+    /// The key in the Secret's data: a kubelet names the file after it.
+    pub(super) fn entry(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// Reads the keys.
+    /// Reads the keys. The Secret comes first, since a kubelet updates the file only about once a minute.
     pub(super) fn read(&self) -> Result<KeyRing, KeysError> {
-        match self {
-            Self::File(path) => Ok(KeyRing::from_file(path)?),
-            Self::Secret(path) => {
-                let failed = |source| KeysError::File(KeyFileError::Read { path: path.clone(), source });
-                let secret = fs::read(path).map_err(failed)?;
+        let Some(secret) = &self.secret else { return self.read_file() };
+        let name = secret.name.clone();
+
+        let content = secret.content.borrow().clone();
+        if let Some(content) = content {
+            return self.parse(content).map_err(|source| KeysError::Entry { name, entry: self.entry(), source });
+        }
+        match self.read_file() {
+            Err(error) if error.is_absence() => Err(KeysError::NoEntry { name, entry: self.entry() }),
+            result => result,
+        }
+    }
+
+    fn read_file(&self) -> Result<KeyRing, KeysError> {
+        let path = &self.path;
+        match self.format {
+            Format::Lines => Ok(KeyRing::from_file(path)?),
+            Format::Memberlist => {
+                let secret = fs::read(path).map_err(|source| KeyFileError::Read { path: path.clone(), source })?;
                 Ok(Key::derive(&secret).map_err(|error| KeysError::Secret(path.clone(), error))?.into())
             }
         }
     }
 
-    /// Publishes new keys until `shutdown`. If the file becomes invalid, the last valid keys stay.
-    pub(super) fn follow(self, tasks: &TaskTracker, shutdown: CancellationToken) -> watch::Receiver<Option<KeyRing>> {
-        let (sender, receiver) = watch::channel(None);
-        tasks.spawn(async move {
-            let mut known = tokio::fs::read(self.path()).await.ok();
-            let mut previous = self.read().ok();
-            let mut reported = false;
-            loop {
-                tokio::select! {
-                    biased;
-                    () = shutdown.cancelled() => return,
-                    () = tokio::time::sleep(POLL_INTERVAL) => {}
-                }
-                let found = tokio::fs::read(self.path()).await.ok();
-                if found.is_none() || found == known {
+    fn parse(&self, content: Vec<u8>) -> Result<KeyRing, Box<dyn StdError + Send + Sync>> {
+        match self.format {
+            Format::Lines => Ok(KeyRing::from_lines(&String::from_utf8_lossy(&ferrolb_text::to_utf8(content)))?),
+            Format::Memberlist => Ok(Key::derive(&content)?.into()),
+        }
+    }
+
+    /// Publishes each change after `first`, until `shutdown`. If the keys become invalid or are deleted, the last valid ones stay.
+    pub(super) fn follow(self, first: Keys, tasks: &TaskTracker, shutdown: CancellationToken) -> watch::Receiver<Keys> {
+        first.log(None);
+        let (sender, receiver) = watch::channel(first);
+        tasks.spawn(shutdown.run_until_cancelled_owned(self.publish(sender)));
+        receiver
+    }
+
+    async fn publish(mut self, sender: watch::Sender<Keys>) {
+        let mut is_reported = false;
+        loop {
+            self.wait().await;
+            let source = self.clone();
+            let Ok(result) = tokio::task::spawn_blocking(move || source.read()).await else { return };
+
+            let previous = sender.borrow().clone();
+            let keys = match (result, &previous) {
+                (Ok(ring), _) => Keys::Valid(ring),
+                (Err(error), Keys::Awaited(_)) => Keys::awaited(&error),
+                (Err(error), Keys::Valid(_)) => {
+                    // The file may be half written.
+                    if !is_reported && !error.is_absence() {
+                        is_reported = true;
+                        let error = error_chain(&error);
+                        tracing::error!(error, "the gossip keys cannot be read; the last valid ones stay");
+                    }
                     continue;
                 }
-                match self.read() {
-                    Ok(ring) => {
-                        let (encrypts, accepted) = (KeyRing::STEP.as_secs(), 2 * KeyRing::STEP.as_secs());
-                        if previous.is_none_or(|previous| ring.contains_primary_of(&previous)) {
-                            tracing::info!(
-                                keys = ring.len(),
-                                "gossip encryption keys replaced; removed ones are accepted for {accepted} s more"
-                            );
-                        } else {
-                            tracing::info!(
-                                keys = ring.len(),
-                                "gossip encryption keys replaced; the old one encrypts for {encrypts} s more and \
-                                 is accepted for {accepted} s, so that all nodes get the new one meanwhile"
-                            );
-                        }
-                        (known, reported, previous) = (found, false, Some(ring.clone()));
-                        if sender.send(Some(ring)).is_err() {
-                            return;
-                        }
-                    }
-                    // The file may be half written.
-                    Err(error) if !reported => {
-                        reported = true;
-                        tracing::error!(
-                            error = ferrolb_daemon::error_chain(&error),
-                            "the gossip keys cannot be read; the last valid ones stay"
-                        );
-                    }
-                    Err(_) => {}
-                }
+            };
+
+            is_reported = false;
+            if keys != previous {
+                keys.log(Some(&previous));
+                sender.send_replace(keys);
             }
-        });
-        receiver
+        }
+    }
+
+    /// Waits until the Secret has changed, or the file may have.
+    async fn wait(&mut self) {
+        let mut poll = std::pin::pin!(tokio::time::sleep(POLL_INTERVAL));
+        let Some(secret) = &mut self.secret else { return poll.await };
+        tokio::select! {
+            Ok(()) = secret.content.changed() => {}
+            () = &mut poll => {}
+        }
     }
 }

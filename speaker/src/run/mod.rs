@@ -26,13 +26,13 @@ pub use args::{RunError, SpeakerArgs};
 use bgp::BgpSpeaker;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Access, Probes, Watchdog, observable_counter};
-use ferrolb_gossip::{KeyRing, NodeName, Profile};
+use ferrolb_gossip::{self as gossip, NodeName, Profile};
 use ferrolb_source::kubernetes::{self, Identity};
 use ferrolb_source::permission::{Permission, Permissions};
 use ferrolb_source::{Location, Source, SourceError, configured_namespace};
 pub use ignored::IgnoredArgs;
-use keys::KeySource;
 pub use keys::KeysError;
+use keys::{KeySource, Keys};
 use prometheus::Registry;
 use reports::Queue;
 use speaker::{LastValues, Speaker};
@@ -57,26 +57,32 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     for (name, value) in args.ignored.given() {
         tracing::info!(name, value, "MetalLB flag accepted and ignored");
     }
-    let keys = KeySource::new(args.gossip_key_file.as_ref(), args.ml_secret_key_path.as_ref())?;
-    let (ring, profile) = (keys.read()?, args.profile()?);
+    let mut key_source = KeySource::new(args.gossip_key_file.as_ref(), args.ml_secret_key_path.as_ref())?;
+    let profile = args.profile()?;
     let excluded = ExcludedInterfaces::read(args.interface_exclude_file.as_deref(), &args.interface_exclude)?;
     // I/O tasks, which keep running after `shutdown` until the addresses are handed over.
     let (end, io) = (CancellationToken::new(), TaskTracker::new());
     let registry = Registry::new();
     let (metrics, probes) = (Metrics::new(&registry)?, Probes { watchdog: Watchdog::start()?, ..Probes::default() });
     let mut requests = admin::listen(&args.admin_socket, tasks, shutdown.clone()).await?;
-    let (source, shared) = open(args, &io, &end, registry.clone(), &probes, (tasks, &shutdown)).await?;
+    let (source, shared) =
+        open(args, &mut key_source, &io, &end, registry.clone(), &probes, (tasks, &shutdown)).await?;
     let help = "Failures to read the source";
     registry.register(observable_counter(WATCH_FAILURES, help, source.failure_count())?)?;
     let (node, ready) = (args.node_name.as_str(), &probes.ready);
     let startup = Startup { node, source: &source, ready, requests: &mut requests, shutdown: &shutdown };
     let Some(cluster_id) = startup.wait(args.cluster_id.clone()).await else { return Ok(()) };
     let first = Arc::clone(&source.cluster.borrow());
+    let keys = match key_source.read() {
+        Ok(ring) => Keys::Valid(ring),
+        // The controller creates the key, and as a pod it needs the routes of this speaker first.
+        Err(error) if args.starts_without_keys(&first) => Keys::awaited(&error),
+        Err(error) => return Err(error.into()),
+    };
     let address = args.gossip_address(&first)?;
     let links = ferrolb_fib::driver::follow_links(&io, end.clone());
     let l2_config = l2_config(args, &profile);
-    let gossip = gossip_config(args, address, cluster_id, profile.clone(), ring)?;
-    let start = || (ferrolb_l2::driver::spawn(l2_config), ferrolb_gossip::spawn(gossip));
+    let start = || (ferrolb_l2::driver::spawn(l2_config), spawn_gossip(args, address, cluster_id, profile, &keys));
     let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
     let ((l2, addresses_seen), gossip) = (l2?, gossip?);
     let me = NodeName::from(args.node_name.as_str());
@@ -97,7 +103,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         gateways: ferrolb_fib::driver::follow_gateways(&io, end.clone()),
         links,
         reports: Queue::new(&args.node_name, source.writer.clone(), &io),
-        keys: keys.follow(&io, end.clone()),
+        keys: key_source.follow(keys, &io, end.clone()),
         args: args.clone(),
         io: io.clone(),
         source,
@@ -125,9 +131,10 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
 }
 
 /// Opens the source, and serves health and metrics. The API server, if it is the source, authorizes readers of metrics. Also returns
-/// whether others may change status objects, as on an API server.
+/// whether others may change status objects, as on an API server. There, `keys` gets the Secret of `--gossip-secret`.
 async fn open(
     args: &SpeakerArgs,
+    keys: &mut KeySource,
     io: &TaskTracker,
     end: &CancellationToken,
     registry: Registry,
@@ -157,6 +164,10 @@ async fn open(
             let identity =
                 Identity { component: COMPONENT.to_owned(), pod, node, no_service_bgp_status, node_summaries };
             let namespace = kubernetes::namespace(namespace);
+            if let Some(name) = &args.gossip_secret {
+                let content = kubernetes::follow_secret(&client, &namespace, name, keys.entry(), io, end.clone());
+                keys.secret = Some(keys::Secret { name: name.clone(), content });
+            }
             let source =
                 ferrolb_source::open_kubernetes(&client, args.component(), identity, namespace, io, end.clone());
             Ok((source, true))
@@ -181,15 +192,18 @@ fn l2_config(args: &SpeakerArgs, profile: &Profile) -> ferrolb_l2::Config {
     }
 }
 
-fn gossip_config(
+fn spawn_gossip(
     args: &SpeakerArgs,
     address: SocketAddr,
     cluster_id: String,
     profile: Profile,
-    keys: KeyRing,
-) -> Result<ferrolb_gossip::Config, RunError> {
+    keys: &Keys,
+) -> Result<gossip::Handle, gossip::Error> {
     let name = NodeName::from(args.node_name.as_str());
-    Ok(ferrolb_gossip::Config::new(name, address, profile, cluster_id, keys)?)
+    match keys {
+        Keys::Valid(ring) => gossip::spawn(gossip::Config::new(name, address, profile, cluster_id, ring.clone())?),
+        Keys::Awaited(_) => gossip::driver::spawn_without_keys(name, address, profile, cluster_id),
+    }
 }
 
 /// Seed of the random jitter, different on each node.

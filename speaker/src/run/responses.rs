@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::bgp::with_sessions;
 use super::fib::{MainTable, parse_destination};
+use super::keys::Keys;
 use super::now;
 use super::speaker::Speaker;
 use crate::admin::{
@@ -141,6 +142,11 @@ impl Speaker {
     /// The faults that the node knows, and those that only the drivers know.
     fn faults(&self, services: &[Verdict]) -> Vec<Fault> {
         let mut found = faults::of_node(&self.node);
+        if let Keys::Awaited(awaited) = &*self.keys.borrow() {
+            // The node sees only that gossip is not ready.
+            found.retain(|fault| fault.code != FaultCode::Waiting);
+            found.push(faults::waiting(&self.args.node_name, awaited));
+        }
         found.extend(faults::of_sessions(&self.bgp.describe(self.node.sessions())));
 
         for verdict in services.iter().filter(|verdict| verdict.protocol == Protocol::Layer2) {

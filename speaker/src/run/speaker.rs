@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ferrolb_daemon::{Readiness, Watchdog};
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
-use ferrolb_gossip::{self as gossip, Handle as Gossip, KeyRing};
+use ferrolb_gossip::{self as gossip, Handle as Gossip};
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
 use ferrolb_l2::{AddressClaim, Family, Interface};
 use ferrolb_source::Source;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::bgp::BgpSpeaker;
+use super::keys::Keys;
 use super::reachability::UnreachableNodes;
 use super::reports::Queue;
 use super::routes::{self, Routes};
@@ -50,7 +51,7 @@ pub(super) struct Speaker {
     pub(super) gossip: Gossip,
     /// The gossip address of this node.
     pub(super) address: SocketAddr,
-    pub(super) keys: watch::Receiver<Option<KeyRing>>,
+    pub(super) keys: watch::Receiver<Keys>,
     pub(super) l2: L2,
     pub(super) l2_status: watch::Receiver<Arc<ObservedState>>,
     /// Announcements of other hosts for addresses of this node.
@@ -132,7 +133,7 @@ impl Speaker {
                 }
                 Ok(()) = self.keys.changed() => {
                     let keys = self.keys.borrow_and_update().clone();
-                    if let Some(keys) = keys {
+                    if let Keys::Valid(keys) = keys {
                         self.send(gossip::Input::Keys(keys)).await?;
                     }
                 }
@@ -231,9 +232,10 @@ impl Speaker {
         if let Some(plan) = latest {
             self.plan_changed(&plan);
         }
-        match self.node.waits_for() {
-            Some(awaited) => self.ready.wait_for(awaited),
-            None => self.ready.set(true),
+        match (&*self.keys.borrow(), self.node.waits_for()) {
+            (Keys::Awaited(awaited), _) => self.ready.wait_for(awaited),
+            (Keys::Valid(_), Some(awaited)) => self.ready.wait_for(awaited),
+            (Keys::Valid(_), None) => self.ready.set(true),
         }
         self.check_address()
     }

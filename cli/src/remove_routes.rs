@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use ferrolb_config::CONFIG_MAP;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::{Api, ObjectMeta, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use crate::api_server::{block_on, failed_to};
@@ -19,6 +19,8 @@ const FIB: [&str; 2] = ["bgp", "fib"];
 const WITHIN: Duration = Duration::from_secs(60);
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The field manager of the change to the ConfigMap.
+const MANAGER: &str = "ferrolb-remove-routes";
 
 /// Options of `remove-routes`.
 #[derive(Debug, Clone, Args)]
@@ -104,12 +106,10 @@ async fn remove(args: &SpeakerArgs, namespace: Option<&str>) -> Result<(), Failu
     let (client, speakers) = args.find(namespace).await?;
     let home = speakers.first().map(|speaker| speaker.namespace.clone()).unwrap_or_default();
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &home);
-    let patch = Patch::Merge(json!({ "data": { "routeDistribution": null } }));
-    match maps.patch(CONFIG_MAP, &PatchParams::default(), &patch).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => {}
-        Err(error) => return Err(Failure::Failed(failed_to(&format!("patch ConfigMap {home}/{CONFIG_MAP}"), &error))),
-        Ok(_) => {}
+    if let Err(error) = turn_off(&maps).await {
+        return Err(Failure::Failed(failed_to(&format!("write ConfigMap {home}/{CONFIG_MAP}"), &error)));
     }
+
     let command = FIB.map(str::to_owned);
     let begin = clock();
     loop {
@@ -131,6 +131,38 @@ async fn remove(args: &SpeakerArgs, namespace: Option<&str>) -> Result<(), Failu
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
+}
+
+/// Writes `enabled: false`. Speakers keep their routes when the key or the whole ConfigMap is absent.
+async fn turn_off(maps: &Api<ConfigMap>) -> Result<(), kube::Error> {
+    let as_manager = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let off = Patch::Merge(json!({ "data": { "routeDistribution": "enabled: false\n" } }));
+    let map = match maps.patch(CONFIG_MAP, &as_manager, &off).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => {
+            maps.create(&PostParams::default(), &empty_map()).await?;
+            maps.patch(CONFIG_MAP, &as_manager, &off).await?
+        }
+        result => result?,
+    };
+
+    // The patch has made this command the owner of the key. A server-side apply that turns routes on again, as by Helm 4,
+    // would fail with a conflict (Kubernetes 1.34, "Server-Side Apply": Conflicts, Clearing managedFields).
+    let mut managers = map.metadata.managed_fields.unwrap_or_default();
+    managers.retain(|entry| entry.manager.as_deref() != Some(MANAGER));
+    let disown = Patch::Merge(json!({ "metadata": { "managedFields": managers } }));
+    maps.patch(CONFIG_MAP, &as_manager, &disown).await.map(drop)
+}
+
+/// A ConfigMap in place of the chart's, which was deleted. Without the annotation it would have no field manager, and the next
+/// server-side apply would conflict with all its data.
+fn empty_map() -> ConfigMap {
+    let description = ("kubernetes.io/description".to_owned(), "created by ferrolb remove-routes".to_owned());
+    let metadata = ObjectMeta {
+        name: Some(CONFIG_MAP.to_owned()),
+        annotations: Some([description].into()),
+        ..ObjectMeta::default()
+    };
+    ConfigMap { metadata, ..ConfigMap::default() }
 }
 
 #[expect(clippy::disallowed_methods, reason = "the edge reads the clock")]

@@ -175,7 +175,7 @@ httpGet:
 {{ toYaml (omit .probe "enabled" "port") }}
 {{- end }}
 
-{{/* Whether the chart carries configuration for the binaries. */}}
+{{/* Whether the values have pools, advertisements or peers. */}}
 {{- define "ferrolb.hasConfiguration" -}}
 {{- $values := .Values }}
 {{- $found := not (empty .Values.configInline) }}
@@ -184,7 +184,22 @@ httpGet:
 {{- $found = true }}
 {{- end }}
 {{- end }}
-{{- if or $found .Values.routeDistribution.enabled }}true{{ end }}
+{{- if $found }}true{{ end }}
+{{- end }}
+
+{{/*
+Whether this is an upgrade that turns route distribution off, without compat. The DaemonSet's annotation says so when the ConfigMap was
+deleted, which removes no route; the chart 0.2.0 has no such annotation.
+*/}}
+{{- define "ferrolb.turnsRoutesOff" -}}
+{{- if and .Release.IsUpgrade (not .Values.routeDistribution.enabled) }}
+{{- $speakers := lookup "apps/v1" "DaemonSet" .Release.Namespace (printf "%s-speaker" (include "ferrolb.fullname" .)) }}
+{{- $mode := dig "metadata" "annotations" "ferrolb.io/route-distribution" "" $speakers }}
+{{- $map := lookup "v1" "ConfigMap" .Release.Namespace "config" }}
+{{- $routes := dig "data" "routeDistribution" "" $map | fromYaml }}
+{{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $map) .Release.Name }}
+{{- if or (has $mode (list "mesh" "host-gw")) (and $isOwn $routes.enabled (not $routes.compat)) }}true{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* The Secret with the keys of gossip, and its key that holds them: `keys` as ferrolb has it, `secretkey` as MetalLB. */}}

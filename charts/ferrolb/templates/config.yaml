@@ -1,8 +1,11 @@
 {{- /*
 Pools, advertisements and peers of the values, as controller and speaker read them beside the custom resources. It has
 nothing to wait for, so one installation brings everything.
+
+Speakers remove their routes only for an explicit `enabled: false`; those of 0.1.0 ignore the key. That alone is no reason for a ConfigMap,
+since the user may have one of this name.
 */}}
-{{- if include "ferrolb.hasConfiguration" . }}
+{{- if or (include "ferrolb.hasConfiguration" .) .Values.routeDistribution.enabled (include "ferrolb.turnsRoutesOff" .) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -25,8 +28,10 @@ data:
   values: |
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if .Values.routeDistribution.enabled }}
   routeDistribution: |
+    {{- if .Values.routeDistribution.enabled }}
     {{- toYaml .Values.routeDistribution | nindent 4 }}
-  {{- end }}
+    {{- else }}
+    enabled: false
+    {{- end }}
 {{- end }}

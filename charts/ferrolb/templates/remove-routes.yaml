@@ -9,10 +9,8 @@ hooks like other objects, and kubectl would run the Job at once.
 {{- $event := "" }}
 {{- if $routes.enabled }}
 {{- if and (not $routes.compat) $routes.removeOnUninstall .Values.speaker.enabled }}{{ $event = "pre-delete" }}{{ end }}
-{{- else if .Release.IsUpgrade }}
-{{- with ((lookup "v1" "ConfigMap" .Release.Namespace "config").data).routeDistribution }}
-{{- if not (fromYaml .).compat }}{{ $event = "pre-upgrade" }}{{ end }}
-{{- end }}
+{{- else if include "ferrolb.turnsRoutesOff" . }}
+{{- $event = "pre-upgrade" }}
 {{- end }}
 {{- if and $event (lookup "v1" "ConfigMap" .Release.Namespace "") }}
 {{- $own := dict "root" . "component" "speaker" }}
@@ -46,6 +44,10 @@ rules:
     resources: [configmaps]
     resourceNames: [config]
     verbs: [patch]
+  # Also where the ConfigMap was deleted. A name cannot restrict what does not exist yet.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
   # Asks the speakers whether routes are left.
   - apiGroups: [""]
     resources: [pods]

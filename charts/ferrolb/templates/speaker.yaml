@@ -2,6 +2,7 @@
 {{- $values := .Values.speaker }}
 {{- $own := dict "root" . "component" "speaker" }}
 {{- $keys := ternary $values.memberlist.mlSecretKeyPath "/etc/ferrolb/gossip" (eq (include "ferrolb.gossipSecretKey" .) "secretkey") }}
+{{- $routes := .Values.routeDistribution }}
 {{- $excludes := or $values.excludeInterfaces.patterns (not $values.excludeInterfaces.enabled) }}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -11,6 +12,10 @@ metadata:
   labels:
     {{- include "ferrolb.labels" . | nindent 4 }}
     app.kubernetes.io/component: speaker
+  {{- if $routes.enabled }}
+  annotations:
+    ferrolb.io/route-distribution: {{ default $routes.mode $routes.compat | quote }}
+  {{- end }}
 spec:
   {{- with $values.revisionHistoryLimit }}
   revisionHistoryLimit: {{ . }}
@@ -125,6 +130,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- /* A variable, which an older image ignores. With a key file of the user's own, the Secret does not count. */}}
+            {{- if and $routes.enabled (not (regexMatch "-gossip-key-file|-ml-secret-key-path" (include "ferrolb.extraArgs" $own))) }}
+            # The speaker may start before the Secret exists, and a kubelet fills the volume only about once a minute.
+            - name: FERROLB_GOSSIP_SECRET
+              value: {{ include "ferrolb.gossipSecret" . | quote }}
+            {{- end }}
           ports:
             - name: probes
               containerPort: {{ $values.livenessProbe.port }}
@@ -205,6 +216,10 @@ spec:
             secretName: {{ include "ferrolb.gossipSecret" . }}
             # Readable by root only.
             defaultMode: 256
+            {{- if $routes.enabled }}
+            # The controller creates the Secret, and as a pod it needs the speakers' routes first.
+            optional: true
+            {{- end }}
         {{- if $excludes }}
         - name: exclude-interfaces
           configMap:
@@ -214,6 +229,10 @@ spec:
         - name: metrics-certificate
           secret:
             secretName: {{ . }}
+            {{- if $routes.enabled }}
+            # An issuer such as cert-manager is a pod, too.
+            optional: true
+            {{- end }}
         {{- end }}
       nodeSelector:
         {{- mergeOverwrite (dict "kubernetes.io/os" "linux") (default dict $values.nodeSelector) | toYaml | nindent 8 }}
@@ -221,7 +240,7 @@ spec:
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if and .Values.routeDistribution.enabled $values.tolerateMaster (not $values.tolerations) }}
+      {{- if $routes.enabled }}
       # The pods of a node without a speaker would have no network.
       tolerations:
         - operator: Exists

@@ -134,6 +134,44 @@ async fn install_upgrade_roll_back_and_uninstall(helm: Option<Helm>) {
 }
 
 #[tokio::test]
+async fn routes_are_turned_off_in_so_many_words_and_a_config_map_of_the_user_is_left_alone() {
+    let Some((cluster, helm)) = cluster(helm()).await else { return };
+    let chart = repository("charts/ferrolb");
+    let upgrade = |more: &[&str]| {
+        let line = ["upgrade", "--install", "ferrolb", chart.to_str().unwrap(), "-n", "lb", "--create-namespace"];
+        // No pod runs here, so a Job would never end.
+        administered(&cluster, &helm, &[&line[..], &["--reset-values", "--no-hooks"], more].concat()).unwrap()
+    };
+    let has_hook =
+        || administered(&cluster, &helm, &["get", "hooks", "ferrolb", "-n", "lb"]).unwrap().contains("pre-upgrade");
+    let routes = async || Some(get(&cluster, "configmap", "config").await?["data"]["routeDistribution"].clone());
+    let off = Some(Value::from("enabled: false\n"));
+
+    let own = "speaker.tolerateMaster=false,speaker.nodeSelector.lb=yes,speaker.readinessProbe.enabled=false";
+    let notes = upgrade(&["--set", "routeDistribution.enabled=true", "--set", own]);
+    for words in ["Tainted nodes then announce", "tolerateMaster have no effect", "off some nodes", "will not stop"] {
+        assert!(notes.contains(words), "{words}: {notes}");
+    }
+    upgrade(&[]);
+    assert_eq!((routes().await, has_hook()), (off.clone(), true));
+
+    // Running speakers keep their routes without the ConfigMap.
+    let notes = upgrade(&["--set", "routeDistribution.enabled=true"]);
+    assert!(!notes.contains("WARNING"), "{notes}");
+    kubectl(&cluster, &["delete", "configmap", "config", "-n", "lb"], "").await;
+    upgrade(&[]);
+    assert_eq!((routes().await, has_hook()), (off.clone(), true));
+
+    upgrade(&["--set", "l2Advertisements[0].name=all"]);
+    assert_eq!((routes().await, has_hook()), (off, false));
+
+    upgrade(&[]);
+    kubectl(&cluster, &["create", "configmap", "config", "-n", "lb", "--from-literal=config=own"], "").await;
+    upgrade(&[]);
+    assert_eq!((routes().await, has_hook()), (Some(Value::Null), false));
+}
+
+#[tokio::test]
 async fn an_api_server_takes_every_object_without_a_complaint() {
     let Some((cluster, helm)) = cluster(helm()).await else { return };
     kubectl(&cluster, &["create", "namespace", "ferrolb-system"], "").await;

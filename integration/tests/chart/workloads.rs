@@ -208,19 +208,36 @@ fn a_speaker_is_gone_in_seconds_and_stays_off_nodes_with_unknown_taints() {
 }
 
 #[test]
-fn speakers_that_distribute_routes_tolerate_every_taint_unless_the_values_choose() {
+fn speakers_that_distribute_routes_tolerate_every_taint_whatever_the_values_say() {
     let Some(helm) = helm() else { return };
-    let routes = "routeDistribution.enabled=true";
-    let rendered = helm.template(&[], &[routes]).unwrap();
-    assert_eq!(rendered.pod("speaker")["spec"]["tolerations"], serde_json::json!([{ "operator": "Exists" }]));
+    for set in ["speaker.tolerateMaster=true", "speaker.tolerations[0].key=dedicated", "speaker.tolerateMaster=false"] {
+        let rendered = helm.template(&[], &["routeDistribution.enabled=true", set]).unwrap();
+        assert_eq!(rendered.pod("speaker")["spec"]["tolerations"], json!([{ "operator": "Exists" }]), "{set}");
+    }
+}
 
-    let rendered = helm.template(&[], &[routes, "speaker.tolerations[0].key=dedicated"]).unwrap();
-    let tolerations = rendered.pod("speaker")["spec"]["tolerations"].as_array().unwrap().clone();
-    let keys: Vec<&str> = tolerations.iter().map(|toleration| toleration["key"].as_str().unwrap()).collect();
-    assert_eq!(keys, ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane", "dedicated"]);
+#[test]
+fn speakers_that_distribute_routes_start_without_their_secrets_and_know_that_of_the_key() {
+    let Some(helm) = helm() else { return };
+    for (set, expected) in [
+        ("routeDistribution.enabled=true", Some("ferrolb-gossip")),
+        ("routeDistribution.compat=calico", Some("ferrolb-gossip")),
+        ("speaker.gossip.existingSecret=own", Some("own")),
+        ("speaker.secretName=memberlist", Some("memberlist")),
+        ("speaker.extraArgs[0]=--gossip-key-file=/injected/key", None),
+        ("routeDistribution.enabled=false", None),
+    ] {
+        let sets = ["routeDistribution.enabled=true,tls.speakerMetricsTLSSecret=metrics", set];
+        let rendered = helm.template(&[], &sets).unwrap();
+        let variables = rendered.container("speaker")["env"].as_array().unwrap();
+        let secret = variables.iter().find(|variable| variable["name"] == "FERROLB_GOSSIP_SECRET");
+        assert_eq!(secret.map(|variable| variable["value"].as_str().unwrap()), expected, "{set}");
 
-    let rendered = helm.template(&[], &[routes, "speaker.tolerateMaster=false"]).unwrap();
-    assert!(rendered.pod("speaker")["spec"].get("tolerations").is_none());
+        let volumes = rendered.pod("speaker")["spec"]["volumes"].as_array().unwrap();
+        let secrets = volumes.iter().filter_map(|volume| volume.get("secret"));
+        let optional: Vec<bool> = secrets.map(|secret| secret["optional"] == true).collect();
+        assert_eq!(optional, [!set.ends_with("=false"); 2], "{set}");
+    }
 }
 
 #[test]

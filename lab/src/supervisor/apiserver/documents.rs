@@ -1,10 +1,11 @@
 //! Parsing of a manifest into Kubernetes objects.
 //!
 //! Values and a legacy configuration, which are no API objects, are converted to resources, as by `ferrolb convert`.
+//! `routeDistribution` has no resource: it goes into a ConfigMap, as in the chart.
 
 use ferrolb_api::{DEFAULT_NAMESPACE, GROUP};
-use ferrolb_config::{ObjectRef, Problem, legacy, parse};
-use serde_json::Value;
+use ferrolb_config::{CONFIG_MAP, ObjectRef, Problem, legacy, parse};
+use serde_json::{Value, json};
 
 use crate::error::Error;
 
@@ -80,6 +81,14 @@ fn add(document: Value, name: &str, objects: &mut Vec<Value>) -> Result<(), Erro
         return Err(refused(&problems));
     }
     objects.extend(resources.to_objects(DEFAULT_NAMESPACE)?);
+    if let Some(routes) = document.get("routeDistribution") {
+        objects.push(json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": { "name": CONFIG_MAP, "namespace": DEFAULT_NAMESPACE },
+            "data": { "routeDistribution": routes.to_string() },
+        }));
+    }
     Ok(())
 }
 

@@ -31,7 +31,7 @@ cluster-demo: setup kubernetes ## The same on a real Kubernetes cluster in names
 IMAGE = $$(ls -t $(CURDIR)/target/image/*.tar | head -n 1)
 KIND_TESTS = FERROLB_KIND=$(IMAGE) $(CARGO) test --locked --workspace --test cluster --
 FAULTS = 100
-kind: ## On real kind, with the image of `make image`: crashes, moves, updates, BGP, then random faults (FAULTS=100 SEED=7; needs root and Go)
+kind: ## On real kind, with the image of `make image`: crashes, moves, updates, BGP, the pod network, then random faults (FAULTS=100 SEED=7; needs root and Go)
 	@[ "$$(id -u)" -eq 0 ] || { echo "kind: this needs root: run it with sudo" >&2; exit 1; }
 	@lab/setup.sh cluster routers kind
 	@lab/kind/get.sh >/dev/null
@@ -39,6 +39,7 @@ kind: ## On real kind, with the image of `make image`: crashes, moves, updates, 
 	$(CARGO) build --locked --workspace --bins --test cluster
 	@rm -rf target/kind/logs
 	$(KIND_TESTS) failover:: planned:: node_failure:: bgp::restarts::
+	FERROLB_SOAK=1 $(KIND_TESTS) pod_network::
 	$(KIND_TESTS) --ignored --test-threads=1 kind::
 	target/debug/lab cluster chaos --kind --image $(IMAGE) --faults $(FAULTS) $(if $(SEED),--seed $(SEED))
 
@@ -201,6 +202,7 @@ soak: setup kubernetes ## The long runs: 100,000 seeds of the simulation, 200 cr
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- bench --parts crashes --crashes 200
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100
+	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network::
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- churn
 
 chart: kubernetes ## Check the chart and pack it: target/chart/ferrolb-VERSION.tgz

@@ -311,9 +311,13 @@ impl Layout {
         Self { family, hosts, learned_routes: None }
     }
 
-    /// A network for a cluster, which assigns the addresses of its pods itself.
+    /// A network for a cluster, which assigns the addresses of its pods itself. `control` is a Node, with the pod networks of
+    /// number 0.
     pub(crate) fn for_cluster(nodes: u8, family: Family) -> Self {
         let mut layout = Self::new(nodes, family);
+        for host in layout.hosts.iter_mut().filter(|host| host.kind == HostKind::Control) {
+            host.pod = Host::node(0, family).pod;
+        }
         for pod in layout.hosts.iter_mut().filter_map(|host| host.pod.as_mut()) {
             pod.addresses.clear();
         }
@@ -329,17 +333,6 @@ impl Layout {
         layout
     }
 
-    /// Makes `control` a Node of the cluster, with the pod networks of number 0, if `is_node` is set.
-    #[must_use]
-    pub(crate) fn with_control_node(mut self, is_node: bool) -> Self {
-        for host in &mut self.hosts {
-            if is_node && host.kind == HostKind::Control {
-                host.pod = Host::node(0, self.family).pod.map(|pod| Pod { addresses: Vec::new(), ..pod });
-            }
-        }
-        self
-    }
-
     /// The node that can join a cluster later: the one after the last. It is not among the layout's hosts.
     pub(crate) fn spare_node(&self) -> Host {
         let number = u8::try_from(self.nodes().count()).unwrap_or(MAX_NODES).saturating_add(1);
@@ -347,7 +340,7 @@ impl Layout {
         Host { pod: node.pod.map(|pod| Pod { addresses: Vec::new(), ..pod }), ..node }
     }
 
-    /// The hosts with pod networks: the nodes, and `control` where it is a Node.
+    /// The hosts with pod networks: the nodes, and `control` of a cluster in namespaces.
     pub(crate) fn machines(&self) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(|host| host.pod.is_some())
     }

@@ -24,6 +24,11 @@ spec:
 ",
 ];
 
+/// The Node whose pods are in `10.244.NUMBER.0/24`.
+fn node(number: usize) -> String {
+    if number == 0 { "control".to_owned() } else { format!("node-{number}") }
+}
+
 /// Calico's resources for nodes with a block each.
 fn resources() -> String {
     let object = |kind: &str, name: &str, spec: &str| {
@@ -32,13 +37,14 @@ fn resources() -> String {
         )
     };
     let block = |number| {
-        let spec = format!("node: node-{number}, cidr: 10.244.{number}.0/24, state: confirmed, deleted: 'false'");
+        let node = node(number);
+        let spec = format!("node: {node}, cidr: 10.244.{number}.0/24, state: confirmed, deleted: 'false'");
         object("BlockAffinity", &format!("block-{number}"), &spec)
     };
     let pool = object("IPPool", "pods", "cidr: 10.244.0.0/16, ipipMode: Never, vxlanMode: Never");
     let request =
         object("CalicoNodeStatus", "node-2", "node: node-2, classes: [Agent, BGP, Routes], updatePeriodSeconds: 1");
-    pool + &request + &(1..=3).map(block).collect::<String>()
+    pool + &request + &(0..=3).map(block).collect::<String>()
 }
 
 /// The agent: BIRD of the machine, unless its variable says that there is none.
@@ -49,15 +55,16 @@ metadata: {name: bird, namespace: kube-system}
 data:
   run: |
     [ "$CALICO_NETWORKING_BACKEND" = vxlan ] && exec /usr/bin/sleep infinity
-    number=${NODENAME#node-}
+    [ "$NODENAME" = control ] && number=0 || number=${NODENAME#node-}
+    address() { [ $1 = 0 ] && echo 10.10.0.2 || echo 10.10.0.1$1; }
     {
-      echo "router id 10.10.0.1$number; protocol device { scan time 2; }"
+      echo "router id $(address $number); protocol device { scan time 2; }"
       echo 'protocol direct { ipv4; interface "eth0"; }'
       echo "protocol static { ipv4; route 10.244.$number.0/24 blackhole; }"
       echo 'protocol kernel { learn; persist; scan time 2; metric 0; graceful restart; ipv4 { import all;'
       echo ' export filter { if source = RTS_BGP then { krt_metric = 1024; accept; } reject; }; }; }'
-      for other in 1 2 3; do
-        [ $other = $number ] || echo "protocol bgp mesh$other { local 10.10.0.1$number as 64512; neighbor 10.10.0.1$other as 64512;
+      for other in 0 1 2 3; do
+        [ $other = $number ] || echo "protocol bgp mesh$other { local $(address $number) as 64512; neighbor $(address $other) as 64512;
           multihop; graceful restart on; connect delay time 1; connect retry time 2; ipv4 { import all; gateway recursive;
           export filter { if source = RTS_STATIC then { bgp_local_pref = 2147482623; accept; } reject; }; }; }"
       done
@@ -99,15 +106,15 @@ spec:
       - {name: bird, configMap: {name: bird}}
 "#;
 
-/// Waits until a node has routes to the pods of both others, all by this daemon.
+/// Waits until a node has routes to the pods of the three others, all by this daemon.
 fn has_routes(stage: &Stage, number: usize, protocol: &str) {
-    let node = format!("node-{number}");
+    let node = node(number);
     let seen = |stage: &ferrolb_lab::cluster::Cluster| {
         let routes = stage.lab().exec(&node, &["ip", "route"]).unwrap().stdout;
         let routes = String::from_utf8(routes).unwrap();
         let to_pods = routes.lines().filter(|route| route.starts_with("10.244.") && route.contains(" via "));
         let by = |route: &str| route.contains(&format!("proto {protocol} ")) && route.contains("metric 1024");
-        (to_pods.clone().count() == 2 && to_pods.clone().all(by)).then_some(())
+        (to_pods.clone().count() == 3 && to_pods.clone().all(by)).then_some(())
     };
     stage.cluster.wait_for(&format!("{node} has its routes by {protocol}"), seen).unwrap();
 }
@@ -129,8 +136,9 @@ fn nodes_leave_calicos_bird_by_one_command_and_return_to_it() {
     let objects = resources();
     stage.cluster.apply(&DEFINITIONS.join("---\n")).unwrap();
     stage.cluster.wait_for("Calico's kinds are served", |cluster| cluster.apply(&objects).ok()).unwrap();
-    for node in stage.nodes() {
-        let address = format!("projectcalico.org/IPv4Address=10.10.0.1{}/16", node.replace("node-", ""));
+    for node in stage.cluster.speaker_nodes() {
+        let address = stage.cluster.lab().layout().host(&node).unwrap().address();
+        let address = format!("projectcalico.org/IPv4Address={address}/16");
         stage.cluster.kubectl(&["annotate", "node", &node, &address]).unwrap();
     }
     let compat = |labelled: bool| {
@@ -139,7 +147,7 @@ fn nodes_leave_calicos_bird_by_one_command_and_return_to_it() {
     };
     compat(true);
     stage.cluster.apply(AGENT).unwrap();
-    let all = |protocol| (1..=3).for_each(|number| has_routes(&stage, number, protocol));
+    let all = |protocol| (0..=3).for_each(|number| has_routes(&stage, number, protocol));
     all("bird");
     crate::manual::plan_from_calicos_resources(&stage);
 
@@ -159,7 +167,7 @@ fn nodes_leave_calicos_bird_by_one_command_and_return_to_it() {
     has_routes(&stage, 1, "bird");
     let answered = |cluster: &ferrolb_lab::cluster::Cluster| {
         let status = cluster.get(&["caliconodestatus", "node-2"]).ok()?["status"].clone();
-        (status["bgp"]["numberEstablishedV4"] == 2 && status["routes"]["routesV4"].as_array()?.len() == 3).then_some(())
+        (status["bgp"]["numberEstablishedV4"] == 3 && status["routes"]["routesV4"].as_array()?.len() == 4).then_some(())
     };
     stage.cluster.wait_for("its CalicoNodeStatus is answered", answered).unwrap();
     migrate(&stage, &["--apply"]);

@@ -13,6 +13,7 @@ pub(crate) use ferrolb_lab::cluster::NAMESPACE;
 use ferrolb_lab::cluster::{Cluster, KindMode, Options, export_logs, missing_requirements, web};
 use ferrolb_lab::{Family, ProbeOptions, ProbeReport, Router, missing_routers};
 use parking_lot::{Mutex, MutexGuard};
+use serde_json::{Value, json};
 
 /// A pool of the lab's network in each family, in the legacy form.
 pub(crate) const VALUES: &str = "\
@@ -47,10 +48,22 @@ pub(crate) fn stage() -> Option<MutexGuard<'static, Stage>> {
 pub(crate) fn bare_stage() -> Option<MutexGuard<'static, Stage>> {
     static STAGE: OnceLock<Mutex<Stage>> = OnceLock::new();
     // Each test asks, so that each reports its own skip.
-    can_run().then(|| STAGE.get_or_init(|| Mutex::new(Stage::up())).lock())
+    can_run().then(|| STAGE.get_or_init(|| Mutex::new(Stage::up(KindMode::Cluster))).lock())
 }
 
-/// The archive of ferrolb's image, where `make kind` asks for the tests to run on kind.
+/// Like [`stage`], with speakers that make the routes between pods. On kind that is a second cluster, without the network plugin.
+pub(crate) fn stage_with_routes() -> Option<MutexGuard<'static, Stage>> {
+    static ON_KIND: OnceLock<Mutex<Stage>> = OnceLock::new();
+    if kind().is_none() {
+        return stage();
+    }
+    let stage = can_run().then(|| ON_KIND.get_or_init(|| Mutex::new(Stage::up(KindMode::NoNetworkPlugin))).lock())?;
+    stage.settle();
+    Some(stage)
+}
+
+/// The archive of ferrolb's image, where `make kind` asks for the tests to run on kind. Empty: the image is made of the programs
+/// of this build.
 pub(crate) fn kind() -> Option<PathBuf> {
     std::env::var_os("FERROLB_KIND").map(PathBuf::from)
 }
@@ -83,19 +96,38 @@ pub(crate) fn say(text: &str) {
     writeln!(std::io::stderr().lock(), "cluster: {text}").unwrap();
 }
 
+/// Writes the CNI configuration of a node on kind. It connects the node's pods with the node, and makes no route between nodes.
+fn connect_pods(cluster: &Cluster, node: &str) {
+    let pod_cidrs = |cluster: &Cluster| cluster.get(&["node", node]).ok()?["spec"]["podCIDRs"].as_array().cloned();
+    let pod_cidrs = cluster.wait_for(&format!("{node} has podCIDRs"), pod_cidrs).unwrap();
+    let ranges: Vec<Value> = pod_cidrs.iter().map(|cidr| json!([{ "subnet": cidr }])).collect();
+    let ipam = json!({ "type": "host-local", "ranges": ranges, "routes": [{ "dst": "0.0.0.0/0" }, { "dst": "::/0" }] });
+    let configuration = json!({ "cniVersion": "0.3.1", "name": "pods", "plugins": [{ "type": "ptp", "ipam": ipam }] });
+
+    let write = "mkdir -p /etc/cni/net.d && cd /etc/cni/net.d && cat > new && mv new 10-pods.conflist";
+    cluster.in_container(node, &["sh", "-c", write], &configuration.to_string()).unwrap();
+}
+
 impl Stage {
-    fn up() -> Self {
+    /// Starts a cluster; `mode` counts on kind only.
+    fn up(mode: KindMode) -> Self {
         let mut routers = vec![Router::Frr, Router::Bird];
         for what in missing_routers(&routers) {
             say(&format!("without routers: {what}"));
             routers.clear();
         }
         say("starting a cluster of three nodes ...");
-        let (image, kind) = (kind(), kind().map(|_| KindMode::Cluster));
+        let image = kind().filter(|archive| !archive.as_os_str().is_empty());
+        let kind = kind().map(|_| mode);
         let cluster =
             Cluster::up(&Options { family: Family::Dual, routers, image, kind, ..Options::default() }).unwrap();
         if kind.is_some() {
             export_logs_at_failures(&cluster);
+        }
+        if kind == Some(KindMode::NoNetworkPlugin) {
+            for node in cluster.speaker_nodes() {
+                connect_pods(&cluster, &node);
+            }
         }
         cluster.kubectl(&["label", "nodes", "--all", "web=yes"]).unwrap();
         Self { cluster }
@@ -137,7 +169,7 @@ impl Stage {
 
     /// Waits until every node's speaker is ready and counts all of them as members.
     pub(crate) fn speakers_are_whole(&self) {
-        let nodes = self.nodes();
+        let nodes = self.cluster.speaker_nodes();
         self.cluster
             .wait_for("every speaker is a member", |cluster| {
                 let pods = cluster.get(&["daemonset", "ferrolb-speaker", "--namespace", NAMESPACE]).ok()?;
@@ -159,7 +191,7 @@ impl Stage {
             .wait_for("the controller and the speakers report their configuration", |cluster| {
                 let states = cluster.get(&["configurationstates", "--namespace", NAMESPACE]).ok()?;
                 let valid = states["items"].as_array()?.iter().filter(|state| state["status"]["result"] == "Valid");
-                (valid.count() == self.nodes().len() + 1).then_some(())
+                (valid.count() == cluster.speaker_nodes().len() + 1).then_some(())
             })
             .unwrap();
     }

@@ -51,7 +51,8 @@ fn a_node_that_is_cut_off_loses_its_addresses_and_has_none_twice_when_it_is_back
         .cluster
         .wait_for("exactly one node answers", |cluster| {
             let service = WEB.to_owned();
-            plugin::check(&Installation { nodes: stage.nodes(), service, address }, |asked| cluster.ferrolb(asked)).ok()
+            let nodes = cluster.speaker_nodes();
+            plugin::check(&Installation { nodes, service, address }, |asked| cluster.ferrolb(asked)).ok()
         })
         .unwrap();
 }

@@ -21,6 +21,8 @@ mod node_failure;
 mod openshift;
 mod planned;
 mod plugin;
+mod pod_network;
+mod pods;
 mod quickstart;
 mod routes;
 mod scraping;

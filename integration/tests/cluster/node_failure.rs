@@ -32,7 +32,7 @@ fn a_dead_node_gets_no_new_connections_before_kubernetes_has_noticed_and_a_dead_
     let Some(stage) = stage() else { return };
     stage.cluster.install(&format!("{VALUES}nodeFailure: {{failEndpoints: true}}\n"), &[]).unwrap();
     stage.speakers_are_whole();
-    let nodes = stage.nodes();
+    let nodes = stage.cluster.speaker_nodes();
     let reports = |cluster: &Cluster| {
         let reports = cluster.get(&["nodehealthreports", "--namespace", NAMESPACE]).ok()?;
         (reports["items"].as_array()?.len() == nodes.len()).then_some(())

@@ -62,6 +62,14 @@ fn install_and_remove_by_kubectl(stage: &Stage) {
     let address = stage.address(WEB);
     cluster.wait_for("the Service answers", |_| stage.ask(address).ends_with("web").then_some(())).unwrap();
 
+    // A server-side apply brings the routes back, also where `remove-routes` had to create the ConfigMap.
+    for first in ["", "kubectl -n ferrolb-system delete configmap config"] {
+        cluster.paste(&format!("{first}\nkubectl ferrolb remove-routes")).unwrap();
+        assert_eq!(routes::installed(stage), "");
+        cluster.paste(steps).unwrap();
+        routes::wait_until_installed(stage);
+    }
+
     cluster
         .paste(&block("docs/install.md", "kubectl ferrolb remove-routes").replace("values.yaml", VALUES[1]))
         .unwrap();

@@ -36,11 +36,12 @@ pub(crate) fn scraper(stage: &Stage) -> String {
     stage.cluster.kubectl(&["create", "token", "scraper"]).unwrap().trim().to_owned()
 }
 
-/// Metrics of every speaker, for an authorized client.
+/// Metrics of every speaker that announces Services, for an authorized client.
 pub(crate) fn metrics_of_speakers(stage: &Stage) -> Vec<String> {
     let token = scraper(stage);
     let selector = "app.kubernetes.io/component=speaker";
-    let pods = stage.cluster.get(&["pods", "--namespace", NAMESPACE, "--selector", selector]).unwrap();
+    let on_nodes = "--field-selector=spec.nodeName!=control";
+    let pods = stage.cluster.get(&["pods", "--namespace", NAMESPACE, "--selector", selector, on_nodes]).unwrap();
     let body = |pod: &Value| {
         let url = format!("https://{}:9120/metrics", pod.pointer("/status/podIP").unwrap().as_str().unwrap());
         let (status, body) = scrape(stage, &url, &token);

@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, kind, say};
 use crate::openshift::{self, Restrictions};
+use crate::pods::without_loss;
 use crate::routes;
 
 /// Version of ferrolb after the upgrade.
@@ -25,9 +26,27 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const MORE: [(&str, &str); 2] = [("fixed", "metallb.universe.tf/loadBalancerIPs: 10.10.52.77"), ("shop", "")];
 
 /// The archives of a release.
-struct Release {
-    chart: PathBuf,
-    image: PathBuf,
+pub(crate) struct Release {
+    pub(crate) chart: PathBuf,
+    pub(crate) image: PathBuf,
+}
+
+impl Release {
+    /// Whether the release can distribute routes.
+    pub(crate) fn has_routes(&self, cluster: &Cluster) -> bool {
+        cluster.helm(&["show", "values", self.chart.to_str().unwrap()], "").unwrap().contains("\nrouteDistribution:")
+    }
+}
+
+/// The releases that `FERROLB_RELEASED` names; `None`, with the reason printed, without that variable.
+pub(crate) fn released() -> Option<Vec<Release>> {
+    let Ok(folder) = std::env::var("FERROLB_RELEASED") else {
+        ferrolb_lab::skip("FERROLB_RELEASED names no folder with the chart and image of a release");
+        return None;
+    };
+    let releases = releases(Path::new(&folder));
+    assert!(!releases.is_empty(), "no *.tgz in {folder}");
+    Some(releases)
 }
 
 /// The releases in a folder and below it.
@@ -60,7 +79,7 @@ fn addresses(cluster: &Cluster) -> Option<BTreeMap<String, Vec<IpAddr>>> {
 }
 
 /// The chart of the release and the images of its pods, but for pods that end: `ferrolb-0.2.0`, `ferrolb:0.2.0`.
-fn versions(cluster: &Cluster) -> BTreeSet<String> {
+pub(crate) fn versions(cluster: &Cluster) -> BTreeSet<String> {
     let releases = cluster.helm(&["list", "--namespace", NAMESPACE, "--output", "json"], "").unwrap();
     let releases: Value = serde_json::from_str(&releases).unwrap();
     let mut versions = BTreeSet::from([releases[0]["chart"].as_str().unwrap().to_owned()]);
@@ -74,19 +93,15 @@ fn versions(cluster: &Cluster) -> BTreeSet<String> {
 
 #[test]
 fn an_upgrade_from_each_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
-    let Ok(folder) = std::env::var("FERROLB_RELEASED") else {
-        return ferrolb_lab::skip("FERROLB_RELEASED names no folder with the chart and image of a release");
-    };
+    let Some(releases) = released() else { return };
     if kind().is_some() {
-        return ferrolb_lab::skip("on kind only the image of this build is loaded");
+        return ferrolb_lab::skip("the API server of kind has no mutating policies");
     }
     let Some(stage) = bare_stage() else { return };
     if stage.heal() {
         stage.cluster.uninstall().unwrap();
     }
 
-    let releases = releases(Path::new(&folder));
-    assert!(!releases.is_empty(), "no *.tgz in {folder}");
     for release in &releases {
         install(&stage, release);
         upgrade_and_uninstall(&stage);
@@ -101,12 +116,14 @@ fn install(stage: &Stage, release: &Release) {
     cluster.kubectl(&["delete", "crd", "--selector", "app.kubernetes.io/name=ferrolb"]).unwrap();
     cluster.load_image(&release.image).unwrap();
 
-    let has_routes = cluster.helm(&["show", "values", chart], "").unwrap().contains("\nrouteDistribution:");
-    cluster.network_plugin(!has_routes).unwrap();
+    let has_routes = release.has_routes(cluster);
+    // The speakers of 0.2.0 start only after the controller, which needs routes.
+    cluster.network_plugin(true).unwrap();
     let routes: &[&str] = if has_routes { &["--set", "routeDistribution.enabled=true"] } else { &[] };
     cluster.install_chart(chart, VALUES, routes).unwrap();
     if has_routes {
         routes::wait_until_installed(stage);
+        cluster.network_plugin(false).unwrap();
     }
 }
 
@@ -135,7 +152,8 @@ fn upgrade_and_uninstall(stage: &Stage) {
             seen
         });
         let flags = [&["--reuse-values"][..], &openshift::ENABLED].concat();
-        let upgrade = || stage.under_load(address, |stage| drop(stage.cluster.install("", &flags).unwrap()));
+        let install = || drop(cluster.install("", &flags).unwrap());
+        let upgrade = || stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
         // The scope waits for the other thread, also when this one panics.
         let report = catch_unwind(AssertUnwindSafe(upgrade));
         over.store(true, Ordering::Relaxed);

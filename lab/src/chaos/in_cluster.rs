@@ -108,6 +108,26 @@ impl<'a> ClusterTarget<'a> {
         self.cluster.proxies_follow(&self.services)
     }
 
+    /// Drops the gossip between `control` and these nodes. The API server there stays reachable for both sides of a partition, but
+    /// its speaker must not pass gossip from one side to the other.
+    fn separate_control_from(&self, nodes: &BTreeSet<String>) -> Result<(), Error> {
+        let mut rules = String::new();
+        for host in self.cluster.lab().layout().nodes().filter(|host| nodes.contains(&host.name)) {
+            for address in &host.addresses {
+                let family = if address.is_ipv4() { "ip" } else { "ip6" };
+                write!(rules, "{family} saddr {address} udp dport 7946 drop; ").ok();
+                write!(rules, "{family} daddr {address} udp dport 7946 drop; ").ok();
+            }
+        }
+
+        let table = format!(
+            "table inet lab_gossip {{ \
+             chain input {{ type filter hook input priority -200; {rules}}}; \
+             chain output {{ type filter hook output priority -200; {rules}}}; }}"
+        );
+        self.lab.shell("control", "nft \"$1\"", &[&table])
+    }
+
     /// Kills a node's speaker, and waits until the kubelet has started it again: after several crashes that takes a while.
     fn crash_speaker(&self, node: &str) -> Result<(), Error> {
         let before = self.cluster.wait_for(&format!("{node} has a speaker"), |cluster| restarts(cluster, node))?;
@@ -168,6 +188,13 @@ impl<'a> ClusterTarget<'a> {
     }
 }
 
+impl Drop for ClusterTarget<'_> {
+    /// A run may end during a partition, and the lab's repairs do not know the rules on `control`.
+    fn drop(&mut self) {
+        self.lab.shell("control", in_lab::ADMIT_GOSSIP, &[]).ok();
+    }
+}
+
 /// Number of restarts of a node's speaker in its pod.
 fn restarts(cluster: &Cluster, node: &str) -> Option<u64> {
     let on_node = format!("--field-selector=spec.nodeName={node}");
@@ -222,6 +249,14 @@ impl Target for ClusterTarget<'_> {
             Fault::Heal(node) => self.heal(node),
             Fault::ReplaceKey(number, pause) => self.replace_key(*number, *pause),
             Fault::RestartController => self.replace_controllers(),
+            Fault::Partition(ours, theirs) => {
+                self.separate_control_from(if ours.len() < theirs.len() { ours } else { theirs })?;
+                self.lab.inject(fault)
+            }
+            Fault::Reunite => {
+                self.lab.shell("control", in_lab::ADMIT_GOSSIP, &[])?;
+                self.lab.inject(fault)
+            }
             Fault::Kill(_)
             | Fault::Cut(_)
             | Fault::Unplug(_)
@@ -229,8 +264,6 @@ impl Target for ClusterTarget<'_> {
             | Fault::LoseAddress(..)
             | Fault::FillLog(_)
             | Fault::BlockGossip(_)
-            | Fault::Partition(..)
-            | Fault::Reunite
             | Fault::Lose(_)
             | Fault::LoseNothing => self.lab.inject(fault),
             Fault::Pause(_) | Fault::Stop(_) | Fault::Rename(..) | Fault::ChangeMac(..) | Fault::ReorderFamilies(_) => {

@@ -45,7 +45,7 @@ const BLOCK_GOSSIP: &str = "nft 'table inet lab_gossip { chain input { \
 /// Script that resumes the readers.
 const CONTINUE: &str = "[ -z \"$readers\" ] || kill -CONT $readers";
 /// Script that admits incoming gossip again.
-const ADMIT_GOSSIP: &str = "nft 'table inet lab_gossip; delete table inet lab_gossip'";
+pub(super) const ADMIT_GOSSIP: &str = "nft 'table inet lab_gossip; delete table inet lab_gossip'";
 /// Script that removes the addresses given as arguments.
 const REMOVE_ADDRESSES: &str = r#"
 for address; do
@@ -82,7 +82,7 @@ impl<'a> LabTarget<'a> {
     }
 
     /// Runs a shell script on a node.
-    fn shell(&self, node: &str, script: &str, arguments: &[&str]) -> Result<(), Error> {
+    pub(super) fn shell(&self, node: &str, script: &str, arguments: &[&str]) -> Result<(), Error> {
         let output = self.lab.exec(node, &[&["sh", "-c", script, "sh"], arguments].concat())?;
         if output.status.success() {
             return Ok(());

@@ -39,15 +39,10 @@ pub(crate) fn control_plane(setup: &Setup, layout: &Layout, address: SocketAddr)
     };
     let first =
         vec![in_folder("etcd", apiserver::etcd()), in_folder("kube-apiserver", api_server(layout.family(), address))];
-    let mut second = vec![
+    let second = vec![
         in_folder("kube-controller-manager", controller_manager(layout.family())),
         in_folder("kube-scheduler", scheduler()),
     ];
-    if !setup.control_node {
-        // Lets the API server reach the ClusterIP of a webhook. No Node has this host's name, so kube-proxy borrows that of
-        // node-1, which has no effect here.
-        second.push(("kube-proxy", kube_proxy(&program("kube-proxy"), setup.proxy, layout.family(), "node-1")));
-    }
     [first, second]
 }
 

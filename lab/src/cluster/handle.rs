@@ -54,12 +54,9 @@ pub struct Options {
     /// Put MetalLB's images on the nodes, too: `metallb-controller:test` and `metallb-speaker:test`.
     #[arg(long)]
     pub metallb: bool,
-    /// Make `control` a tainted Node, as kubeadm does; its speaker then makes its routes to pods. Default: they are static.
-    #[arg(long)]
-    pub control_node: bool,
     /// Let kind make the control plane and the nodes, as containers of a Docker engine in the lab.
     #[arg(long, value_enum, value_name = "MODE", num_args = 0..=1, default_missing_value = "cluster")]
-    #[arg(conflicts_with_all = ["control_node", "metallb"])]
+    #[arg(conflicts_with = "metallb")]
     pub kind: Option<KindMode>,
     /// Folder with ferrolb-controller, ferrolb-speaker and ferrolb; default: where `lab` is.
     #[arg(long)]
@@ -73,6 +70,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Cluster {
     lab: Lab,
+    kind: Option<KindMode>,
     /// The command line prefixes of kubectl and helm.
     kubectl: Vec<String>,
     helm: Vec<String>,
@@ -89,7 +87,6 @@ impl Default for Options {
             routers: Vec::new(),
             image: None,
             metallb: false,
-            control_node: false,
             kind: None,
             binaries: None,
             echo: false,
@@ -106,12 +103,22 @@ impl Cluster {
     /// # Errors
     /// [`Error::Ended`] with the reason.
     pub fn up(options: &Options) -> Result<Self, Error> {
-        Ok(Self { lab: Lab::up_cluster(options)?, kubectl: kubectl(), helm: helm() })
+        Ok(Self { lab: Lab::up_cluster(options)?, kind: options.kind, kubectl: kubectl(), helm: helm() })
     }
 
     /// The lab that the cluster runs in: faults, probes, commands on hosts.
     pub fn lab(&self) -> &Lab {
         &self.lab
+    }
+
+    /// The names of the Nodes that get a speaker: `control` and the nodes. Beside kind's network plugin, a taint keeps speakers off
+    /// `control`.
+    pub fn speaker_nodes(&self) -> Vec<String> {
+        let mut names = self.lab.layout().node_names();
+        if !self.kind.is_some_and(KindMode::has_network_plugin) {
+            names.insert(0, "control".to_owned());
+        }
+        names
     }
 
     /// Takes the cluster down and returns when nothing of it is left.
@@ -223,7 +230,12 @@ impl Cluster {
     /// [`Error::Command`] when containerd refuses it.
     pub fn load_image(&self, archive: &Path) -> Result<(), Error> {
         let archive = archive.to_string_lossy();
-        for node in self.lab.layout().nodes() {
+        if self.kind.is_some() {
+            let line = ["kind", "load", "image-archive", &archive];
+            return successful("kind", &line, &self.run(&kind::environment(), &line, "")?).map(drop);
+        }
+
+        for node in self.lab.layout().machines() {
             let socket = machine_folder(&node.name).join("run/containerd/containerd.sock");
             let line = ["ctr", "--address", &socket.to_string_lossy(), "--namespace", "k8s.io", "images", "import"];
             successful("ctr images import", &[&archive], &self.lab.exec(SWITCH, &[&line[..], &[&archive]].concat())?)?;
@@ -302,7 +314,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::TimedOut`] when one does not.
     pub fn wait_for_members(&self) -> Result<(), Error> {
-        let all = self.lab.layout().nodes().count();
+        let all = self.speaker_nodes().len();
         self.wait_for("all nodes are members", |cluster| {
             let members = cluster.members().ok()?;
             (members.len() == all && members.values().all(|seen| seen.len() == all)).then_some(())

@@ -46,6 +46,15 @@ pub(crate) struct Kind {
     pub(crate) programs: PathBuf,
 }
 
+// === impl KindMode ===
+
+impl KindMode {
+    /// Whether the node image's network plugin makes the routes between pods. Otherwise speakers have to.
+    pub(crate) fn has_network_plugin(self) -> bool {
+        self == Self::Cluster
+    }
+}
+
 // === impl Kind ===
 
 impl Kind {

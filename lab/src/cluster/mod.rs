@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   switch   10.10.0.3   kubectl, helm
-//!   control  10.10.0.2   etcd, kube-apiserver, kube-controller-manager, kube-scheduler, kube-proxy
+//!   control  10.10.0.2   etcd, kube-apiserver, kube-controller-manager, kube-scheduler; also a
+//!                        tainted Node like the others, as on kubeadm -> pods 10.244.0.0/24
 //!   node-1   10.10.0.11  a machine: pid, mount and uts namespace of its own, with
 //!                        containerd, kubelet, kube-proxy -> pods 10.244.1.0/24
 //!   client   10.10.0.100
@@ -72,8 +73,6 @@ pub(crate) struct Setup {
     pub(crate) helm: PathBuf,
     /// Mode of kube-proxy.
     pub(crate) proxy: ProxyMode,
-    /// Whether `control` is a Node.
-    pub(crate) control_node: bool,
     /// The parent control group of all pods.
     pub(crate) cgroup: String,
     /// An archive with the image `ferrolb`; `None`: the image is built from `binaries`.

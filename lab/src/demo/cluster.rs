@@ -74,7 +74,7 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
     report.say("$ kubectl get pods --namespace ferrolb-system")?;
     let pods = cluster.kubectl(&["get", "pods", "--namespace", "ferrolb-system"])?;
     report.quote(&pods)?;
-    report.check("controllers and speakers are ready", ready(&pods), ready(&pods) == "5 of 5")?;
+    report.check("controllers and speakers are ready", ready(&pods), ready(&pods) == "6 of 6")?;
 
     report.step("A Service of type LoadBalancer gets an address, and a client on the LAN an answer")?;
     cluster.kubectl(&["label", "nodes", "--all", "web=yes"])?;
@@ -203,7 +203,7 @@ fn remove(report: &mut Report, cluster: &Cluster, vip: IpAddr) -> Result<(), Err
     report.check("the custom resource definitions are kept", kept.to_string(), kept == 9).map(drop)
 }
 
-/// The number of ready pods in kubectl's list, as `5 of 5`.
+/// The number of ready pods in kubectl's list, as `6 of 6`.
 fn ready(pods: &str) -> String {
     let lines: Vec<&str> = pods.lines().skip(1).collect();
     let ready = lines.iter().filter(|line| line.split_whitespace().nth(1) == Some("1/1")).count();

@@ -21,7 +21,7 @@ pub struct Packets {
 // === impl Lab ===
 
 impl Lab {
-    /// Pings an address every 20 ms, for 5 minutes at most; `more` are other arguments of `ping`.
+    /// Pings an address every 20 ms, for 20 minutes at most; `more` are other arguments of `ping`.
     ///
     /// # Errors
     /// As [`exec`](Self::exec).
@@ -36,7 +36,7 @@ impl Lab {
     pub fn ping_by(&self, place: &str, command: &[&str], address: &str) -> Result<Ping, Error> {
         // `lab exec` passes no signal on, so the end of the standard input ends the ping.
         let script = "\"$@\" & read end; kill -INT $!; wait $!";
-        let line = [&["sh", "-c", script, "sh"], command, &["-q", "-i", "0.02", "-w", "300", address]].concat();
+        let line = [&["sh", "-c", script, "sh"], command, &["-q", "-i", "0.02", "-w", "1200", address]].concat();
         let child = self.command(place, &line)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         child.map(Ping).map_err(system(format!("ping {address} in {place}")))
     }

@@ -133,14 +133,13 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     let layout = match &setup.cluster {
         None => Layout::new(options.nodes, options.family),
         Some(cluster) if cluster.kind.is_some() => Layout::for_kind(options.nodes, options.family),
-        Some(cluster) => Layout::for_cluster(options.nodes, options.family).with_control_node(cluster.control_node),
+        Some(_) => Layout::for_cluster(options.nodes, options.family),
     };
     let layout = layout.with_routers(&options.routers);
     // MetalLB's speakers do not distribute pod routes.
     let layout = layout.with_learned_routes(match &setup.cluster {
         None => options.routes,
-        // Pods on kind are its network plugin's matter.
-        Some(cluster) if cluster.kind.is_some() => None,
+        Some(cluster) if cluster.kind.as_ref().is_some_and(|kind| kind.mode.has_network_plugin()) => None,
         Some(cluster) => cluster.metallb.is_none().then_some(RouteMode::Mesh),
     });
     let runner = Runner::new(&setup.lab);

@@ -142,7 +142,8 @@ fn frr_configuration(host: &Host, layout: &Layout) -> String {
         id = router_id(host),
     );
     // FRR 8.4 has no BFD for neighbours that it only listens for (`bgp listen range`).
-    for address in layout.nodes().flat_map(|node| &node.addresses) {
+    let speakers = layout.hosts().iter().filter(|host| host.kind == HostKind::Node || host.pod.is_some());
+    for address in speakers.flat_map(|host| &host.addresses) {
         writeln!(text, " neighbor {address} peer-group nodes").ok();
     }
     for prefix in layout.routed() {

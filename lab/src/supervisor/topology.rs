@@ -138,10 +138,6 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
             writeln!(script, "addr replace {address}/{} dev lo", if address.is_ipv4() { 32 } else { 128 }).ok();
         }
     }
-    // A control plane that is no Node has no speaker, and must call webhooks, which are pods.
-    if host.kind == HostKind::Control && host.pod.is_none() {
-        script.push_str(&static_pod_routes("replace", host, layout));
-    }
     script
 }
 
@@ -263,9 +259,7 @@ mod tests {
             in_pod.contains("addr add fd00:10:244:2::2/64") && in_pod.contains("route add ::/0 via fd00:10:244:2::1")
         );
         assert!(!host_script(node, &layout, INTERFACE).contains("10.244."));
-        assert!(
-            host_script(layout.host("control").unwrap(), &layout, INTERFACE).contains("10.244.2.0/24 via 10.10.0.12")
-        );
+        assert!(!host_script(layout.host("control").unwrap(), &layout, INTERFACE).contains("10.244."));
         assert_eq!(layout.places().last().map(String::as_str), Some(SWITCH));
         assert!(layout.places().contains(&"pod-1".to_owned()));
     }

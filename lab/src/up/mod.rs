@@ -116,7 +116,6 @@ fn cluster_setup(name: &str, requested: &cluster::Options, folder: &Path) -> Res
         programs: apiserver::cluster_programs()?.ok_or(Missing::Cluster)?,
         helm: apiserver::helm()?.ok_or(Missing::Cluster)?,
         proxy: requested.proxy,
-        control_node: requested.control_node,
         cgroup: cluster::unique_name(name),
         image: image.transpose()?,
         binaries: Binaries::in_folder(folder)?,

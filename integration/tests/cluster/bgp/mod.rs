@@ -69,7 +69,7 @@ fn routed_to(stage: &Stage, addresses: &[IpAddr], nodes: &[String]) {
     }
 }
 
-/// BGP sessions with routers of every node's speaker, by node, once all speakers answer.
+/// BGP sessions with routers of every node's speaker, by node, once all speakers answer. Without `control`, which announces no Service.
 fn sessions(stage: &Stage) -> BTreeMap<String, Vec<Value>> {
     let all_peers = |cluster: &Cluster| {
         let summaries = cluster.speakers(&["bgp", "summary"]).ok()?;
@@ -78,7 +78,7 @@ fn sessions(stage: &Stage) -> BTreeMap<String, Vec<Value>> {
             let routers = summary["peers"].as_array()?.iter().filter(is_router).cloned().collect();
             Some((node.clone(), routers))
         };
-        let all: BTreeMap<_, _> = summaries.iter().filter_map(peers).collect();
+        let all: BTreeMap<_, _> = summaries.iter().filter(|(node, _)| *node != "control").filter_map(peers).collect();
         stage.nodes().iter().all(|node| all.contains_key(node)).then_some(all)
     };
     stage.cluster.wait_for("every speaker answers", all_peers).unwrap()

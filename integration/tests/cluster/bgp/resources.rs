@@ -100,7 +100,7 @@ fn resources_in_any_order_become_sessions_with_a_password() {
             let speakers = ["--selector", "metallb.io/component-type=speaker"];
             let states = listed(&stage, "configurationstates", &speakers);
             let says = |state: &Value| state.to_string().contains("routers");
-            (states.len() == stage.nodes().len() && states.iter().all(says)).then_some(())
+            (states.len() == stage.cluster.speaker_nodes().len() && states.iter().all(says)).then_some(())
         })
         .unwrap();
     stage.cluster.apply(LATER).unwrap();

@@ -22,6 +22,15 @@ bgpPeers:
 - {name: bird-v4, myASN: 64512, peerASN: 64602, peerAddress: 10.10.0.5, bfdProfile: patient, holdTime: 240s}
 - {name: bird-v6, myASN: 64512, peerASN: 64602, peerAddress: \"fd00:10:10::5\", bfdProfile: patient, holdTime: 240s}
 ";
+/// Speakers that the label `away` keeps off a node; no taint does.
+const SPEAKERS: &str = "
+speaker:
+  bfd: {realtime: true}
+  affinity:
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms: [{matchExpressions: [{key: away, operator: DoesNotExist}]}]
+";
 const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 /// Metrics of MetalLB's speakers and FRR's exporter, by peer.
 const OF_BGP: [&str; 13] = [
@@ -49,9 +58,7 @@ const OF_BFD: [&str; 5] = [
 
 /// Installs the peers and waits until every node is at every router, watched by BFD.
 fn watched(stage: &Stage) -> Vec<IpAddr> {
-    // With a toleration of their own speakers no longer tolerate every taint, so a taint can keep one away.
-    let flags = ["--set", "speaker.bfd.realtime=true,speaker.tolerations[0].key=unused"];
-    stage.cluster.install(&values(WATCHED), &flags).unwrap();
+    stage.cluster.install(&values(&format!("{WATCHED}{SPEAKERS}")), &[]).unwrap();
     serve(stage, "Cluster");
     let addresses = stage.addresses(API);
     assert_eq!(addresses.len(), 2, "{addresses:?}");
@@ -184,13 +191,10 @@ fn routers_leave_a_node_that_is_excluded_drained_or_without_speaker_and_no_conne
     assert_eq!(report.failures, 0, "{report:?}");
     assert_eq!(count(), before, "neither ends a session");
 
-    // A taint that speakers do not tolerate keeps away the next one only.
     let report = stage.under_load(addresses[0], |stage| {
-        stage.cluster.kubectl(&["taint", "node", "node-3", "lab=away:NoSchedule"]).unwrap();
-        let speaker = ["--selector", "app.kubernetes.io/component=speaker", "--field-selector", "spec.nodeName=node-3"];
-        stage.cluster.kubectl(&[&["delete", "pod", "--namespace", NAMESPACE][..], &speaker].concat()).unwrap();
+        stage.cluster.kubectl(&["label", "node", "node-3", "away="]).unwrap();
         routed_to(stage, &addresses, &stage.others("node-3"));
-        stage.cluster.kubectl(&["taint", "node", "node-3", "lab-"]).unwrap();
+        stage.cluster.kubectl(&["label", "node", "node-3", "away-"]).unwrap();
         stage.speakers_are_whole();
         routed_to(stage, &addresses, &stage.nodes());
     });

@@ -84,6 +84,8 @@ named_enum! {
         EndpointsNotFailed = "EndpointsNotFailed",
         /// A kernel setting of a node should be changed.
         KernelSettings = "KernelSettings",
+        /// The pods of a node have no working route, or its Node object has a mistake.
+        PodsUnreachable = "podsUnreachable",
         /// A draining node advertises with GRACEFUL_SHUTDOWN.
         BgpDraining = "BGPDraining",
         /// A draining node has withdrawn its routes.

@@ -34,7 +34,8 @@ pub fn explain_route(speakers: Speakers<'_>, destination: &str, printer: Printer
         let all: Vec<(&str, RouteExplanation)> = answers.parse();
         let line = |(node, explanation): &(&str, RouteExplanation)| {
             let node = if answers.cluster { format!("{node}: ") } else { String::new() };
-            format!("{node}{}\n", printer.mark(explanation.kernel.is_some(), &explanation.summary))
+            let works = explanation.kernel.is_some() && explanation.cause.is_none();
+            format!("{node}{}\n", printer.mark(works, &explanation.summary))
         };
         let text: String = all.iter().map(line).collect();
         let paths = all.iter().flat_map(|(node, explanation)| explanation.paths.iter().map(move |path| (*node, path)));

@@ -23,6 +23,8 @@ pub struct KernelPlan {
     pub owner: Owner,
     /// The routes that need no BGP.
     pub static_routes: BTreeMap<IpNet, StaticRoute>,
+    /// The pod networks that only BGP gives a route to. The report names those that have none.
+    pub expected_routes: BTreeSet<IpNet>,
     /// The rules by which learned routes are installed; `None`: all are, with [`ROUTE_METRIC`].
     pub install_rules: Option<InstallRules>,
     /// The policy rules against loops with a router.

@@ -9,7 +9,7 @@ use ferrolb_source::Protocol;
 use ipnet::IpNet;
 
 use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
-use crate::node::Node;
+use crate::node::{Cause, Node};
 use crate::plan::{Snapshot, Verdict, unannounced_addresses};
 
 /// The device on which kube-proxy in IPVS mode puts every Service's address. The check of kernel settings covers it.
@@ -29,10 +29,15 @@ pub fn of_node(node: &Node) -> Vec<Fault> {
         faults.push(Fault::new(FaultCode::KernelSetting, "Setting", &setting.kind, setting.to_string()));
     }
 
+    pod_routes(node, &mut faults);
+
     // A speaker that is not ready does not know the other members, nor what they announce.
     if let Some(awaited) = node.waits_for() {
         faults.push(waiting(snapshot.me.as_str(), awaited));
         return faults;
+    }
+    if let Some(awaited) = node.awaited_sessions() {
+        faults.push(waiting(snapshot.me.as_str(), &awaited));
     }
     if node.links().layer2().stalled {
         faults.push(waiting(snapshot.me.as_str(), "the confirmation of its claims after a stall"));
@@ -73,6 +78,20 @@ fn pending_services(snapshot: &Snapshot, faults: &mut Vec<Fault>) {
         if service.is_ours(snapshot.options.class.as_deref()) && service.ingress.is_empty() {
             // Only the controller knows the reason; the command line adds it from the Service's events.
             faults.push(Fault::new(FaultCode::Pending, "Service", key, "no address is assigned"));
+        }
+    }
+}
+
+fn pod_routes(node: &Node, faults: &mut Vec<Fault>) {
+    for (name, pods) in node.plan().pod_networks.all() {
+        for fault in &pods.faults {
+            faults.push(Fault::new(FaultCode::NodeObject, "Node", name, fault.to_string()));
+        }
+    }
+    // The other causes are faults of their own.
+    for without in node.nodes_without_route() {
+        if !matches!(without.cause, Cause::NodeDown | Cause::NodeObject) {
+            faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", without.node, without.message));
         }
     }
 }
@@ -182,8 +201,8 @@ fn of_peer(peer: &BgpPeer) -> Option<Fault> {
     if peer.session.is_none() {
         let cause = with_colon(peer.problem.as_ref().or(peer.last_error.as_ref()));
         return Some(if let Some(node) = &peer.node {
-            let message = format!("the BGP session that carries the routes to its pods is down{cause}");
-            Fault::new(FaultCode::PodsUnreachable, "Node", node, message)
+            let message = format!("the BGP session with it is down{cause}");
+            Fault::new(FaultCode::SessionDown, "Node", node, message)
         } else {
             let message = format!("the session with {} is down{cause}", peer.remote);
             Fault::new(FaultCode::SessionDown, "BGPPeer", &peer.name, message)

@@ -234,8 +234,8 @@ spec:
         - alert: FerrolbPodsUnreachable
           annotations:
             summary: Pods of some nodes cannot be reached
-            description: '{{ "{{ $value }}" }} sessions between nodes are down, or routes to pods are refused by a kernel; kubectl ferrolb status names the nodes.'
-          expr: sum by (cluster, namespace) (ferrolb_kernel_routes{state="refused"} or ferrolb_mesh_sessions{state="down"}) > 0
+            description: '{{ "{{ $value }}" }} nodes run, and another node has no working route to their pods; kubectl ferrolb status names them and the cause.'
+          expr: max by (cluster, namespace) (sum without (reason) (ferrolb_nodes_without_route{reason!="nodeDown"})) > 0
           for: 5m
           {{- with $rule.podsUnreachable.labels }}
           labels:

@@ -68,7 +68,7 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
     };
     let mut trial = trial(&mut snapshot, &mut plan, &hypothetical)?;
     let output = PlanOutput::new(&snapshot, &plan, &mut trial, &hypothetical);
-    let omissions = remarks::omissions(&snapshot);
+    let omissions = remarks::omissions(&snapshot, &plan);
     if !output.is_empty() {
         for omission in omissions {
             remark(format_args!("warning: {omission}"));

@@ -1,8 +1,8 @@
 //! What a plan does not show: unknown names, what it has left out, and why it is empty.
 
 use ferrolb_source::Cluster;
-use ferrolb_speaker::Snapshot;
 use ferrolb_speaker::plan::{distributes_routes, has_peers, unused_source};
+use ferrolb_speaker::{NodePlan, Snapshot};
 
 use crate::output::{Failure, remark};
 
@@ -43,7 +43,7 @@ fn distance(a: &str, b: &str) -> usize {
 }
 
 /// Sentences about what is in the manifests and has no row in the plan.
-pub(super) fn omissions(snapshot: &Snapshot) -> Vec<String> {
+pub(super) fn omissions(snapshot: &Snapshot, plan: &NodePlan) -> Vec<String> {
     let Snapshot { cluster, options, .. } = snapshot;
     let mut sentences = Vec::new();
 
@@ -57,6 +57,10 @@ pub(super) fn omissions(snapshot: &Snapshot) -> Vec<String> {
     }
 
     sentences.extend(unused_source(snapshot));
+
+    for (name, node) in plan.pod_networks.all() {
+        sentences.extend(node.faults.iter().map(|fault| format!("Node {name}: {fault}")));
+    }
 
     let Some(config) = &snapshot.config else { return sentences };
     if cluster.nodes.is_empty() && config.route_distribution.is_some() {

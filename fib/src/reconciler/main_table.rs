@@ -148,6 +148,13 @@ impl MainTable {
                 failures.insert(*prefix, failure);
             }
         }
+        for prefix in &self.plan.expected_routes {
+            let failure = match self.fib.lookup(prefix) {
+                Some((covering, ..)) => self.failure(&covering),
+                None => Some(Failure::NotLearned),
+            };
+            failures.extend(failure.map(|failure| (*prefix, failure)));
+        }
         Report { plan: Arc::clone(&self.plan), counts: self.fib.counts(), inherited: self.repair.inherited, failures }
     }
 

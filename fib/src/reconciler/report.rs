@@ -20,7 +20,7 @@ pub struct Report {
     pub counts: RouteCounts,
     /// Whether the kernel had routes of an earlier process.
     pub inherited: bool,
-    /// The prefixes of the static routes that do not work.
+    /// The prefixes of the static and expected routes that do not work.
     pub failures: BTreeMap<IpNet, Failure>,
 }
 
@@ -29,6 +29,8 @@ pub struct Report {
 pub enum Failure {
     /// The node has no address of the family, BGP has no route, and the kernel had none.
     NoAddress,
+    /// No route that BGP has learned covers an expected prefix, or none can be installed.
+    NotLearned,
     /// The kernel has no route to this next hop.
     Unresolvable(IpAddr),
     /// The route to this next hop would be the route itself, or one that depends on it.
@@ -50,6 +52,7 @@ impl Failure {
     pub fn describe(&self, links: &Links) -> String {
         match self {
             Self::NoAddress => "the node has no address of this family, and no route is learned".to_owned(),
+            Self::NotLearned => "no peer advertises one that can be installed".to_owned(),
             Self::Unresolvable(address) => format!("the kernel has no route to the next hop {address}"),
             Self::Loop(address) => format!("the next hop {address} would be reached through the route itself"),
             Self::NotOnLink(address) => format!("the next hop {address} is on no link of this node"),

@@ -35,7 +35,9 @@ fn faults() -> Vec<(&'static str, Vec<Value>)> {
         ("FerrolbBFDSessionDown", series("metallb_bfd_session_up", "peer=\"192.0.2.1\",", &SPEAKERS, 0)),
         ("FerrolbAddressInUse", series("ferrolb_l2_addresses_in_use", "", &SPEAKERS, 1)),
         ("FerrolbMemberFlapping", series("ferrolb_members_flapping", "", &SPEAKERS, 1)),
-        ("FerrolbPodsUnreachable", series("ferrolb_mesh_sessions", "state=\"down\",", &SPEAKERS, 1)),
+        ("FerrolbPodsUnreachable", series("ferrolb_nodes_without_route", "reason=\"nextHop\",", &SPEAKERS, 1)),
+        // Kubernetes has alerts for a node that is down.
+        ("", series("ferrolb_nodes_without_route", "reason=\"nodeDown\",", &SPEAKERS, 1)),
         ("FerrolbServicesPending", series("ferrolb_services_pending", "", &CONTROLLERS[..1], 4)),
         ("FerrolbAddressesUnannounced", unannounced(&SPEAKERS, 2)),
         // One speaker is cut off from gossip.

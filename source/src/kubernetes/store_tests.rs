@@ -262,6 +262,28 @@ fn a_corrupted_config_map_of_ours_is_not_mistaken_for_a_foreign_one() {
 }
 
 #[test]
+fn route_distribution_is_read_from_a_config_map_whose_pools_cannot_be() {
+    let map = |config: &str, routes: &str| {
+        let data = serde_json::json!({"config": config, "routeDistribution": routes});
+        let map = serde_json::json!({"metadata": {"name": "config", "namespace": "lb"}, "data": data});
+        transform::config_map(&serde_json::from_value(map).unwrap()).unwrap()
+    };
+    let good = "address-pools: [{name: a, protocol: layer2, addresses: [192.0.2.0/24]}]";
+    let misspelt = &good.replace("protocol", "protocoll");
+    let mut store = Store::new("lb", &[Kind::ConfigMap], |_| true);
+    let mut read = |config: &str, routes: &str| {
+        list(&mut store, Kind::ConfigMap, 0, [(ObjectKey::new("lb", "config"), map(config, routes))]);
+        let resources = store.cluster().resources.clone();
+        (resources.pools.len(), resources.route_distribution.len(), resources.routes_disabled)
+    };
+
+    assert_eq!(read(misspelt, "enabled: true"), (0, 1, false));
+    assert_eq!(read(good, "enabled: true"), (1, 1, false));
+    assert_eq!(read(good, "enabeld: false"), (1, 1, false), "the last valid version stays");
+    assert_eq!(read(misspelt, "enabled: false"), (1, 0, true));
+}
+
+#[test]
 fn a_kind_that_is_not_needed_does_not_delay_the_first_state() {
     let mut store = Store::new("lb", &KINDS, |kind| kind != POOL);
     list(&mut store, Kind::Service, 2, [(key("web"), service("1"))]);

@@ -53,6 +53,14 @@ fn web() -> ObjectKey {
 }
 
 #[test]
+fn route_distribution_is_read_from_values_whose_pools_cannot_be() {
+    let values = "routeDistribution: {enabled: true}\nconfigInline: {address-pools: [{name: a, protocoll: layer2}]}\n";
+    let cluster = load(&directory(&[("values.yaml", values)]));
+    assert_eq!(cluster.resources.route_distribution.len(), 1);
+    assert!(!cluster.is_complete_for_allocation());
+}
+
+#[test]
 fn manifests_lists_and_values_are_read_and_the_rest_is_named() {
     let list = format!(
         "apiVersion: v1\nkind: List\nitems:\n- {{apiVersion: v1, kind: Node, metadata: {{name: n1, labels: {{zone: a}}}}, \

@@ -99,6 +99,15 @@ pub struct RouteExplanation {
     pub kernel: Option<KernelRoute>,
     /// The paths to the longest prefix that contains the address and is installed or advertised.
     pub paths: Vec<RoutePath>,
+    /// The Node whose pod network contains the address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The state of the BGP session with that Node, with its last error; `None`: there is no such session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<String>,
+    /// The reason why the pods of that Node have no working route, as in the metric `ferrolb_nodes_without_route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }
 
 /// A path that a peer advertises.

@@ -40,7 +40,9 @@ pub enum FaultCode {
     GossipBlocked,
     /// An object of the configuration is wrong or incomplete.
     Configuration,
-    /// A BGP session with a router is down, or cannot be accepted.
+    /// A Node's addresses or podCIDRs are missing, or contradict those of another Node or of the network.
+    NodeObject,
+    /// A BGP session is down, or cannot be accepted.
     SessionDown,
     /// A Service has no address.
     Pending,
@@ -56,7 +58,7 @@ pub enum FaultCode {
     ExternalIp,
     /// A layer 2 pool is outside the subnets of a node that may announce it.
     PoolOutsideSubnet,
-    /// A session with another node is down, or the kernel refuses routes to pods.
+    /// The pods of a node have no working route.
     PodsUnreachable,
     /// A BFD session is down while its BGP session is established.
     BfdDown,

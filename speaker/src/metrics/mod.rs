@@ -12,6 +12,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 
 use self::addresses::Addresses;
 use self::bgp::Sessions;
+use crate::node::{Cause, NodeWithoutRoute};
 use crate::plan::{DrainPhase, NodePlan, UnannouncedAddress};
 
 /// All metrics of the speaker.
@@ -29,6 +30,7 @@ pub struct Metrics {
     unannounced: IntGaugeVec,
     mesh: IntGaugeVec,
     kernel_routes: IntGaugeVec,
+    without_route: IntGaugeVec,
     members: IntGauge,
     owned: IntGauge,
     takeovers: IntCounter,
@@ -71,6 +73,9 @@ impl Metrics {
         let help = "Addresses of Services that no node announces, as this speaker sees the cluster";
         let unannounced = IntGaugeVec::new(Opts::new("ferrolb_addresses_unannounced", help), &["has_endpoints"])?;
         registry.register(Box::new(unannounced.clone()))?;
+        let help = "Nodes whose pods have no working route from this node, by reason";
+        let without_route = IntGaugeVec::new(Opts::new("ferrolb_nodes_without_route", help), &["reason"])?;
+        registry.register(Box::new(without_route.clone()))?;
         let by_state = |name: &str, help: &str| -> prometheus::Result<IntGaugeVec> {
             let gauge = IntGaugeVec::new(Opts::new(name, help), &["state"])?;
             registry.register(Box::new(gauge.clone()))?;
@@ -88,6 +93,7 @@ impl Metrics {
             sessions,
             draining,
             unannounced,
+            without_route,
             mesh: by_state("ferrolb_mesh_sessions", "BGP sessions with other nodes, by state")?,
             kernel_routes: by_state(
                 "ferrolb_kernel_routes",
@@ -152,7 +158,7 @@ impl Metrics {
     }
 
     /// Sets the numbers of routes by state, and of BGP sessions with other nodes. Called only where routes are distributed.
-    pub fn routes(&self, routes: [(&str, usize); 3], (all, established): (usize, usize)) {
+    pub fn routes(&self, routes: [(&str, usize); 3], (established, down): (usize, usize)) {
         let set = |gauge: &IntGaugeVec, state: &str, count: usize| {
             gauge.with_label_values(&[state]).set(i64::try_from(count).unwrap_or(i64::MAX));
         };
@@ -160,7 +166,15 @@ impl Metrics {
             set(&self.kernel_routes, state, count);
         }
         set(&self.mesh, "established", established);
-        set(&self.mesh, "down", all.saturating_sub(established));
+        set(&self.mesh, "down", down);
+    }
+
+    /// Sets the numbers of Nodes whose pods have no working route. Called only where routes are distributed.
+    pub fn nodes_without_route(&self, nodes: &[NodeWithoutRoute]) {
+        for cause in Cause::ALL {
+            let count = nodes.iter().filter(|node| node.cause == cause).count();
+            self.without_route.with_label_values(&[cause.code()]).set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
     }
 
     /// Sets the metrics of members.

@@ -7,12 +7,14 @@ mod hand_over;
 mod interfaces;
 mod kernel;
 mod links;
+mod mesh;
 mod observation;
 mod recent_claims;
 mod reports;
 mod sessions;
 mod time;
 mod timers;
+mod without_route;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -32,6 +34,7 @@ pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
 use kernel::KernelRoutes;
 pub use links::LocalLinks;
+use mesh::Mesh;
 pub use observation::Observation;
 use observation::PendingChanges;
 pub(crate) use reports::COMPONENT;
@@ -40,6 +43,8 @@ pub use reports::{Key, Report, SessionStatuses};
 pub use sessions::{BgpCommand, BgpConfig, Sessions, uptime};
 pub use time::Time;
 pub use timers::Timers;
+pub(crate) use without_route::PodsAt;
+pub use without_route::{Cause, NodeWithoutRoute};
 
 /// An event that the node handles.
 #[derive(Debug, Clone)]
@@ -115,6 +120,7 @@ pub struct Node {
     links: LocalLinks,
     sessions: Sessions,
     kernel: KernelRoutes,
+    mesh: Mesh,
     reports: Reports,
     unreported: PendingChanges,
     outputs: VecDeque<Output>,
@@ -170,6 +176,7 @@ impl Node {
             links: LocalLinks::default(),
             sessions: Sessions::new(snapshot.me.as_str()),
             kernel: KernelRoutes::default(),
+            mesh: Mesh::default(),
             reports: Reports::new(snapshot.me.as_str()),
             unreported: PendingChanges::default(),
             snapshot,
@@ -429,6 +436,7 @@ impl Node {
         // Before the sessions change: their learned routes must stay in the kernel if another program takes over.
         self.update_kernel(now);
         self.outputs.extend(self.sessions.take_outputs());
+        self.follow_routes(now);
         let NodePlan { claims, releases, .. } = &*self.plan;
         if !claims.is_empty() {
             self.outputs.push_back(Output::Gossip(gossip::Input::Claim {
@@ -443,6 +451,13 @@ impl Node {
         if let Some((_, stall)) = self.stalled.take_if(|(request, _)| confirmed(*request)) {
             self.outputs.push_back(Output::Confirmed(stall));
         }
+    }
+
+    /// Updates what depends on members, sessions with other nodes and the kernel's routes.
+    fn follow_routes(&mut self, now: Time) {
+        self.follow_mesh();
+        let events = self.route_events();
+        self.reports.routes(now, &events);
     }
 
     fn request_confirmation(&mut self) {
@@ -461,7 +476,7 @@ impl Node {
             interfaces,
             draining: self.snapshot.is_drained(),
             established: self.established.clone(),
-            outside_mesh: false,
+            outside_mesh: self.is_outside_mesh(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         if self.facts.as_ref() != Some(&facts) {

@@ -76,9 +76,14 @@ impl Node {
             tracing::debug!(%vip, %mac, interface, "address announced by another host");
             self.outputs.push_back(Output::Handle(Input::AddressSeen { vip: *vip, mac: mac.octets() }));
         }
-        if self.phase == Phase::Working {
-            self.report(now, observation);
+        if self.phase != Phase::Working {
+            return;
         }
+        if matches!(observation, Observation::Bgp(_) | Observation::KernelRoutes(_)) {
+            self.follow_routes(now);
+            self.publish();
+        }
+        self.report(now, observation);
     }
 
     /// Derives inputs from an observation of links.

@@ -129,7 +129,7 @@ pub struct NodePlan {
     pub unannounced: BTreeMap<ObjectKey, String>,
     /// BGP sessions and routes.
     pub bgp: BgpPlan,
-    /// The pod networks of all Nodes; empty without `routeDistribution`.
+    /// The pod networks of all Nodes; empty where routes are not distributed.
     pub pod_networks: Arc<PodNetworks>,
     /// What the kernel should hold.
     pub kernel: Arc<KernelPlan>,
@@ -170,9 +170,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         }
     }
     let mut watched = Vec::new();
-    if config.route_distribution.is_some() {
-        plan.pod_networks = Arc::new(PodNetworks::new(snapshot));
-    }
+    plan.pod_networks = Arc::new(sources::pod_networks(snapshot, config));
     let services = candidates.iter().map(|candidate| (candidate.key, candidate.service));
     let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, services);
     plan.bgp = BgpPlan { draining: evaluation.draining, ..bgp::export(&router) };

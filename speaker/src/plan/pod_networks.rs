@@ -55,6 +55,13 @@ pub enum NodeFault {
         /// The Node that counts as the owner of the address.
         other: String,
     },
+    /// Another Node has the same BGP address in Calico's annotation.
+    SharedBgpAddress {
+        /// The address.
+        address: IpAddr,
+        /// The Node that gets the session.
+        other: String,
+    },
     /// A podCIDR overlaps that of another Node.
     Overlap {
         /// The podCIDR that is not used.
@@ -132,6 +139,11 @@ impl PodNetworks {
                 accepted.insert(network.addr(), (network, candidate.name));
             }
         }
+        Self { me: me.to_owned(), nodes }
+    }
+
+    /// The pod networks of these Nodes, as node `me` sees them.
+    pub(super) fn of(me: &str, nodes: BTreeMap<String, PodNode>) -> Self {
         Self { me: me.to_owned(), nodes }
     }
 
@@ -280,13 +292,22 @@ fn within_connected(network: IpNet, snapshot: &Snapshot) -> Option<NodeFault> {
 // === impl NodeFault ===
 
 impl NodeFault {
+    /// Whether pods of the Node are not reached because of the fault.
+    pub const fn costs_route(&self) -> bool {
+        !matches!(self, Self::WithinConnected { .. })
+    }
+
     /// The podCIDR that the fault concerns; `None`: all of the Node.
     pub const fn network(&self) -> Option<IpNet> {
         match self {
             Self::Overlap { network, .. }
             | Self::HoldsAddress { network, .. }
             | Self::WithinConnected { network, .. } => Some(*network),
-            Self::NoPodCidr | Self::NoInternalIp | Self::Stale { .. } | Self::SharedAddress { .. } => None,
+            Self::NoPodCidr
+            | Self::NoInternalIp
+            | Self::Stale { .. }
+            | Self::SharedAddress { .. }
+            | Self::SharedBgpAddress { .. } => None,
         }
     }
 }
@@ -307,6 +328,11 @@ impl fmt::Display for NodeFault {
                 f,
                 "Node {other} has its InternalIP {address} too, so packets reach the pods of only one of them; give each kubelet its \
                  own --node-ip"
+            ),
+            Self::SharedBgpAddress { address, other } => write!(
+                f,
+                "Node {other} has its BGP address {address} too, and gets the session; delete the Node if its machine is gone, or \
+                 correct Calico's address detection"
             ),
             Self::Overlap { network, other, other_network } => write!(
                 f,

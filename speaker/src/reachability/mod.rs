@@ -2,21 +2,26 @@
 //!
 //! A member that has left gossip has no speaker. A TCP connection to one of its ports shows whether its machine is down too: a running
 //! kernel accepts or refuses it at once, with or without a listener. A timeout counts only for a node that answered while it was a member;
-//! for other nodes a firewall may be dropping the connection.
+//! for other nodes a firewall may be dropping the connection. A firewall may also have changed since, so the ports of the speaker itself
+//! are tried too: it has used them until it left.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
 
+/// The kubelet's port, which firewalls are the most likely to allow. Nothing is sent, and no listener is needed.
+const KUBELET_PORT: u16 = 10250;
 /// Interval of probes to a member, which show whether it answers at all.
 const MEMBER_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval of probes to a node that has left gossip.
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval of probes to an unreachable node: the routes to its pods return with the first answer.
+const SILENT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node that has left gossip is probed; by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of concurrent probes; each takes up to three sockets.
+/// Maximum number of concurrent probes; each takes up to seven sockets.
 const MAX_CONCURRENT: usize = 16;
 
 /// The result of a probe.
@@ -35,7 +40,7 @@ pub enum ProbeResult {
 pub struct Unreachable {
     /// Time of the first silent probe.
     pub since: Instant,
-    /// Time of the last silent probe.
+    /// Time of a recent silent probe. It changes every 5 s, since each change is written to the API server.
     pub checked: Instant,
 }
 
@@ -49,7 +54,7 @@ pub struct Prober {
 /// A node that is or was a member.
 #[derive(Debug)]
 struct Target {
-    ip: IpAddr,
+    address: SocketAddr,
     /// Whether the last probe as a member was answered.
     answers: bool,
     /// Time at which the node left gossip.
@@ -67,8 +72,23 @@ pub struct Probe {
     /// Name of the node.
     pub node: NodeName,
     /// Its gossip address.
-    pub ip: IpAddr,
+    pub address: SocketAddr,
+    is_gone: bool,
     generation: u32,
+}
+
+// === impl Probe ===
+
+impl Probe {
+    /// The TCP ports to connect to. An answer from any of them counts.
+    pub const fn tcp_ports(&self) -> &'static [u16] {
+        if self.is_gone { &[KUBELET_PORT, ferrolb_bgp::driver::PORT] } else { &[KUBELET_PORT] }
+    }
+
+    /// The UDP port to send an empty datagram to, which a kernel without a speaker refuses by ICMP; `None`: a speaker runs.
+    pub const fn udp_port(&self) -> Option<u16> {
+        if self.is_gone { Some(self.address.port()) } else { None }
+    }
 }
 
 // === impl Prober ===
@@ -77,12 +97,13 @@ impl Prober {
     /// Updates the targets from the members of gossip.
     pub fn members(&mut self, now: Instant, view: &View) {
         for (name, identity) in view.members.iter().filter(|(name, _)| **name != view.me.name) {
-            let ip = identity.addr.ip();
+            let address = identity.addr;
             match self.nodes.get_mut(name) {
-                Some(node) if node.gone.is_none() && node.ip == ip => {}
+                Some(node) if node.gone.is_none() && node.address == address => {}
                 known => {
                     let generation = known.map_or(0, |node| node.generation.wrapping_add(1));
-                    let new = Target { ip, answers: false, gone: None, unreachable: None, next: Some(now), generation };
+                    let new =
+                        Target { address, answers: false, gone: None, unreachable: None, next: Some(now), generation };
                     self.nodes.insert(name.clone(), new);
                 }
             }
@@ -106,7 +127,12 @@ impl Prober {
         let (name, node) = due.min_by_key(|(_, node)| node.gone.is_none())?;
         node.next = None;
         self.running += 1;
-        Some(Probe { node: name.clone(), ip: node.ip, generation: node.generation })
+        Some(Probe {
+            node: name.clone(),
+            address: node.address,
+            is_gone: node.gone.is_some(),
+            generation: node.generation,
+        })
     }
 
     /// Handles the result of a probe.
@@ -123,8 +149,11 @@ impl Prober {
         node.next = Some(now + GONE_INTERVAL);
         match result {
             ProbeResult::Silent if node.answers => {
-                let since = node.unreachable.map_or(now, |unreachable| unreachable.since);
-                node.unreachable = Some(Unreachable { since, checked: now });
+                node.next = Some(now + SILENT_INTERVAL);
+                let unreachable = node.unreachable.get_or_insert(Unreachable { since: now, checked: now });
+                if now >= unreachable.checked + GONE_INTERVAL {
+                    unreachable.checked = now;
+                }
             }
             ProbeResult::Silent | ProbeResult::Failed => {}
             ProbeResult::Answered => node.unreachable = None,

@@ -50,9 +50,10 @@ fn a_node_that_is_gone_and_silent_is_unreachable_until_kubernetes_has_noticed() 
     let mut now = begin;
     while now < begin + FORGET_AFTER {
         assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
-        assert_eq!(prober.unreachable()["a"], Unreachable { since: begin, checked: now });
-        assert_eq!(prober.next_deadline(), Some(now + GONE_INTERVAL));
-        now += GONE_INTERVAL;
+        let checked = now - Duration::from_secs((now - begin).as_secs() % GONE_INTERVAL.as_secs());
+        assert_eq!(prober.unreachable()["a"], Unreachable { since: begin, checked });
+        assert_eq!(prober.next_deadline(), Some(now + SILENT_INTERVAL));
+        now += SILENT_INTERVAL;
     }
     assert_eq!(
         probe_all(&mut prober, now, ProbeResult::Answered),
@@ -86,6 +87,19 @@ fn silence_of_a_node_that_has_never_answered_does_not_count() {
         assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
         assert_eq!(unreachable(&prober), [] as [&str; 0], "{before:?}");
     }
+}
+
+#[test]
+fn a_node_that_is_gone_is_also_probed_on_the_ports_of_its_speaker() {
+    let now = start();
+    let mut prober = Prober::default();
+    prober.members(now, &view(&["a"]));
+    let member = prober.poll(now).unwrap();
+    assert_eq!((member.tcp_ports(), member.udp_port()), (&[10250][..], None));
+
+    prober.members(now, &view(&[]));
+    let gone = prober.poll(now).unwrap();
+    assert_eq!((gone.tcp_ports(), gone.udp_port()), (&[10250, 179][..], Some(7946)));
 }
 
 #[test]

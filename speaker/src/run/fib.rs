@@ -17,6 +17,7 @@ use super::bgp::received_row;
 use super::routes::Routes;
 use super::speaker::Speaker;
 use crate::admin::{KernelNextHop, KernelRoute, RouteExplanation, RoutePath};
+use crate::node::PodsAt;
 
 /// The kernel's main table at one moment.
 pub(super) struct MainTable {
@@ -86,7 +87,8 @@ impl Speaker {
         let (sessions, rib, plan) = (self.node.sessions(), self.bgp.rib(), Arc::clone(&self.node.plan().kernel));
         let peers = sessions.peers().iter().map(|peer| (peer.name.clone(), sessions.node_of(&peer.name).cloned()));
         let peers: Vec<(PeerName, Option<Arc<str>>)> = peers.collect();
-        let without_address = self.node_without_address(&destination);
+        let pods = self.node.pods_at(&destination);
+        let has_config = self.node.snapshot().config.is_some();
         let paths_to = move |prefix: &IpNet| {
             let mut paths = Vec::new();
             for (peer, node) in &peers {
@@ -111,15 +113,17 @@ impl Speaker {
             });
             let static_routes = (plan.owner == Owner::Ferrolb).then_some(&plan.static_routes);
             let mut summary = match (static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
-                (None, _) => "this speaker installs no routes: routeDistribution is not enabled".to_owned(),
+                (None, _) => format!("this speaker installs no routes: {}", why_no_routes(plan.owner, has_config)),
                 (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths, is_plain),
                 (Some(_), None) if !paths.is_empty() => {
                     format!("{prefix}: no route is installed, as no path can be used")
                 }
-                (Some(_), None) => match without_address {
-                    Some(node) => format!("{prefix}: no route is installed; {node} has no InternalIP of this family"),
-                    None => format!("{prefix}: no node advertises a route, and none is installed"),
-                },
+                (Some(_), None) if !pods.is_empty() => format!("{prefix}: no route is installed"),
+                (Some(_), None) => {
+                    format!(
+                        "{prefix}: no Node has this address among its pods, no node advertises a route, and none is installed"
+                    )
+                }
             };
             let is_longer = |other: &IpNet| installed.is_none_or(|(own, ..)| other.prefix_len() > own.prefix_len());
             let other = table.others.lookup(&destination).filter(|(other, _)| is_longer(other));
@@ -127,16 +131,35 @@ impl Speaker {
             if let Some(used) = other.map(|(_, text)| text).or(covering) {
                 summary = format!("{summary}; the kernel uses {used}");
             }
-            RouteExplanation { summary, kernel, paths }
+            for each in &pods {
+                summary += &describe_pods(each);
+            }
+
+            let (node, session, cause) = match pods.into_iter().next() {
+                Some(PodsAt { node, session, fault }) => {
+                    (Some(node), session, fault.map(|(cause, _)| cause.code().to_owned()))
+                }
+                None => (None, None, None),
+            };
+            RouteExplanation { summary, kernel, paths, node, session, cause }
         }
     }
+}
 
-    /// The node whose pods are at a destination, if that node has no InternalIP of the destination's family.
-    fn node_without_address(&self, destination: &IpNet) -> Option<String> {
-        let mut nodes = self.node.snapshot().cluster.nodes.iter();
-        let (name, node) =
-            nodes.find(|(_, node)| node.pod_cidrs.iter().any(|network| network.contains(destination)))?;
-        node.internal_ips.iter().all(|ip| ip.is_ipv4() != destination.addr().is_ipv4()).then(|| name.clone())
+const fn why_no_routes(owner: Owner, has_config: bool) -> &'static str {
+    match owner {
+        Owner::Bird => "BIRD installs them on this node",
+        Owner::Unknown if !has_config => "it has no valid configuration; `ferrolb status` has the problems",
+        Owner::Unknown | Owner::Nobody | Owner::Ferrolb => "routeDistribution is not enabled",
+    }
+}
+
+/// The clauses about the Node of the pods at a destination.
+fn describe_pods(PodsAt { node, session, fault }: &PodsAt) -> String {
+    let session = session.as_ref().map(|state| format!(" (session {state})")).unwrap_or_default();
+    match fault {
+        Some((_, cause)) => format!("; Node {node}{session}: {cause}"),
+        None => format!("; Node {node}{session}"),
     }
 }
 

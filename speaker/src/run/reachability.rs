@@ -2,8 +2,8 @@
 //! also reported to the controller.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,8 @@ use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::Writer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use tokio::net::TcpStream;
+use tokio::io::Interest;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +22,6 @@ use tokio_util::task::TaskTracker;
 use super::{now, sleep_until};
 use crate::reachability::{ProbeResult, Prober, Unreachable};
 
-/// The kubelet's port, which firewalls are the most likely to allow. Nothing is sent, and no listener is needed.
-const PORT: u16 = 10250;
 /// Connections per probe, since a packet may be lost.
 const ATTEMPTS: u32 = 3;
 /// Time between two connections, and after the last: longer than a round trip in a cluster.
@@ -60,7 +59,7 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
     view.mark_changed();
     loop {
         while let Some(next) = prober.poll(now()) {
-            probes.spawn(async move { (probe(next.ip).await, next) });
+            probes.spawn(async move { (probe(next.address.ip(), next.tcp_ports(), next.udp_port()).await, next) });
         }
         let deadline = prober.next_deadline();
         tokio::select! {
@@ -71,7 +70,7 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
                 prober.members(now(), &view);
             }
             Some(Ok((result, probe))) = probes.join_next() => {
-                tracing::debug!(node = %probe.node, ip = %probe.ip, ?result, "probed");
+                tracing::debug!(node = %probe.node, ip = %probe.address.ip(), ?result, "probed");
                 prober.result(now(), &probe, result);
             }
             () = sleep_until(deadline), if deadline.is_some() => {}
@@ -85,17 +84,46 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
     }
 }
 
-/// Whether a machine answers.
-async fn probe(ip: IpAddr) -> ProbeResult {
-    let address = SocketAddr::new(ip, PORT);
-    let mut connections = JoinSet::new();
-    for _ in 0..ATTEMPTS {
-        connections.spawn(TcpStream::connect(address));
-        if let Ok(Some(Ok(result))) = tokio::time::timeout(TIMEOUT, connections.join_next()).await {
-            return result.map_or_else(|error| classify_error(error.kind()), |_connected| ProbeResult::Answered);
+/// Whether a machine answers on any of the ports. All but the first are tried only if that is silent: a router or another BGP daemon may
+/// log a connection to its port.
+async fn probe(ip: IpAddr, tcp_ports: &[u16], udp_port: Option<u16>) -> ProbeResult {
+    let mut pending = JoinSet::new();
+    let mut result = ProbeResult::Silent;
+    for attempt in 0..ATTEMPTS {
+        let ports = if attempt == 0 { 1 } else { tcp_ports.len() };
+        for port in tcp_ports.iter().take(ports) {
+            pending.spawn(connect(SocketAddr::new(ip, *port)));
+        }
+        if let Some(port) = udp_port.filter(|_| attempt > 0) {
+            pending.spawn(send_datagram(SocketAddr::new(ip, port)));
+        }
+
+        // A firewall may reject one port as if the host were unreachable, so only an answer ends the wait.
+        let deadline = now() + TIMEOUT;
+        while let Ok(Some(Ok(outcome))) = tokio::time::timeout_at(deadline.into(), pending.join_next()).await {
+            match outcome.map_or_else(|error| classify_error(error.kind()), |()| ProbeResult::Answered) {
+                ProbeResult::Answered => return ProbeResult::Answered,
+                ProbeResult::Failed => result = ProbeResult::Failed,
+                ProbeResult::Silent => {}
+            }
         }
     }
-    ProbeResult::Silent
+    result
+}
+
+async fn connect(address: SocketAddr) -> io::Result<()> {
+    TcpStream::connect(address).await.map(drop)
+}
+
+/// Sends an empty datagram, and waits for the error that an ICMP message causes (`udp(7)`, "Error handling").
+async fn send_datagram(address: SocketAddr) -> io::Result<()> {
+    let any = if address.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { IpAddr::from(Ipv6Addr::UNSPECIFIED) };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(address).await?;
+    socket.send(&[]).await?;
+
+    socket.ready(Interest::ERROR).await?;
+    Err(socket.take_error()?.unwrap_or_else(|| ErrorKind::TimedOut.into()))
 }
 
 fn classify_error(error: ErrorKind) -> ProbeResult {
@@ -154,7 +182,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_living_kernel_answers_without_a_listener() {
-        assert_eq!(probe([127, 0, 0, 1].into()).await, ProbeResult::Answered);
+        let ip = IpAddr::from([127, 0, 0, 1]);
+        assert_eq!(probe(ip, &[1], None).await, ProbeResult::Answered);
+        assert_eq!(probe(ip, &[], Some(1)).await, ProbeResult::Answered);
+    }
+
+    #[tokio::test]
+    async fn a_datagram_that_is_taken_without_an_answer_proves_nothing() {
+        let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = silent.local_addr().unwrap();
+        assert_eq!(probe(address.ip(), &[], Some(address.port())).await, ProbeResult::Silent);
     }
 
     #[test]

@@ -165,7 +165,10 @@ impl Speaker {
         if let Some(report) = self.node.kernel_report() {
             let RouteCounts { installed, stale, refused } = report.counts;
             let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
-            self.metrics.routes(counts, self.node.sessions().mesh());
+            self.metrics.routes(counts, self.node.mesh_sessions());
+        }
+        if self.routes.is_some() {
+            self.metrics.nodes_without_route(&self.node.nodes_without_route());
         }
         let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
         self.node.observe(now(), Observation::Layer2Hangs(hangs));
@@ -176,7 +179,7 @@ impl Speaker {
         // A speaker that is not ready does not know what the others announce.
         let node = &self.node;
         let addresses =
-            self.ready.get().then(|| unannounced_addresses(node.snapshot(), node.plan(), node.established()));
+            node.waits_for().is_none().then(|| unannounced_addresses(node.snapshot(), node.plan(), node.established()));
         self.metrics.unannounced(addresses.as_deref());
     }
 
@@ -234,7 +237,10 @@ impl Speaker {
         match (&*self.keys.borrow(), self.node.waits_for()) {
             (Keys::Awaited(awaited), _) => self.ready.wait_for(awaited),
             (Keys::Valid(_), Some(awaited)) => self.ready.wait_for(awaited),
-            (Keys::Valid(_), None) => self.ready.set(true),
+            (Keys::Valid(_), None) => match self.node.awaited_sessions() {
+                Some(awaited) => self.ready.wait_for(&awaited),
+                None => self.ready.set(true),
+            },
         }
         self.check_address()
     }

@@ -128,7 +128,8 @@ fn sessions_with_routers_with_nodes_and_of_bfd_are_different_faults() {
     ];
     let found = faults::of_sessions(&Bgp { peers, ..Bgp::default() });
     let codes: Vec<FaultCode> = found.iter().map(|fault| fault.code).collect();
-    assert_eq!(codes, [FaultCode::SessionDown, FaultCode::PodsUnreachable, FaultCode::BfdDown]);
+    assert_eq!(codes, [FaultCode::SessionDown, FaultCode::SessionDown, FaultCode::BfdDown]);
+    assert_eq!(found[1].object, "Node node-b");
 }
 
 #[test]

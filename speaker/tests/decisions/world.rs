@@ -98,6 +98,12 @@ impl World {
         self.config = Arc::new(parse(&self.cluster.resources).config);
     }
 
+    /// Replaces the configuration by that of Helm values.
+    pub(crate) fn values(&mut self, values: &serde_json::Value) {
+        self.cluster.resources = ferrolb_config::legacy::from_values(values, "values.yaml").unwrap().into();
+        self.config = Arc::new(parse(&self.cluster.resources).config);
+    }
+
     pub(crate) fn claim(&mut self, owner: &str, epoch: u64) {
         self.claim_for(vip(), owner, epoch);
     }

@@ -3,10 +3,10 @@
 
 mod conflicts;
 mod drain;
+mod lasting;
 mod rate_limit;
 mod report;
 mod sessions;
-mod unannounced;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -22,11 +22,11 @@ use ferrolb_source::{ConfigurationState, Event, EventType, KernelSetting, NodeNe
 use smallvec::SmallVec;
 
 use self::conflicts::Conflicts;
+use self::lasting::LastingFaults;
 use self::rate_limit::RateLimit;
 pub use self::report::{Key, Report};
 pub use self::sessions::SessionStatuses;
 use self::sessions::Sessions;
-use self::unannounced::UnannouncedServices;
 use super::time::Time;
 use crate::plan::{DrainPhase, NodePlan, RouteConflict};
 
@@ -78,7 +78,9 @@ pub(super) struct Reports {
     services: BTreeMap<Key, Entry>,
     /// Services that no node can announce because no interface is usable.
     failed: BTreeMap<ObjectKey, Interfaces>,
-    unannounced: UnannouncedServices,
+    unannounced: LastingFaults<ObjectKey>,
+    /// The Nodes with a fault of routes to pods that this node reports.
+    routes: LastingFaults<String>,
     route_conflicts: Vec<RouteConflict>,
     conflicts: Conflicts,
     /// Progress of this draining node's withdrawal of its Services over BGP; `None`: it is not draining, or no other node advertises them.
@@ -141,7 +143,8 @@ impl Reports {
             namespace: Arc::default(),
             services: BTreeMap::new(),
             failed: BTreeMap::new(),
-            unannounced: UnannouncedServices::default(),
+            unannounced: LastingFaults::new(),
+            routes: LastingFaults::new(),
             route_conflicts: Vec::new(),
             conflicts: Conflicts::default(),
             draining: None,
@@ -201,7 +204,8 @@ impl Reports {
 
     /// Time at which to call [`expire`](Self::expire).
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        self.retry_at.into_iter().chain(self.reassert_at).chain(self.unannounced.next_deadline()).min()
+        let events = self.unannounced.next_deadline().into_iter().chain(self.routes.next_deadline());
+        self.retry_at.into_iter().chain(self.reassert_at).chain(events).min()
     }
 
     /// Retries failed and rate-limited writes, and rewrites the next batch of statuses.
@@ -310,6 +314,11 @@ impl Reports {
         &self.kernel
     }
 
+    /// Sets the faults of routes to pods, by name of the Node whose event reports them.
+    pub(super) fn routes(&mut self, now: Time, faults: &BTreeMap<String, String>) {
+        self.routes.set(now, faults);
+    }
+
     /// Sets the networks that this node is in.
     pub(super) fn network(&mut self, now: Time, network: NodeNetwork) {
         if self.network.as_ref() != Some(&network) {
@@ -409,6 +418,12 @@ impl Reports {
         for (service, reason) in self.unannounced.take_due(now) {
             let message = format!("no node announces the address: {reason}");
             self.event(EventType::Warning, EventReason::AnnounceFailed, message, &service);
+        }
+        for (node, message) in self.routes.take_due(now) {
+            let reason = EventReason::PodsUnreachable;
+            tracing::warn!(object = %format_args!("Node {node}"), reason = reason.as_str(), "{message}");
+            let object = ObjectRef::new("Node", "", node);
+            self.send(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT });
         }
         if self.namespace.is_empty() {
             return;

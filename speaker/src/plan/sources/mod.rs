@@ -48,10 +48,19 @@ pub(super) fn router<'a>(
     (router, evaluation)
 }
 
+/// The pod networks that this node needs routes to, and its own.
+pub(super) fn pod_networks(snapshot: &Snapshot, config: &Config) -> PodNetworks {
+    match (&config.route_distribution, &config.calico) {
+        (Some(_), _) => PodNetworks::new(snapshot),
+        (None, Some(calico)) => calico::pod_networks(snapshot, calico),
+        (None, None) => PodNetworks::default(),
+    }
+}
+
 /// What the kernel of this node should hold.
 pub(super) fn kernel_plan(snapshot: &Snapshot, config: &Config, pods: &PodNetworks) -> KernelPlan {
     if let Some(calico) = &config.calico {
-        return calico::kernel_plan(snapshot, calico);
+        return calico::kernel_plan(snapshot, calico, pods);
     }
 
     match &config.route_distribution {

@@ -9,10 +9,10 @@ use ferrolb_source::Family;
 use ipnet::IpNet;
 
 use super::{Local, address, has_bird, origins, peering};
-use crate::plan::Snapshot;
+use crate::plan::{PodNetworks, Snapshot};
 
 /// The plan for the kernel with Calico's resources.
-pub(in crate::plan) fn kernel_plan(snapshot: &Snapshot, calico: &Calico) -> KernelPlan {
+pub(in crate::plan) fn kernel_plan(snapshot: &Snapshot, calico: &Calico, pods: &PodNetworks) -> KernelPlan {
     let Some(local) = Local::new(snapshot, calico) else {
         return KernelPlan { owner: owner_without_bgp(snapshot), ..KernelPlan::default() };
     };
@@ -24,6 +24,7 @@ pub(in crate::plan) fn kernel_plan(snapshot: &Snapshot, calico: &Calico) -> Kern
     KernelPlan {
         owner: Owner::Ferrolb,
         static_routes: static_routes(&local),
+        expected_routes: pods.others().flat_map(|(_, node)| &node.networks).copied().collect(),
         loop_prevention: Some(LoopPrevention { addresses, networks: services.clone() }),
         install_rules: Some(InstallRules {
             services,
@@ -63,7 +64,7 @@ fn static_routes(local: &Local<'_>) -> BTreeMap<IpNet, StaticRoute> {
 }
 
 /// Whether ferrolb installs the routes of the pool that a prefix is in.
-fn is_ours(pools: &[CalicoPool], installs: InstalledPools, prefix: &IpNet) -> bool {
+pub(super) fn is_ours(pools: &[CalicoPool], installs: InstalledPools, prefix: &IpNet) -> bool {
     let pool = pools.iter().find(|pool| pool.network.contains(prefix));
     pool.is_none_or(|pool| pool_routes(pool, installs) != PoolRoutes::OfAgent)
 }

@@ -7,6 +7,7 @@ mod filter;
 mod install;
 mod origins;
 mod peering;
+mod pods;
 
 use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,6 +22,7 @@ use crate::plan::router::{PodNetwork, Router, ServiceRanges};
 use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot};
 
 pub(super) use install::kernel_plan;
+pub(super) use pods::pod_networks;
 
 /// Another product whose BGP resources are in force.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -181,6 +181,11 @@ fn reverse_peers<'a>(local: &Local<'a>, others: &[OtherNode<'a>], peer: &'a Cali
 // === impl Peering ===
 
 impl Peering<'_> {
+    /// Whether the peer is a node of the cluster.
+    pub(super) const fn is_node(&self) -> bool {
+        self.is_node
+    }
+
     /// The address of the peer and its gateway, if it is reached through one.
     pub(super) fn gateway(&self) -> Option<(IpAddr, IpAddr)> {
         Some((self.address, self.options.gateway?))

@@ -2,7 +2,7 @@
 //! resources.
 
 use ferrolb_api::v1beta1::IPAddressPoolSpec;
-use ferrolb_config::{Labels, Origin, Resource};
+use ferrolb_config::{Labels, Origin, Resource, Resources};
 use k8s_openapi::api::core::v1 as core;
 
 use super::super::transform::{self, Slice};

@@ -166,7 +166,7 @@ fn forwarding_state_is_not_preserved_after_a_restart_of_the_node() {
     let preserved = |text: &str, options: PeerOptions| {
         let node = LocalNode { uptime: uptime(text), ..node(&[]) };
         let router = Peer { graceful_restart: true, options, ..at("192.0.2.1") };
-        session(&router, &node, &Links::default()).graceful_restart.unwrap().forwarding
+        session(&router, &node).graceful_restart.unwrap().forwarding
     };
     let usual = PeerOptions::default();
     assert!(!preserved("17.52 30.1\n", usual.clone()) && !preserved("120.00 1.0\n", usual.clone()));

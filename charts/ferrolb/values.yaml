@@ -35,6 +35,8 @@ routeDistribution:
   port: 179
   # A Secret of type kubernetes.io/basic-auth with the password of the sessions between nodes.
   passwordSecret: ""
+  # The labels of the route reflectors, in place of ferrolb.io/route-reflector, which a kubelet can set on its own Node.
+  # reflectorNodeSelector: {node-restriction.kubernetes.io/route-reflector: "true"}
   # calico: by Calico's resources, in place of its BIRD; all of the above but enabled is theirs then. See docs/calico.md.
   compat: ""
   # With compat: only on nodes with the label ferrolb.io/bgp-daemon=ferrolb. BIRD has the others.

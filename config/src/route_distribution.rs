@@ -1,5 +1,6 @@
 //! `routeDistribution` of the Helm values: how the nodes reach the pods of other nodes.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::bgp::{Password, Peer, secret_password};
@@ -7,6 +8,11 @@ use crate::problem::{ObjectRef, Problem};
 use crate::resource::unique;
 use crate::resources::Resources;
 use crate::route_distribution_spec::{KEY, RouteDistributionSpec, RouteMode};
+use crate::selector_parser::{check_key, check_value};
+use crate::selectors::Labels;
+
+/// Label of the route reflectors, unless the values have a selector. Its value does not matter.
+const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
 
 /// Maximum number of prefixes of an address family that a node may advertise to another.
 const MAX_PREFIXES: u32 = 10_000;
@@ -19,6 +25,8 @@ pub struct RouteDistribution {
     asn: u32,
     port: u16,
     password: Password,
+    /// The labels that route reflectors have; empty: [`REFLECTOR_LABEL`].
+    reflectors: BTreeMap<String, String>,
     /// The object with the values.
     object: ObjectRef,
 }
@@ -37,6 +45,14 @@ impl RouteDistribution {
         peer.dual_stack = dual_stack;
         peer.options.maximum_prefixes = Some(MAX_PREFIXES);
         peer
+    }
+
+    /// Whether a node with these labels is a route reflector (RFC 4456).
+    pub fn is_reflector(&self, labels: &Labels) -> bool {
+        if self.reflectors.is_empty() {
+            return labels.contains_key(REFLECTOR_LABEL);
+        }
+        self.reflectors.iter().all(|(key, value)| labels.get(key) == Some(value.as_str()))
     }
 
     /// TCP port on which the nodes accept each other's sessions.
@@ -74,7 +90,15 @@ impl RouteDistribution {
 /// Checks the `routeDistribution`, of which there may be only one.
 pub(crate) fn parse(resources: &Resources, problems: &mut Vec<Problem>) -> Option<RouteDistribution> {
     let resource = *unique(&resources.route_distribution, problems).first()?;
-    let RouteDistributionSpec { mode, as_number, port, ref password_secret } = resource.spec;
+    let RouteDistributionSpec { mode, as_number, port, ref password_secret, ref reflector_node_selector } =
+        resource.spec;
+    for (key, value) in reflector_node_selector {
+        let field = format!("reflectorNodeSelector[{key}]");
+        check_key(&resource.origin, &field, key, problems);
+        check_value(&resource.origin, &field, value, problems);
+    }
+    let reflectors = reflector_node_selector.clone();
+
     let password = match &**password_secret {
         "" => Password::None,
         name => secret_password(name, &resources.secrets).unwrap_or_else(|error| {
@@ -83,7 +107,7 @@ pub(crate) fn parse(resources: &Resources, problems: &mut Vec<Problem>) -> Optio
             Password::Missing(name.to_owned())
         }),
     };
-    Some(RouteDistribution { mode, asn: as_number, port, password, object: resource.origin.object.clone() })
+    Some(RouteDistribution { mode, asn: as_number, port, password, reflectors, object: resource.origin.object.clone() })
 }
 
 #[cfg(test)]
@@ -124,6 +148,8 @@ mod tests {
             (json!({ "enabled": true, "port": 0 }), "must be at least 1"),
             (json!({ "enabled": "yes" }), "must be true or false"),
             (json!({ "enabled": true, "asNumber": "64512" }), "must be a whole number"),
+            (json!({ "enabled": true, "reflectorNodeSelector": { "matchLabels": {} } }), "must map labels to texts"),
+            (json!({ "enabled": true, "reflectorNodeSelector": { "a b": "c" } }), "reflectorNodeSelector[a b]"),
             (json!(true), "must be a mapping"),
         ] {
             let (_, problems) = parsed(&json!({ "routeDistribution": values }));

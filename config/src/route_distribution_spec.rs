@@ -1,5 +1,7 @@
 //! `routeDistribution` of the Helm values as written.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Key of the Helm values, and of the data of the chart's ConfigMap.
@@ -21,6 +23,9 @@ pub struct RouteDistributionSpec {
     pub port: u16,
     /// Secret with the password of these sessions; empty: none.
     pub password_secret: String,
+    /// The labels that route reflectors have; empty: they have the label `ferrolb.io/route-reflector`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reflector_node_selector: BTreeMap<String, String>,
 }
 
 /// The way in which routes to pods are distributed.

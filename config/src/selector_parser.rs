@@ -85,7 +85,7 @@ pub(crate) fn parse(
     (problems.len() == before).then_some(Selector(requirements))
 }
 
-fn check_key(origin: &Origin, field: &str, key: &str, problems: &mut Vec<Problem>) {
+pub(crate) fn check_key(origin: &Origin, field: &str, key: &str, problems: &mut Vec<Problem>) {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
     let dns = |text: &str| {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '.';
@@ -100,7 +100,7 @@ fn check_key(origin: &Origin, field: &str, key: &str, problems: &mut Vec<Problem
     }
 }
 
-fn check_value(origin: &Origin, field: &str, value: &str, problems: &mut Vec<Problem>) {
+pub(crate) fn check_value(origin: &Origin, field: &str, value: &str, problems: &mut Vec<Problem>) {
     if !is_label_text(value) {
         problems.push(origin.problem(
             field,

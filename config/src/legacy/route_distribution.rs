@@ -1,8 +1,11 @@
 //! `routeDistribution` in Helm values and in the chart's ConfigMap.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use super::Reader;
+use super::reader::Part;
 use crate::problem::ObjectRef;
 use crate::resources::Resources;
 use crate::route_distribution_spec::{DEFAULT_ASN, DEFAULT_PORT, KEY, RouteDistributionSpec, RouteMode};
@@ -25,6 +28,7 @@ impl Reader {
             "asNumber",
             "port",
             "passwordSecret",
+            "reflectorNodeSelector",
             "compat",
             "labelledNodesOnly",
             "removeOnUninstall",
@@ -55,6 +59,7 @@ impl Reader {
             as_number: as_number.unwrap_or(DEFAULT_ASN),
             port: port.unwrap_or(DEFAULT_PORT),
             password_secret,
+            reflector_node_selector: self.node_selector(part, "reflectorNodeSelector"),
         };
         // With `compat`, the other product's resources hold the remaining settings; a flag of the speaker enables them.
         let compat = self.text(part, "compat", "calico").unwrap_or_default();
@@ -69,5 +74,17 @@ impl Reader {
             let resource = self.entry_resource(path, KEY, spec);
             self.resources.route_distribution.push(resource);
         }
+    }
+
+    /// The labels under a key, as in the `nodeSelector` of a pod.
+    fn node_selector(&mut self, part: Part<'_>, key: &str) -> BTreeMap<String, String> {
+        let Some(value) = part.get(key) else { return BTreeMap::new() };
+        let Ok(labels) = serde_json::from_value(value.clone()) else {
+            let message =
+                "must map labels to texts, such as {node-restriction.kubernetes.io/route-reflector: \"true\"}";
+            self.refuse(&part.field(key), value, message);
+            return BTreeMap::new();
+        };
+        labels
     }
 }

@@ -277,3 +277,18 @@ fn neither_a_route_reflector_nor_its_client_can_redirect_the_pods_of_a_node() {
         assert_eq!(found, accepted, "{me} from 192.0.2.{from}: {prefix} via {next_hop}");
     }
 }
+
+#[test]
+fn with_a_selector_the_label_makes_no_route_reflector() {
+    let peers_of_node_a = |selector: Value| {
+        let mut world =
+            cluster(&json!({ "routeDistribution": { "enabled": true, "reflectorNodeSelector": selector } }), &[]);
+        world.node("node-c", |node| {
+            node.labels = [("ferrolb.io/route-reflector".to_owned(), String::new())].into_iter().collect()
+        });
+        world.plan("node-a").bgp.sessions.keys().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(peers_of_node_a(json!({})), ["192.0.2.3"]);
+    assert_eq!(peers_of_node_a(json!({ "name": "node-b" })), ["192.0.2.2"]);
+    assert_eq!(peers_of_node_a(json!({ "name": "node-b", "rack": "1" })), ["192.0.2.2", "192.0.2.3"], "a full mesh");
+}

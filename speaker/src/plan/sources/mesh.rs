@@ -13,9 +13,6 @@ use ipnet::IpNet;
 use crate::plan::router::{Exports, Neighbor, Origin, OriginCause, PodNetwork, Router};
 use crate::plan::{PeerType, PodNetworks, PodNode, RouterId, Snapshot};
 
-/// Label of the nodes that are route reflectors.
-const REFLECTOR_LABEL: &str = "ferrolb.io/route-reflector";
-
 /// Adds the pod networks of all Nodes, and originates those of this one.
 pub(super) fn add_networks<'a>(router: &mut Router<'a>, pods: &'a PodNetworks) {
     router.installs_routes = true;
@@ -48,8 +45,8 @@ pub(super) fn add_neighbors(
     router.identity.listen_port = Some(distribution.port());
 
     let Some(me) = pods.me() else { return };
-    let with_reflectors = pods.all().any(|(name, node)| node.is_peer && is_reflector(snapshot, name));
-    let node_reflects = is_reflector(snapshot, snapshot.me.as_str());
+    let with_reflectors = pods.all().any(|(name, node)| node.is_peer && is_reflector(snapshot, distribution, name));
+    let node_reflects = is_reflector(snapshot, distribution, snapshot.me.as_str());
     let mut has_pods = PerFamily::<bool>::default();
     for network in pods.all().flat_map(|(_, node)| &node.networks) {
         *has_pods.get_mut(Family::of(network)) = true;
@@ -58,7 +55,7 @@ pub(super) fn add_neighbors(
     let of_all = with_reflectors.then(|| Arc::new(owned_by_all(pods, snapshot.me.as_str())));
 
     for (name, node) in pods.others() {
-        let peer_reflects = is_reflector(snapshot, name);
+        let peer_reflects = is_reflector(snapshot, distribution, name);
         if !node.is_peer || (with_reflectors && !node_reflects && !peer_reflects) {
             continue;
         }
@@ -101,9 +98,8 @@ fn addresses(node: &PodNode) -> Vec<IpAddr> {
     node.addresses.iter().filter_map(|(_, address)| *address).collect()
 }
 
-/// Whether a node is a route reflector (RFC 4456): the label counts, whatever its value.
-fn is_reflector(snapshot: &Snapshot, name: &str) -> bool {
-    snapshot.cluster.nodes.get(name).is_some_and(|node| node.labels.contains_key(REFLECTOR_LABEL))
+fn is_reflector(snapshot: &Snapshot, distribution: &RouteDistribution, name: &str) -> bool {
+    snapshot.cluster.nodes.get(name).is_some_and(|node| distribution.is_reflector(&node.labels))
 }
 
 /// The session with another node; `None`: the two have no address family in common.

@@ -245,11 +245,16 @@ fn choose_addresses(candidate: &Candidate<'_>, holders: &Holders<'_>, me: &str) 
 /// The fault of a podCIDR that contains the address of a Node.
 fn held_address(network: IpNet, candidate: &Candidate<'_>, node: &PodNode, holders: &Holders<'_>) -> Option<NodeFault> {
     for (address, nodes) in holders.range(network.network()..=network.broadcast()) {
-        let Some(holder) = nodes.first() else { continue };
-        // A kubelet may list the address of the pods' bridge after that of the node.
-        let is_bridge = holder.name == candidate.name && node.next_hop(&network) != Some(*address);
-        if !is_bridge && holder.rank() >= candidate.rank() {
-            return Some(NodeFault::HoldsAddress { network, address: *address, other: Some(holder.name.to_owned()) });
+        for holder in nodes.iter().filter(|holder| holder.rank() >= candidate.rank()) {
+            // A kubelet may list the address of the pods' bridge after that of the node.
+            let is_bridge = holder.name == candidate.name && node.next_hop(&network) != Some(*address);
+            if !is_bridge {
+                return Some(NodeFault::HoldsAddress {
+                    network,
+                    address: *address,
+                    other: Some(holder.name.to_owned()),
+                });
+            }
         }
     }
     None

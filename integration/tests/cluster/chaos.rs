@@ -20,9 +20,13 @@ fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose
         Ok(())
     });
     let report = report.unwrap();
-    assert_eq!(report.violation, None, "{report}");
-    for address in stage.addresses("default/shop") {
-        assert!(stage.ask(address).starts_with("node-"), "{address}");
+    let mut answers = Vec::new();
+    if report.violation.is_none() {
+        answers.extend(stage.addresses("default/shop").into_iter().map(|address| stage.ask(address)));
     }
+    // Before the assertions: other tests share the cluster, and one has a Service of this name.
     stage.cluster.kubectl(&["delete", "service,daemonset", "shop"]).unwrap();
+
+    assert_eq!(report.violation, None, "{report}");
+    assert!(answers.iter().all(|answer| answer.starts_with("node-")), "{answers:?}");
 }

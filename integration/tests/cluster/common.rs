@@ -212,11 +212,13 @@ impl Stage {
         self.cluster.wait_for("a node answers", |cluster| cluster.lab().owner(address).ok()?).unwrap()
     }
 
-    /// Number of times that a running node was declared down since its speaker was started.
-    pub(crate) fn rejoins(&self, node: &str) -> u64 {
-        let reported = |cluster: &Cluster| -> Option<u64> {
+    /// The gossip identity of a node: its boot stamp and its number of rejoins. A node that was declared down has another afterwards; after
+    /// a long stall that is a new boot stamp without any rejoin.
+    pub(crate) fn identity(&self, node: &str) -> (String, u64) {
+        let reported = |cluster: &Cluster| {
             let members = cluster.speakers(&["members", "--node", node]).ok()?.remove(node)?;
-            members.as_array()?.iter().find(|member| member["me"] == true)?["rejoins"].as_u64()
+            let me = members.as_array()?.iter().find(|member| member["me"] == true)?;
+            Some((me["started"].as_str()?.to_owned(), me["rejoins"].as_u64()?))
         };
         self.cluster.wait_for("its speaker knows", reported).unwrap()
     }

@@ -22,7 +22,7 @@ fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_ag
         report.attempts
     ));
     let second = stage.owner_beside(address, &first);
-    let rejoins = stage.rejoins(&second);
+    let identity = stage.identity(&second);
 
     let report = stage.under_load(address, |stage| {
         stage.cluster.lab().heal(&first).unwrap();
@@ -32,7 +32,7 @@ fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_ag
     // A machine that boots can stall others on the same processors; a node that is declared down has lost its addresses
     // rightly.
     let last = stage.owner(address);
-    assert!(last == second || stage.rejoins(&second) > rejoins, "a return moves nothing: {second}, then {last}");
+    assert!(last == second || stage.identity(&second) != identity, "a return moves nothing: {second}, then {last}");
 }
 
 #[test]

@@ -101,7 +101,7 @@ fn gossip_keys_are_rotated_under_traffic_and_no_node_is_declared_down() {
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
     let owner = stage.owner(address);
-    let missed = || stage.nodes().iter().map(|node| stage.rejoins(node)).collect::<Vec<_>>();
+    let missed = || stage.nodes().iter().map(|node| stage.identity(node)).collect::<Vec<_>>();
     let before = missed();
     let ring = stage.cluster.get(&["secret", "ferrolb-gossip", "--namespace", NAMESPACE]).unwrap();
     let ring = ring.pointer("/data/keys").and_then(Value::as_str).unwrap().to_owned();

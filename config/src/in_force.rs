@@ -173,7 +173,9 @@ impl Config {
                 *peer = Arc::clone(complete);
             }
         }
-        if self.route_distribution.is_none() && !self.routes_disabled {
+        // Calico's resources take the place of `routeDistribution`, whose pod networks would pass no BGPFilter.
+        let has_calico = self.calico.is_some() || before.calico.is_some();
+        if self.route_distribution.is_none() && !self.routes_disabled && !has_calico {
             self.route_distribution.clone_from(&before.route_distribution);
             self.routes_disabled = before.routes_disabled;
         }

@@ -150,9 +150,9 @@ pub(crate) fn routes_of(lab: &Lab, protocol: &str) -> Vec<String> {
     let text =
         ["-4", "-6"].map(|family| lab.output(&format!("{family} -oneline route show proto {protocol}"))).concat();
     let mut routes = Vec::new();
-    for line in text.lines() {
+    for line in text.replace('\\', " ").lines() {
         // The kernel takes note of a carrier some time after the link does.
-        let words = line.split_whitespace().filter(|word| !["\\", "pref", "medium", "linkdown"].contains(word));
+        let words = line.split_whitespace().filter(|word| !["pref", "medium", "linkdown"].contains(word));
         routes.push(words.collect::<Vec<_>>().join(" "));
     }
     routes

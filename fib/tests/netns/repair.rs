@@ -40,6 +40,20 @@ fn routes_are_restored_on_the_notification_of_the_kernel() {
 }
 
 #[test]
+fn a_refused_route_that_is_found_in_the_kernel_counts_as_installed() {
+    with_uplinks(|lab, links| {
+        lab.ip("route add fd00:2::/64 via 2001:db8::9 proto static metric 1790");
+        let mut process = Process::start(links, with_routes(&[("fd00:2::/64", node("2001:db8::2"))]));
+        assert_eq!(process.report().counts, RouteCounts { installed: 0, stale: 0, refused: 1 });
+
+        lab.ip("route replace fd00:2::/64 via 2001:db8::2 proto 179 metric 1790");
+        process.settle();
+        assert_eq!(process.report().counts, RouteCounts { installed: 1, stale: 0, refused: 0 });
+        assert!(process.report().failures.is_empty());
+    });
+}
+
+#[test]
 fn a_program_that_keeps_deleting_a_route_gets_it_back_a_few_times_a_second() {
     with_uplinks(|lab, links| {
         let mut process = Process::start(links, with_routes(&[("10.244.2.0/24", node("192.0.2.2"))]));

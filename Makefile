@@ -199,6 +199,7 @@ soak: setup kubernetes ## The long runs: 100,000 seeds of the simulation, 200 cr
 	FUZZ_ITERATIONS=$${ITERATIONS:-100000000} $(CARGO) test --release --locked -p ferrolb-bfd --test fuzz -- --nocapture
 	SEEDS=$${SEEDS:-100000} $(CARGO) test --release --locked -p ferrolb-bfd --lib -- session::simulation --nocapture
 	$(CARGO) build --release --locked --workspace
+	$(CARGO) test --release --locked --workspace --test end_to_end -- --ignored --test-threads=3 routes::outages::
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- bench --parts crashes --crashes 200
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100

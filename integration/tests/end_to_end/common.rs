@@ -112,3 +112,11 @@ pub(crate) fn run(lab: &Lab, node: &str, command: &[&str]) -> (Option<i32>, Stri
     let text = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8(text).unwrap())
 }
+
+/// The output of a script whose commands all have to succeed.
+#[track_caller]
+pub(crate) fn shell(lab: &Lab, host: &str, script: &str) -> String {
+    let (code, output) = run(lab, host, &["sh", "-ec", script]);
+    assert_eq!(code, Some(0), "on {host}: {script}\n{output}");
+    output
+}

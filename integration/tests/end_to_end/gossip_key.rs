@@ -6,7 +6,7 @@ use ferrolb_lab::{Api, Family, Lab, Options, RouteMode, apiserver};
 use serde_json::Value;
 
 use crate::bgp;
-use crate::common::{WEB, ferrolb, lab_with, nodes, run, settled_owner, wait_for_members};
+use crate::common::{WEB, ferrolb, lab_with, nodes, run, settled_owner, shell, wait_for_members};
 use crate::routes::reaches;
 
 /// Routes, a pool in layer 2, and one for a router.
@@ -23,11 +23,6 @@ bgpPeers: [{name: bird, myASN: 64512, peerASN: 64602, peerAddress: 10.10.0.5}]
 fn options(more_flags: &[&str]) -> Options {
     let speaker_flags = ["--health-probe-port=17472"].iter().chain(more_flags).map(ToString::to_string).collect();
     Options { family: Family::Dual, routes: Some(RouteMode::Mesh), speaker_flags, ..Options::default() }
-}
-
-fn shell(lab: &Lab, node: &str, script: &str) {
-    let (code, output) = run(lab, node, &["sh", "-ec", script]);
-    assert_eq!(code, Some(0), "{script}: {output}");
 }
 
 /// Starts the speaker of node-2 again, without its key file and with a kernel that has no route to pods.

@@ -1,33 +1,23 @@
 //! Pods reach pods of other nodes by routes that speakers distribute and install, and no other program.
 
-use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router, skip};
+mod configuration;
+mod next_hops;
+mod node_objects;
+mod outages;
+mod pods;
+mod reports;
+mod trust;
 
+use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router};
+
+use self::configuration::SECRET;
+pub(crate) use self::pods::reaches;
+use self::pods::{edit, flush, has_bird, kernel, pods, remove_ipv6_internal_ips};
+use self::reports::{has_sessions, says};
 use crate::common::{ferrolb, kill_process, lab_with, run};
 
 fn lab(routes: RouteMode) -> Option<Lab> {
     lab_with(Options { family: Family::Dual, routes: Some(routes), ..Options::default() }).map(|(lab, _)| lab)
-}
-
-/// Addresses of the pods of a node.
-fn pods(number: u8) -> [String; 2] {
-    [format!("10.244.{number}.2"), format!("fd00:10:244:{number}::2")]
-}
-
-/// Waits until a pod is answered by the pods of another node, in both families.
-pub(crate) fn reaches(lab: &Lab, from: &str, number: u8) {
-    for address in pods(number) {
-        lab.wait_for(&format!("{from} reaches {address}"), |lab| {
-            (run(lab, from, &["ping", "-c", "1", "-W", "1", &address]).0 == Some(0)).then_some(())
-        })
-        .unwrap();
-    }
-}
-
-/// The routes of ferrolb on a node.
-fn kernel(lab: &Lab, node: &str) -> Vec<String> {
-    let routes = |family: &str| run(lab, node, &["ip", family, "route", "show", "proto", "179"]).1;
-    let all = routes("-4") + &routes("-6");
-    all.lines().map(str::to_owned).collect()
 }
 
 #[test]
@@ -37,8 +27,16 @@ fn pods_reach_pods_while_speakers_die_and_are_updated_and_a_dead_nodes_routes_go
         reaches(&lab, from, number);
     }
     assert_eq!(kernel(&lab, "node-1").len(), 6, "two of each node: {:?}", kernel(&lab, "node-1"));
-    let explanation = ferrolb(&lab, "node-1", &["explain-route", "10.244.2.7"]).unwrap();
-    assert!(explanation.contains("10.244.2.0/24: via 10.10.0.12 dev eth0, advertised by node-2"), "{explanation}");
+    says(
+        &lab,
+        "node-1",
+        &["explain-route", "10.244.2.7"],
+        &["10.244.2.0/24: via 10.10.0.12 dev eth0, advertised by node-2"],
+    );
+    // The routes from the Node objects are there before the sessions.
+    for node in ["node-1", "node-2", "node-3"] {
+        has_sessions(&lab, node, 2);
+    }
 
     let pings: Vec<Ping> = [("pod-1", &pods(2)[0]), ("pod-1", &pods(3)[1]), ("pod-2", &pods(3)[0])]
         .map(|(from, to)| lab.ping(from, to, &[]).unwrap())
@@ -49,12 +47,8 @@ fn pods_reach_pods_while_speakers_die_and_are_updated_and_a_dead_nodes_routes_go
     assert_eq!(lab.stop("node-3").unwrap().code, Some(0));
     assert_eq!(kernel(&lab, "node-3").len(), 6, "the routes stay without a speaker");
     lab.start("node-3").unwrap();
-    let complete = |lab: &Lab, node: &str| {
-        let members = ferrolb(lab, node, &["bgp", "summary"]).ok()?;
-        (members.matches("Established").count() == 2).then_some(())
-    };
     for node in ["node-1", "node-2", "node-3"] {
-        lab.wait_for(&format!("all sessions of {node} are up"), |lab| complete(lab, node)).unwrap();
+        has_sessions(&lab, node, 2);
     }
     for ping in pings {
         let packets = ping.finish().unwrap();
@@ -107,11 +101,14 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
     let Some(lab) = lab(RouteMode::Reflector) else { return };
     reaches(&lab, "pod-2", 3);
     reaches(&lab, "pod-1", 3);
-    let sessions = |node: &str| ferrolb(&lab, node, &["bgp", "summary"]).unwrap().matches("Established").count();
-    let reported = |_: &Lab| ((sessions("node-1"), sessions("node-2")) == (2, 1)).then_some(());
-    lab.wait_for("the reflector has two sessions, its client one", reported).unwrap();
-    let explanation = ferrolb(&lab, "node-2", &["explain-route", "10.244.3.2"]).unwrap();
-    assert!(explanation.contains("10.244.3.0/24: via 10.10.0.13 dev eth0, advertised by node-1"), "{explanation}");
+    has_sessions(&lab, "node-1", 2);
+    has_sessions(&lab, "node-2", 1);
+    says(
+        &lab,
+        "node-2",
+        &["explain-route", "10.244.3.2"],
+        &["10.244.3.0/24: via 10.10.0.13 dev eth0, advertised by node-1"],
+    );
 
     let ping = lab.ping("pod-2", &pods(3)[0], &[]).unwrap();
     kill_process(&lab, "speaker-node-1");
@@ -128,8 +125,7 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
 
 #[test]
 fn a_router_reaches_the_pods_of_every_node_and_its_graceful_shutdown_leaves_the_kernels_routes() {
-    if !["/usr/sbin/bird", "/sbin/bird"].iter().any(|program| std::path::Path::new(program).is_file()) {
-        skip("BIRD (Debian package bird2)");
+    if !has_bird() {
         return;
     }
     let options = Options { routers: vec![Router::Bird], routes: Some(RouteMode::Mesh), ..Options::default() };
@@ -174,18 +170,13 @@ fn a_speaker_that_ends_with_an_error_leaves_the_kernels_routes() {
 #[test]
 fn a_mesh_with_a_password_carries_both_families_over_ipv4_addresses_and_survives_the_loss_of_its_secret() {
     let Some(lab) = lab(RouteMode::Mesh) else { return };
-    let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: mesh}\ntype: kubernetes.io/basic-auth\ndata: {password: eA==}\n";
-    lab.apply("secret.yaml", secret).unwrap();
-    let (nodes, values) = (lab.read("nodes.yaml").unwrap().unwrap(), lab.read("values.yaml").unwrap().unwrap());
+    lab.apply("secret.yaml", SECRET).unwrap();
     for node in ["node-1", "node-2", "node-3"] {
         lab.stop(node).unwrap();
-        run(&lab, node, &["sh", "-c", "ip route flush proto 179; ip -6 route flush proto 179"]);
+        flush(&lab, node);
     }
-    let is_ipv6_address = |line: &&str| line.contains("InternalIP, address: \"fd00");
-    let ipv4_only: String = nodes.split_inclusive('\n').filter(|line| !is_ipv6_address(line)).collect();
-    assert_ne!(ipv4_only, nodes);
-    lab.apply("nodes.yaml", &ipv4_only).unwrap();
-    lab.apply("values.yaml", &values.replacen("enabled: true", "enabled: true, passwordSecret: mesh", 1)).unwrap();
+    remove_ipv6_internal_ips(&lab);
+    edit(&lab, "values.yaml", "enabled: true", "enabled: true, passwordSecret: mesh");
     for node in ["node-1", "node-2"] {
         lab.start(node).unwrap();
     }
@@ -197,5 +188,6 @@ fn a_mesh_with_a_password_carries_both_families_over_ipv4_addresses_and_survives
     let reports_it = |lab: &Lab| ferrolb(lab, "node-1", &["status"]).ok()?.contains("no Secret").then_some(());
     lab.wait_for("the speaker reports the missing Secret", reports_it).unwrap();
     assert!(is_up(&lab));
-    assert_eq!(kernel(&lab, "node-1").len(), 4, "{:?}", kernel(&lab, "node-1"));
+    // Without its speaker, nothing tells the IPv6 next hop of node-3.
+    assert_eq!(kernel(&lab, "node-1").len(), 5, "{:?}", kernel(&lab, "node-1"));
 }

@@ -17,7 +17,7 @@ use super::bgp::received_row;
 use super::routes::Routes;
 use super::speaker::Speaker;
 use crate::admin::{KernelNextHop, KernelRoute, RouteExplanation, RoutePath};
-use crate::node::PodsAt;
+use crate::node::{Cause, PodsAt};
 
 /// The kernel's main table at one moment.
 pub(super) struct MainTable {
@@ -111,10 +111,12 @@ impl Speaker {
             let is_plain = installed.is_some_and(|(_, route, state)| {
                 state == Installation::Installed && table.others.competing_with(&prefix, route.metric).is_none()
             });
+            // The clause about the Node says what is wrong in the kernel.
+            let omits_state = is_plain || pods.iter().any(|pods| matches!(pods.fault, Some((Cause::Kernel, _))));
             let static_routes = (plan.owner == Owner::Ferrolb).then_some(&plan.static_routes);
             let mut summary = match (static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
                 (None, _) => format!("this speaker installs no routes: {}", why_no_routes(plan.owner, has_config)),
-                (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths, is_plain),
+                (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths, omits_state),
                 (Some(_), None) if !paths.is_empty() => {
                     format!("{prefix}: no route is installed, as no path can be used")
                 }
@@ -170,8 +172,8 @@ pub(super) fn parse_destination(text: &str) -> Result<IpNet, String> {
     })
 }
 
-/// One sentence about an installed route and its origin. The state is left out if the route `is_plain`: installed, and not overridden.
-fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath], is_plain: bool) -> String {
+/// One sentence about an installed route and its origin.
+fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath], omits_state: bool) -> String {
     let prefix = &route.prefix;
     let best = paths.iter().find(|path| path.route.remarks.iter().any(|remark| remark == "best"));
     let origin = match (own, best) {
@@ -186,6 +188,6 @@ fn describe(route: &KernelRoute, own: Option<&StaticRoute>, paths: &[RoutePath],
     };
     let next_hops: Vec<String> =
         route.next_hops.iter().map(|hop| format!("{} dev {}", hop.gateway, hop.interface)).collect();
-    let state = if is_plain { String::new() } else { format!("; {}", route.state) };
+    let state = if omits_state { String::new() } else { format!("; {}", route.state) };
     format!("{prefix}: via {}, {origin}{state}", next_hops.join(" and "))
 }

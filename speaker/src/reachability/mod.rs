@@ -3,7 +3,7 @@
 //! A member that has left gossip has no speaker. A TCP connection to one of its ports shows whether its machine is down too: a running
 //! kernel accepts or refuses it at once, with or without a listener. A timeout counts only for a node that answered while it was a member;
 //! for other nodes a firewall may be dropping the connection. A firewall may also have changed since, so the ports of the speaker itself
-//! are tried too: it has used them until it left.
+//! are tried too, which it has used until it left, and a ping.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ const GONE_INTERVAL: Duration = Duration::from_secs(5);
 const SILENT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node that has left gossip is probed; by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of concurrent probes; each takes up to seven sockets.
+/// Maximum number of concurrent probes; each takes up to nine sockets.
 const MAX_CONCURRENT: usize = 16;
 
 /// The result of a probe.

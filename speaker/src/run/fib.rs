@@ -115,7 +115,13 @@ impl Speaker {
             let omits_state = is_plain || pods.iter().any(|pods| matches!(pods.fault, Some((Cause::Kernel, _))));
             let static_routes = (plan.owner == Owner::Ferrolb).then_some(&plan.static_routes);
             let mut summary = match (static_routes, kernel.as_ref().filter(|_| is_installed(&prefix))) {
-                (None, _) => format!("this speaker installs no routes: {}", why_no_routes(plan.owner, has_config)),
+                (None, None) => format!("this speaker installs no routes: {}", why_no_routes(plan.owner, has_config)),
+                (None, Some(_)) => {
+                    let reason = why_no_routes(plan.owner, has_config);
+                    format!(
+                        "{prefix}: the route is left from an earlier speaker, and this one installs no routes: {reason}"
+                    )
+                }
                 (Some(own), Some(route)) => describe(route, own.get(&prefix), &paths, omits_state),
                 (Some(_), None) if !paths.is_empty() => {
                     format!("{prefix}: no route is installed, as no path can be used")

@@ -12,6 +12,7 @@ use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::Writer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::watch;
@@ -84,7 +85,7 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
     }
 }
 
-/// Whether a machine answers on any of the ports. All but the first are tried only if that is silent: a router or another BGP daemon may
+/// Whether a machine answers on any of the ports, or, with `udp_port`, to a ping. All but the first are tried only if that is silent: a router or another BGP daemon may
 /// log a connection to its port.
 async fn probe(ip: IpAddr, tcp_ports: &[u16], udp_port: Option<u16>) -> ProbeResult {
     let mut pending = JoinSet::new();
@@ -96,6 +97,8 @@ async fn probe(ip: IpAddr, tcp_ports: &[u16], udp_port: Option<u16>) -> ProbeRes
         }
         if let Some(port) = udp_port.filter(|_| attempt > 0) {
             pending.spawn(send_datagram(SocketAddr::new(ip, port)));
+            // Linux limits the rate of its errors, and the datagrams of gossip use that up. It does not limit echo replies.
+            pending.spawn(async move { echo(ip).await.map_err(|_unknown| ErrorKind::TimedOut.into()) });
         }
 
         // A firewall may reject one port as if the host were unreachable, so only an answer ends the wait.
@@ -124,6 +127,24 @@ async fn send_datagram(address: SocketAddr) -> io::Result<()> {
 
     socket.ready(Interest::ERROR).await?;
     Err(socket.take_error()?.unwrap_or_else(|| ErrorKind::TimedOut.into()))
+}
+
+/// Sends an ICMP echo request (RFC 792, RFC 4443 section 4.1), and waits for any ICMP message from the address. Needs `CAP_NET_RAW`.
+async fn echo(ip: IpAddr) -> io::Result<()> {
+    // Identifier and sequence number are 0. The kernel fills in the checksum of ICMPv6.
+    let (domain, protocol, request) = match ip {
+        IpAddr::V4(_) => (Domain::IPV4, Protocol::ICMPV4, [8, 0, 0xf7, 0xff, 0, 0, 0, 0]),
+        IpAddr::V6(_) => (Domain::IPV6, Protocol::ICMPV6, [128, 0, 0, 0, 0, 0, 0, 0]),
+    };
+    let socket = Socket::new(domain, Type::RAW.nonblocking(), Some(protocol))?;
+    socket.connect(&SocketAddr::new(ip, 0).into())?;
+    let socket = std::net::UdpSocket::from(socket);
+    // Until it was connected, the socket received the messages of all hosts.
+    while socket.recv(&mut [0]).is_ok() {}
+
+    let socket = UdpSocket::from_std(socket)?;
+    socket.send(&request).await?;
+    socket.recv(&mut [0]).await.map(drop)
 }
 
 fn classify_error(error: ErrorKind) -> ProbeResult {
@@ -184,14 +205,8 @@ mod tests {
     async fn a_living_kernel_answers_without_a_listener() {
         let ip = IpAddr::from([127, 0, 0, 1]);
         assert_eq!(probe(ip, &[1], None).await, ProbeResult::Answered);
-        assert_eq!(probe(ip, &[], Some(1)).await, ProbeResult::Answered);
-    }
-
-    #[tokio::test]
-    async fn a_datagram_that_is_taken_without_an_answer_proves_nothing() {
-        let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let address = silent.local_addr().unwrap();
-        assert_eq!(probe(address.ip(), &[], Some(address.port())).await, ProbeResult::Silent);
+        let refused = send_datagram(SocketAddr::new(ip, 1)).await.unwrap_err();
+        assert_eq!(classify_error(refused.kind()), ProbeResult::Answered);
     }
 
     #[test]

@@ -86,6 +86,8 @@ named_enum! {
         KernelSettings = "KernelSettings",
         /// The pods of a node have no working route, or its Node object has a mistake.
         PodsUnreachable = "podsUnreachable",
+        /// A node has become a route reflector, or is no longer one.
+        RouteReflectorChanged = "RouteReflectorChanged",
         /// A draining node advertises with GRACEFUL_SHUTDOWN.
         BgpDraining = "BGPDraining",
         /// A draining node has withdrawn its routes.

@@ -150,6 +150,7 @@ impl Node {
             if plan_changed {
                 let interfaces: Vec<&str> = links.usable().map(|interface| interface.name.as_str()).collect();
                 reports.plan(now, plan, &interfaces);
+                reports.reflectors(plan.reflectors.as_ref(), snapshot.is_first_member());
             }
             if cluster_changed || plan_changed {
                 reports.flush(now);

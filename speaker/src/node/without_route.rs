@@ -137,7 +137,7 @@ impl Node {
     /// for all; each node reports what fails in its own kernel, in one event.
     pub(super) fn route_events(&self) -> BTreeMap<String, String> {
         let mut events = BTreeMap::new();
-        if self.snapshot.view.members.keys().next() == Some(&self.snapshot.me) {
+        if self.snapshot.is_first_member() {
             for (name, node) in
                 self.plan.pod_networks.all().filter(|(_, node)| !node.faults.is_empty()).take(MAX_EVENTS)
             {

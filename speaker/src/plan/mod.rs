@@ -129,6 +129,8 @@ pub struct NodePlan {
     pub unannounced: BTreeMap<ObjectKey, String>,
     /// BGP sessions and routes.
     pub bgp: BgpPlan,
+    /// The route reflectors of the mesh; `None`: there is no mesh.
+    pub reflectors: Option<BTreeSet<String>>,
     /// The pod networks of all Nodes; empty where routes are not distributed.
     pub pod_networks: Arc<PodNetworks>,
     /// What the kernel should hold.
@@ -217,6 +219,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
+    plan.reflectors = sources::reflectors(snapshot, config);
     plan.kernel = Arc::new(sources::kernel_plan(snapshot, config, &plan.pod_networks));
     plan
 }

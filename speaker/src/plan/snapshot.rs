@@ -175,6 +175,11 @@ impl Snapshot {
         self.config.as_ref().or(self.routing_only.as_ref())
     }
 
+    /// Whether this node is the first member by name, which sends the events that concern all.
+    pub(crate) fn is_first_member(&self) -> bool {
+        self.view.members.keys().next() == Some(&self.me)
+    }
+
     /// Whether the Node object marks this node as drained.
     pub(crate) fn is_drained(&self) -> bool {
         self.cluster.nodes.get(self.me.as_str()).is_some_and(|node| node.drained)

@@ -9,7 +9,7 @@ use ferrolb_fib::links::{Change, Link};
 use ferrolb_fib::plan::Owner;
 use ferrolb_gossip::{self as gossip, Facts};
 use ferrolb_speaker::Node;
-use ferrolb_speaker::node::{Input, Observation, Output};
+use ferrolb_speaker::node::{Input, Observation, Output, Report};
 use serde_json::{Value, json};
 
 use crate::node_objects::mesh;
@@ -159,5 +159,24 @@ fn a_speaker_gossips_whether_it_is_outside_the_mesh() {
             }
         }
         assert_eq!(outside, Some(expected));
+    }
+}
+
+#[test]
+fn a_route_reflector_that_comes_or_goes_has_an_event() {
+    let mut world = mesh();
+    let mut node = speaker(&world);
+    for (labels, expected) in [(&["ferrolb.io/route-reflector"][..], "has become"), (&[], "is no longer")] {
+        world
+            .node("node-c", |node| node.labels = labels.iter().map(|key| ((*key).to_owned(), String::new())).collect());
+        node.handle(start(), Input::Cluster(Arc::new(world.cluster.clone())));
+
+        let mut messages = Vec::new();
+        for output in take_outputs(&mut node) {
+            if let Output::Report(Report::Event(event)) = output {
+                messages.push(event.message);
+            }
+        }
+        assert!(matches!(&*messages, [one] if one.starts_with(&format!("node \"node-c\" {expected}"))), "{messages:?}");
     }
 }

@@ -5,6 +5,7 @@ mod conflicts;
 mod drain;
 mod lasting;
 mod rate_limit;
+mod reflectors;
 mod report;
 mod sessions;
 
@@ -81,6 +82,8 @@ pub(super) struct Reports {
     unannounced: LastingFaults<ObjectKey>,
     /// The Nodes with a fault of routes to pods that this node reports.
     routes: LastingFaults<String>,
+    /// The route reflectors of the last plan; `None`: there is no mesh.
+    reflectors: Option<BTreeSet<String>>,
     route_conflicts: Vec<RouteConflict>,
     conflicts: Conflicts,
     /// Progress of this draining node's withdrawal of its Services over BGP; `None`: it is not draining, or no other node advertises them.
@@ -145,6 +148,7 @@ impl Reports {
             failed: BTreeMap::new(),
             unannounced: LastingFaults::new(),
             routes: LastingFaults::new(),
+            reflectors: None,
             route_conflicts: Vec::new(),
             conflicts: Conflicts::default(),
             draining: None,

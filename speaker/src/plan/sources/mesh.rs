@@ -1,12 +1,12 @@
 //! `routeDistribution` as a source: the pod networks of the Node objects, and the sessions between nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_bgp::rib::{Import, OwnedPrefixes, Policy};
 use ferrolb_bgp::wire::{Family, PerFamily};
-use ferrolb_config::{Peer, RouteDistribution, RouteMode};
+use ferrolb_config::{Config, Peer, RouteDistribution, RouteMode};
 use ferrolb_fib::plan::{NodeAddress, StaticRoute};
 use ipnet::IpNet;
 
@@ -96,6 +96,12 @@ fn owned_by_all(pods: &PodNetworks, me: &str) -> OwnedPrefixes {
 
 fn addresses(node: &PodNode) -> Vec<IpAddr> {
     node.addresses.iter().filter_map(|(_, address)| *address).collect()
+}
+
+/// The names of the route reflectors; `None`: there is no mesh.
+pub(in crate::plan) fn reflectors(snapshot: &Snapshot, config: &Config) -> Option<BTreeSet<String>> {
+    let distribution = config.route_distribution.as_ref().filter(|it| it.mode == RouteMode::Mesh)?;
+    Some(snapshot.cluster.nodes.keys().filter(|name| is_reflector(snapshot, distribution, name)).cloned().collect())
 }
 
 fn is_reflector(snapshot: &Snapshot, distribution: &RouteDistribution, name: &str) -> bool {

@@ -75,7 +75,7 @@ fn in_a_pair_the_pods_of_a_node_without_a_speaker_are_reached_again_after_a_cut(
 }
 
 #[test]
-fn a_closed_kubelet_port_does_not_make_a_restart_look_like_a_dead_node() {
+fn closed_ports_do_not_make_a_restart_look_like_a_dead_node() {
     let Some(lab) = settled(options(RouteMode::Mesh)) else { return };
     has_sessions(&lab, "node-2", 2);
     let pings = Pings::start(&lab, &[(1, 2), (3, 2)]);

@@ -113,8 +113,8 @@ fn view(answers: &Answers, more_warnings: &[String], printer: Printer) -> String
     peers.retain(|(_, peer)| peer.node.is_none() || peer.code != PeerVerdict::COVERED);
     if peers.len() < count {
         let count = count - peers.len();
-        text = text
-            + &format!("\nPeers that are nodes receive a route too, in {count} sessions; --output json lists them.\n");
+        let line = format!("\nSessions between nodes that carry a route too: {count}; --output json lists them.\n");
+        text.push_str(&line);
     }
     let headings = ["PEER", "ANNOUNCED", "SESSION", "SINCE", "PREFIXES", "WHY"];
     let rows = peers.iter().map(|(node, peer)| (node.as_str(), peer));

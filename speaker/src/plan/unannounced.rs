@@ -10,7 +10,7 @@ use ferrolb_source::{ObjectKey, Protocol, Service, TrafficPolicy};
 use super::bgp::Receivers;
 use super::eligibility::{Eligibility, EligibilityCache};
 use super::sources::{OtherNodes, any_member_may_advertise};
-use super::{BgpPlan, Candidate, NetworkKind, NodePlan, Reason, Snapshot, Verdict};
+use super::{BgpPlan, Candidate, NodePlan, Reason, Snapshot, Verdict};
 
 /// Maximum number of nodes that a message names.
 const MAX_NAMED: usize = 3;
@@ -122,9 +122,7 @@ fn no_session(address: IpAddr) -> String {
 /// A clause about a route that covers one of the addresses and reaches no router; empty: there is none.
 fn stranded_route(plan: &BgpPlan, addresses: &[IpAddr]) -> String {
     for address in addresses.iter().filter(|address| plan.networks.receivers(**address) == Receivers::None) {
-        // Filters keep connected networks and the default route from routers as a rule.
-        let mut covering = plan.networks.covering(*address);
-        if let Some((route, _)) = covering.find(|(route, _)| route.kind == NetworkKind::ServiceRange) {
+        if let Some(route) = plan.networks.service_range(*address) {
             return format!("; {route} reaches no router: add a BGPPeer for one, or check its export filters");
         }
     }

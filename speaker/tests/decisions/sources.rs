@@ -77,7 +77,8 @@ fn accepted<'a>(world: &World, peer: &str, prefixes: &[&'a str]) -> Vec<&'a str>
         let subject = Subject { prefix: prefix.parse().unwrap(), learned: true, external: true, interface: None };
         let passes = match &import {
             Import::Filtered(filter) => filter.apply(&subject, &attributes).is_some(),
-            other => *other == Import::Everything,
+            Import::Everything => true,
+            Import::Nothing | Import::Within(_) | Import::Owned(_) => false,
         };
         if passes {
             accepted.push(*prefix);
@@ -252,7 +253,7 @@ fn accepts_from_node(world: &World, me: &str, from: u8, prefix: &str, next_hop: 
 fn neither_a_route_reflector_nor_its_client_can_redirect_the_pods_of_a_node() {
     let mut world = cluster(&json!({ "routeDistribution": { "enabled": true } }), &[]);
     world.node("node-c", |node| {
-        node.labels = [("ferrolb.io/route-reflector".to_owned(), String::new())].into_iter().collect()
+        node.labels = [("ferrolb.io/route-reflector".to_owned(), String::new())].into_iter().collect();
     });
     // The Node of node-b has no InternalIP of this family.
     world.node("node-b", |node| node.pod_cidrs.push("fd00:2::/64".parse().unwrap()));
@@ -284,7 +285,7 @@ fn with_a_selector_the_label_makes_no_route_reflector() {
         let mut world =
             cluster(&json!({ "routeDistribution": { "enabled": true, "reflectorNodeSelector": selector } }), &[]);
         world.node("node-c", |node| {
-            node.labels = [("ferrolb.io/route-reflector".to_owned(), String::new())].into_iter().collect()
+            node.labels = [("ferrolb.io/route-reflector".to_owned(), String::new())].into_iter().collect();
         });
         world.plan("node-a").bgp.sessions.keys().map(ToString::to_string).collect::<Vec<_>>()
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ferrolb_gossip::{BgpFamilies, Facts};
 use ferrolb_source::{ObjectKey, Protocol};
-use ferrolb_speaker::plan::{PeerVerdict, explain, unannounced_addresses};
+use ferrolb_speaker::plan::{ForeignOrigin, ForeignRoute, PeerVerdict, explain, unannounced_addresses};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
@@ -31,7 +31,14 @@ fn event(world: &World) -> Option<String> {
 
 #[test]
 fn an_advertisement_that_reaches_no_router_has_an_event_and_explain_names_the_remedy() {
-    let world = cluster(&json!({ "bgpAdvertisements": [{ "name": "all" }] }), &[calico_tor(&[]), ip_pool()]);
+    let mut world = cluster(&json!({ "bgpAdvertisements": [{ "name": "all" }] }), &[calico_tor(&[]), ip_pool()]);
+    // These cover the address and are rejected, as on every node.
+    for (prefix, origin) in
+        [("0.0.0.0/0", ForeignOrigin::Kernel { metric: 0 }), ("10.0.0.0/16", ForeignOrigin::Connected)]
+    {
+        let route = ForeignRoute { prefix: prefix.parse().unwrap(), interface: "eth0".to_owned(), origin };
+        world.links.foreign_routes.push(route);
+    }
     assert!(event(&world).is_some_and(|event| event.contains("BGPPeer of metallb.io")), "{:?}", event(&world));
 
     let verdict = of_router(&world);

@@ -67,6 +67,12 @@ impl CoveringRoutes {
         })
     }
 
+    /// The most specific service range that covers an address. Other networks that do, such as the default route, are not meant for routers:
+    /// their rejection explains nothing.
+    pub(in crate::plan) fn service_range(&self, address: IpAddr) -> Option<CoveringRoute> {
+        self.covering(address).map(|(route, _)| route).find(|route| route.kind == NetworkKind::ServiceRange)
+    }
+
     /// The verdict of an address that no BGPAdvertisement brings to a peer; `None`: no network concerns the address.
     pub(in crate::plan) fn reason(&self, address: IpAddr) -> Option<Reason> {
         if let Some((route, _)) = self.covering(address).find(|(_, reach)| *reach != Reach::Nobody) {
@@ -80,16 +86,12 @@ impl CoveringRoutes {
         if self.is_in_range(address) && self.ranges.has_other_routers {
             return Receivers::Unknown;
         }
-        let mut is_originated = false;
-        for (route, reach) in self.covering(address) {
-            if reach == Reach::Routers {
-                return Receivers::OwnRouters;
-            }
-            is_originated |= route.kind == NetworkKind::ServiceRange;
+        if self.covering(address).any(|(_, reach)| reach == Reach::Routers) {
+            return Receivers::OwnRouters;
         }
 
         // Only other nodes originate the route, such as those with an endpoint of a `Local` Service.
-        if !is_originated && self.is_in_range(address) && self.offered.contains(address) {
+        if self.is_in_range(address) && self.service_range(address).is_none() && self.offered.contains(address) {
             return Receivers::OwnRouters;
         }
         Receivers::None

@@ -75,7 +75,7 @@ impl PeerVerdict {
     pub const ANNOUNCED: &str = "announced";
     /// Advertised by a route that is not there for this Service: a service range, or the aggregate or address of another Service.
     pub const COVERED: &str = "coveredByRoute";
-    /// The export filter of the peer rejects the route that covers the Service.
+    /// The export filter of the peer rejects the service range that covers the Service.
     pub const FILTERED: &str = "rejectedByFilter";
     /// The nodeSelectors of the BGPPeer select other nodes.
     pub const OTHER_NODES: &str = "peerNotOnThisNode";
@@ -196,11 +196,13 @@ impl Subject<'_> {
             return (PeerVerdict::OTHER_FAMILY, why);
         }
 
-        // The most specific one, which comes last.
-        let mut rejected = self.plan.rejected(&neighbor.peer.name).iter().rev();
-        let rejected = rejected.find(|(prefix, _)| self.addresses.iter().any(|address| prefix.contains(address)));
-        if let Some((prefix, why)) = rejected {
-            return (PeerVerdict::FILTERED, format!("{prefix} is not advertised: {why}"));
+        let rejected = self.plan.rejected(&neighbor.peer.name);
+        for address in self.addresses {
+            if let Some(route) = self.plan.networks.service_range(*address)
+                && let Some((prefix, why)) = rejected.iter().find(|(prefix, _)| *prefix == route.prefix)
+            {
+                return (PeerVerdict::FILTERED, format!("{prefix} is not advertised: {why}"));
+            }
         }
 
         if !self.reason.announces() {

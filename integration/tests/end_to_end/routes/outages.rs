@@ -80,11 +80,12 @@ fn closed_ports_do_not_make_a_restart_look_like_a_dead_node() {
     has_sessions(&lab, "node-2", 2);
     let pings = Pings::start(&lab, &[(1, 2), (3, 2)]);
 
-    block(&lab, "node-2", "input", "tcp dport 10250");
+    block(&lab, "node-2", "input", "tcp dport { 179, 10250 }");
     lab.stop("node-2").unwrap();
     wait_for_members(&lab, "node-1", 2);
     // Long enough for two probes of the machine.
     keeps_reaching(&lab, 1, 2, 140);
+    unblock(&lab, "node-2");
     lab.start("node-2").unwrap();
     has_sessions(&lab, "node-2", 2);
     pings.none_is_lost("while the speaker restarted");

@@ -8,7 +8,7 @@ use ferrolb_bgp::rib::NextHopMode;
 use ferrolb_bgp::session::GracefulRestart;
 use ferrolb_bgp::wire::{Attributes, NextHop};
 use ferrolb_config::{Community, ExtendedCommunity, Password, PeerEndpoint, RemoteAsn};
-use ferrolb_fib::plan::{NotInstalled, Owner, ROUTE_METRIC, StaticRoute, Tunnel};
+use ferrolb_fib::plan::{NotInstalled, Owner, StaticRoute, Tunnel};
 use ferrolb_speaker::plan::{Identity, RouteAttributes, Session, Trial, Verdict, Weight};
 use ferrolb_speaker::{NodePlan, Snapshot, bgp_route};
 use ipnet::IpNet;
@@ -282,7 +282,8 @@ fn kernel(snapshot: &Snapshot, plan: &NodePlan, trial: &mut Trial) -> (Vec<Kerne
             None if *route == StaticRoute::Blackhole => ("blackhole", Vec::new()),
             None => continue,
         };
-        routes.push(KernelRoute { prefix: *prefix, kind, next_hops, metric: ROUTE_METRIC, tunnel: None });
+        // The output has the metric of learned routes only.
+        routes.push(KernelRoute { prefix: *prefix, kind, next_hops, metric: 0, tunnel: None });
     }
     routes.extend(learned.into_values());
     (routes, unused)

@@ -102,7 +102,7 @@ fn the_first_matching_as_path_or_community_sets_the_priority() {
 - {prefix: 10.3.0.0/24, from: 192.0.2.1, asPath: [65001, 8, 7], communities: ['1:2']}
 - {prefix: 10.4.0.0/24, from: 192.0.2.1, communities: ['large:1:2:3']}
 ";
-    assert_eq!(all(&filtered(rules).plan_with("a", routes), "kernel", "metric"), ["1790", "70", "90"]);
+    assert_eq!(all(&filtered(rules).plan_with("a", routes), "kernel", "metric"), ["0", "70", "90"]);
 }
 
 #[test]

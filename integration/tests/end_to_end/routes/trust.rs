@@ -125,4 +125,10 @@ fn a_node_that_labels_itself_reflector_takes_no_pods_of_other_nodes() {
     says(&lab, "node-1", &["bgp", "routes", "--received", "10.10.0.13"], &[&ipv4[..], &ipv6].concat());
     keeps_reaching(&lab, 1, 2, 40);
     pings.none_is_lost("with the false reflector");
+
+    let names_it = |message: &str| message.contains("reflector") && message.contains("node-3");
+    lab.wait_for("an event names the new reflector", |lab| {
+        lab.events().ok()?.into_iter().find(|event| event["message"].as_str().is_some_and(names_it))
+    })
+    .unwrap();
 }

@@ -82,6 +82,16 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Waits until a process of a host that boots can start. kube-controller-manager exits unless the API server is healthy
+    /// within 10 s, and no kubelet starts it again here. etcd and kube-apiserver come before it in the order of names.
+    pub(super) async fn wait_for_prerequisite(&self, process: &str) -> Result<(), Error> {
+        if process != "kube-controller-manager" {
+            return Ok(());
+        }
+        let (_, client) = self.api()?;
+        self.until("the API server is ready", || api_server_is_ready(&client)).await
+    }
+
     /// Connects the spare node to the switch, and starts a new machine on it.
     pub(super) async fn add_spare_node(&self) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;

@@ -269,6 +269,7 @@ impl Supervisor {
             self.set_up(host).await?;
             for spec in self.processes.in_place(&host.name) {
                 if !running(&spec.name) {
+                    self.wait_for_prerequisite(&spec.name).await?;
                     self.processes.start(spec).await?;
                 } else if self.processes.is_paused(&spec.name) {
                     self.processes.set_paused(&spec.name, false).await?;

@@ -129,7 +129,7 @@ fn reached(file: &Path, found: &mut BTreeSet<PathBuf>) {
                     .collect(),
             };
             for candidate in candidates.iter().filter(|candidate| candidate.exists()) {
-                reached(candidate, found);
+                reached(&candidate.canonicalize().unwrap(), found);
             }
         }
     }

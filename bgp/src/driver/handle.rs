@@ -79,11 +79,6 @@ impl RibHandle {
         self.0.with_rib(Rib::mark_all_changed);
     }
 
-    /// Marks these prefixes as changed, so that [`take`](Self::take) returns each again, without next hops if it has no route.
-    pub fn mark_changed(&self, prefixes: impl IntoIterator<Item = IpNet>) {
-        self.0.with_rib(|rib| rib.mark_changed(prefixes));
-    }
-
     /// Sets the next hops to which the kernel has no route ([`Rib::set_unresolvable`]). Returns whether the set changed.
     pub fn set_unresolvable(&self, next_hops: BTreeSet<IpAddr>) -> bool {
         self.0.with_rib(|rib| rib.set_unresolvable(next_hops))

@@ -528,7 +528,13 @@ impl Path {
                 }
                 rejected
             }
-            Import::Owned(owned) => owned.rejection(prefix, learned::next_hop(&self.attributes, Some(session)).0),
+            Import::Owned(owned) => {
+                match owned.is_via_owner(prefix, learned::next_hop(&self.attributes, Some(session)).0) {
+                    Some(true) => None,
+                    Some(false) => Some(ImportRejection::NotViaOwner),
+                    None => Some(ImportRejection::NoOwner),
+                }
+            }
             Import::Within(networks) => (!networks.contains(prefix)).then_some(ImportRejection::Policy),
             Import::Everything => None,
             Import::Nothing => Some(ImportRejection::Policy),

@@ -371,12 +371,6 @@ impl Rib {
         self.loc_rib.mark_all_changed();
     }
 
-    /// Marks these prefixes as changed, so that [`changed_routes`](Self::changed_routes) returns each again, without next hops if it has no
-    /// route.
-    pub fn mark_changed(&mut self, prefixes: impl IntoIterator<Item = IpNet>) {
-        self.loc_rib.changed.extend(prefixes);
-    }
-
     /// Whether [`changed_routes`](Self::changed_routes) would return a route.
     pub fn has_changed_routes(&self) -> bool {
         !self.loc_rib.changed.is_empty()

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use super::ImportRejection;
-
 /// Prefixes, each with the addresses of the node that owns the prefix.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct OwnedPrefixes {
@@ -28,18 +26,15 @@ impl OwnedPrefixes {
         self.addresses.extend(addresses);
     }
 
-    /// The reason to reject a route; `None`: the route leads to the owner of exactly this prefix.
-    pub(super) fn rejection(&self, prefix: &IpNet, next_hop: IpAddr) -> Option<ImportRejection> {
-        let Some(owner) = self.owners.get(prefix) else { return Some(ImportRejection::NoOwner) };
+    /// Whether a next hop is the owner of exactly this prefix; `None`: the prefix has no owner.
+    pub(super) fn is_via_owner(&self, prefix: &IpNet, next_hop: IpAddr) -> Option<bool> {
+        let owner = self.owners.get(prefix)?;
         if owner.contains(&next_hop) {
-            return None;
+            return Some(true);
         }
 
         // An owner without a known address in the prefix's family advertises an address of its interface.
         let has_known_address = owner.iter().any(|address| address.is_ipv4() == prefix.addr().is_ipv4());
-        if has_known_address || self.addresses.contains(&next_hop) {
-            return Some(ImportRejection::NotViaOwner);
-        }
-        None
+        Some(!has_known_address && !self.addresses.contains(&next_hop))
     }
 }

@@ -476,7 +476,7 @@ items:
     );
     assert_eq!(plan["routes"][0]["localPref"], 100, "as it is sent within the AS");
     let table = String::from_utf8(ferrolb(&arguments, folder.path()).stdout).unwrap();
-    for expected in ["the import policy does not accept it", "only route reflectors pass routes on"] {
+    for expected in ["it is not within allowedPrefixes", "only route reflectors pass routes on"] {
         assert!(table.contains(expected), "{table}");
     }
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// The blocks that a test runs, by page and beginning.
-pub(crate) const RUN: [(&str, &str); 19] = [
+pub(crate) const RUN: [(&str, &str); 18] = [
     // manual/commands.rs
     ("README.md", "make image"),
     ("docs/install.md", "kubectl label namespace"),
@@ -22,7 +22,6 @@ pub(crate) const RUN: [(&str, &str); 19] = [
     ("docs/install.md", "kubectl create namespace"),
     ("docs/install.md", "kubectl ferrolb remove-routes"),
     ("docs/routes.md", "mkdir -p manifests"),
-    ("docs/routes.md", "kubectl -n ferrolb-system create secret"),
     ("docs/troubleshooting.md", "kubectl ferrolb status"),
     // release/test.sh
     ("docs/install.md", "openssl dgst"),

@@ -107,6 +107,14 @@ impl Node {
         self.mesh.speakers_seen.contains(node)
     }
 
+    /// Whether a session with a node is Established.
+    pub(super) fn has_session_with(&self, node: &str) -> bool {
+        let mut peers = self.node_peers().filter(|(name, _)| *name == node);
+        peers.any(|(_, peer)| {
+            self.sessions.status().peers.get(&peer.name).is_some_and(|it| it.session.state == State::Established)
+        })
+    }
+
     /// Updates the history after a change of members or sessions.
     pub(super) fn follow_mesh(&mut self) {
         if !self.mesh.joined && self.waits_for().is_none() {

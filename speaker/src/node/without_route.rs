@@ -46,7 +46,7 @@ pub enum Cause {
     Kernel,
     /// Only BGP can give the route, and has none.
     NotLearned,
-    /// No speaker has run on the node, so its pods may have no route back.
+    /// The node has no speaker, so its own kernel or the routers before it may lack routes.
     NoSpeaker,
 }
 
@@ -125,12 +125,25 @@ impl Node {
 
         // A route that only BGP can give shows that the node has a BGP daemon.
         let is_static = node.networks.iter().any(|network| self.plan.kernel.static_routes.contains_key(network));
-        if is_static && self.snapshot.is_ready() && !self.has_seen_speaker(name) {
+        if !is_static || !self.snapshot.is_ready() || liveness == Liveness::Member {
+            return None;
+        }
+        if !self.has_seen_speaker(name) {
             let message =
                 "no speaker was seen there, so its pods may have no route back; see the speaker's pod on that node";
             return Some((Cause::NoSpeaker, message.to_owned()));
         }
+        if self.is_behind_router(node) && !self.has_session_with(name) {
+            let message =
+                "it has no speaker and is behind routers, which lose the routes to its pods if they learn them by BGP";
+            return Some((Cause::NoSpeaker, message.to_owned()));
+        }
         None
+    }
+
+    fn is_behind_router(&self, node: &PodNode) -> bool {
+        let mut addresses = node.addresses.iter().filter_map(|(_, address)| *address);
+        addresses.any(|address| !self.snapshot.links.networks.iter().any(|network| network.contains(&address)))
     }
 
     /// The events about routes to pods that this node sends, by name of the Node. The first member reports the mistakes of Node objects

@@ -50,7 +50,7 @@ fn a_node_that_is_gone_and_silent_is_unreachable_until_kubernetes_has_noticed() 
     let mut now = begin;
     while now < begin + FORGET_AFTER {
         assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
-        let checked = now - Duration::from_secs((now - begin).as_secs() % GONE_INTERVAL.as_secs());
+        let checked = begin + GONE_INTERVAL * u32::try_from((now - begin).as_secs() / GONE_INTERVAL.as_secs()).unwrap();
         assert_eq!(prober.unreachable()["a"], Unreachable { since: begin, checked });
         assert_eq!(prober.next_deadline(), Some(now + SILENT_INTERVAL));
         now += SILENT_INTERVAL;

@@ -7,9 +7,10 @@ use ferrolb_bgp::rib;
 use ferrolb_bgp::session::{State, Summary};
 use ferrolb_fib::links::{Change, Link};
 use ferrolb_fib::plan::Owner;
+use ferrolb_fib::reconciler;
 use ferrolb_gossip::{self as gossip, Facts};
 use ferrolb_speaker::Node;
-use ferrolb_speaker::node::{Input, Observation, Output, Report};
+use ferrolb_speaker::node::{Cause, Input, Observation, Output, Report};
 use serde_json::{Value, json};
 
 use crate::node_objects::mesh;
@@ -178,5 +179,22 @@ fn a_route_reflector_that_comes_or_goes_has_an_event() {
             }
         }
         assert!(matches!(&*messages, [one] if one.starts_with(&format!("node \"node-c\" {expected}"))), "{messages:?}");
+    }
+}
+
+#[test]
+fn a_node_without_a_speaker_counts_only_if_it_is_behind_routers() {
+    for (connected, expected) in [("192.0.2.1/24", &[][..]), ("192.0.2.1/31", &[Cause::NoSpeaker])] {
+        let mut world = mesh();
+        world.links.networks.insert(connected.parse().unwrap());
+        let mut node = speaker(&world);
+        node.handle(start(), Input::Links(world.links.clone()));
+        let report = reconciler::Report { plan: Arc::clone(&node.plan().kernel), ..reconciler::Report::default() };
+        node.observe(start(), Observation::KernelRoutes(Arc::new(report)));
+        assert_eq!(node.nodes_without_route(), []);
+
+        world.view.members.remove("node-c");
+        world.send_view(&mut node, start());
+        assert_eq!(node.nodes_without_route().iter().map(|it| it.cause).collect::<Vec<_>>(), expected);
     }
 }

@@ -1,7 +1,7 @@
 //! The pod networks of the cluster: the Node objects, compared with each other and with the networks of this node.
 //!
 //! Kubernetes checks neither addresses nor podCIDRs, and keeps the Node of a machine that is long gone. Where two Nodes contradict each
-//! other, the live one wins; of two live ones, the older.
+//! other, the live one wins; of two live ones, the older; of two that are not ready, the younger.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -110,7 +110,7 @@ impl PodNetworks {
             candidates.push(Candidate { name, node, liveness: snapshot.liveness(name) });
         }
         // The sort is stable, so the name decides last.
-        candidates.sort_by_key(|each| (Reverse(each.rank()), each.node.created.is_none(), each.node.created));
+        candidates.sort_by_key(|each| (Reverse(each.rank()), each.seniority()));
 
         let me = snapshot.me.as_str();
         let holders = holders(&candidates);
@@ -192,6 +192,13 @@ impl Candidate<'_> {
     /// The liveness without the difference between a member and a Node that is ready: a speaker that comes or goes must move no route.
     fn rank(&self) -> Liveness {
         self.liveness.min(Liveness::Ready)
+    }
+
+    /// The order among Nodes of one rank. The older comes first, unless both are not ready: then the older is more likely the one that was
+    /// replaced, and the younger may only have lost the API server.
+    fn seniority(&self) -> (bool, i64) {
+        let created = self.node.created.unwrap_or_default().as_second();
+        (self.node.created.is_none(), if self.liveness == Liveness::NotReady { -created } else { created })
     }
 }
 

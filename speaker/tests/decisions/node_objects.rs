@@ -90,6 +90,16 @@ fn a_stale_node_takes_neither_the_address_nor_the_network_of_a_live_one() {
 }
 
 #[test]
+fn a_node_without_speaker_and_api_server_keeps_its_network_against_a_stale_one() {
+    let mut world = mesh();
+    add(&mut world, "a-old", "192.0.2.99", "10.244.2.0/24", Some(false));
+    world.view.members.remove("node-b");
+    world.node("node-b", |node| node.ready = Some(false));
+
+    assert_eq!(pods(&world).get("node-b").unwrap().networks, [net("10.244.2.0/24")]);
+}
+
+#[test]
 fn of_two_ready_nodes_with_one_address_the_member_is_the_peer_and_both_keep_their_routes() {
     let mut world = mesh();
     add(&mut world, "a-old", "192.0.2.2", "10.244.9.0/24", Some(true));

@@ -241,7 +241,9 @@ impl Sessions {
             peer.policy = config::policy(&session.peer, &session.policy);
             // RFC 4724 section 4.2: after the first session the forwarding state is preserved, whatever the uptime of the node.
             let was_established = self.status.peers.get(&peer.name).is_some_and(|peer| peer.session.established > 0);
-            if was_established && let Some(graceful) = &mut Arc::make_mut(&mut peer.session).graceful_restart {
+            // Another node has no second path to these pods: with the bit clear, it would only lose its route until the first UPDATE.
+            let preserved = was_established || session.node.is_some();
+            if preserved && let Some(graceful) = &mut Arc::make_mut(&mut peer.session).graceful_restart {
                 graceful.forwarding = true;
             }
             peer

@@ -165,6 +165,16 @@ impl Calico {
         self.peers.extend(before.peers.iter().filter(kept).cloned());
         self.peers.sort_by(|a, b| a.name.cmp(&b.name));
     }
+
+    /// Whether the mesh is enabled, even if it has no sessions for lack of its password.
+    pub const fn is_mesh_enabled(&self) -> bool {
+        self.mesh.is_some() || self.mesh_lacks_password
+    }
+
+    /// Whether the mesh or a peer refers to a Secret or filter that is missing, so that sessions may be missing too.
+    pub fn is_incomplete(&self) -> bool {
+        self.mesh_lacks_password || !self.incomplete_peers.is_empty()
+    }
 }
 
 /// Checks Calico's resources, also against the MetalLB peers in `metallb`; `None`: they are not in force.

@@ -68,7 +68,10 @@ impl Node {
         }
 
         let plan = Arc::clone(&self.plan.kernel);
-        let complete = plan.owner == Owner::Ferrolb && self.sessions.is_complete(|_| true);
+        // A session that waits for its Secret is not planned, but the routes that it gave an earlier process are still right.
+        let calico = self.snapshot.routing().and_then(|config| config.calico.as_deref());
+        let has_all_sessions = calico.is_none_or(|calico| !calico.is_incomplete());
+        let complete = plan.owner == Owner::Ferrolb && has_all_sessions && self.sessions.is_complete(|_| true);
         let desired = Desired { plan, complete };
         if self.kernel.desired != desired {
             self.outputs.push_back(Output::KernelRoutes(desired.clone()));

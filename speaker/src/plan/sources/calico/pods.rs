@@ -32,7 +32,7 @@ pub(in crate::plan) fn pod_networks(snapshot: &Snapshot, calico: &Calico) -> Pod
     }
 
     // A node that peers only with routers may reach all pods by its default route.
-    if calico.mesh.is_none() && !peering::peerings(&local).iter().any(peering::Peering::is_node) {
+    if !calico.is_mesh_enabled() && !peering::peerings(&local).iter().any(peering::Peering::is_node) {
         return PodNetworks::of(local.name(), nodes);
     }
 

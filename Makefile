@@ -151,7 +151,7 @@ check: ## While one works, in less than two minutes: fmt, clippy, the unit tests
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
-simulation: ## Gossip and election under random faults in virtual time: 1,000 runs (SEEDS)
+simulation: ## Random faults in virtual time: 1,000 runs of gossip and election (SEEDS), 200 of routes to pods (POD_SEEDS)
 	SEEDS=$${SEEDS:-1000} $(RUN) --test simulation -- --show-output
 
 fuzz: fuzz-of-any-kind fuzz-others ## What comes from the network, mutated at random for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD

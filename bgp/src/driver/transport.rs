@@ -78,7 +78,7 @@ impl Transport {
 
     /// Whether a connection from `local` that was opened with `self` can stay under `next`. Only the password, which can be changed in
     /// place, and the source may differ, and the new source must allow `local`.
-    pub(super) fn is_compatible(&self, next: &Self, local: Option<IpAddr>) -> bool {
+    pub fn is_compatible(&self, next: &Self, local: Option<IpAddr>) -> bool {
         let keys = self.password.is_some() == next.password.is_some();
         let source = self.source == next.source
             || local.is_some_and(|local| next.source.is_none_or(|source| source == local.to_canonical()));

@@ -63,6 +63,14 @@ pub(crate) enum Invariant {
     MakeBeforeBreak,
     /// The cluster converges.
     Rest,
+    /// Between two live nodes, pods reach pods.
+    PodsReachPods,
+    /// A speaker names exactly the Nodes to whose pods its kernel has no working route.
+    Named,
+    /// `enabled: false` leaves no route in the kernel.
+    Removed,
+    /// The verdict on a Service names a peer exactly if that peer was sent a route that covers an address of the Service.
+    Verdict,
 }
 
 /// Cause for which a node may lose its addresses.
@@ -229,7 +237,7 @@ impl Checker {
                 Change::Resumed(_) => self.returns(simulation),
                 Change::Released(node, addresses) => self.touch_for(simulation, *node, addresses),
                 Change::Confirmed(node) => self.confirmed(simulation, *node)?,
-                Change::View(_) | Change::Answers(_) | Change::Left(_) => {}
+                Change::View(_) | Change::Answers(_) | Change::Left(_) | Change::Routing(_) => {}
             }
         }
         self.disturb_one_way(simulation);
@@ -443,11 +451,11 @@ pub(crate) fn agreement(simulation: &Simulation) -> Result<(), Violation> {
     Ok(())
 }
 
-fn list(nodes: &BTreeSet<Node>) -> String {
+pub(crate) fn list(nodes: &BTreeSet<Node>) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn violation(simulation: &Simulation, invariant: Invariant, what: String) -> Violation {
+pub(crate) fn violation(simulation: &Simulation, invariant: Invariant, what: String) -> Violation {
     Violation { at: simulation.elapsed(), invariant, what }
 }
 

@@ -1,5 +1,8 @@
 //! The simulated cluster: an event queue in virtual time, the processes, the network between them, and their faults.
 
+mod idle_gossip;
+mod machines;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::net::{IpAddr, SocketAddr};
@@ -7,14 +10,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Config, Gossip, Input, Key, Profile, View};
-use ferrolb_source::Cluster;
 use ferrolb_speaker::node::Phase;
+use ferrolb_speaker::plan::Options;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use self::idle_gossip::GossipClock;
+use super::bgp::Bgp;
 use super::log::Log;
+use super::machine::{Machine, links};
 use super::process::{Process, ThreadOutput};
-use super::router::RouterSessions;
+use super::router::Routers;
+use super::tcp::{Daemon, Socket, Tcp};
 use super::{KubernetesState, Network, Node};
 
 /// 2023-11-14 in milliseconds: what the clocks of the nodes show at the start.
@@ -60,6 +67,8 @@ pub(crate) enum Change {
     Left(Node),
     /// A node releases addresses for balance.
     Released(Node, BTreeSet<IpAddr>),
+    /// The routes in a node's kernel, its sessions, or what its speaker knows may have changed.
+    Routing(Node),
 }
 
 /// A simulated cluster in virtual time.
@@ -74,6 +83,12 @@ pub(crate) struct Simulation {
     /// The log.
     pub(crate) log: Log,
     pub(crate) processes: BTreeMap<Node, Process>,
+    /// The machines that have power.
+    pub(crate) machines: BTreeMap<Node, Machine>,
+    pub(crate) tcp: Tcp,
+    /// The nodes that do not reach the API server.
+    pub(crate) without_api: BTreeSet<Node>,
+    gossip_clock: GossipClock,
     queue: BinaryHeap<Reverse<(Instant, u64, Event)>>,
     events: u64,
     starts: u32,
@@ -91,6 +106,8 @@ enum Event {
     Announcer { node: Node, start_number: u32 },
     Resources { node: Node, start_number: u32 },
     Resume { node: Node, start_number: u32 },
+    Segments(Socket),
+    Bird(Node),
 }
 
 // === impl Simulation ===
@@ -109,6 +126,10 @@ impl Simulation {
             rng,
             log,
             processes: BTreeMap::new(),
+            machines: BTreeMap::new(),
+            tcp: Tcp::default(),
+            without_api: BTreeSet::new(),
+            gossip_clock: GossipClock::new(start),
             queue: BinaryHeap::new(),
             events: 0,
             starts: 0,
@@ -137,7 +158,8 @@ impl Simulation {
         self.log.add(self.now.saturating_duration_since(self.start), None, what);
     }
 
-    fn log_of(&mut self, node: Node, what: impl FnOnce() -> String) {
+    /// Logs a line about a node.
+    pub(crate) fn log_of(&mut self, node: Node, what: impl FnOnce() -> String) {
         self.log.add(self.now.saturating_duration_since(self.start), Some(node), what);
     }
 
@@ -151,10 +173,12 @@ impl Simulation {
         if self.processes.contains_key(&node) {
             return;
         }
+        self.boot(node, Duration::ZERO);
+        self.continue_gossip();
         let elapsed = u64::try_from(self.elapsed().as_millis()).unwrap_or_default();
         let config = Config {
             name: node.name(),
-            advertise: node.addr(),
+            advertise: self.kubernetes.gossip_address(node),
             profile: Profile::default(),
             cluster_id: "simulation".to_owned(),
             keys: Key::from_bytes([self.keys.get(&node).copied().unwrap_or_default(); Key::LEN]).into(),
@@ -167,14 +191,21 @@ impl Simulation {
         self.log_of(node, || format!("starts, boot {}", config.boot));
         let (seed, delay) = (self.rng.random(), self.rng.random_range(ROUTER_US));
         let reachable_from = self.after(Duration::from_micros(delay));
-        let router = RouterSessions::new(self.kubernetes.router(), seed, reachable_from);
-        let gossip = Gossip::new(config, self.now);
-        self.processes.insert(node, Process::new(start_number, gossip, node.mac(), router));
+        let routers = Routers::new(self.kubernetes.router(), reachable_from);
+        let gossip = Gossip::new(config, self.gossip_clock.read(self.now));
+
+        let machine = &self.machines[&node];
+        let labelled_nodes_only = self.kubernetes.distribution.as_ref().is_some_and(|objects| objects.is_migrating());
+        let options = Options { labelled_nodes_only, ..Options::default() };
+        let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
+            .with_address(self.kubernetes.gossip_address(node))
+            .with_uptime(Some(machine.uptime(self.now)));
+        let bgp = Bgp::new(seed, machine.had_session);
+        self.processes.insert(node, Process::new(start_number, gossip, state, node.mac(), bgp, routers));
         if !self.network.has_address(node) {
             self.set_address(node, false);
         }
-        let resources = self.kubernetes.cluster();
-        self.supply(node, resources);
+        self.supply(node);
     }
 
     /// A node does not reach the router for a while.
@@ -185,14 +216,6 @@ impl Simulation {
             process.lose_router(now, time);
             self.log_of(node, || format!("does not reach the router for {} ms", time.as_millis()));
             self.wake_task(node);
-        }
-    }
-
-    /// Crashes a node, as by a power loss.
-    pub(crate) fn crash(&mut self, node: Node) {
-        if self.processes.remove(&node).is_some() {
-            self.log_of(node, || "crashes".to_owned());
-            self.changes.push(Change::Answers(node));
         }
     }
 
@@ -211,6 +234,9 @@ impl Simulation {
     pub(crate) fn set_address(&mut self, node: Node, present: bool) {
         self.network.set_address(node, present);
         self.log_of(node, || (if present { "has its address again" } else { "loses its address" }).to_owned());
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.kernel.set_links(links(node, &self.kubernetes, present));
+        }
         if let Some(process) = self.processes.get_mut(&node) {
             process.set_address(present);
             self.wake_task(node);
@@ -249,9 +275,9 @@ impl Simulation {
         }
     }
 
-    fn supply(&mut self, node: Node, resources: Arc<Cluster>) {
+    fn supply(&mut self, node: Node) {
         if let Some(process) = self.processes.get_mut(&node) {
-            process.supply(resources);
+            process.supply(&self.kubernetes);
             self.wake_task(node);
         }
     }
@@ -308,9 +334,8 @@ impl Simulation {
                 self.run_announcer(node);
             }
             Event::Resources { node, start_number } => {
-                let resources = self.kubernetes.cluster();
-                if self.process_of(node, start_number).is_some() {
-                    self.supply(node, resources);
+                if self.process_of(node, start_number).is_some() && !self.without_api.contains(&node) {
+                    self.supply(node);
                 }
             }
             Event::Resume { node, start_number } => {
@@ -323,6 +348,13 @@ impl Simulation {
                 self.wake_thread(node);
                 self.wake_task(node);
                 self.plan_announcer(node);
+            }
+            Event::Segments(socket) => self.transmit(socket),
+            Event::Bird(node) => {
+                let bird = self.machines.get_mut(&node).and_then(|machine| machine.bird.as_mut());
+                let Some(bird) = bird.filter(|bird| bird.runs_at == Some(at)) else { return };
+                bird.runs_at = None;
+                self.run_bird(node);
             }
         }
     }
@@ -370,18 +402,19 @@ impl Simulation {
     }
 
     fn run_thread(&mut self, node: Node) {
-        let now = self.now;
+        let now = self.gossip_clock.read(self.now);
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
         let before = process.view();
         let ThreadOutput { datagrams, views } = process.run_thread(now);
         for (to, bytes) in datagrams {
-            let Some(target) = Node::at(to) else { continue };
+            let Some(target) = Node::at(to.ip()) else { continue };
             if let Some(latency) = self.network.carry(&mut self.rng, node, target) {
                 let at = self.after(latency);
-                self.schedule(at, Event::Datagram { to: target, from: node.addr(), bytes });
+                self.schedule(at, Event::Datagram { to: target, from: self.kubernetes.gossip_address(node), bytes });
             }
         }
         if !views.is_empty() {
+            self.continue_gossip();
             let mut before = before;
             for view in views {
                 self.compare(node, &before, &view);
@@ -389,15 +422,24 @@ impl Simulation {
             }
             self.wake_task(node);
         }
-        self.plan_runs(node);
+        self.plan_thread_run(node);
     }
 
     fn run_task(&mut self, node: Node) {
         let now = self.now;
-        let seeds: Vec<SocketAddr> =
-            self.kubernetes.nodes().iter().filter(|other| **other != node).map(|other| other.addr()).collect();
+        let others = self.kubernetes.nodes().iter().filter(|other| **other != node);
+        let seeds: Vec<SocketAddr> = others.map(|other| self.kubernetes.gossip_address(*other)).collect();
+        let probes = self.processes.get(&node).is_some_and(Process::is_probing);
+        let answering = if probes { self.answering_ports(node) } else { BTreeSet::new() };
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
-        let commands = process.run_task(now, &seeds);
+        let machine = self.machines.get_mut(&node).unwrap();
+        let writes = machine.kernel.writes();
+        let commands = process.run_task(now, machine, &seeds, &answering);
+        let decided = process.take_decided() || machine.kernel.writes() != writes;
+        if decided && self.kubernetes.distribution.is_some() {
+            self.changes.push(Change::Routing(node));
+        }
+        let calls = process.take_calls();
         let (phase, confirmed) = (process.phase(), process.take_confirmed());
         let released = |command: &Input<'_>| {
             let Input::Release(claims) = command else { return None };
@@ -412,6 +454,7 @@ impl Simulation {
                 format!("commands {command:?}")
             });
         }
+        self.execute(node, Daemon::Speaker, calls);
         self.run_announcer(node);
         if confirmed {
             self.log_of(node, || "announces again after a stall".to_owned());
@@ -421,6 +464,7 @@ impl Simulation {
             // Run the thread once more, so that it sends its leave message.
             self.run_thread(node);
             self.processes.remove(&node);
+            self.execute(node, Daemon::Speaker, self.tcp.exit(node, Daemon::Speaker));
             self.log_of(node, || "has left".to_owned());
             self.changes.push(Change::Left(node));
             return;
@@ -466,17 +510,21 @@ impl Simulation {
 
     /// Schedules the next runs of thread and task by their own deadlines.
     fn plan_runs(&mut self, node: Node) {
-        let Some(process) = self.processes.get(&node) else { return };
-        let (thread, task) = (process.thread_due(), process.task_due());
-        if let Some(at) = thread {
-            self.plan_thread(node, at);
-        }
-        if let Some(at) = task {
+        self.plan_thread_run(node);
+        if let Some(at) = self.processes.get(&node).and_then(Process::task_due) {
             self.plan_task(node, at);
         }
     }
 
+    fn plan_thread_run(&mut self, node: Node) {
+        let due = self.processes.get(&node).and_then(Process::thread_due);
+        if let Some(at) = due.and_then(|at| self.gossip_clock.true_time(at)) {
+            self.plan_thread(node, at);
+        }
+    }
+
     fn wake_thread(&mut self, node: Node) {
+        self.continue_gossip();
         let hop = self.rng.random_range(HOP_US);
         let at = self.after(Duration::from_micros(hop));
         self.plan_thread(node, at);

@@ -1,11 +1,12 @@
 //! The Kubernetes objects of the simulated cluster: Nodes, Services, endpoints and configuration, as every speaker's source delivers them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use ferrolb_api::v1beta1::{IPAddressPoolSpec, L2AdvertisementSpec};
 use ferrolb_api::{EXCLUDE_LABEL, labels};
+use ferrolb_bgp::wire;
 use ferrolb_config::{Labels, Origin, PartitionPolicy, Resource, Resources};
 use ferrolb_source::{Cluster, Endpoint, Family, Node as KubernetesNode, ObjectKey, Service, TrafficPolicy};
 use rand::RngExt;
@@ -14,9 +15,10 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Node;
+use super::distribution::Distribution;
 
 /// Namespace of the configuration.
-const NAMESPACE: &str = "ferrolb-system";
+pub(crate) const NAMESPACE: &str = "ferrolb-system";
 
 /// Name of the router that every node has a BGP session with.
 pub(crate) const ROUTER: &str = "router";
@@ -46,6 +48,8 @@ pub(crate) struct KubernetesState {
     partition_policy: PartitionPolicy,
     services: BTreeMap<ObjectKey, LoadBalancer>,
     router: RouterOptions,
+    /// `None`: routes are not distributed, and each node has one session, with [`ROUTER`].
+    pub(crate) distribution: Option<Arc<Distribution>>,
 }
 
 /// A Service of type LoadBalancer.
@@ -100,6 +104,29 @@ impl KubernetesState {
     #[must_use]
     pub(crate) fn with_quorum(self) -> Self {
         Self { partition_policy: PartitionPolicy::Quorum, ..self }
+    }
+
+    /// Lets the speakers distribute routes, with a random configuration.
+    #[must_use]
+    pub(crate) fn with_distribution(mut self, rng: &mut StdRng) -> Self {
+        let distribution = Distribution::random(rng, &self.nodes);
+        for (service, number) in self.services.values_mut().zip(1..) {
+            service.addresses = distribution.service_addresses(number);
+            if service.addresses.len() == 2 && rng.random_bool(0.6) {
+                service.addresses.remove(rng.random_range(0..2));
+            }
+        }
+        Self { router: RouterOptions::default(), distribution: Some(Arc::new(distribution)), ..self }
+    }
+
+    /// The families in which the machines have addresses. Gossip uses the first.
+    pub(crate) fn families(&self) -> &[wire::Family] {
+        self.distribution.as_ref().map_or(&[wire::Family::Ipv4], |distribution| &distribution.families)
+    }
+
+    /// The gossip address of a node.
+    pub(crate) fn gossip_address(&self, node: Node) -> SocketAddr {
+        node.gossip_address(self.families()[0])
     }
 
     /// All nodes, whether they run or not.
@@ -177,20 +204,30 @@ impl KubernetesState {
 
     /// All objects, as a source delivers them.
     pub(crate) fn cluster(&self) -> Arc<Cluster> {
-        let mut cluster =
-            Cluster { resources: self.resources().into(), namespace: NAMESPACE.to_owned(), ..Cluster::default() };
+        let mut cluster = Cluster { namespace: NAMESPACE.to_owned(), ..Cluster::default() };
         for node in &self.nodes {
             let excluded = self.excluded.contains(node).then(|| (EXCLUDE_LABEL.to_owned(), String::new()));
             let object = KubernetesNode {
                 labels: excluded.into_iter().collect(),
-                internal_ips: vec![node.ip()],
+                internal_ips: vec![node.address(wire::Family::Ipv4).addr()],
                 drained: self.drained.contains(node),
                 ..KubernetesNode::default()
             };
             cluster.nodes.insert(node.to_string(), Arc::new(object));
         }
+        if let Some(distribution) = &self.distribution {
+            let mut resources = distribution.resources();
+            for (name, object) in distribution.node_objects(&self.nodes) {
+                resources.nodes.insert(name.clone(), object.labels.clone());
+                cluster.nodes.insert(name, Arc::new(object));
+            }
+            cluster.resources = resources.into();
+        } else {
+            cluster.resources = self.resources().into();
+        }
         for (key, service) in &self.services {
             let object = Service {
+                cluster_ips: vec![IpAddr::from([10, 96, 0, 1])].into(),
                 load_balancer: true,
                 traffic_policy: service.policy,
                 ingress: service.addresses.clone().into(),
@@ -201,7 +238,7 @@ impl KubernetesState {
                 node: Some(node.to_string().into()),
                 usable: true,
                 terminating: false,
-                family: Some(Family::V4),
+                family: Some(Family::of(service.addresses[0])),
                 hash: 0,
             };
             cluster.endpoints.insert(key.clone(), Arc::new(service.endpoints.iter().map(endpoint).collect()));
@@ -232,6 +269,14 @@ impl KubernetesState {
             bfd_profiles: from_json("BFDProfile", "default", json!({})),
             ..Resources::default()
         }
+    }
+}
+
+/// Whether an address is that of a router: these are in 10.0.255.0/24 and fd10:ff::/32.
+pub(crate) const fn is_router(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => matches!(address.octets(), [10, 0, 255, _]),
+        IpAddr::V6(address) => matches!(address.segments(), [0xfd10, 0xff, ..]),
     }
 }
 

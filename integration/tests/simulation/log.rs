@@ -31,6 +31,11 @@ impl Log {
         Self { enabled, lines: Vec::new() }
     }
 
+    /// Whether lines are kept.
+    pub(crate) const fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
     /// Adds a line; `what` is called only if the log is enabled.
     pub(crate) fn add(&mut self, at: Duration, node: Option<Node>, what: impl FnOnce() -> String) {
         if self.enabled {

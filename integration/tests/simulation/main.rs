@@ -1,32 +1,41 @@
-//! A simulated cluster in virtual time: the real gossip and the real decisions of every node on a network that loses,
-//! delays and cuts.
+//! A simulated cluster in virtual time: the real gossip, decisions, BGP sessions and kernel routes of every node on a network that
+//! loses, delays and cuts.
 //!
 //! * `Simulation`: event queue, processes and network; everything follows from one seed;
 //! * `Process`: one speaker, wired as the real program wires it;
-//! * `RouterSessions`: its BGP and BFD sessions with a router;
-//! * `KubernetesState`: Nodes, Services, endpoints and configuration;
+//! * `Machine`: the kernel below it, and BIRD beside it;
+//! * `Bgp`, `Tcp`, `Routers`: its sessions with other nodes and with routers;
+//! * `KubernetesState`, `Distribution`: Nodes, Services, endpoints and configuration;
 //! * `Fault`: what happens to the cluster;
 //! * `Checker`: the invariants that hold all the same;
 //! * `run`: one random run with its checker;
+//! * `pods::run`: one random run of a cluster that distributes routes, with faults and a checker for these;
 //! * `Recovery::measure`: how long recovery takes;
 //! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;
 //! * `split_in_halves`, `stall`: whether owners keep their addresses over an interruption;
 //! * `shares_after_start`: how many addresses each node owns when speakers start one after the other.
 //!
 //! `SEEDS=100000` runs more seeds (`make simulation`: 1,000); `SEED=17 cargo test -p ferrolb-integration --test simulation replay --
-//! --nocapture` runs one of them and prints what happens.
+//! --nocapture` runs one of them and prints what happens; `POD_SEED=17` does so for `pods::run`, which takes a fifth of `SEEDS`, or
+//! `POD_SEEDS`.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
+#![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "helpers of tests may fail the test")]
 
+mod bgp;
+mod bird;
 mod checker;
 mod cluster;
+mod distribution;
 mod fault;
 mod interruption;
 mod kubernetes;
 mod limits;
 mod log;
+mod machine;
 mod network;
 mod node;
+mod pods;
+mod probes;
 mod process;
 mod quorum;
 mod recovery;
@@ -35,6 +44,7 @@ mod run;
 mod shares;
 mod state;
 mod statuses;
+mod tcp;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -55,6 +65,9 @@ use self::shares::shares_after_start;
 
 /// Default number of seeds; `SEEDS` overrides it.
 const SEEDS: u64 = 100;
+
+/// Default number of seeds with routes to pods.
+const POD_SEEDS: u64 = 40;
 
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
@@ -78,7 +91,28 @@ fn on_all_cores<T: Send>(count: u64, work: impl Fn(u64) -> T + Sync) -> Vec<T> {
 #[test]
 fn rules_hold_under_random_faults() {
     let count = from_environment("SEEDS").unwrap_or(SEEDS);
-    let reports = on_all_cores(count, |seed| run(seed, false));
+    judge(&on_all_cores(count, |seed| run(seed, false)), "SEED");
+}
+
+#[test]
+fn pods_reach_pods_under_random_faults() {
+    let share = from_environment("SEEDS").map(|count| count.div_ceil(5));
+    let count = from_environment("POD_SEEDS").or(share).unwrap_or(POD_SEEDS);
+    judge(&on_all_cores(count, |seed| pods::run(seed, false)), "POD_SEED");
+}
+
+#[test]
+fn pods_reach_pods_in_the_runs_that_have_found_a_fault() {
+    // With Calico's resources, a speaker starts without the Secret (36, 142), or takes over from BIRD soon after a boot (172).
+    // A stale Node has the pod network of one that is not ready (422).
+    let seeds = [36, 142, 172, 422];
+    judge(&seeds.map(|seed| pods::run(seed, false)), "POD_SEED");
+}
+
+/// Prints a summary of runs, and fails if one has broken a rule. `variable` is the one by which `replay` repeats such a run.
+#[expect(clippy::print_stdout, reason = "the output of a test")]
+fn judge(reports: &[Report], variable: &str) {
+    let count = reports.len();
     let failed: Vec<&Report> = reports.iter().filter(|report| report.violation.is_some()).collect();
     let mut kinds: BTreeMap<_, usize> = BTreeMap::new();
     for report in &failed {
@@ -89,18 +123,17 @@ fn rules_hold_under_random_faults() {
     let false_deaths: u32 = reports.iter().map(|report| report.false_deaths).sum();
     println!("{count} seeds, {} s of virtual time, {false_deaths} false deaths, broken: {kinds:?}", time.as_secs());
     for report in failed.iter().take(20) {
-        let faults: Vec<String> = report.faults.iter().map(ToString::to_string).collect();
         println!(
             "seed {}: {} ({}; {})",
             report.seed,
             report.violation.as_ref().unwrap(),
             report.cluster,
-            faults.join("; ")
+            report.faults.join("; ")
         );
     }
     assert!(
         failed.is_empty(),
-        "{} of {count} seeds; replay one: SEED={} cargo test -p ferrolb-integration --test simulation replay -- --nocapture",
+        "{} of {count} seeds; replay one: {variable}={} cargo test -p ferrolb-integration --test simulation replay -- --nocapture",
         failed.len(),
         failed[0].seed
     );
@@ -141,13 +174,16 @@ fn a_minute_after_speakers_started_one_by_one_no_node_owns_more_than_its_share()
 
 #[test]
 fn replay() {
-    let Some(seed) = from_environment("SEED") else { return ferrolb_lab::skip("SEED names no run to replay") };
-    let report = run(seed, true);
+    let report = match (from_environment("SEED"), from_environment("POD_SEED")) {
+        (Some(seed), _) => run(seed, true),
+        (None, Some(seed)) => pods::run(seed, true),
+        (None, None) => return ferrolb_lab::skip("SEED names no run to replay"),
+    };
     for line in &report.log {
         println!("{line}");
     }
     if let Some(violation) = &report.violation {
-        panic!("seed {seed}: {violation}");
+        panic!("seed {}: {violation}", report.seed);
     }
 }
 

@@ -11,6 +11,9 @@ use super::Node;
 /// One-way latency of a datagram in microseconds.
 const LATENCY_US: std::ops::Range<u64> = 100..500;
 
+/// The port of the kubelet, which speakers probe.
+pub(crate) const KUBELET_PORT: u16 = 10_250;
+
 /// Network that delivers, delays or loses datagrams.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
@@ -24,6 +27,8 @@ pub(crate) struct Network {
     without_address: BTreeSet<Node>,
     /// Nodes whose gossip port is blocked: they neither send nor receive datagrams, and do not know it.
     port_blocked: BTreeSet<Node>,
+    /// TCP ports of nodes to which a firewall drops all segments.
+    tcp_blocked: BTreeSet<(Node, u16)>,
 }
 
 // === impl Network ===
@@ -36,7 +41,7 @@ impl Network {
     }
 
     /// Whether Ethernet frames get from one node to the other.
-    fn passes_frames(&self, from: Node, to: Node) -> bool {
+    pub(crate) fn passes_frames(&self, from: Node, to: Node) -> bool {
         self.part.get(&from) == self.part.get(&to) && !self.cut.contains(&(from, to))
     }
 
@@ -76,6 +81,16 @@ impl Network {
         set(&mut self.port_blocked, node, blocked);
     }
 
+    /// Loses all segments to a TCP port of a node.
+    pub(crate) fn block_tcp(&mut self, node: Node, port: u16) {
+        self.tcp_blocked.insert((node, port));
+    }
+
+    /// Whether segments to a TCP port of a node are lost.
+    pub(crate) fn blocks(&self, node: Node, port: u16) -> bool {
+        self.tcp_blocked.contains(&(node, port))
+    }
+
     /// Repairs partitions and links. Missing addresses, blocked ports and the probability of loss stay.
     pub(crate) fn heal(&mut self) {
         self.part.clear();
@@ -103,7 +118,7 @@ impl Network {
     }
 
     fn latency(&self, rng: &mut StdRng) -> Option<Duration> {
-        let latency = Duration::from_micros(rng.random_range(LATENCY_US));
+        let latency = latency(rng);
         let lost = self.loss > 0.0 && rng.random_bool(self.loss);
         (!lost).then_some(latency)
     }
@@ -128,6 +143,11 @@ impl Network {
         };
         segments.iter().filter(|group| largest(group) || clear_cut(group)).cloned().collect()
     }
+}
+
+/// Draws the time that a packet takes from one node to another.
+pub(crate) fn latency(rng: &mut StdRng) -> Duration {
+    Duration::from_micros(rng.random_range(LATENCY_US))
 }
 
 /// The connected groups of nodes, given which of them reach which others.

@@ -1,10 +1,12 @@
 //! Nodes of the simulated cluster: a number, from which name and address follow.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
+use ferrolb_bgp::wire::Family;
 use ferrolb_gossip::NodeName;
 use ferrolb_l2::MacAddr;
+use ipnet::IpNet;
 
 /// Port of gossip.
 const PORT: u16 = 7946;
@@ -21,14 +23,31 @@ impl Node {
         NodeName::from(self.to_string())
     }
 
-    /// The node's `InternalIP`.
-    pub(crate) const fn ip(self) -> IpAddr {
-        IpAddr::V4(Ipv4Addr::new(10, 0, 0, self.0.saturating_add(1)))
+    /// The node's address, with the length of the network that all nodes are in.
+    pub(crate) fn address(self, family: Family) -> IpNet {
+        let host = self.0.saturating_add(1);
+        match family {
+            Family::Ipv4 => IpNet::new_assert([10, 0, 0, host].into(), 24),
+            Family::Ipv6 => IpNet::new_assert([0xfd10, 0, 0, 0, 0, 0, 0, host.into()].into(), 64),
+        }
     }
 
     /// The node's gossip address.
-    pub(crate) const fn addr(self) -> SocketAddr {
-        SocketAddr::new(self.ip(), PORT)
+    pub(crate) fn gossip_address(self, family: Family) -> SocketAddr {
+        SocketAddr::new(self.address(family).addr(), PORT)
+    }
+
+    /// The address of a pod on the node.
+    pub(crate) fn pod(self, family: Family) -> IpAddr {
+        match family {
+            Family::Ipv4 => [172, 20, self.0, 2].into(),
+            Family::Ipv6 => [0xfd20, 0, 0, self.0.into(), 0, 0, 0, 2].into(),
+        }
+    }
+
+    /// The node's podCIDR.
+    pub(crate) fn pod_network(self, family: Family) -> IpNet {
+        IpNet::new_assert(self.pod(family), self.address(family).prefix_len()).trunc()
     }
 
     /// Hardware address of the node's interface.
@@ -41,11 +60,14 @@ impl Node {
         frame.first().is_some_and(|first| first & 1 == 1) || frame.get(..6) == Some(&self.mac().octets())
     }
 
-    /// The node with that gossip address.
-    pub(crate) fn at(addr: SocketAddr) -> Option<Self> {
-        let IpAddr::V4(ip) = addr.ip() else { return None };
-        let [10, 0, 0, last] = ip.octets() else { return None };
-        last.checked_sub(1).map(Self)
+    /// The node with that address.
+    pub(crate) fn at(address: IpAddr) -> Option<Self> {
+        let host = match address {
+            IpAddr::V4(address) => address.octets()[3],
+            IpAddr::V6(address) => address.octets()[15],
+        };
+        let node = Self(host.checked_sub(1)?);
+        (node.address(Family::of(&address.into())).addr() == address).then_some(node)
     }
 
     /// The node of that name.

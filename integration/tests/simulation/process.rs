@@ -4,35 +4,38 @@
 //! task sees the newest only. The task hands its decisions to the thread as commands. Each hand-over takes time, so either side
 //! may act on state that the other has changed already.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::links::{Change, Link, Links};
+use ferrolb_fib::memory::MemoryKernel;
+use ferrolb_fib::plan::Owner;
+use ferrolb_fib::reconciler::{Input as ReconcilerInput, Reconciler};
 use ferrolb_gossip::{Gossip, Input, Output, View};
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
-use ferrolb_l2::{self as l2, AddressClaim, Announcer, InterfaceCounters, MacAddr, SocketEvent};
+use ferrolb_l2::{self as l2, AddressClaim, Announcer, InterfaceCounters, MacAddr};
 use ferrolb_source::Cluster;
-use ferrolb_speaker::node::{Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
-use ferrolb_speaker::plan::{Announcement, Options, l2_peers};
-use ipnet::IpNet;
+use ferrolb_speaker::LearnedRoutes;
+use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
+use ferrolb_speaker::plan::{Announcement, l2_peers};
 
+use super::bgp::Bgp;
+use super::distribution::{Distribution, Values};
+use super::kubernetes::{KubernetesState, is_router};
 use super::limits::STALL_TOLERANCE;
-use super::router::RouterSessions;
+use super::machine::{INTERFACE, INTERFACE_NAME, Machine};
+use super::probes::Probes;
+use super::router::Routers;
 use super::statuses::Statuses;
+use super::tcp::{Call, Socket, SocketEvent};
 
 /// Number of datagrams that fit into a socket's receive buffer, with the usual limit of 212,992 bytes and the overhead for each
 /// datagram.
 const SOCKET: usize = 256;
 
-/// Index of the only interface of a node.
-const INTERFACE: u32 = 1;
-
-/// Name of that interface.
-const INTERFACE_NAME: &str = "eth0";
-
 /// A running speaker.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Process {
     /// Distinguishes the events of this process from those of the node's earlier ones.
     pub(crate) start_number: u32,
@@ -46,15 +49,25 @@ pub(crate) struct Process {
     /// The newest view, while the task has not seen it.
     pending_view: Option<Arc<View>>,
     /// The newest resources, while the task has not seen them.
-    resources: Option<Arc<Cluster>>,
-    /// Hardware address of the interface, and the gossip address.
-    mac: MacAddr,
-    address: IpAddr,
+    resources: Option<(Arc<Cluster>, Option<Arc<Distribution>>)>,
+    /// The objects of route distribution that the task has seen last, and the last values among them.
+    distribution: Option<Arc<Distribution>>,
+    values: Option<Values>,
+    reconciler: Reconciler,
+    /// `None` until routes are distributed.
+    probes: Option<Probes>,
+    /// Whether the node may have decided anything about routes since the last call of `take_decided`.
+    decided: bool,
     /// Whether the node has its gossip address.
     has_address: bool,
     /// Whether the task has not seen the newest state of the links.
     links_changed: bool,
-    router: RouterSessions,
+    bgp: Bgp,
+    routers: Routers,
+    /// Events of BGP's sockets, while the process has not seen them.
+    socket_events: VecDeque<(Socket, SocketEvent)>,
+    /// System calls of BGP that the kernel has not executed yet.
+    calls: Vec<Call>,
     statuses: Statuses,
     /// The process got SIGTERM, and the task has not seen it.
     ends: bool,
@@ -86,11 +99,9 @@ pub(crate) struct ThreadOutput {
 // === impl Process ===
 
 impl Process {
-    pub(crate) fn new(start_number: u32, gossip: Gossip, mac: MacAddr, router: RouterSessions) -> Self {
-        let view = gossip.view();
-        let address = view.me.addr;
+    pub(crate) fn new(start_number: u32, gossip: Gossip, node: Node, mac: MacAddr, bgp: Bgp, routers: Routers) -> Self {
         Self {
-            node: Node::new(view.me.name.clone(), Options::default(), view).with_address(address),
+            node,
             start_number,
             gossip,
             paused: None,
@@ -98,11 +109,17 @@ impl Process {
             commands: VecDeque::new(),
             pending_view: None,
             resources: None,
-            mac,
-            address: address.ip(),
+            distribution: None,
+            values: None,
+            reconciler: Reconciler::default(),
+            probes: None,
+            decided: false,
             has_address: true,
             links_changed: true,
-            router,
+            bgp,
+            routers,
+            socket_events: VecDeque::new(),
+            calls: Vec::new(),
             statuses: Statuses::default(),
             ends: false,
             stalls: (0, false),
@@ -158,8 +175,8 @@ impl Process {
     }
 
     /// Delivers resources from the source; the task sees the newest only.
-    pub(crate) fn supply(&mut self, resources: Arc<Cluster>) {
-        self.resources = Some(resources);
+    pub(crate) fn supply(&mut self, kubernetes: &KubernetesState) {
+        self.resources = Some((kubernetes.cluster(), kubernetes.distribution.clone()));
     }
 
     /// The task has an input for gossip.
@@ -172,17 +189,48 @@ impl Process {
         (self.has_address, self.links_changed) = (present, true);
     }
 
-    /// The links of the node as its kernel has them.
-    fn links(&self) -> Links {
-        let mut links = Links::default();
-        let mac = Some(self.mac.octets());
-        links.apply(Change::Link(Link { mac, ..Link::ethernet(INTERFACE, INTERFACE_NAME) }));
-        let link_local = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, u16::from(self.mac.5).saturating_add(1));
-        let gossip = IpNet::new(self.address, 24).ok().filter(|_| self.has_address);
-        for address in gossip.into_iter().chain(IpNet::new(link_local.into(), 64).ok()) {
-            links.apply(Change::Address { index: INTERFACE, address });
+    /// The state machine of the node.
+    pub(crate) const fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The objects of route distribution that the task has seen last.
+    pub(crate) fn distribution(&self) -> Option<&Distribution> {
+        self.distribution.as_deref()
+    }
+
+    /// The last values of `routeDistribution` that the task has seen, also if they were removed since.
+    pub(crate) const fn values(&self) -> Option<Values> {
+        self.values
+    }
+
+    /// Whether a probe waits for its answer.
+    pub(crate) fn is_probing(&self) -> bool {
+        self.probes.as_ref().is_some_and(Probes::is_probing)
+    }
+
+    /// The nodes whose machines have not answered the probes of this speaker.
+    pub(crate) fn dead_nodes(&self) -> BTreeSet<super::Node> {
+        self.probes.as_ref().map(Probes::unreachable).unwrap_or_default()
+    }
+
+    /// The nodes that the speaker names as having no working route, with the causes.
+    pub(crate) fn nodes_without_route(&self) -> BTreeMap<super::Node, Cause> {
+        let mut nodes = BTreeMap::new();
+        for named in self.node.nodes_without_route() {
+            nodes.extend(super::Node::named(&named.node.as_str().into()).map(|node| (node, named.cause)));
         }
-        links
+        nodes
+    }
+
+    /// Whether the node may have decided anything about routes since the last call.
+    pub(crate) const fn take_decided(&mut self) -> bool {
+        std::mem::replace(&mut self.decided, false)
+    }
+
+    /// Whether the process has got SIGTERM.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.ends || self.phase() != Phase::Working
     }
 
     /// Whether the node has reported what it announces.
@@ -190,14 +238,31 @@ impl Process {
         self.statuses.are_true(now, self.node.plan())
     }
 
-    /// The BGP and BFD sessions with the router.
-    pub(crate) const fn router(&self) -> &RouterSessions {
-        &self.router
+    /// BGP.
+    pub(crate) const fn bgp(&self) -> &Bgp {
+        &self.bgp
+    }
+
+    /// The routers' side of the sessions.
+    pub(crate) const fn routers(&self) -> &Routers {
+        &self.routers
     }
 
     /// The router is out of reach for this time.
     pub(crate) fn lose_router(&mut self, now: Instant, time: Duration) {
-        self.router.lose_router(now, time);
+        for socket in self.routers.lose(now, time) {
+            self.bgp.handle(now, socket, SocketEvent::Closed(None));
+        }
+    }
+
+    /// An event arrives at a socket of BGP.
+    pub(crate) fn receive_event(&mut self, socket: Socket, event: SocketEvent) {
+        self.socket_events.push_back((socket, event));
+    }
+
+    /// Takes the system calls of BGP.
+    pub(crate) fn take_calls(&mut self) -> Vec<Call> {
+        std::mem::take(&mut self.calls)
     }
 
     /// Whether the node has its gossip address.
@@ -222,7 +287,7 @@ impl Process {
         while let Some(output) = self.announcer.poll() {
             match output {
                 l2::Output::Filter { index, family, .. } => {
-                    self.announcer.handle(now, l2::Input::Socket { index, family, event: SocketEvent::Open });
+                    self.announcer.handle(now, l2::Input::Socket { index, family, event: l2::SocketEvent::Open });
                 }
                 l2::Output::Send(transmit) => {
                     self.announcer.handle(now, l2::Input::Sent(&transmit));
@@ -263,7 +328,11 @@ impl Process {
 
     /// The task's next deadline.
     pub(crate) fn task_due(&self) -> Option<Instant> {
-        self.node.next_deadline().into_iter().chain(self.router.next_deadline()).min()
+        let mut deadlines = vec![self.node.next_deadline(), self.bgp.next_deadline(), self.routers.next_deadline()];
+        if self.phase() == Phase::Working {
+            deadlines.extend([self.reconciler.next_deadline(), self.probes.as_ref().and_then(Probes::next_deadline)]);
+        }
+        deadlines.into_iter().flatten().min()
     }
 
     /// The thread runs: socket, commands, deadlines, then it sends and publishes.
@@ -290,8 +359,15 @@ impl Process {
         sent
     }
 
-    /// The task runs; returns its inputs for gossip.
-    pub(crate) fn run_task(&mut self, now: Instant, seeds: &[SocketAddr]) -> Vec<Input<'static>> {
+    /// The task runs, and with it BGP, the probes and the reconciler; returns its inputs for gossip. `answering` are the ports that answer
+    /// a probe.
+    pub(crate) fn run_task(
+        &mut self,
+        now: Instant,
+        machine: &mut Machine,
+        seeds: &[SocketAddr],
+        answering: &BTreeSet<(super::Node, u16)>,
+    ) -> Vec<Input<'static>> {
         let mut commands = Vec::new();
         // One thing after the other, as the select! of the real task takes them.
         if std::mem::take(&mut self.ends) {
@@ -299,30 +375,36 @@ impl Process {
         }
         if let Some(view) = self.pending_view.take() {
             self.announcer.handle(now, l2::Input::Peers(l2_peers(&view)));
+            if let Some(probes) = &mut self.probes {
+                probes.members(now, &view);
+            }
             self.handle(now, NodeInput::View(view), &mut commands);
         }
         if self.node.next_deadline().is_some_and(|due| due <= now) {
             self.node.handle_deadline(now);
+            self.decided = true;
             self.act(now, &mut commands);
         }
         if std::mem::take(&mut self.links_changed) {
-            self.observe(now, Observation::Links(Arc::new(self.links())), &mut commands);
-            self.observe(now, Observation::Layer2(Arc::new(layer2())), &mut commands);
+            self.observe_machine(now, machine, &mut commands);
         }
         if std::mem::take(&mut self.stalls.1) {
             let stalled = ObservedState { stalled: true, stalls: self.stalls.0, ..layer2() };
             self.observe(now, Observation::Layer2(Arc::new(stalled)), &mut commands);
         }
-        if let Some(resources) = self.resources.take() {
+        if let Some((resources, distribution)) = self.resources.take() {
+            self.values = distribution.as_ref().and_then(|distribution| distribution.values).or(self.values);
+            self.distribution = distribution;
             commands.push(Input::Seeds(seeds.to_vec()));
             self.handle(now, NodeInput::Cluster(resources), &mut commands);
         }
         while let Some(seen) = self.seen.pop_front() {
             self.observe(now, Observation::AddressSeen(seen), &mut commands);
         }
-        while let Some(observation) = self.router.poll(now) {
+        while let Some(observation) = self.run_drivers(now, &mut machine.kernel, answering) {
             self.observe(now, observation, &mut commands);
         }
+        machine.had_session |= self.bgp.established().next().is_some();
         if let Some(unwritten) = self.statuses.take_unwritten() {
             self.observe(now, Observation::Unwritten(unwritten), &mut commands);
         }
@@ -330,12 +412,85 @@ impl Process {
         commands
     }
 
+    fn observe_machine(&mut self, now: Instant, machine: &Machine, commands: &mut Vec<Input<'static>>) {
+        let links = machine.kernel.links();
+        self.reconciler.handle(now, ReconcilerInput::Links(Arc::clone(links)));
+        self.observe(now, Observation::Links(Arc::clone(links)), commands);
+        self.observe(now, Observation::Layer2(Arc::new(layer2())), commands);
+
+        let Some((_, Some(distribution))) = self.resources.clone() else { return };
+        self.observe(now, Observation::Gateways(Arc::new(machine.gateways())), commands);
+        if distribution.calico.is_some() {
+            self.observe(now, Observation::OtherRoutes(Arc::new(machine.other_routes())), commands);
+        }
+    }
+
+    /// Runs BGP, the reconciler and the probes. Returns the next observation of any of them.
+    fn run_drivers(
+        &mut self,
+        now: Instant,
+        kernel: &mut MemoryKernel,
+        answering: &BTreeSet<(super::Node, u16)>,
+    ) -> Option<Observation> {
+        let of_bgp = self.run_bgp(now);
+        // A speaker that shuts down leaves the kernel alone, and observes nothing.
+        if self.phase() != Phase::Working {
+            return None;
+        }
+
+        if self.bgp.rib().has_changed_routes() {
+            self.reconciler.handle(now, ReconcilerInput::RibChanged);
+        }
+        while self.reconciler.step(now, kernel, &mut LearnedRoutes(self.bgp.rib())) {}
+        if of_bgp.is_some() {
+            return of_bgp;
+        }
+        if let Some(report) = self.reconciler.report()
+            && self.node.kernel_report().is_none_or(|known| !Arc::ptr_eq(known, report))
+        {
+            return Some(Observation::KernelRoutes(Arc::clone(report)));
+        }
+        self.probes.as_mut()?.run(now, answering).map(Observation::Unreachable)
+    }
+
+    /// Runs BGP: sockets, then timers. Returns the next observation of BGP or BFD.
+    fn run_bgp(&mut self, now: Instant) -> Option<Observation> {
+        while let Some((socket, event)) = self.socket_events.pop_front() {
+            self.bgp.handle(now, socket, event);
+        }
+        self.bgp.handle_deadline(now);
+
+        while let Some(call) = self.bgp.poll() {
+            match call.socket() {
+                Some(socket) if is_router(socket.remote.ip()) => {
+                    if let Some(event) = self.routers.answer(now, call) {
+                        self.bgp.handle(now, socket, event);
+                    }
+                }
+                Some(_) | None => self.calls.push(call),
+            }
+        }
+        self.routers.poll(now).or_else(|| self.bgp.take_status().map(Observation::Bgp))
+    }
+
+    fn change_bgp(&mut self, now: Instant, command: BgpCommand) {
+        match command {
+            BgpCommand::Configure(config) => self.bgp.configure(now, &config),
+            BgpCommand::SetBfd(sessions) => self.routers.set_bfd(now, sessions),
+            BgpCommand::Bfd(peer, bfd) => self.bgp.bfd(now, &peer, bfd),
+            BgpCommand::End(stop) => self.bgp.end(now, &stop),
+        }
+    }
+
     fn handle(&mut self, now: Instant, input: NodeInput, commands: &mut Vec<Input<'static>>) {
+        self.decided = true;
         self.node.handle(now, input);
         self.act(now, commands);
     }
 
     fn observe(&mut self, now: Instant, observation: Observation, commands: &mut Vec<Input<'static>>) {
+        // Most changes of BGP's status are attempts to connect.
+        self.decided |= !matches!(observation, Observation::Bgp(_)) || self.bgp.take_transition();
         self.node.observe(now, observation);
         self.act(now, commands);
     }
@@ -354,8 +509,13 @@ impl Process {
                         self.announcer.handle(now, l2::Input::Confirmed);
                     }
                 }
-                NodeOutput::Bgp(command) => self.router.handle(now, command),
-                NodeOutput::KernelRoutes(_) => {}
+                NodeOutput::Bgp(command) => self.change_bgp(now, command),
+                NodeOutput::KernelRoutes(desired) => {
+                    if self.probes.is_none() && matches!(desired.plan.owner, Owner::Ferrolb | Owner::Bird) {
+                        self.probes.insert(Probes::default()).members(now, &self.gossip.view());
+                    }
+                    self.reconciler.handle(now, ReconcilerInput::Desired(desired));
+                }
                 NodeOutput::Interfaces(interfaces) => self.announcer.handle(now, l2::Input::Interfaces(interfaces)),
                 NodeOutput::Report(report) => self.statuses.write(now, report),
                 NodeOutput::Handle(input) => self.node.handle(now, input),

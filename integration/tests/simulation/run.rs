@@ -29,7 +29,7 @@ pub(crate) struct Report {
     /// Size and loss of the cluster, as text.
     pub(crate) cluster: String,
     /// Faults and repairs, in order.
-    pub(crate) faults: Vec<Fault>,
+    pub(crate) faults: Vec<String>,
     /// Number of running nodes that were declared down by mistake; always 0 without loss.
     pub(crate) false_deaths: u32,
     /// Virtual time that passed.
@@ -77,7 +77,7 @@ pub(crate) fn run(seed: u64, log: bool) -> Report {
     Report {
         seed,
         cluster,
-        faults: run.faults,
+        faults: run.faults.iter().map(ToString::to_string).collect(),
         false_deaths: run.checker.false_deaths,
         time: run.simulation.elapsed(),
         violation,

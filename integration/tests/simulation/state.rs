@@ -9,6 +9,7 @@ use ferrolb_gossip::View;
 use ferrolb_speaker::node::Phase;
 
 use super::cluster::Simulation;
+use super::kubernetes::ROUTER;
 use super::node::Node;
 use super::process::Process;
 
@@ -56,16 +57,18 @@ impl Simulation {
 
     /// The nodes with an Established BGP session.
     pub(crate) fn connected(&self) -> BTreeSet<Node> {
-        let connected = self.processes.iter().filter(|(_, process)| process.router().is_established());
+        let connected = self.processes.iter().filter(|(_, process)| has_session(process));
         connected.map(|(node, _)| *node).collect()
     }
 
     /// The working nodes that should have a BGP session and have none, or have one although BFD has failed.
     pub(crate) fn wrongly_connected(&self) -> BTreeSet<Node> {
         let wrong = |node: &Node| {
-            let Some(router) = self.processes.get(node).map(Process::router) else { return false };
-            let late = self.now().saturating_duration_since(router.reachable_from()) > ESTABLISHED_WITHIN;
-            (late && !router.is_established()) || router.outlives_failure(self.now())
+            let Some(process) = self.processes.get(node) else { return false };
+            if has_session(process) {
+                return process.routers().has_failed(self.now());
+            }
+            self.now().saturating_duration_since(process.routers().reachable_from()) > ESTABLISHED_WITHIN
         };
         self.working().into_iter().filter(wrong).collect()
     }
@@ -78,6 +81,12 @@ impl Simulation {
 
     /// The addresses that the router can reach.
     pub(crate) fn routed(&self) -> BTreeSet<IpAddr> {
-        self.processes.values().flat_map(|process| process.router().routed()).collect()
+        let prefixes = self.processes.values().flat_map(|process| process.bgp().advertised(&ROUTER.into()));
+        prefixes.map(|prefix| prefix.addr()).collect()
     }
+}
+
+/// Whether a process has an Established session with the router.
+fn has_session(process: &Process) -> bool {
+    process.bgp().established().any(|peer| peer.name.as_str() == ROUTER)
 }

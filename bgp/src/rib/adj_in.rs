@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use super::import::{self, ImportRejection};
-use super::{Import, Interfaces, LocalRouter, PeerFailure, Policy, PrefixCount, Retention, Session, Summary, learned};
+use super::{Import, Interfaces, LocalRouter, PeerFailure, Policy, PrefixCount, Retention, Session, Summary, peer};
 use crate::policy::Subject;
 use crate::wire::{Attributes, Community, Family, NextHop, Nlri, PerFamily, Update};
 
@@ -360,7 +360,7 @@ impl AdjRibIn {
     fn remove_paths_via_peer(&mut self) -> Vec<IpNet> {
         let Some(session) = self.session.clone() else { return Vec::new() };
         let peer_address = session.peer_address.to_canonical();
-        let next_hop = |path: &Path| learned::next_hop(&path.attributes, Some(&session)).0;
+        let next_hop = |path: &Path| peer::next_hop(&path.attributes, Some(&session)).0;
 
         // The session does not show the peer's address in the other family. The routes that the peer originates do.
         let mut addresses: BTreeSet<IpAddr> = BTreeSet::from([peer_address]);
@@ -529,7 +529,7 @@ impl Path {
                 rejected
             }
             Import::Owned(owned) => {
-                match owned.is_via_owner(prefix, learned::next_hop(&self.attributes, Some(session)).0) {
+                match owned.is_via_owner(prefix, peer::next_hop(&self.attributes, Some(session)).0) {
                     Some(true) => None,
                     Some(false) => Some(ImportRejection::NotViaOwner),
                     None => Some(ImportRejection::NoOwner),

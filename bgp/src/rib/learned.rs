@@ -7,8 +7,8 @@ use ipnet::IpNet;
 
 use super::adj_in::AdjRibIn;
 use super::best_path::BestPath;
-use super::peer::{PeerId, Session, is_global};
-use crate::wire::{Attributes, ExtendedCommunity, NextHop};
+use super::peer::{PeerId, next_hop};
+use crate::wire::{Attributes, ExtendedCommunity};
 
 /// Largest weight of a next hop, as in Linux.
 const MAX_WEIGHT: u16 = 256;
@@ -51,24 +51,6 @@ pub(super) fn next_hops(best: &BestPath, adj_in: &BTreeMap<PeerId, AdjRibIn>) ->
     next_hops.sort_unstable();
     next_hops.dedup_by_key(|next_hop| (next_hop.address, next_hop.interface));
     next_hops
-}
-
-/// The address that packets of a path are sent to, and the interface of a link-local one.
-///
-/// Of two addresses (RFC 2545 section 3) the global one is used, as in BIRD (`bgp_apply_next_hop`): beside the global address of a third
-/// router, FRR sends its own link-local one. On an unnumbered link only the link-local address is known to be a neighbour.
-pub(super) fn next_hop(attributes: &Attributes, session: Option<&Session>) -> (IpAddr, Option<u32>) {
-    let addresses = session.map(|session| session.addresses);
-    let interface = addresses.and_then(|addresses| addresses.interface);
-    let is_link_local = |address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
-    let unnumbered =
-        interface.is_some() && addresses.is_some_and(|ours| ours.ipv6.is_none() || is_link_local(ours.local));
-    let address = match attributes.next_hop {
-        NextHop::Address(address) => address,
-        NextHop::LinkLocal { global, link_local } if unnumbered || !is_global(global) => link_local.into(),
-        NextHop::LinkLocal { global, .. } => global.into(),
-    };
-    (address, interface.filter(|_| is_link_local(address)))
 }
 
 fn bandwidth(attributes: &Attributes) -> Option<f32> {

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use super::PeerId;
 use super::adj_in::AdjRibIn;
 use super::best_path::{self, BestPath, Candidate};
-use super::learned;
+use super::peer;
 
 /// Loc-RIB: the best path of each prefix.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ impl LocRib {
                 path_id: path.id,
                 attributes: &path.attributes,
                 session,
-                resolvable: !self.unresolvable.contains(&learned::next_hop(&path.attributes, Some(session)).0),
+                resolvable: !self.unresolvable.contains(&peer::next_hop(&path.attributes, Some(session)).0),
                 failed: adj_in.failure.is_some(),
             }));
         }

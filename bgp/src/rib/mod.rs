@@ -192,7 +192,7 @@ impl Rib {
         self.loc_rib.unresolvable = next_hops;
         let mut prefixes = Vec::new();
         for adj_in in self.adj_in.values() {
-            let next_hop = |path: &adj_in::Path| learned::next_hop(&path.attributes, adj_in.session.as_deref()).0;
+            let next_hop = |path: &adj_in::Path| peer::next_hop(&path.attributes, adj_in.session.as_deref()).0;
             prefixes
                 .extend(adj_in.paths().filter(|(_, path)| changed.contains(&next_hop(path))).map(|(prefix, _)| prefix));
         }

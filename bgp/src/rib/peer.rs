@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::OwnedPrefixes;
 use crate::policy::{Filter, Networks};
-use crate::wire::{Parameters, PerFamily, Role};
+use crate::wire::{Attributes, NextHop, Parameters, PerFamily, Role};
 
 /// Name of a peer in the configuration; unique.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -218,4 +218,22 @@ impl fmt::Display for PeerName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+/// The address that packets of a path are sent to, and the interface of a link-local one.
+///
+/// Of two addresses (RFC 2545 section 3) the global one is used, as in BIRD (`bgp_apply_next_hop`): beside the global address of a third
+/// router, FRR sends its own link-local one. On an unnumbered link only the link-local address is known to be a neighbour.
+pub(super) fn next_hop(attributes: &Attributes, session: Option<&Session>) -> (IpAddr, Option<u32>) {
+    let addresses = session.map(|session| session.addresses);
+    let interface = addresses.and_then(|addresses| addresses.interface);
+    let is_link_local = |address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+    let unnumbered =
+        interface.is_some() && addresses.is_some_and(|ours| ours.ipv6.is_none() || is_link_local(ours.local));
+    let address = match attributes.next_hop {
+        NextHop::Address(address) => address,
+        NextHop::LinkLocal { global, link_local } if unnumbered || !is_global(global) => link_local.into(),
+        NextHop::LinkLocal { global, .. } => global.into(),
+    };
+    (address, interface.filter(|_| is_link_local(address)))
 }

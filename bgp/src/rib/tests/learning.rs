@@ -186,7 +186,7 @@ impl Harness {
         let prefixes = |routes: &[ReceivedRoute]| routes.iter().map(|route| route.prefix).collect::<Vec<_>>();
         let mut expected = self.rib.received(id);
         if failure == Some(PeerFailure::Unreachable) {
-            let via = |route: &ReceivedRoute| learned::next_hop(&route.attributes, None).0;
+            let via = |route: &ReceivedRoute| peer::next_hop(&route.attributes, None).0;
             let shows_ipv6_address =
                 expected.iter().any(|route| via(route).is_ipv6() && route.attributes.as_path.hops() == 1);
             let elsewhere: [IpAddr; 2] = ["10.0.0.99", "2001:db8::99"].map(parse);
@@ -297,6 +297,6 @@ fn the_global_next_hop_counts_unless_the_link_is_unnumbered() {
             ..session.addresses
         };
         let attributes = Attributes::new(NextHop::LinkLocal { global: parse(global), link_local: parse("fe80::2") });
-        assert_eq!(learned::next_hop(&attributes, Some(&session)), (parse(expected.0), expected.1), "{local} {global}");
+        assert_eq!(peer::next_hop(&attributes, Some(&session)), (parse(expected.0), expected.1), "{local} {global}");
     }
 }

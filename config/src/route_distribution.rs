@@ -79,7 +79,7 @@ impl RouteDistribution {
 
     /// The problem of a `routeDistribution` that is still in force although no object has it any more.
     pub(crate) fn removed(&self) -> Problem {
-        let message = "is gone, and the last one stays in force only until the speaker ends; restore it, or set enabled: false to \
+        let message = "is gone or lacks `enabled`, and the last one stays in force only until the speaker ends; restore it, or set enabled: false to \
                        remove the routes to pods";
         Problem::new(self.object.clone(), KEY, "", message)
             .missing_requirement(format!("{KEY} {message}"))

@@ -88,6 +88,9 @@ fn pod_routes(node: &Node, faults: &mut Vec<Fault>) {
             faults.push(Fault::new(FaultCode::NodeObject, "Node", name, fault.to_string()));
         }
     }
+    if let Some(fault) = node.own_object_fault() {
+        faults.push(Fault::new(FaultCode::NodeObject, "Node", &node.snapshot().me, fault));
+    }
     // The other causes are faults of their own.
     for without in node.nodes_without_route() {
         if !matches!(without.cause, Cause::NodeDown | Cause::NodeObject) {

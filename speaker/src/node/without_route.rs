@@ -84,6 +84,23 @@ impl Node {
         found
     }
 
+    /// The mistake of this node's own Node object that only this node can see.
+    pub(crate) fn own_object_fault(&self) -> Option<String> {
+        if !self.plan.kernel.has_pod_routes() {
+            return None;
+        }
+        let Some(me) = self.plan.pod_networks.me() else {
+            return Some(
+                "it has a speaker and no Node object, so its pods have no route; restart its kubelet".to_owned(),
+            );
+        };
+        let missing =
+            me.networks.iter().filter_map(|network| me.next_hop(network)).find(|ip| self.links.is_gone(*ip))?;
+        Some(format!(
+            "its InternalIP {missing} is on none of its interfaces, and routes to its pods lead there; correct the kubelet's --node-ip"
+        ))
+    }
+
     /// The Nodes with a pod network that contains a destination. One whose network is routed comes first.
     pub(crate) fn pods_at(&self, destination: &IpNet) -> Vec<PodsAt> {
         let mut found = Vec::new();
@@ -159,14 +176,17 @@ impl Node {
             }
         }
 
+        let me = self.snapshot.me.as_str();
+        let mut own = Vec::from_iter(events.remove(me));
+        own.extend(self.own_object_fault().map(|fault| format!("Node {me}: {fault}")));
         let mut local = self.nodes_without_route();
         local.retain(|each| matches!(each.cause, Cause::NextHop | Cause::Kernel));
         if let Some((first, others)) = local.split_first() {
-            let me = self.snapshot.me.as_str();
             let more = if others.is_empty() { String::new() } else { format!(" (and {} more nodes)", others.len()) };
-            let message = format!("{me} cannot reach Node {}{more}: {}", first.node, first.message);
-            let event = events.entry(me.to_owned()).or_default();
-            *event = if event.is_empty() { message } else { format!("{event}; {message}") };
+            own.push(format!("{me} cannot reach Node {}{more}: {}", first.node, first.message));
+        }
+        if !own.is_empty() {
+            events.insert(me.to_owned(), own.join("; "));
         }
         events
     }

@@ -6,7 +6,7 @@
 //! are tried too, which it has used until it left, and a ping.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
@@ -38,6 +38,8 @@ pub enum ProbeResult {
 /// A node that does not answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unreachable {
+    /// The address that is silent: the one that the node had in gossip.
+    pub address: IpAddr,
     /// Time of the first silent probe.
     pub since: Instant,
     /// Time of a recent silent probe. It changes every 5 s, since each change is written to the API server.
@@ -150,7 +152,11 @@ impl Prober {
         match result {
             ProbeResult::Silent if node.answers => {
                 node.next = Some(now + SILENT_INTERVAL);
-                let unreachable = node.unreachable.get_or_insert(Unreachable { since: now, checked: now });
+                let unreachable = node.unreachable.get_or_insert(Unreachable {
+                    address: node.address.ip(),
+                    since: now,
+                    checked: now,
+                });
                 if now >= unreachable.checked + GONE_INTERVAL {
                     unreachable.checked = now;
                 }

@@ -51,7 +51,10 @@ fn a_node_that_is_gone_and_silent_is_unreachable_until_kubernetes_has_noticed() 
     while now < begin + FORGET_AFTER {
         assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
         let checked = begin + GONE_INTERVAL * u32::try_from((now - begin).as_secs() / GONE_INTERVAL.as_secs()).unwrap();
-        assert_eq!(prober.unreachable()["a"], Unreachable { since: begin, checked });
+        assert_eq!(
+            prober.unreachable()["a"],
+            Unreachable { address: identity("a", b'a').addr.ip(), since: begin, checked }
+        );
         assert_eq!(prober.next_deadline(), Some(now + SILENT_INTERVAL));
         now += SILENT_INTERVAL;
     }
@@ -71,7 +74,10 @@ fn a_node_whose_speaker_alone_is_gone_is_reachable_until_its_machine_is_down_too
     assert_eq!(unreachable(&prober), [] as [&str; 0]);
     let later = now + GONE_INTERVAL;
     probe_all(&mut prober, later, ProbeResult::Silent);
-    assert_eq!(prober.unreachable()["a"], Unreachable { since: later, checked: later });
+    assert_eq!(
+        prober.unreachable()["a"],
+        Unreachable { address: identity("a", b'a').addr.ip(), since: later, checked: later }
+    );
     probe_all(&mut prober, later + GONE_INTERVAL, ProbeResult::Answered);
     assert_eq!(unreachable(&prober), [] as [&str; 0], "it has come back");
 }

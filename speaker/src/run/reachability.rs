@@ -221,7 +221,7 @@ mod tests {
     fn times_are_those_of_the_wall_clock() {
         let (since, time) = (now(), Timestamp::from_second(1_700_000_000).unwrap());
         let (checked, now) = (since + Duration::from_secs(5), since + Duration::from_secs(7));
-        let nodes = BTreeMap::from([("n1".into(), Unreachable { since, checked })]);
+        let nodes = BTreeMap::from([("n1".into(), Unreachable { address: [192, 0, 2, 1].into(), since, checked })]);
         let reported = entries(&nodes, now, time);
         let seconds = |time: &MicroTime| time.0.as_second() - 1_700_000_000;
         assert_eq!((seconds(&reported[0].since), seconds(&reported[0].checked)), (-7, -2));

@@ -10,7 +10,7 @@ use ferrolb_daemon::{Readiness, Watchdog};
 use ferrolb_fib::links::Links;
 use ferrolb_fib::plan::Desired;
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
-use ferrolb_gossip::{self as gossip, Handle as Gossip};
+use ferrolb_gossip::{self as gossip, Handle as Gossip, NodeName};
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
 use ferrolb_l2::{AddressClaim, Family, Interface};
 use ferrolb_source::Source;
@@ -79,6 +79,8 @@ pub(super) struct Speaker {
 pub(super) struct LastValues {
     /// Gossip addresses of other nodes.
     seeds: Vec<SocketAddr>,
+    /// The nodes that do not answer at their addresses.
+    unreachable: BTreeSet<NodeName>,
     /// Interfaces and address families whose kernel settings were checked last.
     pub(super) checked: (Vec<Interface>, BTreeSet<Family>),
     /// The routes that this node installs besides the learned ones.
@@ -119,9 +121,7 @@ impl Speaker {
                     self.observe_layer2();
                 }
                 observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
-                Some(nodes) = next(&mut self.unreachable) => {
-                    self.node.observe(now(), Observation::Unreachable(nodes.into_keys().collect()));
-                }
+                Some(_) = next(&mut self.unreachable) => self.observe_unreachable(),
                 Some(routes) = next(&mut self.other_routes) => {
                     self.node.observe(now(), Observation::OtherRoutes(routes));
                 }
@@ -270,6 +270,22 @@ impl Speaker {
         metrics.plan(&args.node_name, node.plan(), node.snapshot().config.is_some(), node.is_stale());
     }
 
+    /// Passes on the nodes that do not answer. Silence at an address that a Node no longer has shows only that it was renumbered.
+    fn observe_unreachable(&mut self) {
+        let Some(unreachable) = &self.unreachable else { return };
+        let mut nodes = BTreeSet::new();
+        for (name, silent) in unreachable.borrow().iter() {
+            let object = self.node.snapshot().cluster.nodes.get(name.as_str());
+            if object.is_none_or(|object| object.addresses().any(|address| address == silent.address)) {
+                nodes.insert(name.clone());
+            }
+        }
+        if nodes != self.last.unreachable {
+            self.last.unreachable.clone_from(&nodes);
+            self.node.observe(now(), Observation::Unreachable(nodes));
+        }
+    }
+
     fn view_changed(&mut self) {
         let view = Arc::clone(&self.gossip.view.borrow_and_update());
         self.metrics.view(&view);
@@ -282,6 +298,7 @@ impl Speaker {
         self.metrics.updates.inc();
         let seeds = self.args.seeds(&cluster, self.address);
         self.handle(Some(Input::Cluster(cluster)));
+        self.observe_unreachable();
         // Announcements do not wait for the rest.
         self.carry_out().await?;
         if self.last.seeds != seeds {

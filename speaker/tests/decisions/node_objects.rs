@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_api::EventReason;
+use ferrolb_fib::links::{Change, Link};
 use ferrolb_gossip::Identity;
 use ferrolb_speaker::admin::FaultCode;
 use ferrolb_speaker::faults;
-use ferrolb_speaker::node::{Cause, Output, Report};
+use ferrolb_speaker::node::{Cause, Observation, Output, Report};
 use ferrolb_speaker::plan::{NodeFault, PodNetworks};
 use ipnet::{IpNet, Ipv4Net};
 use jiff::Timestamp;
@@ -199,6 +200,33 @@ fn a_mistake_is_in_status_and_gauge_of_every_node_and_in_an_event_of_the_first()
             event.reason == EventReason::PodsUnreachable && &*event.object.name == "node-c"
         };
         assert_eq!(take_outputs(&mut node).iter().any(is_warning), sends, "{me}");
+    }
+}
+
+#[test]
+fn a_speaker_names_its_own_node_object_if_that_is_gone_or_has_an_address_of_no_interface() {
+    let own_faults = |world: &World, address: &str| {
+        let (mut node, _) = world.machine("node-a", start());
+        let links = [Change::Link(Link::ethernet(2, "eth0")), Change::Address { index: 2, address: net(address) }];
+        node.observe(start(), Observation::Links(Arc::new(links.into_iter().collect())));
+        let faults = faults::of_node(&node).into_iter().filter(|fault| fault.code == FaultCode::NodeObject);
+        faults.map(|fault| format!("{}: {}", fault.object, fault.message)).collect::<String>()
+    };
+    let mut world = mesh();
+    assert_eq!(own_faults(&world, "192.0.2.1/24"), "");
+    assert!(own_faults(&world, "192.0.2.9/24").starts_with("Node node-a: its InternalIP 192.0.2.1 is on none"));
+
+    world.cluster.nodes.remove("node-a");
+    assert!(own_faults(&world, "192.0.2.1/24").starts_with("Node node-a: it has a speaker and no Node object"));
+}
+
+#[test]
+fn the_route_to_a_dead_node_goes_unless_this_node_is_alone() {
+    let mut world = mesh();
+    for (dead, expected) in [("node-c", &ALL[..2]), ("node-b", &ALL[..])] {
+        world.view.members.remove(dead);
+        world.links.dead_nodes.insert(name(dead));
+        assert_eq!(routed(&world), expected);
     }
 }
 

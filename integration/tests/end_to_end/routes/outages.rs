@@ -1,13 +1,13 @@
 //! Speakers, reflectors and nodes that are away.
 
-use ferrolb_lab::{Carrier, Lab, Options, RouteMode};
+use ferrolb_lab::{Carrier, Family, Lab, Options, RouteMode};
 
 use super::pods::{
-    Pings, block, flush, keeps_reaching, kernel, options, reaches, reboot, remove_ipv6_internal_ips, set_reflector,
-    settled, unblock,
+    Pings, block, edit, flush, keeps_reaching, kernel, options, reaches, reboot, remove_ipv6_internal_ips,
+    set_reflector, settled, unblock,
 };
 use super::reports::{becomes_ready, counts_nodes_without_route, has_sessions, is_ready, output_is, says};
-use crate::common::{nodes, wait_for_members};
+use crate::common::{nodes, shell, wait_for_members};
 
 /// Number of pings in a minute, for [`keeps_reaching`].
 const MINUTE: u32 = 1200;
@@ -63,7 +63,7 @@ fn in_a_pair_the_pods_of_a_node_without_a_speaker_are_reached_again_after_a_cut(
 
     lab.stop("node-2").unwrap();
     lab.cut("node-2").unwrap();
-    takes_node_2_for_dead(&lab, "node-1");
+    says(&lab, "node-1", &["explain-route", "10.244.2.2"], &["does not answer"]);
     lab.uncut("node-2").unwrap();
     reaches(&lab, "pod-1", 2);
 
@@ -72,6 +72,38 @@ fn in_a_pair_the_pods_of_a_node_without_a_speaker_are_reached_again_after_a_cut(
     counts_nodes_without_route(&lab, "node-1", 1);
     lab.start("node-2").unwrap();
     counts_nodes_without_route(&lab, "node-1", 0);
+}
+
+#[test]
+fn a_node_that_was_cut_off_has_its_routes_although_its_speaker_stopped_meanwhile() {
+    let Some(lab) = settled(options(RouteMode::Mesh)) else { return };
+    has_sessions(&lab, "node-2", 2);
+
+    lab.cut("node-2").unwrap();
+    for pod in ["10.244.1.2", "10.244.3.2"] {
+        says(&lab, "node-2", &["explain-route", pod], &["via 10.10.0.1", "does not answer"]);
+    }
+    lab.stop("node-2").unwrap();
+    lab.uncut("node-2").unwrap();
+    reaches(&lab, "pod-2", 1);
+    reaches(&lab, "pod-2", 3);
+}
+
+#[test]
+fn a_node_without_a_speaker_is_not_dead_because_it_has_a_new_address() {
+    let Some(lab) = settled(Options { family: Family::Ipv4, ..options(RouteMode::Mesh) }) else { return };
+    has_sessions(&lab, "node-2", 2);
+    lab.stop("node-2").unwrap();
+    shell(&lab, "node-2", "sysctl -qw net.ipv4.conf.eth0.promote_secondaries=1; ip address add 10.10.0.42/16 dev eth0");
+    edit(&lab, "nodes.yaml", "10.10.0.12", "10.10.0.42");
+    for node in ["node-1", "node-3"] {
+        says(&lab, node, &["explain-route", "10.244.2.2"], &["via 10.10.0.42"]);
+    }
+
+    shell(&lab, "node-2", "ip address del 10.10.0.12/16 dev eth0");
+    // Long enough for two probes of the old address.
+    let summary = shell(&lab, "pod-1", "ping -q -c 140 -i 0.05 -W 10 10.244.2.2");
+    assert!(summary.contains(" 0% packet loss"), "{summary}");
 }
 
 #[test]

@@ -121,9 +121,11 @@ fn peer(distribution: &RouteDistribution, me: &PodNode, node: &PodNode, has_pods
 /// A route for the pod networks of each Node.
 pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetworks) -> BTreeMap<IpNet, StaticRoute> {
     let mut routes: BTreeMap<_, _> = pods.own().iter().map(|network| (*network, StaticRoute::Blackhole)).collect();
+    // As with Flannel, the routes of host-gw to a dead node stay. A node that is alone may be the one that is cut off, and its speaker may
+    // be gone when the cut ends.
+    let removes_dead = mode == RouteMode::Mesh && snapshot.view.members.len() > 1;
     for (name, node) in pods.others() {
-        // As with Flannel, the routes of host-gw to a dead node stay.
-        if mode == RouteMode::Mesh && snapshot.is_dead(name) {
+        if removes_dead && snapshot.is_dead(name) {
             continue;
         }
         for network in &node.networks {

@@ -8,6 +8,7 @@ use ferrolb_fib::reconciler::Report;
 
 use super::time::Time;
 use super::{Input, Node, Observation, Output};
+use crate::plan::lacks_needed_sessions;
 
 /// Longest wait for the routes to the pods of other nodes before this node announces Services whose pods may run there.
 const POD_ROUTES_TIMEOUT: Duration = Duration::from_secs(10);
@@ -69,8 +70,7 @@ impl Node {
 
         let plan = Arc::clone(&self.plan.kernel);
         // A session that waits for its Secret is not planned, but the routes that it gave an earlier process are still right.
-        let calico = self.snapshot.routing().and_then(|config| config.calico.as_deref());
-        let has_all_sessions = calico.is_none_or(|calico| !calico.is_incomplete());
+        let has_all_sessions = self.snapshot.routing().is_none_or(|config| !lacks_needed_sessions(config));
         let complete = plan.owner == Owner::Ferrolb && has_all_sessions && self.sessions.is_complete(|_| true);
         let desired = Desired { plan, complete };
         if self.kernel.desired != desired {

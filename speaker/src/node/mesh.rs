@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_bgp::driver::PeerConfig;
 use ferrolb_bgp::session::State;
-use ferrolb_config::RouteDistribution;
 
 use super::Node;
-use crate::plan::PeerType;
+use crate::plan::{PeerType, lacks_mesh_password};
 
 /// Maximum number of nodes that a message names.
 const MAX_NAMED: usize = 3;
@@ -134,8 +133,7 @@ impl Node {
     }
 
     fn lacks_password(&self) -> bool {
-        let routes = self.snapshot.routing().and_then(|config| config.route_distribution.as_ref());
-        routes.is_some_and(RouteDistribution::lacks_password)
+        self.snapshot.routing().is_some_and(|config| lacks_mesh_password(config))
     }
 
     /// The peers that are nodes, each with the name of its node.

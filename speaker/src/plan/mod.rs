@@ -52,6 +52,7 @@ pub use session::{PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, Snapshot, TimerState};
 pub use sources::calico::{Compat, is_superseded};
 pub use sources::{distributes_routes, has_peers, unused_source};
+pub(crate) use sources::{lacks_mesh_password, lacks_needed_sessions};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;

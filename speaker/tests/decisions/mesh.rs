@@ -198,3 +198,10 @@ fn a_node_without_a_speaker_counts_only_if_it_is_behind_routers() {
         assert_eq!(node.nodes_without_route().iter().map(|it| it.cause).collect::<Vec<_>>(), expected);
     }
 }
+
+#[test]
+fn a_new_speaker_waits_for_the_secret_of_calicos_mesh_too() {
+    let spec = json!({ "nodeMeshPassword": { "secretKeyRef": { "name": "mesh", "key": "password" } } });
+    let world = crate::sources::cluster(&json!({}), &[("BGPConfiguration", "default", spec)]);
+    assert!(speaker(&world).awaited_sessions().unwrap().contains("Secret"));
+}

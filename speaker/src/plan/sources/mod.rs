@@ -13,7 +13,7 @@ mod metallb;
 
 use std::net::IpAddr;
 
-use ferrolb_config::Config;
+use ferrolb_config::{Config, RouteDistribution};
 use ferrolb_fib::plan::{KernelPlan, Owner};
 use ferrolb_source::{Family, ObjectKey, Service};
 
@@ -91,6 +91,19 @@ pub fn has_peers(config: &Config) -> bool {
 /// Whether any source distributes routes to pods.
 pub const fn distributes_routes(config: &Config) -> bool {
     config.route_distribution.is_some() || config.calico.is_some()
+}
+
+/// Whether a mesh has no sessions only because the Secret with its password is missing.
+pub(crate) fn lacks_mesh_password(config: &Config) -> bool {
+    match &config.calico {
+        Some(calico) => calico.is_mesh_enabled() && calico.mesh.is_none(),
+        None => config.route_distribution.as_ref().is_some_and(RouteDistribution::lacks_password),
+    }
+}
+
+/// Whether a session is missing whose routes no Node object replaces.
+pub(crate) fn lacks_needed_sessions(config: &Config) -> bool {
+    config.calico.as_ref().is_some_and(|calico| calico.is_incomplete())
 }
 
 /// A sentence about a source that is in force, and cannot apply to this node.

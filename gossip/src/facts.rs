@@ -20,8 +20,21 @@ const VERSION: u8 = 3;
 /// each peer.
 const BGP_PEER: u8 = 4;
 
-/// Tag of a node that has no BGP session with another node: one byte, 1. Absent when it has one, or needs none.
-const OUTSIDE_MESH: u8 = 5;
+/// Tag of the [`MeshState`]: one byte, 1 for `Down` and 2 for `Off`. Absent for `Up`.
+const MESH: u8 = 5;
+
+/// The state of a node's BGP sessions with other nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MeshState {
+    /// At least one is established, or the node's version does not say.
+    #[default]
+    Up,
+    /// The node should have some, and has none.
+    Down,
+    /// The node's configuration has none.
+    Off,
+}
 
 /// Address families in which a node advertises routes to a BGP peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,9 +59,9 @@ pub struct Facts {
     /// [`Facts::MAX_PEER_LEN`] bytes; others are left out.
     #[serde(default, rename = "heard", skip_serializing_if = "BTreeMap::is_empty")]
     pub established: BTreeMap<String, BgpFamilies>,
-    /// The node should have BGP sessions with other nodes, and has none.
-    #[serde(default, rename = "outsideMesh", skip_serializing_if = "std::ops::Not::not")]
-    pub outside_mesh: bool,
+    /// The state of the BGP sessions with other nodes.
+    #[serde(default)]
+    pub mesh: MeshState,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -97,8 +110,10 @@ impl Facts {
             let families = u8::from(*ipv4) | (u8::from(*ipv6) << 1);
             tlv::write(&mut out, BGP_PEER, &[&[families], name.as_bytes()].concat());
         }
-        if self.outside_mesh {
-            tlv::write(&mut out, OUTSIDE_MESH, &[1]);
+        match self.mesh {
+            MeshState::Up => {}
+            MeshState::Down => tlv::write(&mut out, MESH, &[1]),
+            MeshState::Off => tlv::write(&mut out, MESH, &[2]),
         }
         if !self.version.is_empty() {
             tlv::write(&mut out, VERSION, self.version.as_bytes());
@@ -122,7 +137,8 @@ impl Facts {
                     let peer = item.split_first().and_then(|(bits, name)| Some((text(name)?, families(*bits))));
                     facts.established.extend(peer);
                 }
-                OUTSIDE_MESH => facts.outside_mesh = item.first().is_some_and(|byte| *byte != 0),
+                MESH if item.first() == Some(&1) => facts.mesh = MeshState::Down,
+                MESH if item.first() == Some(&2) => facts.mesh = MeshState::Off,
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -152,7 +168,7 @@ mod tests {
                 ("tor-2".to_owned(), BgpFamilies::default()),
             ]
             .into(),
-            outside_mesh: true,
+            mesh: MeshState::Off,
             version: "0.1.0".to_owned(),
         }
     }
@@ -183,7 +199,7 @@ mod tests {
                     (format!("{number:0width$}", width = Facts::MAX_PEER_LEN), BgpFamilies { ipv4: true, ipv6: true })
                 })
                 .collect(),
-            outside_mesh: true,
+            mesh: MeshState::Down,
             version: "v".repeat(100),
         };
         let bounded = facts.bounded();

@@ -81,7 +81,7 @@ pub use self::config::Config;
 pub use self::counters::Counters;
 #[cfg(feature = "driver")]
 pub use self::driver::{Error, Handle, spawn};
-pub use self::facts::{BgpFamilies, Facts};
+pub use self::facts::{BgpFamilies, Facts, MeshState};
 pub use self::identity::{Identity, NodeName};
 pub use self::key::{Key, KeyError, KeyRing, KeyRingError};
 pub use self::machine::{Gossip, Input, Output};

@@ -48,7 +48,7 @@ async fn nodes_join_claim_and_leave() {
         interfaces: [("eth0".to_owned(), [2, 0, 0, 0, 0, 1])].into(),
         draining: true,
         established: [("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: false })].into(),
-        outside_mesh: true,
+        mesh: ferrolb_gossip::MeshState::Down,
         version: "0.1.0".to_owned(),
     };
     a.send(Input::Publish(facts.clone())).await.unwrap();

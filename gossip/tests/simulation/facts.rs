@@ -22,7 +22,13 @@ fn the_largest_facts_arrive_whole_at_20_percent_loss() {
     let interfaces = (0..64_u8).map(|number| (format!("interface-{number:05}"), [2, 0, 0, 0, 0, number])).collect();
     let peer = |number: u8| (format!("{number:063}"), BgpFamilies { ipv4: true, ipv6: true });
     let established = (0..16).map(peer).collect();
-    let facts = Facts { interfaces, draining: true, established, outside_mesh: true, version: "v".repeat(64) };
+    let facts = Facts {
+        interfaces,
+        draining: true,
+        established,
+        mesh: ferrolb_gossip::MeshState::Down,
+        version: "v".repeat(64),
+    };
     for seed in 0..10 {
         let mut sim = Sim::cluster(seed, 9);
         sim.loss = 0.2;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_bgp::driver::PeerConfig;
 use ferrolb_bgp::session::State;
+use ferrolb_gossip::MeshState;
 
 use super::Node;
 use crate::plan::{PeerType, lacks_mesh_password};
@@ -48,13 +49,14 @@ impl Node {
 
         let view = &self.snapshot.view;
         let mut members = self.sessions_by_node();
-        members.retain(|node, _| view.members.contains_key(*node));
+        let state = |node: &str| view.facts.get(node).map(|facts| facts.mesh).unwrap_or_default();
+        // While an update changes the source of the sessions, the old speakers may have none.
+        members.retain(|node, _| view.members.contains_key(*node) && state(node) != MeshState::Off);
         let has_any = members.values().any(|sessions| sessions.was_established);
         let mut missing = Vec::new();
         for (node, sessions) in members {
             // A node that has no session at all had none with the predecessor either. That proves nothing while this one has none.
-            let is_outside = view.facts.get(node).is_some_and(|facts| facts.outside_mesh);
-            let is_excused = has_any && (is_outside || !sessions.is_mutual);
+            let is_excused = has_any && (state(node) == MeshState::Down || !sessions.is_mutual);
             if !sessions.was_established && !is_excused {
                 missing.push(node);
             }
@@ -95,10 +97,13 @@ impl Node {
         (established, all.saturating_sub(established))
     }
 
-    /// Whether this node should have sessions with other nodes, and has none.
-    pub(super) fn is_outside_mesh(&self) -> bool {
-        let (established, down) = self.mesh_sessions();
-        established == 0 && down > 0
+    /// The state of this node's sessions with other nodes.
+    pub(super) fn mesh_state(&self) -> MeshState {
+        match self.mesh_sessions() {
+            (0, 0) => MeshState::Off,
+            (0, _) => MeshState::Down,
+            (_, _) => MeshState::Up,
+        }
     }
 
     /// Whether a speaker has run on a node since this one started, and since that node was last dead.

@@ -476,7 +476,7 @@ impl Node {
             interfaces,
             draining: self.snapshot.is_drained(),
             established: self.established.clone(),
-            outside_mesh: self.is_outside_mesh(),
+            mesh: self.mesh_state(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         if self.facts.as_ref() != Some(&facts) {

@@ -8,7 +8,7 @@ use ferrolb_bgp::session::{State, Summary};
 use ferrolb_fib::links::{Change, Link};
 use ferrolb_fib::plan::Owner;
 use ferrolb_fib::reconciler;
-use ferrolb_gossip::{self as gossip, Facts};
+use ferrolb_gossip::{self as gossip, Facts, MeshState};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::{Cause, Input, Observation, Output, Report};
 use serde_json::{Value, json};
@@ -136,30 +136,35 @@ fn a_new_speaker_does_not_wait_for_sessions_that_no_speaker_could_have() {
 
     let mut world = mesh();
     for other in ["node-b", "node-c"] {
-        world.view.facts.insert(name(other), Arc::new(Facts { outside_mesh: true, ..Facts::default() }));
+        world.view.facts.insert(name(other), Arc::new(Facts { mesh: MeshState::Down, ..Facts::default() }));
     }
     let mut node = speaker(&world);
     assert!(node.awaited_sessions().is_some(), "without any session the fault may be here");
     establish(&mut node, &["192.0.2.2"]);
     assert_eq!(node.awaited_sessions(), None, "node-c has a session with no node");
+
+    for other in ["node-b", "node-c"] {
+        world.view.facts.insert(name(other), Arc::new(Facts { mesh: MeshState::Off, ..Facts::default() }));
+    }
+    assert_eq!(speaker(&world).awaited_sessions(), None, "the others are not configured for sessions");
 }
 
 #[test]
-fn a_speaker_gossips_whether_it_is_outside_the_mesh() {
+fn a_speaker_gossips_whether_it_has_a_session_with_a_node() {
     let mut world = mesh();
     world.links.interfaces = Some(["eth0".to_owned()].into());
     let mut node = speaker(&world);
     node.handle(start(), Input::Links(world.links.clone()));
 
-    for (addresses, expected) in [(&["192.0.2.2"][..], false), (&[], true)] {
+    for (addresses, expected) in [(&["192.0.2.2"][..], MeshState::Up), (&[], MeshState::Down)] {
         establish(&mut node, addresses);
-        let mut outside = None;
+        let mut state = None;
         for output in take_outputs(&mut node) {
             if let Output::Gossip(gossip::Input::Publish(facts)) = output {
-                outside = Some(facts.outside_mesh);
+                state = Some(facts.mesh);
             }
         }
-        assert_eq!(outside, Some(expected));
+        assert_eq!(state, Some(expected));
     }
 }
 

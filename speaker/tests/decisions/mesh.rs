@@ -143,9 +143,8 @@ fn a_new_speaker_does_not_wait_for_sessions_that_no_speaker_could_have() {
     establish(&mut node, &["192.0.2.2"]);
     assert_eq!(node.awaited_sessions(), None, "node-c has a session with no node");
 
-    for other in ["node-b", "node-c"] {
-        world.view.facts.insert(name(other), Arc::new(Facts { mesh: MeshState::Off, ..Facts::default() }));
-    }
+    world.view.facts.insert(name("node-b"), Arc::new(Facts { mesh: MeshState::Off, ..Facts::default() }));
+    world.view.facts.insert(name("node-c"), Arc::new(Facts { version: "0.1.0".to_owned(), ..Facts::default() }));
     assert_eq!(speaker(&world).awaited_sessions(), None, "the others are not configured for sessions");
 }
 

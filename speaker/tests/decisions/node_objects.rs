@@ -210,7 +210,7 @@ fn a_speaker_names_its_own_node_object_if_that_is_gone_or_has_an_address_of_no_i
         let links = [Change::Link(Link::ethernet(2, "eth0")), Change::Address { index: 2, address: net(address) }];
         node.observe(start(), Observation::Links(Arc::new(links.into_iter().collect())));
         let faults = faults::of_node(&node).into_iter().filter(|fault| fault.code == FaultCode::NodeObject);
-        faults.map(|fault| format!("{}: {}", fault.object, fault.message)).collect::<String>()
+        faults.map(|fault| format!("{}: {}", fault.object, fault.message)).collect::<Vec<_>>().join("\n")
     };
     let mut world = mesh();
     assert_eq!(own_faults(&world, "192.0.2.1/24"), "");

@@ -41,8 +41,14 @@ async fn a_speaker_follows_other_nodes_by_their_summaries_and_loses_none_without
         };
         eventually(&format!("{name} is drained: {drained:?}"), check).await;
     };
+    let heartbeat = async |time: &str| {
+        let ready = json!({ "type": "Ready", "status": "True", "lastHeartbeatTime": time });
+        let patch = Patch::Merge(json!({ "status": { "conditions": [ready] } }));
+        nodes.patch_status("other", &PatchParams::default(), &patch).await.unwrap();
+    };
     // As during an update: the controller writes no summaries yet.
     cordon("other", false).await;
+    heartbeat("2026-01-01T00:00:00Z").await;
     sees("other", Some(false)).await;
 
     installation.stop_controller().await;
@@ -55,8 +61,7 @@ async fn a_speaker_follows_other_nodes_by_their_summaries_and_loses_none_without
     })
     .await;
     let before = version("other").await;
-    let heartbeat = Patch::Merge(json!({ "status": { "conditions": [{ "type": "Ready", "status": "True" }] } }));
-    nodes.patch_status("other", &PatchParams::default(), &heartbeat).await.unwrap();
+    heartbeat("2026-01-01T00:05:00Z").await;
     for drained in [false, true] {
         cordon("new", drained).await;
         sees("new", Some(drained)).await;

@@ -154,7 +154,9 @@ mod with_kubernetes {
         shell.run("kubectl create -f manifests/nodes.yaml");
         shell.run(&block("docs/routes.md", "kubectl label node"));
         let plan = shell.run("kubectl get nodes -o yaml > manifests/nodes.yaml; ferrolb plan manifests --node node-3");
-        assert!(plan.contains("10.10.0.12") && !plan.contains("10.10.0.14"), "sessions with reflectors only: {plan}");
+        let (bgp, kernel) = plan.split_once("KERNEL").unwrap();
+        assert!(bgp.contains("10.10.0.12") && !bgp.contains("10.10.0.14"), "sessions with reflectors only: {plan}");
+        assert!(kernel.contains("10.10.0.14"), "a route to every node: {plan}");
 
         shell.run(&block("docs/install.md", "helm uninstall"));
         assert_ne!(shell.run("kubectl get crd -o name"), "");

@@ -60,10 +60,19 @@ pub struct Facts {
     #[serde(default, rename = "heard", skip_serializing_if = "BTreeMap::is_empty")]
     pub established: BTreeMap<String, BgpFamilies>,
     /// The state of the BGP sessions with other nodes.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "MeshState::is_up")]
     pub mesh: MeshState,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
+}
+
+// === impl MeshState ===
+
+impl MeshState {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_up(&self) -> bool {
+        *self == Self::Up
+    }
 }
 
 // === impl Facts ===

@@ -1,4 +1,4 @@
-//! What the [reconciler](crate::reconciler) asks of a kernel, and what it is told.
+//! The requests of the [reconciler](crate::reconciler) to a kernel, and the kernel's answers and notifications.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -65,7 +65,7 @@ impl NetlinkKernel {
         }
     }
 
-    /// Uses the socket for requests. After an error it may hold answers that nobody waits for, so it is closed.
+    /// Uses the socket for requests. After an error it may hold replies to earlier requests, so it is closed.
     fn ask<T>(&mut self, request: impl FnOnce(&mut Netlink) -> io::Result<T>) -> io::Result<T> {
         let mut netlink = if let Some(netlink) = self.netlink.take() {
             netlink

@@ -1,4 +1,4 @@
-//! The routes of a node's kernel: what the reconciler is told to install, and what it reports.
+//! The routes of a node's kernel: the desired routes for the reconciler, and its report.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -11,6 +11,8 @@ use ferrolb_bgp::wire::{AddPathMode, PerFamily, Role};
 use ferrolb_config::{Password, Peer, PeerEndpoint, RemoteAsn};
 use ferrolb_fib::links::Links;
 
+use crate::node::links::is_link_local;
+
 use crate::plan::RouterId;
 
 /// Delay before a session restarts after the peer has exceeded its prefix limit.
@@ -61,10 +63,6 @@ impl LocalNode {
             |address: &&IpAddr| links.iter().flat_map(|link| &link.addresses).any(|net| net.addr() == **address);
         self.internal_ips.iter().filter(|address| address.is_ipv4() == remote.is_ipv4()).find(is_local).copied()
     }
-}
-
-fn is_link_local(address: IpAddr) -> bool {
-    matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
 }
 
 /// Whether an address is in the prefix of a link of this node. False while the links are not known.

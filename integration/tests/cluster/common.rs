@@ -35,6 +35,8 @@ const STEADY: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) cluster: Cluster,
+    /// What Helm prints for a release with `VALUES` alone.
+    usual_values: OnceLock<String>,
 }
 
 /// The shared cluster with the chart installed, for this test alone until the guard is dropped; `None` where no cluster can run.
@@ -109,6 +111,10 @@ fn connect_pods(cluster: &Cluster, node: &str) {
 }
 
 impl Stage {
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        Self { cluster, usual_values: OnceLock::new() }
+    }
+
     /// Starts a cluster; `mode` counts on kind only.
     fn up(mode: KindMode) -> Self {
         let mut routers = vec![Router::Frr, Router::Bird];
@@ -130,7 +136,7 @@ impl Stage {
             }
         }
         cluster.kubectl(&["label", "nodes", "--all", "web=yes"]).unwrap();
-        Self { cluster }
+        Self::new(cluster)
     }
 
     /// Repairs every fault, and waits until the API server answers; returns whether the chart is installed.
@@ -141,11 +147,15 @@ impl Stage {
         !installed.trim().is_empty()
     }
 
-    /// Installs what is not installed, and waits until all is well.
+    /// Installs the chart with `VALUES`, and waits until all is well. With the values that an earlier test left, the next
+    /// `helm upgrade` would change more than it asks for.
     fn settle(&self) {
-        if !self.heal() {
+        let values = || self.cluster.helm(&["get", "values", "ferrolb", "--namespace", NAMESPACE], "").unwrap();
+        if !self.heal() || self.usual_values.get() != Some(&values()) {
             self.cluster.install(VALUES, &[]).unwrap();
+            self.usual_values.get_or_init(values);
         }
+
         self.cluster.network_plugin(false).unwrap();
         self.cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
         self.web_on(&self.nodes());

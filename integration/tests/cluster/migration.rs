@@ -55,7 +55,7 @@ struct Before {
 
 fn before(chart: &str) -> Before {
     let cluster = Cluster::up(&Options { family: Family::Dual, metallb: true, ..Options::default() }).unwrap();
-    let stage = Stage { cluster };
+    let stage = Stage::new(cluster);
     let cluster = &stage.cluster;
     helm(cluster, &["install", "metallb", chart, "--create-namespace", "--wait", "--timeout=5m"], METALLB);
     cluster.wait_for("MetalLB's webhook takes resources", |cluster| cluster.apply(RESOURCES).ok()).unwrap();

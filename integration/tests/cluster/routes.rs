@@ -103,7 +103,7 @@ fn the_first_installation_needs_no_route_and_nothing_that_a_pod_makes() {
     if !can_run() {
         return;
     }
-    let stage = Stage { cluster: Cluster::up(&Options { nodes: 1, ..Options::default() }).unwrap() };
+    let stage = Stage::new(Cluster::up(&Options { nodes: 1, ..Options::default() }).unwrap());
     let cluster = &stage.cluster;
     assert_eq!(routes_to_pods(&stage, "control"), [""; 0]);
 

@@ -34,6 +34,9 @@ use table::Mark;
 /// Cells that are tried at the same time. They mostly wait.
 const CONCURRENCY: usize = 10;
 
+/// Held by a test that needs much processor time, and by the one whose many routers would leave it too little.
+static PROCESSOR: Mutex<()> = Mutex::new(());
+
 #[test]
 fn every_feature_works_with_every_router_that_has_it() {
     if let Some(obstacle) = net::obstacle() {
@@ -49,6 +52,7 @@ fn every_feature_works_with_every_router_that_has_it() {
         skip(format!("{missing:?} are not installed; `lab/setup.sh bgp` does that"));
         return;
     }
+    let _processor = PROCESSOR.lock();
     let log = tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env());
     log.with_writer(std::io::stderr).try_init().ok();
     let chosen = std::env::var("CELLS").ok();

@@ -259,6 +259,7 @@ fn a_peer_that_does_not_read_delays_no_other_and_is_closed_in_time() {
         skip(obstacle);
         return;
     }
+    let _processor = crate::PROCESSOR.lock();
     let cable = Cable::new();
     // Small buffers, so that a table of ordinary size does not fit into them.
     for (end, option) in [(cable.a(), "tcp_wmem"), (cable.b(), "tcp_rmem")] {

@@ -32,7 +32,7 @@ use crate::Fib;
 use crate::kernel::{Answer, Kernel, Notification, Request};
 use crate::links::Links;
 use crate::plan::{Desired, KernelPlan, Owner};
-use crate::routes::{BIRD, BgpRoute, PROTOCOL};
+use crate::routes::{BIRD, BgpRoute, MAIN_TABLE, PROTOCOL};
 
 /// Routes that are handled between two checks for other work.
 const SLICE: usize = 1000;
@@ -42,6 +42,8 @@ const REPAIR_EVERY: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Interval of reports while there is work without a break.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// Time for which BIRD may still run after its routes were taken over. A BIRD that runs for longer is meant to.
+const BIRD_ENDS_WITHIN: Duration = Duration::from_secs(120);
 
 /// An event that the reconciler handles.
 #[derive(Debug)]
@@ -113,6 +115,8 @@ pub struct Reconciler {
     links: Arc<Links>,
     /// Routes that change hands or are removed. That comes before all else.
     transfer: Option<Transfer>,
+    /// Time until which BIRD's new routes are taken over too.
+    takes_over_until: Option<Instant>,
     /// `None` while the kernel is left alone.
     loop_table: Option<LoopTable>,
     /// `None` unless this program installs routes.
@@ -152,11 +156,7 @@ impl Reconciler {
                 self.links = links;
                 self.configure(now);
             }
-            (Input::Notified(notification), _) => {
-                for part in self.parts().into_iter().flatten() {
-                    part.notified(now, &notification);
-                }
-            }
+            (Input::Notified(notification), _) => self.notified(now, notification),
             (Input::Answer(answer), _) => {
                 self.failing = false;
                 self.answered(now, Some(answer));
@@ -263,10 +263,12 @@ impl Reconciler {
     }
 
     fn change_owner(&mut self, now: Instant, plan: &KernelPlan) {
+        let takes_over = plan.owner == Owner::Ferrolb && plan.take_over_from_bird;
+        self.takes_over_until = takes_over.then(|| now + BIRD_ENDS_WITHIN);
         self.transfer = match plan.owner {
             Owner::Nobody => Some(Transfer::new(PROTOCOL, None)),
             Owner::Bird => Some(Transfer::new(PROTOCOL, Some(BIRD))),
-            Owner::Ferrolb if plan.take_over_from_bird => Some(Transfer::new(BIRD, Some(PROTOCOL))),
+            Owner::Ferrolb if takes_over => Some(Transfer::new(BIRD, Some(PROTOCOL))),
             Owner::Ferrolb | Owner::Unknown => None,
         };
         self.loop_table = (plan.owner != Owner::Unknown).then(LoopTable::default);
@@ -278,6 +280,24 @@ impl Reconciler {
         let links = Arc::clone(&self.links);
         for part in self.parts().into_iter().flatten() {
             part.configure(now, &desired, &links);
+        }
+    }
+
+    fn notified(&mut self, now: Instant, mut notification: Notification) {
+        // A route that BIRD adds while it ends would stay for ever, in the way of this program's.
+        let may_be_birds = match &notification {
+            Notification::RouteAdded(route) => route.table == MAIN_TABLE && route.protocol == BIRD,
+            Notification::Overrun => true,
+            Notification::RouteRemoved(_) | Notification::Rule | Notification::Link(_) => false,
+        };
+        if may_be_birds && self.takes_over_until.is_some_and(|until| now < until) {
+            self.transfer = Some(Transfer::new(BIRD, Some(PROTOCOL)));
+            // The main table must not yield to that route. It finds it in a dump, after the transfer.
+            notification = Notification::Overrun;
+        }
+
+        for part in self.parts().into_iter().flatten() {
+            part.notified(now, &notification);
         }
     }
 

@@ -115,6 +115,23 @@ fn bird_inherits_a_route_whose_withdrawal_was_taken_just_before_the_plan_changed
 }
 
 #[test]
+fn routes_that_bird_adds_are_taken_over_for_two_minutes() {
+    let of_bird = |prefix| RouteEntry::via(BIRD, net(prefix), address("10.0.1.2"), 1);
+    let mut host = Host::new();
+    host.set_plan(KernelPlan { take_over_from_bird: true, ..owned_by(Owner::Ferrolb) }, false);
+    host.run(10 * SECOND);
+
+    host.kernel.add(of_bird("10.65.0.0/26"));
+    host.run(SECOND);
+    assert_eq!((host.routes_of(BIRD).len(), host.report().counts.stale), (0, 1));
+
+    host.run(120 * SECOND);
+    host.kernel.add(of_bird("10.65.1.0/26"));
+    host.run(SECOND);
+    assert_eq!((host.routes_of(BIRD).len(), host.routes_of(PROTOCOL).len()), (1, 0));
+}
+
+#[test]
 fn stale_routes_go_after_two_minutes_if_a_peer_never_sends_end_of_rib() {
     let mut host = Host::new();
     let left = RouteEntry::via(PROTOCOL, net("10.65.0.0/26"), address("10.0.1.2"), 1);

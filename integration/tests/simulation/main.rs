@@ -105,7 +105,8 @@ fn pods_reach_pods_under_random_faults() {
 fn pods_reach_pods_in_the_runs_that_have_found_a_fault() {
     // With Calico's resources, a speaker starts without the Secret (36, 142), or takes over from BIRD soon after a boot (172).
     // A stale Node has the pod network of one that is not ready (422).
-    let seeds = [36, 142, 172, 422];
+    // BIRD adds a route after its routes were taken over (640, 1359). A speaker has its sessions some seconds after a pause (1616).
+    let seeds = [36, 142, 172, 422, 640, 1359, 1616];
     judge(&seeds.map(|seed| pods::run(seed, false)), "POD_SEED");
 }
 

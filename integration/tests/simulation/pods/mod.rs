@@ -48,6 +48,8 @@ struct Run {
     /// The faults that last at the moment.
     faults: Vec<Fault>,
     skips_idle_gossip: bool,
+    /// The last time at which a paused speaker went on.
+    resumed_at: Option<Instant>,
     history: Vec<String>,
 }
 
@@ -76,6 +78,7 @@ pub(crate) fn run(seed: u64, log: bool) -> Report {
         planned: 0,
         faults: Vec::new(),
         skips_idle_gossip: seed % WITH_ALL_GOSSIP != WITH_ALL_GOSSIP - 1,
+        resumed_at: None,
         history: Vec::new(),
     };
     let violation = run.play().err();
@@ -166,7 +169,7 @@ impl Run {
 
     /// Lets time pass without a new fault.
     fn advance(&mut self, until: Instant) -> Result<(), Violation> {
-        let settled = self.simulation.now() + bounds::ROUTER_SESSION <= until;
+        let began = self.simulation.now();
         loop {
             let deadline = self.checker.next_deadline().filter(|at| *at <= until);
             if self.simulation.next().is_some_and(|at| at <= deadline.unwrap_or(until)) {
@@ -180,6 +183,9 @@ impl Run {
             }
         }
         self.simulation.wait_until(until);
+
+        // A pause ends by itself, just before the step that says so.
+        let settled = began.max(self.resumed_at.unwrap_or(began)) + bounds::ROUTER_SESSION <= until;
         if settled { routers::check_settled(&self.simulation) } else { Ok(()) }
     }
 
@@ -190,7 +196,7 @@ impl Run {
                 Change::Routing(node) => self.verdicts.entry(node).or_default().check(&self.simulation, node)?,
                 // The kubelet may start the next speaker.
                 Change::Left(_) => self.apply(),
-                Change::Resumed(_) => {}
+                Change::Resumed(_) => self.resumed_at = Some(self.simulation.now()),
                 Change::View(_)
                 | Change::Answers(_)
                 | Change::Lost { .. }

@@ -31,7 +31,7 @@ impl LabProcess {
             print(&event, echo);
             events.push(event);
         })?);
-        let layout = lab.0.wait_for(|events| match events.last()? {
+        let outcome = |event: &Event| match event {
             Event::Ready { layout } => Some(Ok(layout.clone())),
             Event::Failed { reason } => Some(Err(Error::Ended { reason: reason.clone() })),
             Event::Progress { .. }
@@ -40,7 +40,9 @@ impl LabProcess {
             | Event::Addresses { .. }
             | Event::Fault { .. }
             | Event::Warning { .. } => None,
-        })??;
+        };
+        // More events may have followed before this thread wakes.
+        let layout = lab.0.wait_for(|events| events.iter().find_map(outcome))??;
         Ok((lab, layout))
     }
 

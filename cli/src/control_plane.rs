@@ -130,7 +130,8 @@ fn pod(args: &ManifestArgs, folders: &BTreeSet<&str>) -> Value {
             "priorityClassName": "system-node-critical",
             // No admission turns the class of a static pod into its number.
             "priority": 2_000_001_000,
-            "securityContext": { "seccompProfile": { "type": "RuntimeDefault" } },
+            // SELinux denies the default type, `container_t`, the host's folders.
+            "securityContext": { "seccompProfile": { "type": "RuntimeDefault" }, "seLinuxOptions": { "type": "spc_t" } },
             "terminationGracePeriodSeconds": 5,
             "containers": [container],
             "volumes": volumes,

@@ -11,6 +11,8 @@ use super::error::{Error, file};
 
 /// Static linking.
 const STATIC: &str = "-Ctarget-feature=+crt-static";
+/// By default `getrandom` 0.4 looks its function up with `dlsym`. That fails in a static program, which then needs `/dev/urandom`.
+const RANDOM_BY_SYSTEM_CALL: &str = r#"--cfg=getrandom_backend="linux_getrandom""#;
 /// Packed relative relocations (RELR), which shrink the relocation table to a tenth: all of it is read at the start and would count as
 /// resident memory.
 const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
@@ -71,7 +73,7 @@ fn remappings(root: &Path, directory: &Path) -> Vec<(PathBuf, &'static str)> {
 
 /// The value of `CARGO_ENCODED_RUSTFLAGS`. With `--target`, none of the flags reaches build scripts and macros, which cannot be static.
 fn rust_flags(remappings: &[(PathBuf, &str)], glibc: Option<(u32, u32)>) -> String {
-    let mut flags = vec![STATIC.to_owned()];
+    let mut flags = vec![STATIC.to_owned(), RANDOM_BY_SYSTEM_CALL.to_owned()];
     if glibc.is_some_and(|version| version >= FIRST_GLIBC_WITH_RELR) {
         flags.push(PACKED_RELOCATIONS.to_owned());
     }

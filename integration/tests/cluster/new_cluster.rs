@@ -92,6 +92,30 @@ fn pods_reach_pods_and_a_host_outside(stage: &Stage) {
     stage.cluster.wait_for("a pod reaches all pods and the client", reaches_all).unwrap();
 }
 
+/// Waits until the static pods, which have only the image's files, see every API server ready.
+fn static_pods_have_no_fault(cluster: &Cluster) {
+    for machine in MACHINES.iter().take(3) {
+        let status = format!("exec --namespace kube-system ferrolb-control-plane-{machine} -- ferrolb status");
+        cluster
+            .wait_for(&format!("{machine} has no fault"), |cluster| kubectl(cluster, &status, "").find("No faults."))
+            .unwrap();
+    }
+}
+
+fn the_address_leaves_an_api_server_that_stops_alone(stage: &Stage) {
+    let cluster = &stage.cluster;
+    let manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml";
+    static_pods_have_no_fault(cluster);
+
+    let owner = stage.owner(ADDRESS);
+    cluster.in_container(&owner, &["mv", manifest, "/root"], "").unwrap();
+    cluster.wait_for("the address moves", |_| (stage.owner(ADDRESS) != owner).then_some(())).unwrap();
+    kubectl(cluster, "get nodes", "");
+
+    cluster.in_container(&owner, &["mv", "/root/kube-apiserver.yaml", manifest], "").unwrap();
+    static_pods_have_no_fault(cluster);
+}
+
 #[test]
 #[ignore = "needs kind: make kind"]
 fn bare_machines_become_a_cluster_that_survives_a_crash_and_a_power_cut() {
@@ -106,6 +130,7 @@ fn bare_machines_become_a_cluster_that_survives_a_crash_and_a_power_cut() {
     kubectl(cluster, "label nodes --all web=yes", "");
     a_new_service_answers(&stage, "web", &MACHINES);
     pods_reach_pods_and_a_host_outside(&stage);
+    the_address_leaves_an_api_server_that_stops_alone(&stage);
 
     let owner = stage.owner(ADDRESS);
     let gap = cluster.lab().gap((ADDRESS, 6443), |lab| lab.kill(&owner)).unwrap().longest_gap();

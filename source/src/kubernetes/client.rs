@@ -99,7 +99,16 @@ pub(super) async fn config(kubeconfig: Option<&Path>, context: Option<&str>) -> 
     config.read_timeout = Some(COMMAND_READ_TIMEOUT);
     config.reset_reader_on_write = true;
     config.default_retry = false;
+    if config.accept_invalid_certs {
+        skip_verification(&mut config);
+    }
     Ok(config)
+}
+
+/// Accepts any certificate. Without a list of roots, kube-client 5.0 (`tls.rs`) would still demand a trust store, which the image lacks.
+pub(super) fn skip_verification(config: &mut Config) {
+    config.accept_invalid_certs = true;
+    config.root_cert.get_or_insert_default();
 }
 
 /// A client like kube's default one, but without Nagle's algorithm, and with HTTP/2 if that is the `highest` version.

@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
-use super::client::{config, tcp_connector};
+use super::client::{config, skip_verification, tcp_connector};
 
 /// Time for an answer. A server whose etcd hangs takes longer.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,6 +39,8 @@ pub enum Check {
 pub struct Readyz {
     server: SocketAddr,
     kubeconfig: Option<PathBuf>,
+    /// The last reason why the kubeconfig could not be used.
+    kubeconfig_error: Option<String>,
     tasks: TaskTracker,
     /// The kept connection, and the task that ends with it.
     connection: Option<(Client, AbortOnDropHandle<hyper::Result<()>>)>,
@@ -51,10 +53,10 @@ impl std::fmt::Debug for Readyz {
 }
 
 impl Readyz {
-    /// A client with the credentials and the certificate authority of a kubeconfig. While there is no such file, it sends no
+    /// A client with the credentials and the certificate authority of a kubeconfig. While that file is missing or unusable, it sends no
     /// credentials and does not check the certificate.
     pub const fn new(server: SocketAddr, kubeconfig: Option<PathBuf>, tasks: TaskTracker) -> Self {
-        Self { server, kubeconfig, tasks, connection: None }
+        Self { server, kubeconfig, kubeconfig_error: None, tasks, connection: None }
     }
 
     /// Asks once.
@@ -95,14 +97,30 @@ impl Readyz {
         self.kubeconfig.as_deref().filter(|path| !matches!(path.try_exists(), Ok(false)))
     }
 
+    /// The configuration of the next connection. A check that always failed would leave the address on a dead server.
+    async fn config(&mut self, url: Uri) -> Config {
+        if let Some(path) = self.file() {
+            let error = match usable_config(path).await {
+                Ok(config) => return config,
+                Err(error) => error.to_string(),
+            };
+            if self.kubeconfig_error.as_ref() != Some(&error) {
+                tracing::warn!(
+                    error,
+                    "/readyz is requested without credentials; embed the certificates and the key in --readyz-kubeconfig"
+                );
+            }
+            self.kubeconfig_error = Some(error);
+        }
+
+        let mut config = Config::new(url);
+        skip_verification(&mut config);
+        config
+    }
+
     async fn connect(&mut self) -> Result<(), BoxError> {
         let url: Uri = format!("https://{}", self.server).parse()?;
-        let file = self.file();
-        let mut config = match file {
-            Some(path) => config(Some(path), None).await?,
-            None => Config::new(url.clone()),
-        };
-        config.accept_invalid_certs |= file.is_none();
+        let config = self.config(url.clone()).await;
 
         // The certificate need not have the node's address, but it has the name in the kubeconfig.
         let name = config.tls_server_name.as_deref().or(config.cluster_url.host()).unwrap_or_default();
@@ -140,6 +158,14 @@ impl Readyz {
         }
         Check::Failed(format!("{} cannot be queried: {error}", self.server))
     }
+}
+
+/// Reads a kubeconfig, and fails if it needs a file, a program or a trust store that only the host has.
+async fn usable_config(path: &Path) -> Result<Config, BoxError> {
+    let config = config(Some(path), None).await?;
+    config.rustls_client_config()?;
+    config.auth_layer()?;
+    Ok(config)
 }
 
 /// Reads an answer. Each failed check has a line such as `[-]etcd failed: reason withheld` (`k8s.io/apiserver` 0.34, `healthz.go`).

@@ -7,6 +7,7 @@ mod follow;
 mod gateways;
 mod kernel;
 mod links;
+mod local_route;
 mod netlink;
 mod notifications;
 mod other_routes;
@@ -26,8 +27,9 @@ use tokio_util::task::TaskTracker;
 pub use self::alias::{alias, set_alias};
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
+pub use self::local_route::LocalRoutes;
 pub use self::return_path::write_return_routes;
-pub use self::sockets::{TcpSocket, other_sockets};
+pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
 
 use crate::links::Links;

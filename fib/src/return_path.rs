@@ -26,6 +26,8 @@ pub struct ReturnRoute {
     pub gateway: IpAddr,
     /// Index of the link.
     pub index: u32,
+    /// Name of the link.
+    pub interface: String,
     /// The link's subnets in the family of the gateway. Clients there get their replies directly.
     pub subnets: Vec<IpNet>,
     /// The mark of the connections.
@@ -45,6 +47,7 @@ impl ReturnPath {
             let route = ReturnRoute {
                 gateway: *gateway,
                 index: link.index,
+                interface: link.name.clone(),
                 subnets: link.subnets().filter(|subnet| has_family(subnet.addr())).map(|net| net.trunc()).collect(),
                 mark: place.wrapping_shl(self.mask.trailing_zeros()),
                 table: RETURN_PATH_TABLES + place,

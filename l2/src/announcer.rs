@@ -13,6 +13,7 @@
 //! ```
 
 mod conflict_detection;
+mod control_plane;
 mod defence;
 mod emit;
 mod frame;
@@ -37,10 +38,12 @@ pub use self::io::{
     SocketEvent, Transmit, VipStatus,
 };
 
+use self::control_plane::Reservation;
 use self::interface_state::{InterfaceState, SocketState};
 use self::io::Vip;
 use crate::interface::{Gateway, Interface, InterfaceNames};
 use crate::wire::Family;
+use crate::wire::control_plane::mark;
 
 /// State machine that answers for addresses and announces them, on all interfaces of a node.
 #[derive(Debug)]
@@ -50,6 +53,7 @@ pub struct Announcer {
     interfaces: BTreeMap<u32, InterfaceState>,
     vips: BTreeMap<IpAddr, Vip>,
     watched: Arc<BTreeSet<IpAddr>>,
+    reservations: BTreeMap<IpAddr, Reservation>,
     peers: Peers,
     /// Addresses that this node announced when it stalled. They do not count as fresh: no other host had them before.
     announced_before_stall: BTreeSet<IpAddr>,
@@ -70,6 +74,7 @@ impl Announcer {
             interfaces: BTreeMap::new(),
             vips: BTreeMap::new(),
             watched: Arc::default(),
+            reservations: BTreeMap::new(),
             peers: Peers::default(),
             announced_before_stall: BTreeSet::new(),
             gateways: BTreeMap::new(),
@@ -131,6 +136,7 @@ impl Announcer {
 
     /// Sends what is due. An early call is harmless.
     pub fn handle_deadline(&mut self, now: Instant) {
+        self.expire_reservations(now);
         self.emit(now);
     }
 
@@ -140,12 +146,19 @@ impl Announcer {
             let InterfaceState { schedule, detection, defences, limits, .. } = state;
             [schedule.next_deadline(limits), detection.next_deadline(limits), defences.next_deadline()]
         };
-        self.interfaces.values().flat_map(of).flatten().min()
+        let reservations = self.reservations.values().map(|reservation| reservation.until);
+        self.interfaces.values().flat_map(of).flatten().chain(reservations).min()
     }
 
     /// The next request to the driver, until `None`.
     pub fn poll(&mut self) -> Option<Output> {
-        self.outputs.pop_front()
+        let mut output = self.outputs.pop_front()?;
+        if self.config.is_control_plane
+            && let Output::Send(transmit) = &mut output
+        {
+            mark(&mut transmit.frame);
+        }
+        Some(output)
     }
 
     /// Status of every announced address. There may be thousands: the status of an address that has not changed since the
@@ -171,7 +184,9 @@ impl Announcer {
             let in_use = |(vip, mac)| AddressInUse { vip, mac, interface: state.interface.name.clone() };
             state.detection.in_use().map(in_use).collect::<Vec<_>>()
         };
-        self.interfaces.values().flat_map(of).collect()
+        let reserved = self.reservations.values().map(|reservation| reservation.in_use.clone());
+        let reserved = reserved.filter(|other| self.vips.contains_key(&other.vip));
+        self.interfaces.values().flat_map(of).chain(reserved).collect()
     }
 
     /// Counters of each interface, by index.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -73,11 +73,17 @@ impl ControlPlane {
 
     /// Starts a node's speaker, with further flags.
     pub fn start_speaker(&self, node: &str, more: &str) -> Result<(), Error> {
+        self.start_speaker_from(&binaries::lab()?.with_file_name("ferrolb-speaker"), node, more)
+    }
+
+    /// Starts this program as a node's speaker. As in the image, it has no trust store.
+    pub fn start_speaker_from(&self, program: &Path, node: &str, more: &str) -> Result<(), Error> {
         let [ipv4, ipv6] = ADDRESSES;
         let line = format!(
-            "'{}' --source control-plane={ipv4},{ipv6} --node-name {node} --admin-socket /run/lab/{node}.sock \
+            "env SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent \
+             '{}' --source control-plane={ipv4},{ipv6} --node-name {node} --admin-socket /run/lab/{node}.sock \
              --gossip-key-file gossip.key --gossip-profile {} {more}",
-            binaries::lab()?.with_file_name("ferrolb-speaker").display(),
+            program.display(),
             self.profile
         );
         self.spawn(node, "speaker", &line)

@@ -1,4 +1,4 @@
-//! Earlier releases, which benches run beside this build.
+//! Earlier releases, which benches and tests run beside this build.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -52,6 +52,16 @@ pub(crate) fn find(folder: &Path) -> Result<Vec<Release>, Error> {
         return Err(Error::Refused { reason });
     }
     Ok(releases)
+}
+
+/// Unpacks a release of the folder `releases` into `folder`, and returns the path of its speaker.
+///
+/// # Errors
+/// There is no such release, or it cannot be read.
+pub fn speaker(releases: &Path, version: &str, folder: &Path) -> Result<PathBuf, Error> {
+    let missing = || Error::Refused { reason: format!("{} has no release {version}", releases.display()) };
+    let release = find(releases)?.into_iter().find(|release| release.version == version).ok_or_else(missing)?;
+    release.unpack("ferrolb-speaker", folder)
 }
 
 // === impl Release ===

@@ -8,8 +8,6 @@ use crate::table::{Hook, Set, SetKind, Table};
 pub enum Change<'a> {
     /// `add table`; no error if it exists.
     AddTable,
-    /// `add table` with `flags owner`.
-    AddOwnedTable,
     /// `delete table`.
     DeleteTable,
     /// `add chain`.
@@ -39,7 +37,7 @@ pub fn difference<'a>(before: Option<&'a Table>, after: &'a Table) -> Vec<Change
     let mut changes = Vec::new();
     if before.is_none() {
         changes.extend(REMOVAL);
-        changes.push(if after.is_owned { Change::AddOwnedTable } else { Change::AddTable });
+        changes.push(Change::AddTable);
         changes.extend(after.sets.iter().map(|(name, set)| Change::AddSet(name, set)));
     }
 

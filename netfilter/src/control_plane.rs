@@ -1,43 +1,172 @@
-//! The table that translates the API server's address to the node's own. `tests/netns/control_plane.nft` shows one.
+//! The tables beside the local route of the API server's address. `tests/netns/control_plane.nft` shows them.
 //!
-//! The address is on no interface, so the kernel never answers ARP for it, and the table ends with the process.
+//! The route alone delivers most packets. The tables keep the kernel from answering ARP, and lead to the listeners that are bound to the
+//! node's own address.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
-use crate::numbers::{AFTER_DNAT, BEFORE_DNAT};
+use crate::numbers::{AFTER_DNAT, AFTER_FIREWALL, ARP, BEFORE_CONNTRACK};
 use crate::segment;
-use crate::statement::Field::{Destination, DestinationPort, Protocol};
-use crate::statement::{ACCEPT, Statement, TCP, is, is_no_syn, octets};
-use crate::table::{Chain, Hook, Set, SetKind, Table};
+use crate::statement::Field::{
+    self, ArpOperation, ConntrackDirection, ConntrackState, Destination, DestinationPort, DestinationType, InputType,
+    OriginalZone, Protocol, Source,
+};
+use crate::statement::Statement::{self, In};
+use crate::statement::{ACCEPT, DROP, ICMP_TYPE, REPLY, TCP, UDP, goto, has_bit, is, octets};
+use crate::table::{Family, Hook, Set, SetKind, Table, Translation};
 
-/// Name of the table.
+/// Name of the tables.
 pub const TABLE: &str = "ferrolb-control-plane";
+/// Time after the last renewal for which the rules have an effect.
+pub const LEASE: Duration = Duration::from_secs(30);
 
-/// The table of one family. `announced`: the address, while this node announces it. The node's own connections to `discovery_port` are
-/// left alone, so that they find a second owner.
-pub fn table(announced: Option<IpAddr>, node: IpAddr, discovery_port: u16) -> Table {
-    let is_tcp = || is(Protocol, [TCP]);
-    let is_announced = || Statement::In(&[Destination], "announced");
-    // A connection of a former owner is not translated, and so is reset.
-    let translate = vec![vec![is_tcp(), is_no_syn(), ACCEPT], vec![is_announced(), Statement::Dnat(node)]];
-    let reset = vec![vec![is_announced(), is_tcp(), Statement::Reset]];
-    let discovery = [vec![is_tcp(), is(DestinationPort, discovery_port.to_be_bytes()), ACCEPT]];
+/// `RTN_LOCAL`, `ARPHRD_LOOPBACK`, `ARPOP_REQUEST` and `NF_CT_STATE_INVALID_BIT`.
+const LOCAL: u32 = 2;
+const LOOPBACK: u16 = 772;
+const ARP_REQUEST: u16 = 1;
+const INVALID: u32 = 1;
+/// Position of the packet that an ICMP error quotes.
+const QUOTE: u32 = 8;
+const PORT: &[Field] = &[Protocol, DestinationPort];
 
-    let mut table = Table { is_owned: true, ..Table::default() };
-    table.sets.insert("announced", Set::new(&[Destination], SetKind::Plain, announced.map(octets)));
-    for (name, hook, priority, rules) in [
-        ("output", Hook::NatOutput, BEFORE_DNAT, [&discovery[..], &translate].concat()),
-        ("output-reset", Hook::Output, AFTER_DNAT, [&discovery[..], &reset].concat()),
-        ("prerouting", Hook::NatPrerouting, BEFORE_DNAT, translate),
-        ("prerouting-reset", Hook::Prerouting, AFTER_DNAT, reset),
-    ] {
-        table.chains.insert(name.to_owned(), Chain { hook: Some((hook, priority)), rules });
+/// The port of a listener.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Port {
+    /// A TCP port.
+    Tcp(u16),
+    /// A UDP port.
+    Udp(u16),
+}
+
+/// The rules for one address.
+#[derive(Debug, Clone)]
+pub struct Rules {
+    /// The address of the API server.
+    pub address: IpAddr,
+    /// Whether this node announces the address.
+    pub is_announced: bool,
+    /// The node's own address in the same subnet.
+    pub node: IpAddr,
+    /// The ports that are translated to the node's address for other hosts and pods.
+    pub ports: BTreeSet<Port>,
+    /// The same for the node's own connections.
+    pub own_ports: BTreeSet<Port>,
+    /// The port of the API server.
+    pub api_server_port: u16,
+    /// The conntrack zone of translated connections.
+    pub zone: u16,
+    /// A number whose change renews the [`LEASE`].
+    pub renewals: u64,
+}
+
+impl Rules {
+    /// The table of the family `ip` or `ip6`.
+    pub fn table(&self, translation: Translation) -> Table {
+        let mut table = self.with_address();
+        table.sets.insert("ports", port_set(&self.ports));
+        table.sets.insert("own-ports", port_set(&self.own_ports));
+
+        // Without the route, as in a copy that the host has loaded at boot, nothing is translated.
+        let is_announced = In(&[Destination], "announced");
+        let is_local = is(DestinationType, LOCAL.to_ne_bytes());
+        let dnat = Statement::Dnat(self.node);
+        table.hook("output", Hook::NatOutput, AFTER_DNAT);
+        table.rule("output", [is_announced.clone(), is_local.clone(), In(PORT, "own-ports"), dnat.clone()]);
+
+        table.rule("prerouting", [is_announced, is_local.clone(), goto("arrival")]);
+        match translation {
+            Translation::Stateless => self.translate(&mut table),
+            Translation::Dnat => {
+                table.hook("prerouting", Hook::NatPrerouting, AFTER_DNAT);
+                table.rule("arrival", [In(PORT, "ports"), dnat]);
+            }
+        }
+
+        // The kernel resets the connections of a former owner, unless a firewall drops them as invalid. This set is not renewed.
+        table.sets.insert("moved", self.address_set());
+        table.hook("former-connections", Hook::Prerouting, AFTER_DNAT);
+        let is_moved = [In(&[Destination], "moved"), is_local, has_bit(ConntrackState, INVALID)];
+        let reset = [is(Protocol, [TCP]), is(DestinationPort, self.api_server_port.to_be_bytes()), Statement::Reset];
+        table.rule("former-connections", [is_moved, reset].concat());
+        table
     }
-    table
+
+    /// The table of the family `arp`. Only the speaker answers for the address, so a frozen speaker does not block its successor.
+    pub fn arp_table(&self, translation: Translation) -> Table {
+        let mut table = self.with_address();
+        table.hook("input", Hook::Input, ARP);
+        table.rule("input", [is(ArpOperation, ARP_REQUEST.to_be_bytes()), In(&[Destination], "announced"), DROP]);
+
+        if translation == Translation::Stateless {
+            // The kernel's requests name the source of the packet that waits for them.
+            table.hook("output", Hook::Output, ARP);
+            table.rule("output", [In(&[Source], "announced"), Statement::Set(Source, octets(self.node))]);
+        }
+        table
+    }
+
+    /// Translates outside conntrack, which sees a connection to the node. The zone tells its replies from those of other connections.
+    fn translate(&self, table: &mut Table) {
+        let family = Family::of(self.node);
+        let node = octets(self.node);
+        let zone = self.zone.to_ne_bytes();
+        table.hook("prerouting", Hook::Prerouting, BEFORE_CONNTRACK);
+        table.rule("arrival", [is(InputType, LOOPBACK.to_ne_bytes()), ACCEPT]);
+        table.rule("arrival", [In(PORT, "ports"), goto("to-node")]);
+        table.rule("to-node", [Statement::Set(OriginalZone, zone.into()), Statement::Set(Destination, node.clone())]);
+
+        // Path MTU discovery finds the connection by the reply that a router's error quotes.
+        let quoted = |ipv4, ipv6, len| Field::Transport { offset: QUOTE + family.select(ipv4, ipv6), len };
+        let quoted_source = quoted(12, 8, family.address_len());
+        table.rule("arrival", [family.is_icmp(), is(ICMP_TYPE, [family.select(3, 2)]), goto("too-big")]);
+        for (protocol, port) in self.ports.iter().map(|port| port.numbers()) {
+            let is_port = [is(quoted(9, 6, 1), [protocol]), is(quoted(20, 40, 2), port.to_be_bytes())];
+            table.rule("too-big", [is_port, [Statement::Set(quoted_source, node.clone()), goto("to-node")]].concat());
+        }
+        table.rule("too-big", [ACCEPT]);
+
+        table.hook("postrouting", Hook::Postrouting, AFTER_FIREWALL);
+        let is_reply = is(ConntrackDirection, [REPLY]);
+        table.rule("postrouting", [is(OriginalZone, zone), is_reply, is(Source, node), goto("from-node")]);
+        // A client recognizes a refusal by the request that it quotes.
+        let restore_quote = Statement::Set(quoted(16, 24, family.address_len()), octets(self.address));
+        table.rule("from-node", [family.is_icmp(), restore_quote]);
+        table.rule("from-node", [Statement::Set(Source, octets(self.address))]);
+    }
+
+    fn with_address(&self) -> Table {
+        let announced = Set { generation: self.renewals, ..self.address_set() };
+        Table { sets: [("announced", announced)].into(), ..Table::default() }
+    }
+
+    fn address_set(&self) -> Set {
+        Set::new(&[Destination], SetKind::Timeout(LEASE), self.is_announced.then(|| octets(self.address)))
+    }
+}
+
+impl Port {
+    /// The numbers of the protocol and of the port.
+    const fn numbers(self) -> (u8, u16) {
+        match self {
+            Self::Tcp(port) => (TCP, port),
+            Self::Udp(port) => (UDP, port),
+        }
+    }
+}
+
+fn port_set(ports: &BTreeSet<Port>) -> Set {
+    let mut set = Set::new(PORT, SetKind::Plain, []);
+    for (protocol, port) in ports.iter().map(|port| port.numbers()) {
+        let [high, low] = port.to_be_bytes();
+        set.elements.insert(vec![protocol, 0, 0, 0, high, low, 0, 0], None);
+    }
+    set
 }
 
 /// An IP packet with a bare ACK whose sequence numbers are 0. A client that has this connection answers with an ACK (RFC 9293 section
-/// 3.10.7.4), which the table resets.
+/// 3.10.7.4), which the new owner resets.
 pub fn ack(server: SocketAddr, client: SocketAddr) -> Vec<u8> {
     segment::ack(server, client, 64, &[])
 }

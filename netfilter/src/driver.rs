@@ -2,14 +2,18 @@
 
 mod conntrack;
 mod expressions;
+mod features;
 mod firewall;
 mod messages;
 mod netlink;
 mod nftables;
+mod ping_socket;
 mod probe_socket;
 
 pub use self::conntrack::Conntrack;
-pub use self::firewall::dropping_forward_chains;
+pub use self::features::{duplication, has_arp_family, translation};
+pub use self::firewall::{dropping_forward_chains, has_rules};
 pub use self::nftables::Nftables;
+pub use self::ping_socket::PingSocket;
 pub use self::probe_socket::ProbeSocket;
 pub use crate::connection::Connection;

@@ -1,19 +1,21 @@
 //! The priorities of all chains, and the only mark. `docs/network.md` compares them with those of other programs.
 
-/// Probes of rings: before the table `raw` (-300) and conntrack (-200).
-pub const PROBES: i32 = -310;
+/// Probes of rings, and the translation of the API server's address: before the table `raw` (-300) and conntrack (-200).
+pub const BEFORE_CONNTRACK: i32 = -310;
 /// The return path notes the link of a request: after conntrack, and before a ring passes the packet on.
 pub const REQUESTS: i32 = -195;
 /// Rings: before any filter of kube-proxy (-110) or Calico (-150).
 pub const RINGS: i32 = -190;
 /// The return path marks replies: after the table `mangle` (-150), whose rules may set a whole mark.
 pub const REPLIES: i32 = -140;
-/// Ping and the address of the API server are translated: before the destination NAT of kube-proxy (-100).
-pub const BEFORE_DNAT: i32 = -110;
-/// What was not translated to the API server is reset.
-pub const AFTER_DNAT: i32 = -90;
+/// Ping and the API server's address get what is left by the destination NAT of kube-proxy (-100) and firewalld (-90).
+pub const AFTER_DNAT: i32 = -80;
+/// The kernel's ARP for the API server's address.
+pub const ARP: i32 = 0;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
+/// Translated packets get their address back: after firewalls (0, 10) and source NAT.
+pub const AFTER_FIREWALL: i32 = 250;
 
 /// The default bits of the return path, in the marks of packets and of connections.
 pub const RETURN_PATH_MASK: u32 = 0xf0;

@@ -107,9 +107,8 @@ pub(crate) fn signature(instance: u16) -> Value {
 }
 
 /// The addresses of sender and receiver in the payload of a segment.
-pub(crate) fn ends(family: Family) -> [Field; 2] {
-    let len = family.address_len();
-    [0, len].map(|position| Field::Transport { offset: u32::from(segment::HEADER) + position, len })
+pub(crate) fn ends(family: Family) -> Field {
+    Field::Transport { offset: segment::HEADER.into(), len: 2 * family.address_len() }
 }
 
 /// Source and destination of a segment: the dummy address of RFC 7600 and the first of RFC 5737, or two of the discard prefix of RFC 6666.

@@ -13,24 +13,27 @@ use crate::statement::Field::{
 };
 use crate::statement::Operator::{AtLeast, AtMost, Equal};
 use crate::statement::Statement::{Compare, CompareBits, In, NotIn, SetBits, Update};
-use crate::statement::{ACCEPT, CONFIRMED, TCP, UDP, goto, has_bit, is, is_no_syn, octets};
+use crate::statement::{ACCEPT, CONFIRMED, REPLY, TCP, UDP, goto, has_bit, interface, is, is_no_syn, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-return-path";
 
-const REPLY: u8 = 1;
 /// The note of a packet's link while the packet goes round a ring: its key, its lifetime, and the number of notes.
 const NOTE: &[Field] = &[Source, Destination, ConntrackMark];
 const NOTED_FOR: Duration = Duration::from_millis(200);
 const NOTES: u32 = 65_535;
 
-/// The tables of the families that have a gateway. Each gateway comes with the index of its link, and its mark.
-pub fn tables(gateways: &[(IpAddr, u32, u32)], mask: u32, pools: &[RangeInclusive<IpAddr>]) -> BTreeMap<Family, Table> {
+/// The tables of the families that have a gateway. Each gateway comes with the name of its link, and its mark.
+pub fn tables(
+    gateways: &[(IpAddr, &str, u32)],
+    mask: u32,
+    pools: &[RangeInclusive<IpAddr>],
+) -> BTreeMap<Family, Table> {
     let mut tables = BTreeMap::new();
     for family in Family::ALL {
         let of_family = gateways.iter().filter(|(gateway, ..)| Family::of(*gateway) == family);
-        let links: Vec<_> = of_family.map(|&(_, index, mark)| (index, mark)).collect();
+        let links: Vec<_> = of_family.map(|&(_, name, mark)| (name, mark)).collect();
         if !links.is_empty() {
             tables.insert(family, table(family, &links, mask, pools));
         }
@@ -38,10 +41,10 @@ pub fn tables(gateways: &[(IpAddr, u32, u32)], mask: u32, pools: &[RangeInclusiv
     tables
 }
 
-fn table(family: Family, links: &[(u32, u32)], mask: u32, pools: &[RangeInclusive<IpAddr>]) -> Table {
+fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusive<IpAddr>]) -> Table {
     let mut table = Table::default();
-    let indices = links.iter().map(|(index, _)| index.to_ne_bytes().into());
-    table.sets.insert("links", Set::new(&[InputInterface], SetKind::Plain, indices));
+    let names = links.iter().map(|(name, _)| interface(name));
+    table.sets.insert("links", Set::new(&[InputInterface], SetKind::Plain, names));
     table.sets.insert("notes", Set::new(NOTE, SetKind::Dynamic(NOTES), []));
 
     table.hook("requests", Hook::Prerouting, REQUESTS);
@@ -58,9 +61,9 @@ fn table(family: Family, links: &[(u32, u32)], mask: u32, pools: &[RangeInclusiv
         table.rule("requests", [first, last, goto("from-link")]);
     }
 
-    for &(index, mark) in links {
+    for &(name, mark) in links {
         let mark_connection = SetBits(ConntrackMark, mask, mark);
-        table.rule("from-link", [is(InputInterface, index.to_ne_bytes()), mark_connection.clone()]);
+        table.rule("from-link", [is(InputInterface, interface(name)), mark_connection.clone()]);
         table.rule("from-ring", [mark_connection, In(NOTE, "notes"), ACCEPT]);
 
         let has_mark = CompareBits(ConntrackMark, mask.to_ne_bytes().into(), Equal, mark.to_ne_bytes().into());

@@ -60,8 +60,8 @@ pub struct Rules {
     pub udp_ports: BTreeSet<(IpAddr, u16)>,
     /// The other nodes, each with the hardware address that its packets come from.
     pub senders: BTreeSet<([u8; 6], NextHop)>,
-    /// Indices of the interfaces at which packets of clients and other nodes arrive.
-    pub uplinks: BTreeSet<u32>,
+    /// Names of the interfaces at which packets of clients and other nodes arrive.
+    pub uplinks: BTreeSet<String>,
     /// A number whose change renews the [`LEASE`].
     pub renewals: u64,
     /// Time for which the packets of a connection that no member has are dropped, before one causes a reset. A ring that lacks a member for

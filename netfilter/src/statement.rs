@@ -17,7 +17,7 @@ pub enum Field {
     Ttl,
     /// `meta l4proto`.
     Protocol,
-    /// `meta iif`, in the host's byte order.
+    /// `meta iifname`.
     InputInterface,
     /// `meta iiftype`, in the host's byte order.
     InputType,
@@ -27,11 +27,17 @@ pub enum Field {
     SourcePort,
     /// `th dport`.
     DestinationPort,
+    /// `arp operation`.
+    ArpOperation,
+    /// Source and destination as raw octets.
+    Addresses,
+    /// `fib daddr type`, in the host's byte order.
+    DestinationType,
     /// Octets of the transport header or its payload.
     Transport {
         /// Position of the first octet.
         offset: u32,
-        /// Number of octets; at most 16.
+        /// Number of octets; at most 32.
         len: u32,
     },
     /// `ct status`, in the host's byte order.
@@ -42,6 +48,10 @@ pub enum Field {
     ConntrackDirection,
     /// `ct mark`, in the host's byte order.
     ConntrackMark,
+    /// `ct original ip daddr`.
+    OriginalDestination,
+    /// `ct original zone`, in the host's byte order.
+    OriginalZone,
     /// `meta mark`, in the host's byte order.
     Mark,
 }
@@ -120,9 +130,12 @@ pub(crate) const UDP: u8 = 17;
 pub(crate) const ICMP_TYPE: Field = Field::Transport { offset: 0, len: 1 };
 /// `IPS_CONFIRMED`: the packet is not the first of its connection.
 pub(crate) const CONFIRMED: u32 = 1 << 3;
+/// `IP_CT_DIR_REPLY`.
+pub(crate) const REPLY: u8 = 1;
 pub(crate) const SYN: u8 = 0x02;
 pub(crate) const ACK: u8 = 0x10;
 pub(crate) const ACCEPT: Statement = Statement::Verdict(Verdict::Accept);
+pub(crate) const DROP: Statement = Statement::Verdict(Verdict::Drop);
 
 pub(crate) fn is(field: Field, value: impl Into<Value>) -> Statement {
     Statement::Compare(field, Operator::Equal, value.into())
@@ -140,6 +153,13 @@ pub(crate) fn goto(chain: &str) -> Statement {
 pub(crate) fn is_no_syn() -> Statement {
     let flags = Field::Transport { offset: 13, len: 1 };
     Statement::CompareBits(flags, vec![SYN | ACK], Operator::NotEqual, vec![SYN])
+}
+
+/// The value of an interface's name, padded to `IFNAMSIZ`.
+pub(crate) fn interface(name: &str) -> Value {
+    let mut value = Value::from(name);
+    value.resize(16, 0);
+    value
 }
 
 /// The value of an address.

@@ -13,13 +13,16 @@ pub enum Family {
     Ipv4,
     /// `ip6`.
     Ipv6,
+    /// `arp`, which has IPv4 addresses and the hooks `input` and `output`.
+    Arp,
 }
 
 /// The content of a table.
+///
+/// Hosts list their ruleset, save it, and load it at the next boot, before most interfaces exist. So a table refers to no interface by index,
+/// and has no flag: `owner` corrupts the JSON of nft 0.9.9 to 1.0.9 (`table_flags_json`). Rules that must end hang on elements that expire.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Table {
-    /// `flags owner` (Linux 5.13): no other program can change the table, and it ends with its writer.
-    pub is_owned: bool,
     /// Sets and maps by name.
     pub sets: BTreeMap<&'static str, Set>,
     /// Chains by name.
@@ -72,6 +75,8 @@ pub enum Hook {
     Output,
     /// The same, routed again if their mark changes.
     RouteOutput,
+    /// Every packet that leaves.
+    Postrouting,
     /// The first packet of a connection that arrives.
     NatPrerouting,
     /// The first packet of a connection of the node itself.
@@ -80,10 +85,20 @@ pub enum Hook {
     NatPostrouting,
 }
 
+/// The means by which a packet for another address gets to the node's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Translation {
+    /// Rules rewrite the header. The host's firewall sees an ordinary packet for the node.
+    Stateless,
+    /// Destination NAT, which firewalld accepts before any zone (`ct status dnat accept`). Only for a kernel that refuses the other, as in
+    /// a user namespace.
+    Dnat,
+}
+
 // === impl Family ===
 
 impl Family {
-    /// Both families.
+    /// Both families of IP.
     pub const ALL: [Self; 2] = [Self::Ipv4, Self::Ipv6];
 
     /// The family of an address.
@@ -93,12 +108,17 @@ impl Family {
 
     /// The first value for IPv4, the second for IPv6.
     pub fn select<T>(self, ipv4: T, ipv6: T) -> T {
-        if self == Self::Ipv4 { ipv4 } else { ipv6 }
+        if self == Self::Ipv6 { ipv6 } else { ipv4 }
+    }
+
+    /// The protocol number of ICMP or ICMPv6.
+    pub(crate) fn icmp(self) -> u8 {
+        self.select(1, 58)
     }
 
     /// Matches ICMP or ICMPv6.
     pub(crate) fn is_icmp(self) -> Statement {
-        is(Field::Protocol, [self.select(1, 58)])
+        is(Field::Protocol, [self.icmp()])
     }
 
     /// Length of an address in octets.

@@ -13,7 +13,8 @@ mod statuses;
 mod unusable;
 mod warnings;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
@@ -47,6 +48,8 @@ pub struct Assignments {
     nodes: Nodes,
     /// Services that got their addresses while the networks of the nodes were not known.
     unchecked: BTreeSet<Arc<ObjectKey>>,
+    /// The addresses that were assigned in the last minutes, oldest first.
+    recent: VecDeque<(Instant, IpAddr)>,
     /// Services of every type and class in order of key.
     services: Vec<ServiceRef>,
 }
@@ -347,6 +350,12 @@ impl Assignments {
         pass.freed |= before.is_some() && before.as_ref() != after;
         if after.is_some() && before.as_ref() != after && !self.nodes.is_reported() {
             self.unchecked.insert(Arc::clone(key));
+        }
+        if let Some(after) = after {
+            let is_new = |ip: &&IpAddr| {
+                before.as_ref().is_none_or(|before| !before.ips.contains(ip)) && !entry.service.ingress.contains(ip)
+            };
+            self.recent.extend(after.ips.iter().filter(is_new).map(|ip| (pass.now, *ip)));
         }
         let desired = Status::from(after);
         if let Some(config) = self.config.as_deref().filter(|_| request.is_served) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ferrolb_api::{CONTROL_PLANE_LABEL, EventReason};
 use ferrolb_source::{Cluster, EventType, Node, NodeNetwork};
@@ -11,6 +12,10 @@ use ipnet::IpNet;
 use super::entry::{ServiceRef, Status};
 use super::{Assignments, Pass, ServiceEvent};
 use crate::allocator::Unusable;
+
+/// Time after an assignment in which it is revoked if the address turns out to be the API server's. Where the control plane's hosts are no
+/// Nodes, speakers find that out only once a Service has the address.
+const REVOCABLE_FOR: Duration = Duration::from_secs(300);
 
 /// The nodes and their networks, by name.
 #[derive(Debug, Clone, Default)]
@@ -26,6 +31,9 @@ pub(super) struct Nodes {
 impl Assignments {
     /// Updates the unusable addresses of the allocator, if nodes, networks or pools have changed.
     pub(super) fn withhold_unusable(&mut self, cluster: &Cluster, pools_changed: bool, pass: &mut Pass) {
+        let expired = self.recent.partition_point(|(at, _)| *at + REVOCABLE_FOR <= pass.now);
+        self.recent.drain(..expired);
+
         let (nodes, networks) = (&cluster.nodes, &cluster.node_networks);
         if !pools_changed && is_same(&self.nodes.objects, nodes) && is_same(&self.nodes.networks, networks) {
             return;
@@ -36,8 +44,13 @@ impl Assignments {
         if is_first_report {
             self.revoke_unusable(pass, |_| true);
         }
+        for (_, ip) in &self.recent {
+            if matches!(self.allocator.unusable().get(ip), Some(Unusable::ControlPlane(_))) {
+                self.unchecked.extend(self.allocator.holders(*ip).iter().cloned());
+            }
+        }
+        self.revoke_unusable(pass, |why| matches!(why, Unusable::ControlPlane(_)));
         if self.nodes.is_reported() {
-            self.revoke_unusable(pass, |why| matches!(why, Unusable::ControlPlane(_)));
             self.unchecked.clear();
         }
         let held = self.allocator.unusable().keys().flat_map(|ip| self.allocator.holders(*ip));

@@ -10,10 +10,12 @@
 use std::io;
 use std::net::IpAddr;
 
+use rtnetlink::LinkUnspec;
 use rtnetlink::packet_core::{
     NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_EXCL, NLM_F_MULTIPART, NLM_F_REQUEST, NLMSG_DONE,
     NetlinkMessage, NetlinkPayload,
 };
+use rtnetlink::packet_route::link::LinkMessage;
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{Socket, SocketAddr};
@@ -73,6 +75,12 @@ impl Netlink {
             true
         })?;
         Ok(found)
+    }
+
+    /// The link with this name.
+    pub(super) fn link(&mut self, name: &str) -> io::Result<Option<LinkMessage>> {
+        let answer = self.get(RouteNetlinkMessage::GetLink(LinkUnspec::new_with_name(name).build()))?;
+        Ok(if let Some(RouteNetlinkMessage::NewLink(link)) = answer { Some(link) } else { None })
     }
 
     /// Hands each object of a dump to `take`. Returns whether the dump is complete: it was not interrupted and ended without an error.

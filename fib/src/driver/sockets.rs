@@ -46,14 +46,27 @@ pub fn other_sockets(ports: &BTreeSet<u16>) -> io::Result<Vec<TcpSocket>> {
     Ok(sockets.into_values().collect())
 }
 
+/// The addresses of all listening sockets.
+///
+/// # Errors
+/// The kernel lacks `CONFIG_INET_TCP_DIAG`.
+pub fn tcp_listeners() -> io::Result<Vec<SocketAddr>> {
+    let netlink = Socket::new(NETLINK_SOCK_DIAG)?;
+    let mut sockets = BTreeMap::new();
+    dump(&netlink, AF_INET, StateFlags::LISTEN, SocketId::new_v4(), &mut sockets)?;
+    dump(&netlink, AF_INET6, StateFlags::LISTEN, SocketId::new_v6(), &mut sockets)?;
+    Ok(sockets.values().map(|socket| socket.local).collect())
+}
+
 fn by_inode(ports: &BTreeSet<u16>) -> io::Result<BTreeMap<u32, TcpSocket>> {
     let netlink = Socket::new(NETLINK_SOCK_DIAG)?;
     let mut sockets = BTreeMap::new();
+    let states = || StateFlags::LISTEN | StateFlags::ESTABLISHED;
     for (family, any) in [(AF_INET, SocketId::new_v4()), (AF_INET6, SocketId::new_v6())] {
         // The kernel filters a dump by the ports of the request, so a node's other connections cost no message.
         for &port in ports {
-            dump(&netlink, family, SocketId { source_port: port, ..any.clone() }, &mut sockets)?;
-            dump(&netlink, family, SocketId { destination_port: port, ..any.clone() }, &mut sockets)?;
+            dump(&netlink, family, states(), SocketId { source_port: port, ..any.clone() }, &mut sockets)?;
+            dump(&netlink, family, states(), SocketId { destination_port: port, ..any.clone() }, &mut sockets)?;
         }
     }
 
@@ -62,8 +75,13 @@ fn by_inode(ports: &BTreeSet<u16>) -> io::Result<BTreeMap<u32, TcpSocket>> {
     Ok(sockets)
 }
 
-fn dump(netlink: &Socket, family: u8, socket_id: SocketId, sockets: &mut BTreeMap<u32, TcpSocket>) -> io::Result<()> {
-    let states = StateFlags::LISTEN | StateFlags::ESTABLISHED;
+fn dump(
+    netlink: &Socket,
+    family: u8,
+    states: StateFlags,
+    socket_id: SocketId,
+    sockets: &mut BTreeMap<u32, TcpSocket>,
+) -> io::Result<()> {
     let request = InetRequest { family, protocol: IPPROTO_TCP, extensions: ExtensionFlags::empty(), states, socket_id };
     let mut request = NetlinkMessage::from(SockDiagMessage::InetRequest(request));
     request.header.flags = NLM_F_REQUEST | NLM_F_DUMP;

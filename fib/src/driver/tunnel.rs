@@ -52,7 +52,7 @@ impl TunnelWriter {
             IpAddr::V6(address) => InfoVxlan::Local6(address),
         };
         let port = InfoVxlan::Port(tunnel.local.port());
-        if let Some(link) = self.link(&mut netlink)?
+        if let Some(link) = netlink.link(&self.name)?
             && has_options(&link, [&local, &port])
         {
             return Ok(link.header.index);
@@ -63,7 +63,7 @@ impl TunnelWriter {
         // Without ARP, no address is announced on the device.
         let link = link.address(tunnel.mac.into()).arp(false).build();
         netlink.request(RouteNetlinkMessage::NewLink(link), NLM_F_CREATE | NLM_F_EXCL)?;
-        Ok(self.link(&mut netlink)?.ok_or(io::ErrorKind::NotFound)?.header.index)
+        Ok(netlink.link(&self.name)?.ok_or(io::ErrorKind::NotFound)?.header.index)
     }
 
     /// Brings the device up, with its routes and neighbours.
@@ -117,15 +117,10 @@ impl TunnelWriter {
             // The kernel may lack the rule or the family.
             netlink.request(RouteNetlinkMessage::DelRule(self.rule(family)), 0).ok();
         }
-        let Some(link) = self.link(&mut netlink)?.filter(|link| has_options(link, [&InfoVxlan::Id(VNI)])) else {
+        let Some(link) = netlink.link(&self.name)?.filter(|link| has_options(link, [&InfoVxlan::Id(VNI)])) else {
             return Ok(());
         };
         netlink.request(RouteNetlinkMessage::DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
-    }
-
-    fn link(&self, netlink: &mut Netlink) -> io::Result<Option<LinkMessage>> {
-        let answer = netlink.get(RouteNetlinkMessage::GetLink(LinkUnspec::new_with_name(&self.name).build()))?;
-        Ok(if let Some(RouteNetlinkMessage::NewLink(link)) = answer { Some(link) } else { None })
     }
 
     fn rule(&self, family: AddressFamily) -> RuleMessage {

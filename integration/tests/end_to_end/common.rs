@@ -120,3 +120,10 @@ pub(crate) fn shell(lab: &Lab, host: &str, script: &str) -> String {
     assert_eq!(code, Some(0), "on {host}: {script}\n{output}");
     output
 }
+
+/// Starts `firewalld` or `ufw` from the folder of the host's tools, and runs the commands that configure it.
+pub(crate) fn start_firewall(lab: &Lab, host: &str, tools: &str, firewall: &str, commands: &str) {
+    let script = format!("{}/firewall.sh", ferrolb_lab::host_tools::SCRIPTS);
+    let (code, output) = run(lab, host, &[&script, tools, firewall, commands]);
+    assert_eq!(code, Some(0), "{output}");
+}

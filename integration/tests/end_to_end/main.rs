@@ -38,6 +38,7 @@ mod hangs;
 #[cfg(test)]
 mod kernel_routes;
 #[cfg(test)]
+mod ping;
 mod pod_network;
 #[cfg(test)]
 mod process;

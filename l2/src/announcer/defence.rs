@@ -35,6 +35,14 @@ impl Defences {
         permitted
     }
 
+    /// Schedules a defence of an API server's address.
+    ///
+    /// Deviation: this ignores [`DEFEND_INTERVAL`], which would leave the address to a Service. The other host yields or observes that
+    /// interval itself, so there is no flood.
+    pub(super) fn show_mark(&mut self, now: Instant, vip: IpAddr) {
+        self.due.entry(vip).or_insert(now + DEFEND_DELAY);
+    }
+
     /// Removes and returns an address whose defence is due.
     pub(super) fn next(&mut self, now: Instant) -> Option<IpAddr> {
         let (&vip, _) = self.due.iter().find(|(_, due)| **due <= now)?;

@@ -28,11 +28,20 @@ pub struct Config {
     /// declare a silent node down. After a longer one the driver reports [`Input::Stalled`]. Default `None`: stalls are
     /// ignored.
     pub stall_tolerance: Option<Duration>,
+    /// Whether the addresses are those of an API server. Every frame then has the [mark](crate::wire::control_plane), to which other
+    /// announcers yield. Default false.
+    pub is_control_plane: bool,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { refresh: Duration::from_secs(60), seed: 0, announce_in_use: false, stall_tolerance: None }
+        Self {
+            refresh: Duration::from_secs(60),
+            seed: 0,
+            announce_in_use: false,
+            stall_tolerance: None,
+            is_control_plane: false,
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use pnet_base::MacAddr;
 use super::Announcer;
 use super::frame::Frame;
 use super::io::{AddressClaim, Output, Purpose, Transmit};
+use crate::wire::control_plane::is_marked;
 
 impl Announcer {
     pub(super) fn receive(&mut self, now: Instant, index: u32, bytes: &[u8]) {
@@ -21,6 +22,11 @@ impl Announcer {
             Some(frame) if own || !state.socket(frame.family()).is_open() => return state.counters.ignored += 1,
             Some(frame) => frame,
         };
+        let is_marked = is_marked(frame.family(), bytes);
+        if is_marked && !self.config.is_control_plane {
+            return self.reserve(now, index, &frame);
+        }
+
         let answers = |vip: &IpAddr| {
             let hands_over = self.vips.get(vip).is_some_and(|announced| announced.handing_over);
             state.schedule.contains(*vip) && !(hands_over && frame.is_probe())
@@ -28,6 +34,15 @@ impl Announcer {
         let requested = frame.requested(state.interface.mac).filter(answers);
         let claim = frame.claim().filter(|(vip, _)| self.vips.contains_key(vip) || self.watched.contains(vip));
         state.counters.ignored += u64::from(requested.is_none() && claim.is_none());
+        // The sender may announce Services. All nodes of its cluster have to see the mark, also those that would take over from it.
+        if self.config.is_control_plane
+            && !is_marked
+            && let Some(vip) = requested.filter(|_| frame.is_probe()).or(claim.map(|(vip, _)| vip))
+            && !self.peers.lost.contains(&frame.source())
+            && !state.detection.contains(vip)
+        {
+            state.defences.show_mark(now, vip);
+        }
         // A node that was declared down but probes for an address is running, and may announce the address too.
         if let Some(vip) = requested
             && frame.is_probe()

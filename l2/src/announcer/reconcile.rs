@@ -14,7 +14,8 @@ use crate::wire::ndp::solicited_node;
 impl Announcer {
     /// Reconciles all interfaces. Filters come first, so that what is announced can also be answered.
     pub(super) fn reconcile(&mut self, now: Instant) {
-        let addresses: BTreeSet<IpAddr> = self.vips.keys().chain(&*self.watched).copied().collect();
+        let addresses: BTreeSet<IpAddr> =
+            self.vips.keys().chain(&*self.watched).chain(self.reservations.keys()).copied().collect();
         let senders = Family::BOTH.map(|family| (family, ranges(family, addresses.iter().copied())));
         // Includes the groups of addresses that this node may announce later: since it has joined them already, the
         // switch forwards solicitations from the first moment.
@@ -25,13 +26,14 @@ impl Announcer {
                 IpAddr::V6(address) => Some(solicited_node(address)),
             })
             .collect();
-        let Self { interfaces, vips, outputs, revision, silent, peers, .. } = self;
+        let Self { interfaces, vips, outputs, revision, silent, peers, reservations, .. } = self;
         for (&index, state) in interfaces {
             for family in Family::BOTH {
                 let needed = family == Family::Ipv4 || !groups.is_empty();
                 *revision += u64::from(open_or_close(index, state, family, needed, outputs));
             }
             let here = vips.iter().filter(|(_, vip)| !*silent && vip.interfaces.contains(&state.interface.name));
+            let here = here.filter(|(vip, _)| !reservations.contains_key(vip));
             let desired: BTreeMap<IpAddr, &Vip> = here.map(|(vip, desired)| (*vip, desired)).collect();
             for (family, senders) in &senders {
                 let socket = state.socket(*family);

@@ -2,6 +2,7 @@
 
 mod answers;
 mod conflict_detection;
+mod control_plane;
 mod interfaces;
 mod ndp;
 mod scale;

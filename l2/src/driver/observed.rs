@@ -20,6 +20,8 @@ pub struct ObservedState {
     /// Addresses that are not announced because other hosts use them, or are announced nevertheless
     /// ([`Config::announce_in_use`](crate::Config::announce_in_use)).
     pub in_use: Vec<AddressInUse>,
+    /// Addresses that have turned out to be those of an API server.
+    pub control_plane_addresses: Vec<IpAddr>,
     /// Stalls of this process that were longer than [`Config::stall_tolerance`](crate::Config::stall_tolerance), and
     /// calls of [`Handle::silencer`](super::Handle::silencer)'s function.
     pub stalls: u64,

@@ -323,6 +323,7 @@ impl Worker {
             vips: self.announcer.status(),
             claims_dropped: self.claims_dropped,
             in_use: self.announcer.in_use(),
+            control_plane_addresses: self.announcer.control_plane_addresses(),
             stalls: self.stalls,
             stalled: self.stalls > self.applied.confirmed,
         }));

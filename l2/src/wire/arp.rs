@@ -27,7 +27,7 @@ use super::ETHERNET_LEN;
 pub const FRAME_LEN: usize = 60;
 
 /// Length in bytes of an ARP packet for IPv4 over Ethernet.
-const ARP_LEN: usize = 28;
+pub(super) const ARP_LEN: usize = 28;
 
 /// Length in bytes of a hardware address.
 const HARDWARE_LEN: u8 = 6;

@@ -28,10 +28,10 @@ use super::ETHERNET_LEN;
 pub const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 
 /// Length in bytes of an IPv6 header without extensions.
-const IPV6_LEN: usize = 40;
+pub(super) const IPV6_LEN: usize = 40;
 
 /// Length in bytes of a solicitation or advertisement without options.
-const MESSAGE_LEN: usize = 24;
+pub(super) const MESSAGE_LEN: usize = 24;
 
 /// Length in bytes of an option with an Ethernet address.
 const LINK_LAYER_OPTION_LEN: usize = 8;
@@ -217,6 +217,11 @@ impl NdpFrame {
 
     /// Writes the frame.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(&[])
+    }
+
+    /// Writes the frame, with further options at its end.
+    pub(super) fn encode_with(&self, further: &[u8]) -> Vec<u8> {
         let options = if self.link_layer.is_some() { LINK_LAYER_OPTION_LEN } else { 0 };
         let mut message = Vec::with_capacity(MESSAGE_LEN + options);
         let (kind, flags, option) = match self.message {
@@ -233,6 +238,7 @@ impl NdpFrame {
             message.extend([option, 1]);
             message.extend(mac.octets());
         }
+        message.extend(further);
         let checksum = Icmpv6Packet::new(&message)
             .map(|packet| icmpv6::checksum(&packet, &self.source_ip, &self.destination_ip).to_be_bytes());
         if let (Some(field), Some(checksum)) = (message.get_mut(2..4), checksum) {

@@ -35,7 +35,7 @@ fn a_service_that_is_removed_is_gone() {
     lab.wait_for("it answers", |lab| ask(lab).ok()).unwrap();
     lab.remove("web.yaml").unwrap();
     lab.wait_for("it is gone", |lab| lab.state().unwrap().services.is_empty().then_some(())).unwrap();
-    let rules = || run(&lab, "node-1", &["nft", "list", "table", "ip", "lab_proxy"]).unwrap();
+    let rules = || run(&lab, "node-1", &["nft", "list", "table", "ip", "kube-proxy"]).unwrap();
     lab.wait_for("its rules are gone", |_| (!rules().contains(VIP)).then_some(())).unwrap();
     assert!(matches!(lab.remove("web.yaml"), Err(Error::Refused { .. })), "there is nothing to remove any more");
 }

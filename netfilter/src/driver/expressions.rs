@@ -20,6 +20,7 @@ const NFT_PAYLOAD_NETWORK_HEADER: u32 = 1;
 const NFT_PAYLOAD_TRANSPORT_HEADER: u32 = 2;
 const NFTA_CT_DREG: u16 = 1;
 const NFTA_CT_KEY: u16 = 2;
+const NFTA_CT_DIRECTION: u16 = 3;
 const NFTA_CT_SREG: u16 = 4;
 const NFT_LOOKUP_F_INV: u32 = 1;
 pub(super) const NF_DROP: u32 = 0;
@@ -36,6 +37,10 @@ enum Location {
     Meta(MetaKey),
     /// A value of `enum nft_ct_keys`.
     Conntrack(u32),
+    /// The same, for the original direction.
+    Original(u32),
+    /// The routing tables.
+    Fib,
 }
 
 /// The expressions of a statement.
@@ -94,13 +99,18 @@ pub(super) fn milliseconds(time: Duration) -> u64 {
 /// Location and length of a field.
 fn locate(family: Family, field: Field) -> (Location, u32) {
     let network = |ipv4, ipv6| Location::Payload(NFT_PAYLOAD_NETWORK_HEADER, family.select(ipv4, ipv6));
+    let arp = |offset| Location::Payload(NFT_PAYLOAD_NETWORK_HEADER, offset);
     let transport = |offset| Location::Payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset);
     match field {
+        Field::Source if family == Family::Arp => (arp(14), 4),
+        Field::Destination if family == Family::Arp => (arp(24), 4),
+        Field::ArpOperation => (arp(6), 2),
+        Field::Addresses => (network(12, 8), 2 * family.address_len()),
         Field::Source => (network(12, 8), family.address_len()),
         Field::Destination => (network(16, 24), family.address_len()),
         Field::Ttl => (network(8, 7), 1),
         Field::Protocol => (Location::Meta(MetaKey::L4Proto), 1),
-        Field::InputInterface => (Location::Meta(MetaKey::Iif), 4),
+        Field::InputInterface => (Location::Meta(MetaKey::Iifname), 16),
         Field::InputType => (Location::Meta(MetaKey::Iftype), 2),
         Field::SourceMac => (Location::Payload(NFT_PAYLOAD_LL_HEADER, 6), 6),
         Field::SourcePort => (transport(0), 2),
@@ -110,6 +120,9 @@ fn locate(family: Family, field: Field) -> (Location, u32) {
         Field::ConntrackDirection => (Location::Conntrack(1), 1),
         Field::ConntrackStatus => (Location::Conntrack(2), 4),
         Field::ConntrackMark => (Location::Conntrack(3), 4),
+        Field::OriginalZone => (Location::Original(17), 2),
+        Field::OriginalDestination => (Location::Original(family.select(20, 22)), family.address_len()),
+        Field::DestinationType => (Location::Fib, 4),
         Field::Mark => (Location::Meta(MetaKey::Mark), 4),
     }
 }
@@ -124,7 +137,27 @@ fn load(family: Family, field: Field, register: Register) -> Expressions {
         ]),
         (Location::Meta(key), _) => Expressions::Meta(vec![Meta::Key(key), Meta::DestinationRegister(register)]),
         (Location::Conntrack(key), _) => other("ct", [number(NFTA_CT_DREG, register), number(NFTA_CT_KEY, key)]),
+        (Location::Original(key), _) => original(number(NFTA_CT_DREG, register), key),
+        (Location::Fib, _) => destination_type(register),
     }
+}
+
+fn original(register: DefaultNla, key: u32) -> Expressions {
+    other("ct", [register, number(NFTA_CT_KEY, key), DefaultNla::new(NFTA_CT_DIRECTION, vec![0])])
+}
+
+fn destination_type(register: Register) -> Expressions {
+    const NFTA_FIB_DREG: u16 = 1;
+    const NFTA_FIB_RESULT: u16 = 2;
+    const NFTA_FIB_FLAGS: u16 = 3;
+    const NFT_FIB_RESULT_ADDRTYPE: u32 = 3;
+    const NFTA_FIB_F_DADDR: u32 = 2;
+    let attributes = [
+        number(NFTA_FIB_DREG, register),
+        number(NFTA_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE),
+        number(NFTA_FIB_FLAGS, NFTA_FIB_F_DADDR),
+    ];
+    other("fib", attributes)
 }
 
 /// Loads fields into consecutive registers.
@@ -145,6 +178,9 @@ fn store(family: Family, field: Field) -> Expressions {
         Location::Payload(base, offset) => (base, offset),
         Location::Meta(key) => return Expressions::Meta(vec![Meta::Key(key), Meta::SourceRegister(REGISTER)]),
         Location::Conntrack(key) => return other("ct", [number(NFTA_CT_SREG, REGISTER), number(NFTA_CT_KEY, key)]),
+        Location::Original(key) => return original(number(NFTA_CT_SREG, REGISTER), key),
+        // A route cannot be written, and the kernel refuses this.
+        Location::Fib => return other("fib", []),
     };
 
     let mut attributes =
@@ -154,7 +190,7 @@ fn store(family: Family, field: Field) -> Expressions {
     } else if base == NFT_PAYLOAD_NETWORK_HEADER && family == Family::Ipv4 {
         attributes.extend([Payload::CsumType(ChecksumType::Inet), Payload::CsumOffset(IPV4_CHECKSUM)]);
     }
-    if matches!(field, Field::Source | Field::Destination) {
+    if family != Family::Arp && matches!(field, Field::Source | Field::Addresses | Field::Destination) {
         attributes.push(Payload::CsumFlags(ChecksumFlags::L4PseudoHeader));
     }
     Expressions::Payload(attributes)
@@ -222,11 +258,28 @@ fn dup(gateway: Vec<u8>, device: Option<u32>) -> Vec<Expressions> {
     let mut expressions = vec![constant(REGISTER, gateway)];
     let mut attributes = vec![number(NFTA_DUP_SREG_ADDR, REGISTER)];
     if let Some(index) = device {
-        expressions.push(constant(Register::Reg2, index.to_ne_bytes().into()));
+        expressions.push(interface_index(Register::Reg2, index));
         attributes.push(number(NFTA_DUP_SREG_DEV, Register::Reg2));
     }
     expressions.push(other("dup", attributes));
     expressions
+}
+
+/// `numgen inc mod 1 offset INDEX`, which is always the index. nft lists a constant as a name, and cannot load that while the interface is
+/// missing.
+fn interface_index(register: Register, index: u32) -> Expressions {
+    const NFTA_NG_DREG: u16 = 1;
+    const NFTA_NG_MODULUS: u16 = 2;
+    const NFTA_NG_TYPE: u16 = 3;
+    const NFTA_NG_OFFSET: u16 = 4;
+    const NFT_NG_INCREMENTAL: u32 = 0;
+    let attributes = [
+        number(NFTA_NG_DREG, register),
+        number(NFTA_NG_MODULUS, 1_u32),
+        number(NFTA_NG_TYPE, NFT_NG_INCREMENTAL),
+        number(NFTA_NG_OFFSET, index),
+    ];
+    other("numgen", attributes)
 }
 
 fn tee(gateway: Vec<u8>, device: Option<&str>) -> Expressions {

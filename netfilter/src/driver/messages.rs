@@ -4,7 +4,7 @@ use netlink_packet_core::{NLM_F_APPEND, NLM_F_CREATE};
 use netlink_packet_netfilter::nftables::{
     self as nft, ChainAttribute, ChainMessage, DataAttribute, HookNumber, InetHookNumber, ListAttribute,
     NfTablesMessage, RuleAttribute, RuleMessage, SetAttribute, SetDescription, SetElementAttribute, SetElementList,
-    SetElementMessage, SetFlags, SetMessage, TableAttribute, TableFlags, TableMessage,
+    SetElementMessage, SetFlags, SetMessage, TableAttribute, TableMessage,
 };
 
 use super::expressions;
@@ -16,6 +16,8 @@ use crate::table::{Family, Hook, Set, SetKind};
 /// Elements in one message, whose list must be shorter than 64 KiB.
 const ELEMENTS: usize = 200;
 const NFT_DATA_VERDICT: u32 = 0xffff_ff00;
+const NF_ARP_IN: u32 = 0;
+const NF_ARP_OUT: u32 = 1;
 
 /// Appends the messages of a change of a table.
 pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Change<'_>) {
@@ -23,15 +25,12 @@ pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Ch
     let name = || TableMessage { attributes: vec![TableAttribute::Name(table.to_owned())] };
     match change {
         Change::AddTable => push(NfTablesMessage::NewTable(name()), NLM_F_CREATE),
-        Change::AddOwnedTable => {
-            let mut owned = name();
-            owned.attributes.push(TableAttribute::Flags(TableFlags::Owner));
-            push(NfTablesMessage::NewTable(owned), NLM_F_CREATE);
-        }
         Change::DeleteTable => push(NfTablesMessage::DeleteTable(name()), 0),
-        Change::AddChain(name, hook) => push(NfTablesMessage::NewChain(chain(table, name, *hook)), NLM_F_CREATE),
+        Change::AddChain(name, hook) => {
+            push(NfTablesMessage::NewChain(chain(family, table, name, *hook)), NLM_F_CREATE)
+        }
         Change::FlushChain(name) => push(NfTablesMessage::DeleteRule(rules(table, Some(name))), 0),
-        Change::DeleteChain(name) => push(NfTablesMessage::DeleteChain(chain(table, name, None)), 0),
+        Change::DeleteChain(name) => push(NfTablesMessage::DeleteChain(chain(family, table, name, None)), 0),
         Change::AddRule(chain, statements) => {
             let list = statements.iter().flat_map(|statement| expressions::of(family, statement));
             let mut rule = rules(table, Some(chain));
@@ -64,13 +63,16 @@ pub(super) fn rules(table: &str, chain: Option<&str>) -> RuleMessage {
     RuleMessage { attributes }
 }
 
-fn chain(table: &str, name: &str, hook: Option<(Hook, i32)>) -> ChainMessage {
+fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook, i32)>) -> ChainMessage {
     let mut attributes = vec![ChainAttribute::Table(table.to_owned()), ChainAttribute::Name(name.to_owned())];
     if let Some((hook, priority)) = hook {
         let (kind, number) = match hook {
+            Hook::Input if family == Family::Arp => ("filter", NF_ARP_IN.into()),
+            Hook::Output if family == Family::Arp => ("filter", NF_ARP_OUT.into()),
             Hook::Prerouting => ("filter", InetHookNumber::PreRouting),
             Hook::Input => ("filter", InetHookNumber::LocalIn),
             Hook::Output => ("filter", InetHookNumber::LocalOut),
+            Hook::Postrouting => ("filter", InetHookNumber::PostRouting),
             Hook::RouteOutput => ("route", InetHookNumber::LocalOut),
             Hook::NatPrerouting => ("nat", InetHookNumber::PreRouting),
             Hook::NatOutput => ("nat", InetHookNumber::LocalOut),
@@ -119,17 +121,19 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
 /// The type by which `nft` prints a key (`enum datatypes` of nftables 1.0). The kernel only stores it.
 fn data_type(family: Family, field: Field) -> u32 {
     match field {
-        Field::Ttl | Field::Transport { .. } => 4,
-        Field::Source | Field::Destination => family.select(7, 8),
+        Field::Ttl | Field::Transport { .. } | Field::Addresses | Field::OriginalZone => 4,
+        Field::Source | Field::Destination | Field::OriginalDestination => family.select(7, 8),
         Field::SourceMac => 9,
+        Field::ArpOperation => 11,
         Field::Protocol => 12,
         Field::SourcePort | Field::DestinationPort => 13,
         Field::Mark | Field::ConntrackMark => 19,
-        Field::InputInterface => 20,
         Field::InputType => 21,
         Field::ConntrackState => 26,
         Field::ConntrackDirection => 27,
         Field::ConntrackStatus => 28,
+        Field::DestinationType => 38,
+        Field::InputInterface => 41,
     }
 }
 

@@ -153,7 +153,11 @@ pub(super) fn messages(mut datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 impl From<Family> for NetfilterProtoFamily {
     fn from(family: Family) -> Self {
-        family.select(Self::IPv4, Self::IPv6)
+        match family {
+            Family::Ipv4 => Self::IPv4,
+            Family::Ipv6 => Self::IPv6,
+            Family::Arp => Self::ARP,
+        }
     }
 }
 

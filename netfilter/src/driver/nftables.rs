@@ -14,17 +14,16 @@ use tokio::net::UdpSocket;
 
 use super::messages;
 use super::netlink::{self, Batch, Netlink};
-use crate::change::{Change, REMOVAL, difference};
-use crate::ring::Duplication;
-use crate::statement::Statement;
+use crate::change::{REMOVAL, difference};
 use crate::table::{Family, Table};
 
+const FAMILIES: [Family; 3] = [Family::Ipv4, Family::Ipv6, Family::Arp];
 const NFNLGRP_NFTABLES: u32 = 7;
 const NFTA_COUNTER_PACKETS: u16 = 2;
 /// Length of `struct nfgenmsg`, which precedes the attributes.
 const NETFILTER_HEADER: usize = 4;
 
-/// The writer of a table in each family. The tables outlive it, unless they are [owned](Table::is_owned).
+/// The writer of a table in each family. The tables outlive it.
 #[derive(Debug)]
 pub struct Nftables {
     name: String,
@@ -74,7 +73,7 @@ impl Nftables {
 
     fn commit(&self, before: &BTreeMap<Family, Table>, after: &BTreeMap<Family, Table>) -> io::Result<()> {
         let mut batch = Batch::new();
-        for family in Family::ALL {
+        for family in FAMILIES {
             let changes = match after.get(&family) {
                 Some(table) => difference(before.get(&family), table),
                 // A kernel without IPv6 refuses even the removal.
@@ -94,26 +93,6 @@ impl Nftables {
     /// The kernel has no nftables.
     pub fn exists(&self, family: Family) -> io::Result<bool> {
         Ok(!self.rules(&[family], None)?.is_empty())
-    }
-
-    /// The means of duplication that the kernel has, `dup` by preference. Each is tried in a transaction that leaves nothing.
-    pub fn duplication(&self) -> Option<Duplication> {
-        let gateway = [127, 0, 0, 1].into();
-        let means =
-            [(Duplication::Dup, Statement::Dup(gateway, None)), (Duplication::Tee, Statement::Tee(gateway, None))];
-        for (duplication, statement) in means {
-            let rule = [statement];
-            let mut batch = Batch::new();
-            for change in
-                [Change::AddTable, Change::AddChain("c", None), Change::AddRule("c", &rule), Change::DeleteTable]
-            {
-                messages::append(&mut batch, Family::Ipv4, &format!("{}-trial", self.name), &change);
-            }
-            if self.netlink.commit(batch).is_ok() {
-                return Some(duplication);
-            }
-        }
-        None
     }
 
     /// The sum of the packet counters in a chain, over both families.
@@ -165,7 +144,7 @@ impl Nftables {
     fn has_all_rules(&self) -> bool {
         let chains = self.tables.iter().flat_map(BTreeMap::values).flat_map(|table| table.chains.values());
         let written: usize = chains.map(|chain| chain.rules.len()).sum();
-        self.rules(&Family::ALL, None).is_ok_and(|rules| rules.len() == written)
+        self.rules(&FAMILIES, None).is_ok_and(|rules| rules.len() == written)
     }
 
     fn rules(&self, families: &[Family], chain: Option<&str>) -> io::Result<Vec<RuleMessage>> {

@@ -11,8 +11,8 @@ use crate::table::Family;
 
 /// Instructions of classic BPF: load a word, jump if equal, return.
 const LOAD: u16 = 0x20;
-const JUMP_IF_EQUAL: u16 = 0x15;
-const RETURN: u16 = 0x06;
+pub(super) const JUMP_IF_EQUAL: u16 = 0x15;
+pub(super) const RETURN: u16 = 0x06;
 const IPPROTO_RAW: i32 = 255;
 
 /// The socket that receives the replies of one family.
@@ -88,7 +88,7 @@ fn ip_header(family: Family) -> u8 {
     family.select(20, 0)
 }
 
-fn raw_socket(family: Family) -> io::Result<Socket> {
+pub(super) fn raw_socket(family: Family) -> io::Result<Socket> {
     let (domain, protocol) = family.select((Domain::IPV4, Protocol::ICMPV4), (Domain::IPV6, Protocol::ICMPV6));
     Socket::new(domain, Type::RAW.nonblocking(), Some(protocol))
 }

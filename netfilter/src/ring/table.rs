@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
-use crate::numbers::{PROBES, RINGS};
+use crate::numbers::{BEFORE_CONNTRACK, RINGS};
 use crate::probe::{self, Answer};
 use crate::statement::Field::{
     ConntrackState, ConntrackStatus, Destination, DestinationPort, InputInterface, InputType, Protocol, Source,
@@ -14,7 +14,9 @@ use crate::statement::Field::{
 };
 use crate::statement::Operator::{Above, AtMost, Equal, NotEqual};
 use crate::statement::Statement::{self, Compare, CompareBits, In, NotIn, VerdictMap};
-use crate::statement::{ACCEPT, CONFIRMED, Field, ICMP_TYPE, TCP, UDP, Verdict, goto, has_bit, is, is_no_syn, octets};
+use crate::statement::{
+    ACCEPT, CONFIRMED, DROP, Field, ICMP_TYPE, TCP, UDP, Verdict, goto, has_bit, interface, is, is_no_syn, octets,
+};
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
 /// The chain that counts the packets that are passed on or returned.
@@ -47,7 +49,6 @@ const ETHERNET: u16 = 1;
 
 const CLIENT: &[Field] = &[Source, SourcePort];
 const SERVICE_PORT: &[Field] = &[Destination, DestinationPort];
-const DROP: Statement = Statement::Verdict(Verdict::Drop);
 
 /// The table of one family, while it is made.
 struct Builder<'a> {
@@ -117,8 +118,8 @@ impl Builder<'_> {
         for (address, port) in self.rules.udp_ports.iter().filter(|(address, _)| self.has_family(*address)) {
             udp_ports.elements.insert([&octets(*address)[..], &port.to_be_bytes(), &[0, 0]].concat(), None);
         }
-        let uplinks = self.rules.uplinks.iter().chain(self.tunnel.map(|tunnel| &tunnel.index));
-        let uplinks = uplinks.map(|index| index.to_ne_bytes().into());
+        let uplinks = self.rules.uplinks.iter().chain(self.tunnel.map(|tunnel| &tunnel.name));
+        let uplinks = uplinks.map(|name| interface(name));
         let uplinks = Set::new(&[InputInterface], SetKind::Timeout(LEASE), uplinks);
         self.table.sets.insert("uplinks", Set { generation: self.rules.renewals, ..uplinks });
         self.table.sets.insert("udp-ports", udp_ports);
@@ -211,18 +212,26 @@ impl Builder<'_> {
     /// Returns the segments of other nodes' probes, and notes those that have arrived or returned.
     fn probe_segments(&mut self) {
         let [source, destination] = probe::foreign_addresses(self.family).map(octets);
-        let is_segment =
-            [is(Destination, destination), is(Protocol, [TCP]), is(DestinationPort, self.rules.instance.to_be_bytes())];
-        self.table.hook("output", Hook::Output, PROBES);
+        let is_segment = [
+            is(Destination, destination.clone()),
+            is(Protocol, [TCP]),
+            is(DestinationPort, self.rules.instance.to_be_bytes()),
+        ];
+        self.table.hook("output", Hook::Output, BEFORE_CONNTRACK);
         self.rule("output", [&is_segment[..], &[Statement::Notrack]].concat());
-        self.table.hook("arrival", Hook::Prerouting, PROBES);
+        self.table.hook("arrival", Hook::Prerouting, BEFORE_CONNTRACK);
         self.rule("arrival", [&is_segment[..], &[In(&[InputInterface], "uplinks"), goto("segment")]].concat());
 
-        let [sender, receiver] = probe::ends(self.family).map(|end| Statement::SetFrom(Source, end));
-        let note = |set| Statement::Update(&[Source], set, SEGMENT_NOTED);
-        let restore = Statement::Set(Source, source);
-        self.rule("segment", [is(Ttl, [probe::SEGMENT_TTL]), sender, note("arrived"), restore, goto("to-sender")]);
-        self.rule("segment", [is(Ttl, [probe::SEGMENT_TTL - 1]), receiver, note("returned")]);
+        // Both at once: nft 1.0.9 and later refuse to load a rule that puts raw octets into `ip saddr` or into a set of addresses.
+        self.rule("segment", [Statement::SetFrom(Field::Addresses, probe::ends(self.family))]);
+        let note_sender = Statement::Update(&[Source], "arrived", SEGMENT_NOTED);
+        let restore = [Statement::Set(Source, source), Statement::Set(Destination, destination)];
+        self.rule(
+            "segment",
+            [&[is(Ttl, [probe::SEGMENT_TTL]), note_sender][..], &restore, &[goto("to-sender")]].concat(),
+        );
+        let note_receiver = Statement::Update(&[Destination], "returned", SEGMENT_NOTED);
+        self.rule("segment", [is(Ttl, [probe::SEGMENT_TTL - 1]), note_receiver]);
         self.rule("segment", [DROP]);
 
         for name in ["arrived", "returned"] {
@@ -237,17 +246,23 @@ impl Builder<'_> {
             [self.family.is_icmp(), is(ICMP_TYPE, [kind]), has_signature.clone(), is(Destination, octets(local))]
         });
         let is_from_link = [is(Ttl, [probe::TTL]), In(&[InputInterface], "uplinks")];
-        self.rule("arrival", [&is_request[..], &is_from_link, &[goto("request")]].concat());
+        self.rule("arrival", [&is_request[..], &is_from_link, &[goto("probe-request")]].concat());
         // Before the tunnel's filter: Linux sends a reply of ICMPv6 through the interface of the request.
-        self.rule("arrival", [&is_reply[..], &[goto("reply")]].concat());
+        self.rule("arrival", [&is_reply[..], &[goto("probe-reply")]].concat());
 
         let answer = |answer: Answer| Statement::Set(probe::SEQUENCE, vec![0, answer as u8]);
-        self.rule("request", [self.family.is_icmp(), answer(Answer::OneWay)]);
-        self.rule("request", [is_ethernet(), In(&[SourceMac], "nodes"), self.family.is_icmp(), answer(Answer::TwoWay)]);
-        self.rule("request", [NotIn(&[Source], "arrived"), self.family.is_icmp(), answer(Answer::Lost)]);
+        self.rule("probe-request", [self.family.is_icmp(), answer(Answer::OneWay)]);
+        self.rule(
+            "probe-request",
+            [is_ethernet(), In(&[SourceMac], "nodes"), self.family.is_icmp(), answer(Answer::TwoWay)],
+        );
+        self.rule("probe-request", [NotIn(&[Source], "arrived"), self.family.is_icmp(), answer(Answer::Lost)]);
 
         let is_two_way = is(probe::SEQUENCE, [0, Answer::TwoWay as u8]);
-        self.rule("reply", [NotIn(&[Source], "returned"), self.family.is_icmp(), is_two_way, answer(Answer::Lost)]);
+        self.rule(
+            "probe-reply",
+            [NotIn(&[Source], "returned"), self.family.is_icmp(), is_two_way, answer(Answer::Lost)],
+        );
     }
 
     /// Lets only other nodes use the tunnel, and only for Services. It carries both families, whichever the node has.
@@ -256,8 +271,8 @@ impl Builder<'_> {
         if !self.table.sets.contains_key("addresses") {
             self.address_set("addresses", []);
         }
-        self.table.hook("arrival", Hook::Prerouting, PROBES);
-        let is_from_tunnel = is(InputInterface, tunnel.index.to_ne_bytes());
+        self.table.hook("arrival", Hook::Prerouting, BEFORE_CONNTRACK);
+        let is_from_tunnel = is(InputInterface, interface(&tunnel.name));
         self.rule("arrival", [is_from_tunnel, NotIn(&[Destination], "addresses"), DROP]);
 
         self.address_set("remotes", &tunnel.remotes);

@@ -5,6 +5,9 @@
 #[path = "../../../lab/src/skip.rs"]
 pub mod skip;
 
+#[path = "../../../lab/src/host_tools.rs"]
+pub mod host_tools;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::process::Command;
@@ -15,7 +18,6 @@ use ferrolb_netfilter::driver::{Connection, Conntrack, Nftables, dropping_forwar
 use ferrolb_netfilter::ring::{Duplication, NextHop, Ring, Rules, TunnelDevice};
 use ferrolb_netfilter::statement::{Statement, Verdict};
 use ferrolb_netfilter::table::{Family, Table};
-use ferrolb_netfilter::{control_plane, masquerade, ping, return_path};
 use nix::sched::{CloneFlags, unshare};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -23,6 +25,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 
 mod packets;
+mod text;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -72,51 +75,15 @@ fn rules() -> Rules {
         ]),
         udp_ports: [(ip("192.0.2.1"), 443), (ip("2001:db8::1"), 443)].into(),
         senders: [([2, 0, 0, 0, 0, 2], on_link("10.0.0.2")), ([2, 0, 0, 0, 0, 2], on_link("fd00::2"))].into(),
-        uplinks: [1].into(),
+        uplinks: ["bond0".to_owned()].into(),
         reset_delay: Duration::from_millis(700),
         ..Rules::default()
     }
 }
 
 fn tables(rules: &Rules) -> BTreeMap<Family, Table> {
-    let tunnel = TunnelDevice { name: "lo".to_owned(), index: 1, port: 7947, remotes: [ip("10.0.1.3")].into() };
+    let tunnel = TunnelDevice { name: "ferrolb0".to_owned(), index: 7, port: 7947, remotes: [ip("10.0.1.3")].into() };
     rules.tables(Duplication::Dup, Some(&tunnel))
-}
-
-/// Checks that `nft` makes the same tables from the text in a file. `BLESS=1` writes the file.
-fn compare_with_nft(file: &str, tables: BTreeMap<Family, Table>) {
-    let Some(mut nftables) = enter() else { return };
-    nftables.write(tables).unwrap();
-    // To a rule that sets the sequence number, nft adds a match of the ICMP types that have one.
-    let list = || {
-        sh(
-            "nft --stateless list ruleset | sed 's/ring-[0-9a-f]*/ring-1/; s/icmp[v6]* type { echo[^}]*} //; s/ # prog.*//; /flags owner/,+1d'",
-        )
-    };
-    let written = list();
-    if std::env::var_os("BLESS").is_some() {
-        std::fs::write(file, &written).unwrap();
-    }
-
-    nftables.write(BTreeMap::new()).unwrap();
-    assert_eq!(nftables.duplication(), Some(Duplication::Dup));
-    assert_eq!(list(), "");
-
-    sh(&format!("nft --file {file}"));
-    assert_eq!(written, list());
-}
-
-#[tokio::test]
-async fn nft_lists_the_same_tables_as_those_that_it_makes_from_their_text() {
-    compare_with_nft("tests/netns/ring.nft", tables(&rules()));
-
-    let ipv4 = control_plane::table(Some(ip("192.0.2.5")), ip("192.0.2.11"), 7947);
-    let ipv6 = control_plane::table(None, ip("2001:db8::11"), 7947);
-    compare_with_nft("tests/netns/control_plane.nft", [(Family::Ipv4, ipv4), (Family::Ipv6, ipv6)].into());
-
-    let networks =
-        ["10.244.1.0/24", "fd00:1::/64", "10.244.0.0/24", "192.168.0.0/16"].map(|text| text.parse().unwrap());
-    compare_with_nft("tests/netns/masquerade.nft", masquerade::tables(&networks[..2], &networks));
 }
 
 #[tokio::test]
@@ -233,14 +200,4 @@ async fn a_dropping_forward_policy_is_reported_until_both_directions_are_accepte
     }
     sh("nft add rule inet wall through oifname cni0 counter accept");
     assert!(dropping_forward_chains(Family::Ipv4, "cni0").unwrap().is_empty());
-}
-
-#[tokio::test]
-async fn nft_makes_the_same_tables_for_ping_and_the_return_path() {
-    let addresses = [ip("192.0.2.1"), ip("2001:db8::1")].into();
-    compare_with_nft("tests/netns/ping.nft", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")]));
-
-    let pools = [ip("192.0.2.10")..=ip("192.0.2.99"), ip("2001:db8::10")..=ip("2001:db8::99")];
-    let gateways = [ip("192.0.2.1"), ip("fe80::1")].map(|gateway| [(gateway, 1, 0x10), (gateway, 77, 0x30)]);
-    compare_with_nft("tests/netns/return_path.nft", return_path::tables(&gateways.concat(), 0xf0, &pools));
 }

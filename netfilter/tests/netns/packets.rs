@@ -68,7 +68,8 @@ fn wait_until_local(address: &str) {
 
 /// The rules of a host whose ring has the other host in each of its places.
 fn rules(host: usize, other: u8) -> Rules {
-    let mut rules = Rules { uplinks: (1..20).collect(), reset_delay: Duration::from_secs(1), ..Rules::default() };
+    let mut rules =
+        Rules { uplinks: ["eth0".to_owned()].into(), reset_delay: Duration::from_secs(1), ..Rules::default() };
     for addresses in ADDRESSES {
         let next_hop = on_link(addresses.get(usize::from(other)).unwrap());
         rules.local_addresses.push(ip(addresses.get(host).unwrap()));

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! /readyz ──> Health ──> the fact `draining` ──┐
-//! discovery through the address ──> gossip ────┴─> the election ──> ARP and NDP, DNAT, resets of old connections
+//! discovery through the address ──> gossip ────┴─> the election ──> ARP and NDP, a local route, resets of old connections
 //! ```
 
 mod args;
 mod health;
+pub mod listeners;
 
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -25,6 +26,8 @@ pub(crate) use self::health::Health;
 pub const SOURCE: &str = "control-plane=";
 /// Default port of `/healthz`, `/readyz` and `/addresses`.
 pub const HEALTH_PORT: u16 = 17_474;
+/// Default port of gossip and discovery.
+pub const GOSSIP_PORT: u16 = 7947;
 /// Default admin socket.
 pub const SOCKET: &str = "/run/ferrolb/control-plane.sock";
 /// Default file with the gossip encryption keys.

@@ -177,6 +177,11 @@ impl LocalLinks {
 
     /// Describes the host `mac`, which uses `vip`, with the remedy if it may be another node.
     pub fn host(&self, vip: IpAddr, mac: MacAddr, snapshot: &Snapshot) -> String {
+        if self.layer2.control_plane_addresses.contains(&vip) {
+            return format!(
+                "the speaker of an API server at {mac} (remove the address from its pool, or request another one)"
+            );
+        }
         // Linux answers NDP only for the addresses of the interface that was asked.
         if self.lacks_strict_arp && vip.is_ipv4() {
             return interfaces::host_under_ipvs(mac, snapshot);
@@ -202,7 +207,9 @@ impl LocalLinks {
     /// The networks of this node, from which the controller detects addresses that would be unreachable.
     pub(super) fn network(&self) -> NodeNetwork {
         let mut network = interfaces::network(&self.links, &self.interfaces, &self.gateways);
-        network.addresses.extend(self.control_plane_addresses.iter().copied().map(IpNet::from));
+        let of_api_server: BTreeSet<_> =
+            self.control_plane_addresses.iter().chain(&self.layer2.control_plane_addresses).collect();
+        network.addresses.extend(of_api_server.into_iter().copied().map(IpNet::from));
         network
     }
 

@@ -165,7 +165,12 @@ impl Node {
                 reports.network(now, links.network());
             }
             Observation::KernelSettings(settings) => reports.kernel(now, settings),
-            Observation::Layer2(status) => reports.observed(&status, plan, host),
+            Observation::Layer2(status) => {
+                reports.observed(&status, plan, host);
+                if !links.all().is_empty() {
+                    reports.network(now, links.network());
+                }
+            }
             Observation::AddressSeen(seen) => {
                 let view = &snapshot.view;
                 // A member that does not report all of its interfaces may have any hardware address.

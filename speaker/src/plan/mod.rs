@@ -294,6 +294,18 @@ pub fn l2_peers(view: &View) -> Peers {
 // === impl NodePlan ===
 
 impl NodePlan {
+    /// The addresses whose use by other hosts matters: the watched ones, and those in the node's subnets that BGP advertises. Any of them
+    /// may turn out to be the API server's.
+    pub fn on_link(&self, links: &LinkState) -> Arc<BTreeSet<IpAddr>> {
+        let mut addresses = Arc::clone(&self.watched);
+        for Verdict { address, .. } in self.verdicts.iter().filter(|verdict| verdict.protocol == Protocol::Bgp) {
+            if links.subnets.iter().any(|(_, subnet)| subnet.contains(address)) && !addresses.contains(address) {
+                Arc::make_mut(&mut addresses).insert(*address);
+            }
+        }
+        addresses
+    }
+
     /// The plan of a node without a configuration.
     pub(crate) fn without_config(options: &Options, cluster: &Cluster) -> Self {
         let kernel = KernelPlan { kept_connections: kept_connections(options, cluster), ..KernelPlan::default() };

@@ -20,6 +20,17 @@ pub enum Obstacle {
     /// A program at this interface translates packets before netfilter sees them.
     #[error("an eBPF data plane replaces kube-proxy ({0} exists, and kube-proxy does not listen on port 10249)")]
     Ebpf(&'static str),
+    /// Another program does the work of kube-proxy.
+    #[error("{name} serves Services in place of kube-proxy ({interface} exists)")]
+    OtherProxy {
+        /// The program.
+        name: &'static str,
+        /// The interface that shows it.
+        interface: &'static str,
+    },
+    /// Nothing shows that kube-proxy serves the node.
+    #[error("the data plane is unknown: kube-proxy has no rules in nftables, and does not listen on port 10249")]
+    UnknownDataPlane,
     /// The kernel would drop the packets that other nodes pass to this interface.
     #[error("rp_filter is strict on {0} and the node has several uplinks; set it to 2, or set speaker.tunnel.enabled")]
     ReversePath(String),

@@ -53,8 +53,8 @@ pub struct LocalNode {
     pub link_mtu: u16,
     /// Whether that link has a carrier.
     pub carrier: bool,
-    /// Indices of the links at which packets of clients arrive.
-    pub uplinks: BTreeSet<u32>,
+    /// Names of the links at which packets of clients arrive.
+    pub uplinks: BTreeSet<String>,
     /// The largest MTU of those.
     pub mtu: u32,
     /// UDP port of the tunnel.
@@ -135,11 +135,11 @@ impl LocalNode {
                 may_announce || index == link.index || gateways.iter().any(|gateway| gateway.index == index);
             // A member could not reply in the VRF that a packet came from.
             if is_uplink && links.vrf_of(candidate.link).is_none() {
-                uplinks.insert(index);
+                uplinks.insert(candidate.link.name.clone());
             }
         }
 
-        let mtu = uplinks.iter().filter_map(|index| Some(links.get(*index)?.mtu)).max().unwrap_or(ETHERNET_MTU);
+        let mtu = uplinks.iter().filter_map(|name| Some(links.by_name(name)?.mtu)).max().unwrap_or(ETHERNET_MTU);
         Some(Self {
             addresses: [gossip].into_iter().chain(other).collect(),
             mac: link.mac.filter(|_| link.arp && !link.loopback),

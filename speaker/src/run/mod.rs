@@ -11,6 +11,7 @@ mod ignored;
 mod keys;
 mod links;
 mod other_daemon;
+mod ping;
 mod pod_network;
 mod priority;
 mod reachability;
@@ -45,6 +46,7 @@ use ferrolb_source::{Location, Source, SourceError, configured_namespace};
 pub use ignored::IgnoredArgs;
 pub use keys::KeysError;
 use keys::{KeySource, Keys};
+use ping::PingThread;
 use pod_network::PodNetworkThread;
 use prometheus::Registry;
 use replies::ReplyThread;
@@ -118,7 +120,8 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         bgp_end: None,
         routes: None,
         rings,
-        replies: ReplyThread::spawn(address.port(), links.clone()).map_err(RunError::Routes)?,
+        ping: PingThread::spawn(address.port(), links.clone()).map_err(RunError::Routes)?,
+        replies: ReplyThread::spawn(links.clone()).map_err(RunError::Routes)?,
         daemon_set: daemon_set.map(|object| DaemonSet::follow(object, &io)),
         endpoint: None,
         api_addresses,
@@ -240,6 +243,7 @@ fn l2_config(args: &SpeakerArgs, profile: &Profile) -> ferrolb_l2::Config {
         seed: seed(&args.node_name),
         announce_in_use: args.announce_in_use,
         stall_tolerance: Some(profile.stall_tolerance()),
+        is_control_plane: args.options().control_plane.is_some(),
     }
 }
 

@@ -83,14 +83,16 @@ impl Speaker {
 
     /// Stops all threads.
     pub(super) async fn end(self) {
-        let Self { gossip, l2, reports, recorder, routes, rings, replies, daemon_set, .. } = self;
+        let Self { gossip, l2, reports, recorder, routes, rings, ping, replies, daemon_set, endpoint, .. } = self;
         // Before BGP, also after an error.
         drop(routes);
         l2.shutdown().await;
+        drop(endpoint);
         if let Err(error) = gossip.shutdown().await {
             tracing::error!(error = ferrolb_daemon::error_chain(&error), "gossip ended with an error");
         }
         drop(reports);
+        ping.end().await;
         if let Some(daemon_set) = &daemon_set {
             tokio::join!(Box::pin(rings.end(daemon_set)), Box::pin(replies.end(daemon_set)));
         }

@@ -25,6 +25,7 @@ use super::bgp::BgpSpeaker;
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
 use super::keys::Keys;
+use super::ping::PingThread;
 use super::pod_network::PodNetworkThread;
 use super::reachability::UnreachableNodes;
 use super::replies::ReplyThread;
@@ -69,6 +70,7 @@ pub(super) struct Speaker {
     /// `None` while the kernel is left alone.
     pub(super) routes: Option<Routes>,
     pub(super) rings: RingThread,
+    pub(super) ping: PingThread,
     pub(super) replies: ReplyThread,
     /// `None` without `--daemon-set`.
     pub(super) daemon_set: Option<DaemonSet>,
@@ -149,7 +151,7 @@ impl Speaker {
                 changed = self.l2_status.changed() => {
                     changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
                     self.observe_layer2();
-                    self.translate_addresses()?;
+                    self.deliver_addresses()?;
                 }
                 () = control_plane::changed(&mut self.endpoint) => self.observe_control_plane().await?,
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
@@ -239,7 +241,7 @@ impl Speaker {
         while let Some(output) = self.node.poll() {
             match output {
                 Output::Plan(plan) => {
-                    self.translate_addresses()?;
+                    self.deliver_addresses()?;
                     self.l2.announce(plan.announcements());
                     latest = Some(plan);
                 }
@@ -260,6 +262,7 @@ impl Speaker {
                     if let Some(pod_network) = &self.pod_network {
                         pod_network.set(&routes.plan);
                     }
+                    self.ping.set(&routes.plan.ping);
                     self.replies.set(&routes.plan);
                     self.last.routes = routes;
                     self.set_routes()?;
@@ -325,7 +328,7 @@ impl Speaker {
 
     fn plan_changed(&mut self, plan: &NodePlan) {
         self.last.plans += 1;
-        self.l2.watch(Arc::clone(&plan.watched));
+        self.l2.watch(plan.on_link(&self.node.snapshot().links));
         self.check_kernel();
         self.set_plan_metrics();
     }

@@ -138,10 +138,10 @@ impl Speaker {
                 found.push(faults::of_address(FaultCode::AddressConflict, verdict, message));
             }
         }
-        if let Some(error) = &self.replies.state.borrow().ping_error {
+        if let Some(error) = &*self.ping.error.borrow() {
             let message = format!(
                 "Services do not answer ping, because the kernel rejects the nftables table: {error}; \
-                 it needs Linux 5.13 and nft_nat, or set speaker.ping to false"
+                 load the module nft_ct, or set speaker.ping to false"
             );
             found.push(Fault::new(FaultCode::KernelSetting, "Node", &self.args.node_name, message));
         }

@@ -220,7 +220,7 @@ fn udp_flows(networks: u8) {
 
     scene.lab.apply("web.yaml", &annotated("please")).unwrap();
     scene.says(&first, &["status"], "\"please\" is ignored");
-    have_rule(&scene.lab, "nft list table ip6 lab_proxy", "to_udp_");
+    have_rule(&scene.lab, "nft list table ip6 kube-proxy", "to_udp_");
     scene.open(&[Traffic::Datagrams]);
     let second = scene.drain(&first);
     scene.all_are_reset();

@@ -65,9 +65,13 @@ fn a_speaker_removes_its_rules_on_another_data_plane_and_brings_them_back() {
     let Some(scene) = Scene::new(2, &[]) else { return };
     let strict =
         "ip address add 10.77.0.1/24 dev eth1; sysctl net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth0.rp_filter=1";
-    for (link, more, reason) in
-        [("kube-ipvs0", "", "IPVS mode"), ("cilium_host", "", "eBPF"), ("eth1", strict, "rp_filter is strict on eth0")]
-    {
+    for (link, more, reason) in [
+        ("kube-ipvs0", "", "IPVS mode"),
+        ("cilium_host", "", "eBPF"),
+        ("kube-dummy-if", "", "kube-router"),
+        ("ovn-k8s-mp0", "", "OVN-Kubernetes"),
+        ("eth1", strict, "rp_filter is strict on eth0"),
+    ] {
         shell(&scene.lab, "node-1", &format!("ip link add {link} type bridge; {more}"));
         scene.says("node-1", &["status"], reason);
         scene.wait_for_tables("node-1", 0);
@@ -102,4 +106,33 @@ fn a_speaker_without_net_admin_announces_and_says_why_it_keeps_no_connections() 
     assert!(sockets.contains("socket:") && of_netfilter.lines().all(|inode| !sockets.contains(&format!("[{inode}]"))));
     speaker.kill().unwrap();
     speaker.wait().unwrap();
+}
+
+mod with_kubernetes {
+    use ferrolb_lab::{Api, Options, apiserver};
+
+    use crate::common::{client_is_served, ferrolb, lab_with, shell};
+
+    #[test]
+    fn a_node_of_a_cluster_has_rings_only_with_evidence_of_kube_proxy() {
+        let Some(_) = apiserver::available().unwrap() else { return };
+        let Some((lab, address)) = lab_with(Options { nodes: 1, api: Api::Kube, ..Options::default() }) else { return };
+        let has_rings = |expected| {
+            let is_so =
+                |lab: &_| (shell(lab, "node-1", "nft list tables").contains("ferrolb-rings") == expected).then_some(());
+            lab.wait_for(&format!("the node has rings: {expected}"), is_so).unwrap();
+        };
+        client_is_served(&lab, address);
+        has_rings(true);
+
+        lab.stop("node-1").unwrap();
+        shell(&lab, "node-1", "nft 'delete table ip kube-proxy; delete table ip6 kube-proxy'");
+        lab.start("node-1").unwrap();
+        has_rings(false);
+        let is_remark = |status: &String| status.contains("the data plane is unknown") && status.contains("No faults.");
+        lab.wait_for("status says why", |lab| ferrolb(lab, "node-1", &["status"]).ok().filter(is_remark)).unwrap();
+
+        shell(&lab, "node-1", "nft 'table ip nat { chain KUBE-SERVICES { counter; }; }'");
+        has_rings(true);
+    }
 }

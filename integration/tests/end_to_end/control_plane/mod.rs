@@ -2,12 +2,13 @@
 
 mod with_kubernetes;
 
+use std::net::IpAddr;
 use std::process::Command;
 
-use ferrolb_lab::Options;
+use ferrolb_lab::{Family, Lab, Options};
 use serde_json::Value;
 
-use crate::common::{binary, lab_with, run, shell};
+use crate::common::{WEB, beside, binary, client_is_served, ferrolb, lab_with, run, shell};
 
 fn control_plane(flags: &[&str]) -> Result<String, String> {
     let output = Command::new(binary("ferrolb")).arg("control-plane").args(flags).output().unwrap();
@@ -39,6 +40,7 @@ fn a_path_stays_text_in_the_pod_and_in_the_unit() {
     let pod: Value = serde_yaml::from_str(&control_plane(&flags).unwrap()).unwrap();
     assert_eq!(pod["spec"]["containers"][0]["args"][4], "--readyz-kubeconfig=/a: b/$$(c)%d\"\n");
     assert_eq!(pod["spec"]["volumes"][0]["hostPath"]["path"], "/a: b");
+    assert_eq!(pod["spec"]["securityContext"]["seLinuxOptions"]["type"], "spc_t");
 
     let unit = control_plane(&[&flags[..], &["--as=systemd"]].concat()).unwrap();
     assert!(unit.contains(r#" "--readyz-kubeconfig=/a: b/$$(c)%%d\"\n""#), "{unit}");
@@ -72,4 +74,52 @@ fn the_units_command_runs_beside_a_speaker_and_no_service_gets_its_address() {
         "{apiVersion: v1, kind: Service, metadata: {name: next}, spec: {type: LoadBalancer, ports: [{port: 80}]}}";
     lab.apply("next.yaml", service).unwrap();
     assert_eq!(lab.wait_for_address("default/next").unwrap().to_string(), "10.10.52.2");
+}
+
+/// Starts the speaker of a control plane on `control`, which is no Node, and waits until it answers alone.
+fn start_outside_the_cluster(lab: &Lab, address: IpAddr) {
+    let flags = "--node-name control --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/api.sock";
+    let speaker = format!("{} --source control-plane={address} {flags}", binary("ferrolb-speaker").display());
+    shell(lab, "control", &format!("setsid {speaker} >/dev/null 2>&1 & echo $! >/run/lab/api.pid"));
+    wait_for_answers(lab, address, &["control"]);
+}
+
+fn wait_for_answers(lab: &Lab, address: IpAddr, hosts: &[&str]) {
+    let answer = |lab: &Lab| {
+        lab.answerers("client", &[address]).unwrap().into_values().flatten().eq(hosts.iter().copied()).then_some(())
+    };
+    lab.wait_for(&format!("{hosts:?} answer for {address}"), answer).unwrap();
+}
+
+#[test]
+fn a_new_service_gets_another_address_although_the_control_plane_is_no_node() {
+    let Some((lab, address)) = lab_with(Options { nodes: 2, ..Options::default() }) else { return };
+    lab.wait_for_owner(address).unwrap();
+    start_outside_the_cluster(&lab, address);
+
+    let other = |lab: &Lab| lab.service_address(WEB).unwrap().filter(|other| *other != address);
+    client_is_served(&lab, lab.wait_for("the Service has another address", other).unwrap());
+}
+
+#[test]
+fn a_service_that_keeps_the_address_is_not_announced_even_while_the_control_plane_is_away() {
+    let Some((lab, address)) = lab_with(Options { nodes: 2, family: Family::Ipv6, ..Options::default() }) else {
+        return;
+    };
+    lab.wait_for_members().unwrap();
+    // A new controller takes the assignment for an old one.
+    lab.restart_controller().unwrap();
+    let owner = lab.wait_for_owner(address).unwrap();
+    start_outside_the_cluster(&lab, address);
+    let reports = format!("grep --files-without-match {address}/128 /run/lab/source/status/nodenetworks/*/*.yaml");
+    lab.wait_for("all nodes report it", |lab| run(lab, "control", &["sh", "-c", &reports]).1.is_empty().then_some(()))
+        .unwrap();
+
+    shell(&lab, "control", "kill $(cat /run/lab/api.pid)");
+    lab.stop(&owner).unwrap();
+    let successor = &beside(&lab, &owner)[0];
+    let names_it = |lab: &Lab| ferrolb(lab, successor, &["status"]).ok()?.find("the speaker of an API server");
+    lab.wait_for("the next owner names the fault", names_it).unwrap();
+    wait_for_answers(&lab, address, &[]);
+    assert_eq!(lab.service_address(WEB).unwrap(), Some(address));
 }

@@ -97,7 +97,7 @@ fn remove_stand_in(lab: &Lab, node: &str, vips: [IpAddr; 2]) {
         let rules = sh(lab, node, "nft list ruleset");
         vips.iter().all(|vip| rules.contains(&format!("{vip} "))).then_some(())
     });
-    sh(lab, node, "nft 'delete table ip lab_proxy; delete table ip6 lab_proxy'");
+    sh(lab, node, "nft 'delete table ip kube-proxy; delete table ip6 kube-proxy'");
 }
 
 /// Waits until the client has had an answer from each node's backend at each address.
@@ -155,7 +155,7 @@ fn with_kube_proxy_every_node_answers_arp_and_is_reported_until_strict_arp_is_se
     for node in NODES {
         let tables = sh(&lab, node, "nft list tables");
         assert!(!tables.contains("ferrolb-rings"), "speakers keep no connections under IPVS: {tables}");
-        assert!(!tables.contains("lab_proxy"), "the stand-in may have served the client: {tables}");
+        assert!(!tables.contains("kube-proxy"), "the stand-in may have served the client: {tables}");
     }
 }
 

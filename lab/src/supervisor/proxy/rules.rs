@@ -9,8 +9,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::objects::{Endpoint, Objects, Port, Protocol, TrafficPolicy};
 
-/// The table; there is one of each family.
-const TABLE: &str = "lab_proxy";
+/// The table; there is one of each family. Speakers recognize kube-proxy by this name and by the chain `nat-prerouting`.
+const TABLE: &str = "kube-proxy";
 /// Mark of packets whose source is to be translated: the reply has to come back to this node.
 const MASQUERADE_MARK: &str = "0x4000";
 
@@ -142,7 +142,7 @@ table {family} {TABLE} {{
 {dispatch}  }}
   chain refused {{
 {refuse}  }}
-  chain prerouting {{
+  chain nat-prerouting {{
     type nat hook prerouting priority -100
     jump services
   }}
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn each_family_has_a_table_with_its_own_addresses_and_endpoints() {
         let text = rules("node-1", &objects(TrafficPolicy::Cluster, &[1]));
-        let (v4, v6) = text.split_once("table ip6 lab_proxy\n").unwrap();
+        let (v4, v6) = text.split_once("table ip6 kube-proxy\n").unwrap();
         assert!(v6.contains("ip6 daddr . meta l4proto . th dport vmap"), "{v6}");
         assert!(v6.contains("fd00::1 . tcp . 80 : goto service_0"), "{v6}");
         assert!(v6.contains("dnat to [fd00:10:244:1::2]:8080"), "{v6}");

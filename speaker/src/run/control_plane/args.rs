@@ -5,7 +5,7 @@ use std::{env, fs, io};
 use clap::Command;
 use thiserror::Error;
 
-use crate::control_plane::{HEALTH_PORT, KEY_FILE, Obstacle, SOCKET, SOURCE};
+use crate::control_plane::{GOSSIP_PORT, HEALTH_PORT, KEY_FILE, Obstacle, SOCKET, SOURCE};
 
 /// A fatal error of the speaker that announces the address of the API server.
 #[derive(Debug, Error)]
@@ -15,11 +15,14 @@ pub enum ControlPlaneError {
     Address(String),
     /// The kernel refuses the table.
     #[error(
-        "cannot write the nftables table ferrolb-control-plane, which needs NET_ADMIN, Linux 5.13, and no other control plane speaker on the node"
+        "cannot write the nftables table ferrolb-control-plane, which needs NET_ADMIN and the modules nft_ct, nft_fib, nft_nat and nft_reject"
     )]
     Table(#[source] io::Error),
+    /// The kernel refuses the local route or its device.
+    #[error("cannot write the local route of the address, which needs NET_ADMIN and the module bridge")]
+    Route(#[source] io::Error),
     /// The port of discovery is in use.
-    #[error("cannot listen on TCP port {0}; stop the process that uses it, or set another --ml-bindport on all nodes")]
+    #[error("cannot listen on port {0}; stop the process that uses it, or set another --ml-bindport on all nodes")]
     Listen(u16, #[source] io::Error),
     /// The node's addresses have changed.
     #[error("the speaker has to be restarted, and will wait for {0}")]
@@ -40,7 +43,7 @@ pub fn defaults_of_source(mut command: Command) -> Command {
             .mut_arg("node_name", |flag| flag.required(false).default_value(&*name.trim().to_lowercase().leak()));
     }
     for (id, value) in [
-        ("ml_bindport", "7947"),
+        ("ml_bindport", &*GOSSIP_PORT.to_string().leak()),
         ("port", "9122"),
         ("health_probe_port", HEALTH_PORT.to_string().leak()),
         ("admin_socket", SOCKET),

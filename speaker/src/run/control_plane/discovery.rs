@@ -1,15 +1,21 @@
 //! Both ends of [discovery](ferrolb_gossip::discovery), by TCP on the number of the gossip port.
+//!
+//! An owner cannot connect to a second owner, since the address is local. It sends an empty datagram there, the *solicitation*, and a second
+//! owner then asks it at its own address.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolb_fib::links::Links;
 use ferrolb_gossip::discovery::{Answer, MAX_ANSWER_LEN, Nonce};
 use ferrolb_gossip::{KeyRing, View};
+use ipnet::IpNet;
 use ring::rand::SystemRandom;
+use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
@@ -20,6 +26,8 @@ use crate::run::now;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of connections that are served at a time.
 const CONNECTIONS: usize = 8;
+/// Number of solicitations that are read at a time.
+const SOLICITATIONS: usize = 256;
 /// Time for which a list of clients is reused. Any host can ask, and the kernel walks through all its sockets for a list.
 const LIST_REUSE: Duration = Duration::from_millis(200);
 
@@ -27,6 +35,9 @@ const LIST_REUSE: Duration = Duration::from_millis(200);
 pub(super) struct Discovery {
     pub(super) keys: watch::Receiver<Keys>,
     pub(super) view: watch::Receiver<Arc<View>>,
+    pub(super) links: watch::Receiver<Arc<Links>>,
+    /// The socket at the shared address that receives solicitations.
+    pub(super) solicitations: UdpSocket,
     pub(super) cluster_id: String,
     pub(super) api_server_port: u16,
     /// The last list of clients, with its time.
@@ -49,6 +60,35 @@ impl Discovery {
         answer.ok_or_else(|| {
             io::Error::new(io::ErrorKind::InvalidData, "the node that answers has a different gossip key")
         })
+    }
+
+    /// Sends a solicitation. Bound to the link, a socket ignores the local route.
+    pub(super) fn solicit(&self, owner: SocketAddr) -> io::Result<()> {
+        let (interface, own) = self.own_link().ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let socket = Socket::new(Domain::for_address(owner), Type::DGRAM.nonblocking(), None)?;
+        socket.bind_device(Some(interface.as_bytes()))?;
+        socket.bind(&SocketAddr::new(own.addr(), 0).into())?;
+        socket.send_to(&[], &owner.into()).map(drop)
+    }
+
+    /// The last other host of the subnet that has sent a solicitation since the last call.
+    pub(super) fn second_owner(&self) -> Option<IpAddr> {
+        let (_, own) = self.own_link()?;
+        let mut found = None;
+        for _ in 0..SOLICITATIONS {
+            let Ok((_, sender)) = self.solicitations.try_recv_from(&mut []) else { break };
+            if own.contains(&sender.ip()) && sender.ip() != own.addr() {
+                found = Some(sender.ip());
+            }
+        }
+        found
+    }
+
+    /// The name of the link with the gossip address, and that address with its prefix length.
+    fn own_link(&self) -> Option<(String, IpNet)> {
+        let own = self.view.borrow().me.addr.ip();
+        let links = self.links.borrow();
+        links.iter().find_map(|link| Some((link.name.clone(), link.subnets().find(|net| net.addr() == own)?)))
     }
 
     /// Answers other nodes, until the future is dropped.
@@ -95,6 +135,15 @@ impl Discovery {
             Keys::Awaited(awaited) => Err(io::Error::other(awaited.clone())),
         }
     }
+}
+
+/// Opens the socket for solicitations, although the address is not local yet.
+pub(super) fn bind_shared(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM.nonblocking(), None)?;
+    // The option of IPv4 applies to both families.
+    socket.set_freebind_v4(true)?;
+    socket.bind(&address.into())?;
+    UdpSocket::from_std(socket.into())
 }
 
 /// The other ends of the connections to a port of this node, except those on the node itself.

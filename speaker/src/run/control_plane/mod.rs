@@ -1,7 +1,8 @@
-//! Connects the speaker of the [control plane](crate::control_plane) to its API server, its table and the other nodes.
+//! Connects the speaker of the [control plane](crate::control_plane) to its API server, the kernel and the other nodes.
 
 mod addresses;
 mod args;
+mod delivery;
 mod discovery;
 mod tasks;
 
@@ -11,9 +12,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ferrolb_gossip::{NodeName, View};
-use ferrolb_netfilter::control_plane::{TABLE, table};
-use ferrolb_netfilter::driver::Nftables;
-use ferrolb_netfilter::table::Family;
 use ferrolb_source::kubernetes::readyz::Readyz;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -21,6 +19,7 @@ use tokio::task::JoinSet;
 
 pub(super) use self::addresses::follow_addresses;
 pub use self::args::{ControlPlaneError, defaults_of_source};
+use self::delivery::Delivery;
 use self::discovery::Discovery;
 use self::tasks::{Findings, REFUSED, Tasks};
 use super::speaker::Speaker;
@@ -32,13 +31,13 @@ use crate::node::Observation;
 /// Number of failures of discovery in a row that are a fault. A move causes one or two.
 const DISCOVERY_FAILURES: u32 = 5;
 
-/// The table and the tasks. They end when this is dropped.
+/// The delivery and the tasks. They end when this is dropped.
 pub(super) struct Endpoint {
     control_plane: ControlPlane,
     /// The node's own address for each address of the control plane. The second may be missing.
     own: Vec<IpAddr>,
     port: u16,
-    nftables: Nftables,
+    delivery: Delivery,
     announces: watch::Sender<bool>,
     findings: watch::Receiver<Findings>,
     state: LocalState,
@@ -61,6 +60,12 @@ impl Endpoint {
         let port = speaker.address.port();
         let listener =
             TcpListener::bind(speaker.address).await.map_err(|error| ControlPlaneError::Listen(port, error))?;
+        let shared = SocketAddr::new(control_plane.first(), port);
+        let solicitations = discovery::bind_shared(shared).map_err(|error| ControlPlaneError::Listen(port, error))?;
+        // After the ports, which a second speaker on the node would not get.
+        let mut delivery = Delivery::new(&control_plane.addresses, port, api_server_port)?;
+        delivery.set(&[], &own, &BTreeSet::new())?;
+
         let kernel_problem = unlisted_clients(api_server_port);
         if let Some(problem) = &kernel_problem {
             tracing::warn!("{problem}");
@@ -73,6 +78,8 @@ impl Endpoint {
         let discovery = Arc::new(Discovery {
             keys: speaker.keys.clone(),
             view: speaker.gossip.view.clone(),
+            links: speaker.links.clone(),
+            solicitations,
             cluster_id,
             api_server_port,
             clients: None.into(),
@@ -80,12 +87,13 @@ impl Endpoint {
 
         let mut running = JoinSet::new();
         running.spawn(tasks.clone().check(readyz));
-        running.spawn(tasks.clone().discover(Arc::clone(&discovery), (control_plane.first(), port).into()));
+        running.spawn(tasks.clone().discover(Arc::clone(&discovery), shared));
+        running.spawn(tasks.clone().list_listeners(own.iter().map(|own| (*own, api_server_port).into()).collect()));
         running.spawn(tasks.reset_clients(control_plane.addresses.clone(), api_server_port));
         running.spawn(discovery.serve(listener));
 
-        let mut endpoint = Self {
-            nftables: Nftables::open(TABLE).map_err(ControlPlaneError::Table)?,
+        Ok(Self {
+            delivery,
             state: LocalState::default(),
             known: BTreeMap::new(),
             _tasks: running,
@@ -95,17 +103,7 @@ impl Endpoint {
             port,
             announces,
             findings,
-        };
-        endpoint.translate(&[])?;
-        Ok(endpoint)
-    }
-
-    fn translate(&mut self, announced: &[IpAddr]) -> Result<(), ControlPlaneError> {
-        let mut tables = BTreeMap::new();
-        for (&address, &own) in self.control_plane.addresses.iter().zip(&self.own) {
-            tables.insert(Family::of(address), table(announced.contains(&address).then_some(address), own, self.port));
-        }
-        self.nftables.write(tables).map_err(ControlPlaneError::Table)
+        })
     }
 
     /// Whether the owner has answered, and gossip passes both ways. A firewall may pass only TCP, or only what this node sends.
@@ -129,40 +127,42 @@ impl Endpoint {
 fn unlisted_clients(port: u16) -> Option<String> {
     let error = discovery::clients_of(port).err()?;
     Some(format!(
-        "idle watches are not reset after a move, since sockets cannot be listed: {error}; load the kernel module tcp_diag and restart the speaker"
+        "idle watches are not reset after a move, and other listeners on the node's address are not reached, since sockets cannot be listed: {error}; load the kernel module tcp_diag and restart the speaker"
     ))
 }
 
-/// Waits for new findings; for ever in a speaker that announces Services.
+/// Waits for new findings, or for another program's change of the tables; for ever in a speaker that announces Services.
 pub(super) async fn changed(endpoint: &mut Option<Endpoint>) {
-    if let Some(endpoint) = endpoint
-        && endpoint.findings.changed().await.is_ok()
-    {
-        return;
+    let Some(endpoint) = endpoint else { return std::future::pending().await };
+    tokio::select! {
+        Ok(()) = endpoint.findings.changed() => {}
+        () = endpoint.delivery.tables.changed() => {}
     }
-    std::future::pending::<()>().await;
 }
 
 // === impl Speaker ===
 
 impl Speaker {
-    /// Translates the addresses of the plan, unless another host has them. This comes before their first frame.
-    pub(super) fn translate_addresses(&mut self) -> Result<(), RunError> {
+    /// Delivers the addresses of the plan, unless another host has them. This comes before their first frame.
+    pub(super) fn deliver_addresses(&mut self) -> Result<(), RunError> {
         let Some(endpoint) = &mut self.endpoint else { return Ok(()) };
         let status = self.node.links().layer2();
         let is_answered = |address: &IpAddr| status.vips.get(address).is_some_and(|vip| !vip.interfaces.is_empty());
 
         let mut planned: Vec<IpAddr> = self.node.plan().l2.iter().map(|announcement| announcement.vip).collect();
         planned.retain(|address| is_answered(address) || status.in_use.iter().all(|other| other.vip != *address));
-        endpoint.translate(&planned)?;
+        let listeners = Arc::clone(&endpoint.findings.borrow().listeners);
+        endpoint.delivery.set(&planned, &endpoint.own, &listeners)?;
 
         let announces = planned.iter().any(is_answered);
         endpoint.announces.send_if_modified(|before| std::mem::replace(before, announces) != announces);
         Ok(())
     }
 
-    /// Passes the findings to the node and to gossip.
+    /// Passes the findings to the kernel, the node and gossip.
     pub(super) async fn observe_control_plane(&mut self) -> Result<(), RunError> {
+        self.deliver_addresses()?;
+
         let Some(endpoint) = &mut self.endpoint else { return Ok(()) };
         endpoint.state.is_ready = endpoint.findings.borrow_and_update().health.is_ready;
         endpoint.state.is_served |= endpoint.is_answered_by_member(&self.node.snapshot().view);
@@ -176,14 +176,15 @@ impl Speaker {
 
     /// Follows the node's addresses, and fails if only a restart helps. An address that is merely gone may come back.
     pub(super) fn check_control_plane_links(&mut self) -> Result<(), RunError> {
-        let Some(Endpoint { control_plane, own, .. }) = &mut self.endpoint else { return Ok(()) };
+        let Some(Endpoint { control_plane, own, delivery, .. }) = &mut self.endpoint else { return Ok(()) };
         match control_plane.node_addresses(self.node.links().all(), own) {
             Ok(found) => {
                 if let Some((&before, &now)) = own.first().zip(found.first()).filter(|(before, now)| before != now) {
                     return Err(RunError::Renumbered { before, now });
                 }
                 *own = found;
-                self.translate_addresses()
+                delivery.links_changed();
+                self.deliver_addresses()
             }
             Err(Obstacle::NoSubnet(..)) => Ok(()),
             Err(obstacle) => Err(ControlPlaneError::Obstacle(obstacle).into()),
@@ -204,7 +205,7 @@ impl Speaker {
             }
             faults.push(Fault::new(FaultCode::ApiServerNotReady, "Node", name, message));
         }
-        if let Some(problem) = &endpoint.kernel_problem {
+        for problem in endpoint.kernel_problem.as_deref().into_iter().chain(endpoint.delivery.kernel_problems()) {
             faults.push(Fault::new(FaultCode::KernelSetting, "Node", &snapshot.me, problem));
         }
         if let Some(address) = endpoint.control_plane.addresses.get(endpoint.own.len()) {

@@ -1,12 +1,12 @@
-//! The tasks beside the main loop: the check of the API server, discovery, and the reset of a former owner's connections.
+//! The tasks beside the main loop: the check of the API server, discovery, the list of listeners, and the reset of a former owner's connections.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use ferrolb_gossip::discovery::Answer;
-use ferrolb_netfilter::control_plane::ack;
+use ferrolb_netfilter::control_plane::{Port, ack};
 use ferrolb_source::kubernetes::readyz::Readyz;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::watch;
@@ -14,9 +14,10 @@ use tokio::time::{sleep, timeout};
 
 use super::discovery::Discovery;
 use crate::control_plane::Health;
+use crate::control_plane::listeners::{Listeners, udp_socket, virtual_server};
 use crate::run::now;
 
-/// Interval of checks and of discovery.
+/// Interval of checks, of discovery and of the list of listeners.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Least time between two checks, for a server that closes every connection.
 const LEAST_INTERVAL: Duration = Duration::from_millis(50);
@@ -34,6 +35,7 @@ pub(super) const REFUSED: &str = "the API server rejects requests for /readyz, s
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) health: Health,
+    pub(super) listeners: Arc<Listeners>,
     /// The last answer of an owner, with its time.
     answer: Option<(Instant, Answer)>,
     /// The last error of discovery, and the number of errors in a row while another node should have answered.
@@ -78,22 +80,44 @@ impl Tasks {
         }
     }
 
-    pub(super) async fn discover(mut self, discovery: Arc<Discovery>, owner: SocketAddr) {
+    pub(super) async fn discover(self, discovery: Arc<Discovery>, shared: SocketAddr) {
+        let mut solicited = now();
         loop {
-            let result = discovery.ask(owner).await;
-            let announces = *self.announces.borrow_and_update();
+            let mut owner = Some(shared);
+            if *self.announces.borrow() {
+                if discovery.view.borrow().members.len() == 1 || solicited + OWNER_INTERVAL <= now() {
+                    discovery.solicit(shared).ok();
+                    solicited = now();
+                }
+                owner = discovery.second_owner().map(|address| (address, shared.port()).into());
+            }
+
+            let result = match owner {
+                Some(owner) => Some(discovery.ask(owner).await),
+                None => None,
+            };
+            let announces = *self.announces.borrow();
             self.findings.send_modify(|findings| {
                 let errors = findings.discovery_error.take().map_or(0, |(_, count)| count);
                 match result {
-                    Ok(answer) => findings.answer = Some((now(), answer)),
-                    // No host answers the sole owner.
-                    Err(_) if announces => {}
-                    Err(error) => findings.discovery_error = Some((error, errors.saturating_add(1))),
+                    Some(Ok(answer)) => findings.answer = Some((now(), answer)),
+                    Some(Err(error)) if !announces => {
+                        findings.discovery_error = Some((error, errors.saturating_add(1)))
+                    }
+                    Some(Err(_)) | None => {}
                 }
             });
+            sleep(INTERVAL).await;
+        }
+    }
 
-            if announces && discovery.view.borrow().members.len() > 1 {
-                timeout(OWNER_INTERVAL, self.announces.changed()).await.ok();
+    /// Lists the node's listeners. Each list also lets the main loop renew its routes. `assumed`: the API server's addresses, for a kernel
+    /// that lists no TCP sockets.
+    pub(super) async fn list_listeners(self, assumed: Vec<SocketAddr>) {
+        loop {
+            let assumed = assumed.clone();
+            if let Ok(listeners) = tokio::task::spawn_blocking(|| listeners(assumed)).await {
+                self.findings.send_modify(|findings| findings.listeners = Arc::new(listeners));
             }
             sleep(INTERVAL).await;
         }
@@ -118,6 +142,18 @@ impl Tasks {
             }
         }
     }
+}
+
+fn listeners(assumed: Vec<SocketAddr>) -> Listeners {
+    let tcp = ferrolb_fib::driver::tcp_listeners().unwrap_or(assumed);
+    let mut listeners: Listeners = tcp.iter().map(|local| (local.ip(), Port::Tcp(local.port()))).collect();
+
+    // A kernel without IPv6 or IPVS lacks the file.
+    let read = |name| fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default();
+    listeners.extend(read("udp").lines().filter_map(udp_socket));
+    listeners.extend(read("udp6").lines().filter_map(udp_socket));
+    listeners.extend(read("ip_vs").lines().filter_map(virtual_server));
+    listeners
 }
 
 async fn send_acks(server: SocketAddr, clients: &[SocketAddr]) -> io::Result<()> {

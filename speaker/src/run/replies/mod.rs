@@ -1,6 +1,6 @@
-//! Connects the speaker to the thread that writes the return path and the table for ping. No announcement waits for it.
+//! Connects the speaker to the thread that writes the return path. No announcement waits for it.
 //!
-//! The return path outlives the speaker, so that replies go on while it restarts. The table for ping ends with it.
+//! The return path outlives the speaker, so that replies go on while it restarts.
 
 mod checks;
 mod worker;
@@ -23,13 +23,13 @@ pub(super) struct ReplyThread {
 }
 
 impl ReplyThread {
-    /// Starts the thread of the installation with this gossip port.
-    pub(super) fn spawn(instance: u16, links: watch::Receiver<Arc<Links>>) -> io::Result<Self> {
+    /// Starts the thread.
+    pub(super) fn spawn(links: watch::Receiver<Arc<Links>>) -> io::Result<Self> {
         let (plan, plan_rx) = watch::channel(Arc::default());
         let (state_tx, state) = watch::channel(State::default());
         let (removal, removal_rx) = oneshot::channel();
 
-        let run = Worker::new(instance, plan_rx, links, state_tx).run(removal_rx);
+        let run = Worker::new(plan_rx, links, state_tx).run(removal_rx);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         std::thread::Builder::new().name("replies".to_owned()).spawn(move || runtime.block_on(run))?;
         Ok(Self { plan, state, removal })

@@ -1,33 +1,30 @@
-//! The thread that keeps the return path and the table for ping.
+//! The thread that keeps the return path.
 
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_fib::driver::write_return_routes;
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::{KernelPlan, Ping};
+use ferrolb_fib::plan::KernelPlan;
 use ferrolb_fib::return_path::{ReturnPath, ReturnRoute};
-use ferrolb_netfilter::{ping, return_path};
+use ferrolb_netfilter::return_path;
 use tokio::sync::{oneshot, watch};
 
-use crate::run::host::{LazyTables, has_net_admin, table_name};
+use crate::run::host::{LazyTables, has_net_admin};
 
 /// Least time between two rounds, so that a program that keeps deleting the table takes no processor.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Interval in which policy rules and routes are repaired. A network manager may remove them.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The state of the return path and of ping.
+/// The state of the return path.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::run) struct State {
     pub(in crate::run) routes: Vec<ReturnRoute>,
     /// The routes whose link has an earlier gateway.
     pub(super) ignored: Vec<ReturnRoute>,
     pub(super) error: Option<String>,
-    /// The error of the table for ping.
-    pub(in crate::run) ping_error: Option<String>,
 }
 
 /// The state of the thread.
@@ -38,28 +35,22 @@ pub(super) struct Worker {
     marks: LazyTables,
     /// Whether the kernel has a return path; `None`: it may have that of an earlier process.
     has_return_path: Option<bool>,
-    /// `None` without `NET_ADMIN`.
-    ping_tables: Option<LazyTables>,
-    ping: Ping,
 }
 
 impl Worker {
     pub(super) fn new(
-        instance: u16,
         plan: watch::Receiver<Arc<KernelPlan>>,
         links: watch::Receiver<Arc<Links>>,
         state: watch::Sender<State>,
     ) -> Self {
         let marks = LazyTables::new(return_path::TABLE);
-        let ping_tables = has_net_admin().then(|| LazyTables::new(&table_name(ping::TABLE, instance)));
-        Self { plan, links, state, marks, has_return_path: None, ping_tables, ping: Ping::default() }
+        Self { plan, links, state, marks, has_return_path: None }
     }
 
     /// Runs until the speaker asks for the removal of the return path, or drops its handle.
     pub(super) async fn run(mut self, mut removal: oneshot::Receiver<()>) {
         loop {
             let has_return_path = self.has_return_path == Some(true);
-            let has_failed = self.state.borrow().ping_error.is_some();
             tokio::select! {
                 asked = &mut removal => {
                     if asked.is_ok() {
@@ -70,29 +61,13 @@ impl Worker {
                 Ok(()) = self.plan.changed() => {}
                 Ok(()) = self.links.changed() => {}
                 () = self.marks.changed(), if has_return_path => {}
-                () = tokio::time::sleep(INTERVAL), if has_return_path || has_failed => {}
+                () = tokio::time::sleep(INTERVAL), if has_return_path => {}
             }
 
             let plan = Arc::clone(&self.plan.borrow_and_update());
             self.keep_return_path(plan.return_path.as_ref());
-            self.keep_ping(plan.ping.clone());
             tokio::time::sleep(PAUSE).await;
         }
-    }
-
-    fn keep_ping(&mut self, mut desired: Ping) {
-        let links = Arc::clone(&self.links.borrow());
-        let is_present =
-            |address: &IpAddr| links.iter().flat_map(|link| &link.addresses).any(|own| own.addr() == *address);
-        desired.node_addresses.retain(is_present);
-
-        let is_changed = std::mem::replace(&mut self.ping, desired.clone()) != desired;
-        let has_failed = self.state.borrow().ping_error.is_some();
-        let Some(tables) = self.ping_tables.as_mut().filter(|_| is_changed || has_failed) else { return };
-
-        let error = tables.write(ping::tables(&desired.addresses, &desired.node_addresses)).err();
-        let error = error.map(|error| error.to_string());
-        self.state.send_if_modified(|state| std::mem::replace(&mut state.ping_error, error) != state.ping_error);
     }
 
     fn keep_return_path(&mut self, desired: Option<&ReturnPath>) {
@@ -112,12 +87,13 @@ impl Worker {
             self.has_return_path = Some(!routes.is_empty() || error.is_some());
         }
 
-        let state = State { routes, ignored, error, ping_error: self.state.borrow().ping_error.clone() };
+        let state = State { routes, ignored, error };
         self.state.send_if_modified(|before| std::mem::replace(before, state) != *before);
     }
 
     fn write(&mut self, path: &ReturnPath, routes: &[ReturnRoute]) -> Result<(), String> {
-        let gateways: Vec<_> = routes.iter().map(|route| (route.gateway, route.index, route.mark)).collect();
+        let gateways: Vec<_> =
+            routes.iter().map(|route| (route.gateway, route.interface.as_str(), route.mark)).collect();
         let tables = return_path::tables(&gateways, path.mask, &path.pools);
 
         let refused = |what: &str, error: io::Error| format!("the kernel rejects {what}: {error}");

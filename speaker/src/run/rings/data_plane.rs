@@ -1,44 +1,67 @@
-//! Finds data planes on which rings would do harm.
+//! Finds out whether rings suit the node's data plane. They need one that keeps its connections in the host's conntrack.
 
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use ferrolb_fib::links::{Link, Links};
+use ferrolb_netfilter::driver::has_rules;
 
 use crate::rings::{LocalNode, Obstacle};
 use crate::run::host::is_strict;
 
 /// The interface of kube-proxy's IPVS mode.
 const IPVS: &str = "kube-ipvs0";
+/// The interfaces of data planes that serve Services themselves, with their names.
+const OTHER_PROXIES: [(&str, &str); 2] = [("kube-dummy-if", "kube-router"), ("ovn-k8s-mp0", "OVN-Kubernetes")];
 /// Interfaces of Cilium, and of Calico's eBPF data plane. Either may also run beside kube-proxy.
 const EBPF: [&str; 2] = ["cilium_host", "bpfin.cali"];
+/// A table and a chain that always has rules, for kube-proxy's modes `iptables` and `nftables` (`pkg/proxy` of Kubernetes 1.34).
+const KUBE_PROXY_CHAINS: [(&str, &str); 2] = [("nat", "KUBE-SERVICES"), ("kube-proxy", "nat-prerouting")];
 /// The default port of kube-proxy's metrics.
 const KUBE_PROXY_PORT: u16 = 10249;
 const TIMEOUT: Duration = Duration::from_millis(100);
 
-/// What was seen of the node's data plane.
-#[derive(Debug, Default)]
+/// What was seen of the node's data plane. It stays set while kube-proxy restarts.
+#[derive(Debug)]
 pub(super) struct DataPlane {
-    /// Stays set while kube-proxy restarts.
+    /// Whether the host is no Kubernetes node, or has had kube-proxy's rules.
+    is_known: bool,
+    /// Whether kube-proxy has listened.
     has_kube_proxy: bool,
 }
 
 impl DataPlane {
+    pub(super) const fn new(is_plain_host: bool) -> Self {
+        Self { is_known: is_plain_host, has_kube_proxy: false }
+    }
+
     pub(super) fn check(&mut self, links: &Links, local: &LocalNode) -> Result<(), Obstacle> {
         if links.by_name(IPVS).is_some() {
             return Err(Obstacle::Ipvs);
         }
-        if let Some(interface) = EBPF.into_iter().find(|name| !self.has_kube_proxy && links.by_name(name).is_some()) {
-            let metrics = (Ipv4Addr::LOCALHOST, KUBE_PROXY_PORT).into();
-            TcpStream::connect_timeout(&metrics, TIMEOUT).map_err(|_closed| Obstacle::Ebpf(interface))?;
-            self.has_kube_proxy = true;
+        for (interface, name) in OTHER_PROXIES {
+            if links.by_name(interface).is_some() {
+                return Err(Obstacle::OtherProxy { name, interface });
+            }
+        }
+        // Rules prove nothing here: they stay when kube-proxy is removed.
+        for interface in EBPF {
+            if links.by_name(interface).is_some() && !self.finds_kube_proxy(local) {
+                return Err(Obstacle::Ebpf(interface));
+            }
+        }
+
+        // The rules of iptables-legacy cannot be read by netlink.
+        self.is_known = self.is_known || has_kube_proxy_rules() || self.finds_kube_proxy(local);
+        if !self.is_known {
+            return Err(Obstacle::UnknownDataPlane);
         }
 
         // With several uplinks, the route to a client may have another one than the packets of other nodes.
         let has_ipv4_subnet =
             |link: &&Link| link.addresses.iter().any(|net| net.addr().is_ipv4() && net.prefix_len() < 32);
         let uplinks: Vec<&Link> =
-            local.uplinks.iter().filter_map(|index| links.get(*index)).filter(has_ipv4_subnet).collect();
+            local.uplinks.iter().filter_map(|name| links.by_name(name)).filter(has_ipv4_subnet).collect();
         let to_nodes =
             uplinks.iter().find(|link| link.addresses.iter().any(|net| local.addresses.contains(&net.addr())));
         match to_nodes {
@@ -48,4 +71,16 @@ impl DataPlane {
             _ => Ok(()),
         }
     }
+
+    fn finds_kube_proxy(&mut self, local: &LocalNode) -> bool {
+        let listens =
+            |address: &IpAddr| TcpStream::connect_timeout(&(*address, KUBE_PROXY_PORT).into(), TIMEOUT).is_ok();
+        self.has_kube_proxy =
+            self.has_kube_proxy || listens(&Ipv4Addr::LOCALHOST.into()) || local.addresses.iter().any(listens);
+        self.has_kube_proxy
+    }
+}
+
+fn has_kube_proxy_rules() -> bool {
+    KUBE_PROXY_CHAINS.iter().any(|(table, chain)| has_rules(table, chain).unwrap_or_default())
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ferrolb_fib::driver::TunnelWriter;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::tunnel::Tunnel;
-use ferrolb_netfilter::driver::{Nftables, ProbeSocket};
+use ferrolb_netfilter::driver::{Nftables, ProbeSocket, duplication};
 use ferrolb_netfilter::probe::{Answer, Probe};
 use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TunnelDevice};
 use ferrolb_netfilter::table::Family;
@@ -50,7 +50,7 @@ impl Kernel {
         let nftables = Nftables::open(&table).map_err(failed("use nftables"))?;
         Ok(Self {
             packets: nftables.packets(PASSED_CHAIN).map_err(failed("use nftables"))?,
-            duplication: nftables.duplication().ok_or(Obstacle::NoDuplication)?,
+            duplication: duplication().ok_or(Obstacle::NoDuplication)?,
             nftables,
             tunnel: TunnelWriter::new(&device),
             device,

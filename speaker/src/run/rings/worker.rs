@@ -11,7 +11,7 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, Location};
 use tokio::sync::{oneshot, watch};
 
 use super::data_plane::DataPlane;
@@ -35,6 +35,7 @@ pub(in crate::run) type State = Result<Arc<Status>, Obstacle>;
 #[derive(Debug)]
 pub(in crate::run) struct Settings {
     is_enabled: bool,
+    is_plain_host: bool,
     gossip: SocketAddr,
     tunnel_port: Option<u16>,
     excluded: ExcludedInterfaces,
@@ -72,13 +73,21 @@ struct Reading {
 // === impl Settings ===
 
 impl Settings {
-    pub(in crate::run) const fn new(
+    pub(in crate::run) fn new(
         args: &SpeakerArgs,
         gossip: SocketAddr,
         excluded: ExcludedInterfaces,
         metrics: RingMetrics,
     ) -> Self {
-        Self { is_enabled: args.keep_connections, gossip, tunnel_port: args.tunnel_port, excluded, metrics }
+        let is_plain_host = !matches!(args.source.parse(), Ok(Location::Kubernetes));
+        Self {
+            is_enabled: args.keep_connections,
+            is_plain_host,
+            gossip,
+            tunnel_port: args.tunnel_port,
+            excluded,
+            metrics,
+        }
     }
 }
 
@@ -102,7 +111,8 @@ impl Worker {
         knowledge: watch::Receiver<Option<Knowledge>>,
         state: watch::Sender<State>,
     ) -> Self {
-        Self { settings, knowledge, state, links: Arc::default(), local: None, data_plane: DataPlane::default() }
+        let data_plane = DataPlane::new(settings.is_plain_host);
+        Self { settings, knowledge, state, links: Arc::default(), local: None, data_plane }
     }
 
     /// Runs until the speaker asks for the removal of the rules, or drops its handle.
@@ -224,6 +234,8 @@ impl Worker {
         }
         match &state {
             Err(Obstacle::TurnedOff) => {}
+            // At a boot, kube-proxy may only be later than the speaker.
+            Err(reason @ Obstacle::UnknownDataPlane) => tracing::info!(%reason, "connections are not kept"),
             Err(reason) => tracing::warn!(%reason, "connections are reset when an address moves"),
             Ok(_) if self.state.borrow().is_err() => tracing::info!("connections are kept when an address moves"),
             Ok(_) => {}

@@ -1,11 +1,15 @@
 //! The failures of `docs/control-plane.md`, with real API servers and both address families.
 
+mod host;
+
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_lab::control_plane::{ADDRESSES, ControlPlane, NODES, PORT};
-use ferrolb_lab::{apiserver, missing_requirements, skip};
+use ferrolb_lab::{apiserver, missing_requirements, releases, skip};
+
+use crate::common::binary;
 
 /// kubectl notices a dead connection by itself after 30 s. `lab bench` has the exact time.
 const BEFORE_KEEPALIVE: Duration = Duration::from_secs(20);
@@ -70,7 +74,6 @@ fn the_address_follows_the_ready_api_servers_and_idle_watches_end() {
         let owner = plane.settled(&NODES).unwrap();
         plane.stop(&owner, "speaker", signal).unwrap();
         served_by(&plane, &beside(&owner));
-        assert!(!plane.shell(&owner, "nft list tables").unwrap().contains("ferrolb"));
         plane.start_speaker(&owner, "").unwrap();
     }
 
@@ -261,4 +264,61 @@ fn the_address_moves_from_keepalived_node_by_node_and_back() {
     });
     served_by(&plane, &[&owner]);
     writeln!(std::io::stderr(), "gap from keepalived: {over:?}; back: {:?}", back.unwrap().longest_gap()).unwrap();
+}
+
+#[test]
+fn the_check_needs_neither_a_trust_store_nor_the_files_that_a_kubeconfig_names() {
+    let Some(plane) = up(2) else { return };
+    plane.start_speaker("node-1", "").unwrap();
+    plane.owner_among(&["node-1"]).unwrap();
+    plane.start(&["node-2"]).unwrap();
+    served_by(&plane, &["node-2"]);
+
+    let kubeconfig = "{current-context: c, contexts: [{name: c, context: {cluster: c}}], \
+        clusters: [{name: c, cluster: {server: \"https://api\", certificate-authority: /not/mounted}}]}";
+    plane.shell("node-2", &format!("echo '{kubeconfig}' >of-host")).unwrap();
+    plane.stop("node-2", "speaker", "TERM").unwrap();
+    plane.start_speaker("node-2", "--readyz-kubeconfig of-host").unwrap();
+    served_by(&plane, &["node-2"]);
+}
+
+#[test]
+fn owners_that_started_apart_find_each_other() {
+    let Some(plane) = up(2) else { return };
+    plane.lab.partition(&[vec!["node-1", "client"], vec!["node-2", "gateway"]]).unwrap();
+    for node in ["node-1", "node-2"] {
+        plane.start_speaker(node, "").unwrap();
+    }
+    for node in ["node-1", "node-2"] {
+        says(&plane, node, r#""since":"2"#);
+    }
+    // An owner would yield to the other during its first probes.
+    plane.shell("client", &format!("ping -c 3 -w 60 {}", ADDRESSES[0])).unwrap();
+
+    plane.lab.heal_all().unwrap();
+    plane.lab.wait_for_members().unwrap();
+    plane.owner_among(&NODES).unwrap();
+}
+
+#[test]
+fn speakers_of_0_3_0_and_of_this_version_share_the_address() {
+    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip("FERROLB_RELEASED names no folder") };
+    let Some(plane) = up(2) else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let old = releases::speaker(released.as_ref(), "0.3.0", folder.path()).unwrap();
+    plane.start_speaker_from(&old, "node-1", "").unwrap();
+    plane.owner_among(&["node-1"]).unwrap();
+
+    // Each version finds the other through the address, and takes over from it.
+    for (owner, next, program) in [("node-1", "node-2", binary("ferrolb-speaker")), ("node-2", "node-1", old)] {
+        plane.start_speaker_from(&program, next, "").unwrap();
+        plane.lab.wait_for_members().unwrap();
+        plane.owner_among(&NODES).unwrap();
+
+        plane.stop(owner, "speaker", "TERM").unwrap();
+        plane.owner_among(&[next]).unwrap();
+        for address in ADDRESSES {
+            answers_ping(&plane, address);
+        }
+    }
 }

@@ -1,0 +1,183 @@
+//! Makes the addresses of the API server local while this node announces them. Routes and rules expire unless they are renewed, so a
+//! speaker that is killed or frozen leaves nothing in effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use ferrolb_fib::driver::LocalRoutes;
+use ferrolb_netfilter::control_plane::{LEASE, Port, Rules, TABLE};
+use ferrolb_netfilter::driver::{has_arp_family, translation};
+use ferrolb_netfilter::table::{Family, Translation};
+
+use super::ControlPlaneError;
+use crate::control_plane::GOSSIP_PORT;
+use crate::control_plane::listeners::{Listeners, TranslatedPorts};
+use crate::run::host::LazyTables;
+use crate::run::now;
+
+/// Interval in which routes are renewed.
+const ROUTE_RENEWAL: Duration = Duration::from_secs(2);
+
+/// The tables, the routes and their device. They are removed when this is dropped.
+pub(super) struct Delivery {
+    pub(super) tables: LazyTables,
+    routes: LocalRoutes,
+    translation: Translation,
+    has_arp_family: bool,
+    addresses: Vec<Address>,
+    gossip_port: u16,
+    api_server_port: u16,
+    started: Instant,
+}
+
+/// The state of one address.
+struct Address {
+    ip: IpAddr,
+    ports: TranslatedPorts,
+    /// Whether [`Translation::Dnat`] affects a listener other than the speaker's own.
+    has_limited_listener: bool,
+    /// Time at which the route is written again; `None`: there is none.
+    next_renewal: Option<Instant>,
+}
+
+impl Delivery {
+    /// Removes the routes of an earlier process.
+    pub(super) fn new(addresses: &[IpAddr], gossip_port: u16, api_server_port: u16) -> Result<Self, ControlPlaneError> {
+        let (table, device) = match gossip_port {
+            GOSSIP_PORT => (TABLE.to_owned(), "ferrolb-vip".to_owned()),
+            port => (format!("{TABLE}-{port}"), format!("ferrolb-v{port}")),
+        };
+        let mut delivery = Self {
+            tables: LazyTables::new(&table),
+            routes: LocalRoutes::new(device),
+            translation: translation(),
+            has_arp_family: has_arp_family(),
+            addresses: Vec::new(),
+            gossip_port,
+            api_server_port,
+            started: now(),
+        };
+
+        // The earlier process may have had another address.
+        delivery.routes.remove_device().map_err(ControlPlaneError::Route)?;
+        for &ip in addresses {
+            LocalRoutes::remove(ip).map_err(ControlPlaneError::Route)?;
+            if ip.is_ipv4() {
+                delivery.routes.create_device().map_err(ControlPlaneError::Route)?;
+            }
+            let ports = TranslatedPorts::default();
+            delivery.addresses.push(Address { ip, ports, has_limited_listener: false, next_renewal: None });
+        }
+        Ok(delivery)
+    }
+
+    /// Delivers the `announced` addresses, and renews what is due. `own`: the node's own address for each address.
+    ///
+    /// The guard against the kernel's ARP comes before a route, and goes after it.
+    pub(super) fn set(
+        &mut self,
+        announced: &[IpAddr],
+        own: &[IpAddr],
+        listeners: &Listeners,
+    ) -> Result<(), ControlPlaneError> {
+        for address in &mut self.addresses {
+            if !announced.contains(&address.ip) && address.next_renewal.take().is_some() {
+                LocalRoutes::remove(address.ip).map_err(ControlPlaneError::Route)?;
+            }
+        }
+
+        self.write_tables(announced, own, listeners)?;
+
+        for (address, &node) in self.addresses.iter_mut().zip(own) {
+            if announced.contains(&address.ip) && address.next_renewal.is_none_or(|at| at <= now()) {
+                address.next_renewal = Some(now() + ROUTE_RENEWAL);
+                self.routes.renew(address.ip, node).map_err(ControlPlaneError::Route)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the routes due. A change of the links may have removed them.
+    pub(super) fn links_changed(&mut self) {
+        for at in self.addresses.iter_mut().filter_map(|address| address.next_renewal.as_mut()) {
+            *at = now();
+        }
+    }
+
+    fn write_tables(
+        &mut self,
+        announced: &[IpAddr],
+        own: &[IpAddr],
+        listeners: &Listeners,
+    ) -> Result<(), ControlPlaneError> {
+        let api_server = Port::Tcp(self.api_server_port);
+        let discovery = Port::Tcp(self.gossip_port);
+        let mut tables = BTreeMap::new();
+        for (address, &node) in self.addresses.iter_mut().zip(own) {
+            let mut ports = address.ports.update(now(), listeners, address.ip, node);
+            ports.remove(&discovery);
+
+            // Translated, the node's own watches outlast the route. No new owner could reset them while the address is local here.
+            let mut own_ports = ports.clone();
+            if !listeners.contains(&(address.ip, api_server)) {
+                own_ports.insert(api_server);
+            }
+
+            if self.translation == Translation::Dnat {
+                address.has_limited_listener = ports.iter().any(|port| matches!(port, Port::Tcp(_)));
+                ports.retain(|port| *port == api_server);
+            }
+            ports.insert(discovery);
+
+            let mut rules = Rules {
+                address: address.ip,
+                is_announced: announced.contains(&address.ip),
+                node,
+                ports,
+                own_ports,
+                api_server_port: self.api_server_port,
+                zone: self.gossip_port,
+                renewals: (now() - self.started).as_secs() / (LEASE / 3).as_secs(),
+            };
+            if !rules.is_announced {
+                // Each transaction restarts the listings of other programs, so a standby makes none.
+                rules = Rules { ports: BTreeSet::new(), own_ports: BTreeSet::new(), renewals: 0, ..rules };
+            }
+
+            tables.insert(Family::of(node), rules.table(self.translation));
+            if node.is_ipv4() && self.has_arp_family {
+                tables.insert(Family::Arp, rules.arp_table(self.translation));
+            }
+        }
+        self.tables.write(tables).map_err(ControlPlaneError::Table)
+    }
+
+    /// The features that the kernel lacks, each with its effect and its remedy.
+    pub(super) fn kernel_problems(&self) -> Vec<&'static str> {
+        let mut problems = Vec::new();
+        if !self.has_arp_family && self.addresses.iter().any(|address| address.ip.is_ipv4()) {
+            problems.push(
+                "a killed or frozen speaker keeps the address for 10 s, since nftables has no family arp; use a kernel with CONFIG_NF_TABLES_ARP",
+            );
+        }
+        if self.addresses.iter().any(|address| address.has_limited_listener) {
+            problems.push(
+                "of the listeners on the node's address alone, only the API server answers at the virtual address, and firewalld does not \
+                 filter it; bind them to all addresses, or use a kernel with CONFIG_NF_CONNTRACK_ZONES and no user namespace",
+            );
+        }
+        problems
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        // What cannot be removed expires.
+        for address in &self.addresses {
+            LocalRoutes::remove(address.ip).ok();
+        }
+        self.routes.remove_device().ok();
+        self.tables.write(BTreeMap::new()).ok();
+    }
+}

@@ -35,3 +35,8 @@ pub const NODE_NAME: &str = "metallb.io/node-name";
 pub const COMPONENT_CONTROLLER: &str = "controller";
 /// Value of [`COMPONENT_TYPE`]; the name of a speaker's `ConfigurationState` is this, `-` and its node's name.
 pub const COMPONENT_SPEAKER: &str = "speaker";
+
+/// Whether a value of [`BGP_DAEMON`] gives the node to the speaker.
+pub fn names_speaker(daemon: &str) -> bool {
+    matches!(daemon, DAEMON_FERROLB | DAEMON_TAKING_OVER)
+}

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::copy_on_write::CopyOnWrite;
-use crate::problem::Problem;
+use crate::problem::{ObjectRef, Problem};
 use crate::resources::Resources;
-use crate::{Config, ParseResult, RouteDistribution, parse, routing};
+use crate::{Config, ParseResult, parse, return_path, route_distribution_spec, routing};
 
 /// The configuration in force of one component, and the newest configuration if that is refused or not yet committed.
 ///
@@ -77,10 +77,7 @@ impl InForce {
         if let Some(before) = self.config.as_ref().or(self.routing_only.as_ref()) {
             config.keep_complete(before);
         }
-        // Values that change to Calico's resources have no mistake: the next speaker has the flag for these.
-        if resources.route_distribution.is_empty() && !resources.calico_in_values {
-            problems.extend(config.route_distribution.as_ref().map(RouteDistribution::removed));
-        }
+        problems.extend(config.forgotten_values(resources));
 
         match &self.config {
             Some(in_force) if **in_force == config => (Arc::clone(in_force), problems),
@@ -164,9 +161,46 @@ impl InForce {
 // === impl Config ===
 
 impl Config {
+    /// The problems of the values that are still in force although `resources` lack them.
+    fn forgotten_values(&self, resources: &Resources) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        // Values that change to Calico's resources have no mistake: the next speaker has the flag for these.
+        if let Some(routes) = self.route_distribution.as_ref().filter(|_| !resources.calico_in_values) {
+            let written = &resources.route_distribution;
+            if written.is_empty() {
+                problems.push(forgotten(
+                    &routes.object,
+                    route_distribution_spec::KEY,
+                    "`enabled`",
+                    "the routes to pods",
+                ));
+            } else if routes.pod_network.is_some() && written.iter().all(|values| values.spec.pod_network.is_none()) {
+                problems.push(forgotten(
+                    &routes.object,
+                    "routeDistribution.podNetwork",
+                    "`enabled`",
+                    "the pod network",
+                ));
+            }
+        }
+
+        if let Some(path) = &self.return_path
+            && !path.spec.gateways.is_empty()
+            && resources.return_path.is_empty()
+        {
+            problems.push(forgotten(
+                &path.origin.object,
+                return_path::KEY,
+                "`enabled` or `gateways`",
+                "the return path",
+            ));
+        }
+        problems
+    }
+
     /// Keeps peers and BGP advertisements that refer to missing objects as they are in `before`, the configuration in force, if
     /// they were complete there. So recreating a Secret ends no session, and no route loses a community that may limit its
-    /// propagation. Keeps a `routeDistribution` that is gone, too.
+    /// propagation. Keeps a `routeDistribution`, `podNetwork` or `returnPath` that is gone, too.
     pub fn keep_complete(&mut self, before: &Self) {
         for (name, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.is_complete()) {
             if let Some(complete) = before.peers.get(name).filter(|peer| peer.is_complete()) {
@@ -181,6 +215,10 @@ impl Config {
         }
         if let Some((routes, before)) = self.route_distribution.as_mut().zip(before.route_distribution.as_ref()) {
             routes.keep_password(before);
+            routes.keep_pod_network(before);
+        }
+        if self.return_path.is_none() {
+            self.return_path.clone_from(&before.return_path);
         }
         if let Some((calico, before)) = self.calico.as_mut().zip(before.calico.as_deref()) {
             Arc::make_mut(calico).keep_complete(before);
@@ -193,4 +231,12 @@ impl Config {
             }
         }
     }
+}
+
+fn forgotten(object: &ObjectRef, key: &str, fields: &str, feature: &str) -> Problem {
+    let message = format!(
+        "was removed or lacks {fields}, and the previous setting stays active only until the speaker stops; restore it, or set \
+         enabled: false to remove {feature}"
+    );
+    Problem::new(object.clone(), key, "", &message).missing_requirement(format!("{key} {message}")).announcement()
 }

@@ -227,6 +227,20 @@ impl Resources {
         ports
     }
 
+    /// Replaces each enabled `routeDistribution` with a problem that has this message.
+    pub fn ignore_route_distribution(&mut self, message: &str) {
+        for Resource { origin, .. } in self.route_distribution.drain(..) {
+            self.problems.push(origin.problem("enabled", "true", message).without_effect());
+        }
+    }
+
+    /// Replaces each `returnPath` that has gateways with a problem that has this message.
+    pub fn ignore_return_path(&mut self, message: &str) {
+        for Resource { origin, .. } in self.return_path.extract_if(.., |path| !path.spec.gateways.is_empty()) {
+            self.problems.push(origin.problem("enabled", "true", message).without_effect());
+        }
+    }
+
     /// Takes the `routeDistribution` of `newer`, if that has one.
     pub fn update_route_distribution(&mut self, newer: &Self) {
         if newer.routes_disabled || !newer.route_distribution.is_empty() {

@@ -7,7 +7,7 @@ use crate::bgp::{Password, Peer, secret_password};
 use crate::problem::{ObjectRef, Problem};
 use crate::resource::unique;
 use crate::resources::Resources;
-use crate::route_distribution_spec::{KEY, PodNetworkSpec, RouteDistributionSpec, RouteMode};
+use crate::route_distribution_spec::{PodNetworkSpec, RouteDistributionSpec, RouteMode};
 use crate::selector_parser::{check_key, check_value};
 use crate::selectors::Labels;
 
@@ -24,13 +24,15 @@ pub struct RouteDistribution {
     pub mode: RouteMode,
     /// The rest of the pod network; `None`: another program provides it.
     pub pod_network: Option<PodNetworkSpec>,
+    /// Whether the values say `podNetwork.enabled: false`. Values that are missing remove no pod network.
+    pub pod_network_disabled: bool,
     asn: u32,
     port: u16,
     password: Password,
     /// The labels that route reflectors have; empty: [`REFLECTOR_LABEL`].
     reflectors: BTreeMap<String, String>,
     /// The object with the values.
-    object: ObjectRef,
+    pub(crate) object: ObjectRef,
 }
 
 // === impl RouteDistribution ===
@@ -79,13 +81,11 @@ impl RouteDistribution {
         }
     }
 
-    /// The problem of a `routeDistribution` that is still in force although no object has it any more.
-    pub(crate) fn removed(&self) -> Problem {
-        let message = "was removed or lacks `enabled`, and the previous setting stays active only until the speaker stops; restore it, or set enabled: false to \
-                       remove the routes to pods";
-        Problem::new(self.object.clone(), KEY, "", message)
-            .missing_requirement(format!("{KEY} {message}"))
-            .announcement()
+    /// Keeps the pod network of `before` while the values say nothing about it.
+    pub(crate) fn keep_pod_network(&mut self, before: &Self) {
+        if self.pod_network.is_none() && !self.pod_network_disabled {
+            self.pod_network.clone_from(&before.pod_network);
+        }
     }
 }
 
@@ -99,6 +99,8 @@ pub(crate) fn parse(resources: &Resources, problems: &mut Vec<Problem>) -> Optio
         ref password_secret,
         ref reflector_node_selector,
         ref pod_network,
+        pod_network_disabled,
+        ..
     } = resource.spec;
     for (key, value) in reflector_node_selector {
         let field = format!("reflectorNodeSelector[{key}]");
@@ -118,6 +120,7 @@ pub(crate) fn parse(resources: &Resources, problems: &mut Vec<Problem>) -> Optio
     Some(RouteDistribution {
         mode,
         pod_network: pod_network.clone(),
+        pod_network_disabled,
         asn: as_number,
         port,
         password,

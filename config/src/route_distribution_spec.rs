@@ -30,6 +30,12 @@ pub struct RouteDistributionSpec {
     /// The rest of the pod network; `None`: another program provides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_network: Option<PodNetworkSpec>,
+    /// Whether the values say `podNetwork.enabled: false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pod_network_disabled: bool,
+    /// Whether the values say `compat: ""`, and so have not merely lost `compat`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compat_disabled: bool,
 }
 
 /// `routeDistribution.podNetwork`.

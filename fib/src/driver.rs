@@ -26,7 +26,7 @@ use tokio_util::task::TaskTracker;
 pub use self::alias::{alias, set_alias};
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
-pub use self::return_path::write_return_routes;
+pub use self::return_path::{has_return_routes, write_return_routes};
 pub use self::sockets::{TcpSocket, other_sockets};
 pub use self::tunnel::TunnelWriter;
 

@@ -36,6 +36,8 @@ pub struct KernelPlan {
     pub kept_connections: Destinations,
     /// The network of this node's pods; `None`: another program provides it.
     pub pod_network: Option<PodNetwork>,
+    /// Whether the values turn that network off. Otherwise the one of an earlier process stays.
+    pub pod_network_disabled: bool,
     /// The gateways of replies; `None`: no values mention them.
     pub return_path: Option<ReturnPath>,
     /// The addresses that answer ping.

@@ -42,8 +42,11 @@ impl Reader {
         if part.get("enabled").is_none() && !spec.gateways.is_empty() {
             self.refuse(&part.field("enabled"), &Value::Null, "must be set to true (use the gateways) or false");
         }
-        if self.flag(part, "enabled") != Some(true) {
-            spec = ReturnPathSpec::default();
+        match self.flag(part, "enabled") {
+            Some(false) => spec = ReturnPathSpec::default(),
+            Some(true) if part.get("gateways").is_some() => {}
+            // A spec without gateways would remove the return path.
+            Some(true) | None => return,
         }
         let resource = self.entry_resource(path, KEY, spec);
         self.resources.return_path.push(resource);

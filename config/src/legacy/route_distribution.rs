@@ -65,6 +65,8 @@ impl Reader {
             password_secret,
             reflector_node_selector: self.node_selector(part, "reflectorNodeSelector"),
             pod_network: self.pod_network(part),
+            pod_network_disabled: value.pointer("/podNetwork/enabled") == Some(&Value::Bool(false)),
+            compat_disabled: part.get("compat").is_some_and(|compat| compat == ""),
         };
         // With `compat`, the other product's resources hold the remaining settings; a flag of the speaker enables them.
         let compat = self.text(part, "compat", "calico").unwrap_or_default();

@@ -41,6 +41,14 @@ pub fn write_return_routes(routes: &[ReturnRoute], mask: u32) -> io::Result<()> 
     result
 }
 
+/// Whether the kernel has a policy rule of the return path.
+///
+/// # Errors
+/// The kernel does not list its rules and routes.
+pub fn has_return_routes() -> io::Result<bool> {
+    Ok(read(&mut Netlink::open()?)?.iter().any(|message| matches!(message, NewRule(_))))
+}
+
 /// The routes of one table, and then its rule.
 fn messages(route: &ReturnRoute, mask: u32) -> Vec<RouteNetlinkMessage> {
     let mut default = RouteMessage::default();

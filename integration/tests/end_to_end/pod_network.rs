@@ -76,6 +76,15 @@ fn only_what_leaves_the_pod_networks_is_masqueraded_also_without_a_speaker() {
     arrives(&lab, "gateway", "10.10.0.1", "10.244.1.2");
     arrives(&lab, "node-2", "10.10.0.12", "10.10.0.11");
 
+    // Without its value the pod network stays, also under the next speaker.
+    lab.apply("values.yaml", &values("")).unwrap();
+    status(&lab, "to remove the pod network", true);
+    lab.stop("node-1").unwrap();
+    lab.start("node-1").unwrap();
+    status(&lab, "masquerading rules are left in place", true);
+    arrives(&lab, "node-2", "10.10.0.12", "10.10.0.11");
+    succeeds(&lab, &format!("test -e {FILE}"));
+
     lab.apply("values.yaml", &values("enabled: false")).unwrap();
     succeeds(&lab, &format!("test ! -e {FILE} && ! nft list tables | grep masquerade"));
 }

@@ -68,6 +68,8 @@ pub enum FaultCode {
     OutsideSubnet,
     /// A node lacks a part of `routeDistribution.podNetwork`.
     PodNetwork,
+    /// A node has routes, a pod network or a return path that the values no longer mention.
+    NotMaintained,
     /// The pods of a node have no working route.
     PodsUnreachable,
     /// A BFD session is down while its BGP session is established.

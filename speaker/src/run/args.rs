@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
+use ferrolb_api::labels::{BGP_DAEMON, names_speaker};
 use ferrolb_daemon::tls::TlsArgs;
 use ferrolb_daemon::{DaemonArgs, SecureServingArgs, SecureServingError};
 use ferrolb_gossip::{Profile, UnknownProfile};
@@ -127,6 +129,14 @@ pub struct SpeakerArgs {
     #[arg(long, env = "FERROLB_NODE_SUMMARIES", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true")]
     pub node_summaries: bool,
+    /// Let the configuration enable routeDistribution. The chart sets false unless its values enable that.
+    #[arg(long, env = "FERROLB_ALLOW_ROUTE_DISTRIBUTION", num_args = 0..=1, require_equals = true, default_value_t = true,
+          default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub allow_route_distribution: bool,
+    /// Let the configuration enable returnPath. The chart sets false unless its values enable that.
+    #[arg(long, env = "FERROLB_ALLOW_RETURN_PATH", num_args = 0..=1, require_equals = true, default_value_t = true,
+          default_missing_value = "true", action = clap::ArgAction::Set)]
+    pub allow_return_path: bool,
     /// Configure BGP from the resources of another product, replacing its BGP daemon: calico.
     #[arg(long, env = "FERROLB_COMPAT", value_name = "PRODUCT")]
     pub compat: Option<Compat>,
@@ -282,6 +292,36 @@ impl SpeakerArgs {
         }
     }
 
+    /// The cluster without the values that the flags do not allow. Fewer people may change a DaemonSet than a ConfigMap.
+    pub(super) fn allowed_part(&self, cluster: &Arc<Cluster>) -> Arc<Cluster> {
+        let message = |flag| {
+            format!(
+                "is ignored, because the speaker runs with {flag}=false; enable it in the chart's values, which replaces the speakers"
+            )
+        };
+
+        let mut cluster = Arc::clone(cluster);
+        if !self.allow_route_distribution && !cluster.resources.route_distribution.is_empty() {
+            Arc::make_mut(&mut cluster).resources.ignore_route_distribution(&message("--allow-route-distribution"));
+        }
+        if !self.allow_return_path && cluster.resources.return_path.iter().any(|path| !path.spec.gateways.is_empty()) {
+            Arc::make_mut(&mut cluster).resources.ignore_return_path(&message("--allow-return-path"));
+        }
+        if self.has_lost_compat(&cluster) {
+            let message = "is ignored on a node that has moved from Calico's BIRD; set compat to calico, or to \"\" to replace Calico's routes";
+            Arc::make_mut(&mut cluster).resources.ignore_route_distribution(message);
+        }
+        cluster
+    }
+
+    /// Whether the values lack `compat` on a node of Calico. A mesh of podCIDRs would remove the routes to Calico's blocks.
+    fn has_lost_compat(&self, cluster: &Cluster) -> bool {
+        let daemon = cluster.nodes.get(&self.node_name).and_then(|node| node.labels.get(BGP_DAEMON));
+        self.compat.is_none()
+            && daemon.is_some_and(names_speaker)
+            && cluster.resources.route_distribution.iter().any(|routes| !routes.spec.compat_disabled)
+    }
+
     /// Whether the speaker waits for missing or invalid gossip keys instead of exiting: it does if it has routes to install.
     pub(super) fn starts_without_keys(&self, cluster: &Cluster) -> bool {
         self.gossip_secret.is_some() || self.compat.is_some() || !cluster.resources.route_distribution.is_empty()
@@ -371,7 +411,6 @@ fn seed(text: &str) -> Result<SocketAddr, String> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::sync::Arc;
 
     use clap::Parser;
     use ferrolb_source::Node;

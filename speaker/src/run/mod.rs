@@ -9,6 +9,7 @@ mod fib;
 mod host;
 mod ignored;
 mod keys;
+mod leftovers;
 mod links;
 mod other_daemon;
 mod pod_network;
@@ -45,6 +46,7 @@ use ferrolb_source::{Location, Source, SourceError, configured_namespace};
 pub use ignored::IgnoredArgs;
 pub use keys::KeysError;
 use keys::{KeySource, Keys};
+use leftovers::Leftovers;
 use pod_network::PodNetworkThread;
 use prometheus::Registry;
 use replies::ReplyThread;
@@ -89,7 +91,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let (node, ready) = (args.node_name.as_str(), &probes.ready);
     let mut startup = Startup { node, source: &source, ready, requests: &mut requests, shutdown: &shutdown };
     let Some(cluster_id) = startup.wait(args.cluster_id()).await else { return Ok(()) };
-    let first = Arc::clone(&source.cluster.borrow());
+    let first = args.allowed_part(&source.cluster.borrow());
     let keys = match key_source.read() {
         Ok(ring) => Keys::Valid(ring),
         // The controller creates the key, and as a pod it needs the routes of this speaker first.
@@ -123,6 +125,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         endpoint: None,
         api_addresses,
         pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &io).map_err(RunError::Routes)?,
+        leftovers: Leftovers::follow(&io),
         other_routes: args.compat.map(|_| ferrolb_fib::driver::follow_other_routes(&io, end.clone())),
         l2_status: l2.observed(),
         gateways: ferrolb_fib::driver::follow_gateways(&io, end.clone()),

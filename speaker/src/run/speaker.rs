@@ -25,6 +25,7 @@ use super::bgp::BgpSpeaker;
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
 use super::keys::Keys;
+use super::leftovers::Leftovers;
 use super::pod_network::PodNetworkThread;
 use super::reachability::UnreachableNodes;
 use super::replies::ReplyThread;
@@ -70,6 +71,7 @@ pub(super) struct Speaker {
     pub(super) routes: Option<Routes>,
     pub(super) rings: RingThread,
     pub(super) replies: ReplyThread,
+    pub(super) leftovers: Leftovers,
     /// `None` without `--daemon-set`.
     pub(super) daemon_set: Option<DaemonSet>,
     /// `None` without `--cni-conf-dir`.
@@ -261,6 +263,7 @@ impl Speaker {
                         pod_network.set(&routes.plan);
                     }
                     self.replies.set(&routes.plan);
+                    self.leftovers.set(&routes.plan);
                     self.last.routes = routes;
                     self.set_routes()?;
                 }
@@ -359,7 +362,7 @@ impl Speaker {
     }
 
     async fn cluster_changed(&mut self) -> Result<(), RunError> {
-        let cluster = Arc::clone(&self.source.cluster.borrow_and_update());
+        let cluster = self.args.allowed_part(&self.source.cluster.borrow_and_update());
         self.metrics.updates.inc();
         let seeds = self.args.seeds(&cluster, self.address);
         // Another daemon has to be known before the first attempt to connect.

@@ -124,6 +124,7 @@ impl Speaker {
         found.extend(self.daemon_fault());
         found.extend(self.control_plane_faults());
         found.extend(self.pod_network_faults());
+        found.extend(self.leftover_faults());
         found.extend(self.ring_faults());
 
         for verdict in self.node.plan().verdicts.iter().filter(|verdict| is_announced_in_layer2(verdict)) {

@@ -80,7 +80,15 @@ fn replies_need_the_return_path_which_survives_moves_and_updates_and_is_repaired
         scene.answers(WEB);
     }
 
-    scene.edit("values.yaml", GATEWAYS, "[]");
+    // Without its value the return path stays, also under the next speaker.
+    scene.edit("values.yaml", &format!("gateways: {GATEWAYS}"), "gateways: null");
+    scene.says(&owner, &["status"], "returnPath: was removed");
+    scene.lab.stop(&owner).unwrap();
+    scene.lab.start(&owner).unwrap();
+    scene.says(&owner, &["status"], "its rules for replies are left in place");
+    scene.answers(WEB);
+
+    scene.edit("values.yaml", "gateways: null", "gateways: []");
     for node in nodes(&scene.lab) {
         scene.lab.wait_for("nothing is left", |lab| shell(lab, &node, RETURN_PATH).is_empty().then_some(())).unwrap();
     }

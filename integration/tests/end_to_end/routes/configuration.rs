@@ -4,7 +4,7 @@ use ferrolb_lab::{Lab, Options, RouteMode, Router};
 
 use super::pods::{Pings, edit, flush, has_bird, keeps_reaching, kernel, options, reaches, reboot, settled};
 use super::reports::{counts_nodes_without_route, has_sessions, output_is, says, warns};
-use crate::common::{WEB, nodes, shell, wait_for_members};
+use crate::common::{WEB, lab_with, nodes, shell, wait_for_members};
 
 /// The Secret `mesh` with a password.
 pub(super) const SECRET: &str =
@@ -67,6 +67,7 @@ fn routes_stay_when_the_values_are_removed_and_go_when_they_are_turned_off() {
     wait_for_members(&lab, "node-2", 3);
     keeps_reaching(&lab, 1, 2, 40);
     pings.none_is_lost("without values");
+    says(&lab, "node-2", &["status"], &["notMaintained", "routes to pods"]);
 
     // A running speaker still maintains its routes.
     flush(&lab, "node-1");
@@ -76,6 +77,33 @@ fn routes_stay_when_the_values_are_removed_and_go_when_they_are_turned_off() {
     for node in nodes(&lab) {
         lab.wait_for(&format!("{node} has no routes"), |lab| kernel(lab, &node).is_empty().then_some(())).unwrap();
     }
+}
+
+#[test]
+fn values_turn_on_no_routes_that_a_flag_forbids() {
+    let speaker_flags = vec!["--allow-route-distribution=false".to_owned()];
+    let Some((lab, _)) = lab_with(Options { nodes: 2, speaker_flags, ..options(RouteMode::HostGw) }) else { return };
+    says(&lab, "node-1", &["status"], &["routeDistribution.enabled", "is ignored"]);
+    lab.wait_for_owner(lab.wait_for_address(WEB).unwrap()).unwrap();
+    assert_eq!(kernel(&lab, "node-1"), [""; 0]);
+    shell(&lab, "pod-1", "! ping -c 1 -W 1 10.244.2.2");
+}
+
+#[test]
+fn values_that_have_lost_compat_remove_no_route_on_a_node_of_calico() {
+    let Some(lab) = settled(Options { nodes: 2, ..options(RouteMode::HostGw) }) else { return };
+    lab.stop("node-1").unwrap();
+    edit(&lab, "nodes.yaml", "hostname: node-1,", "hostname: node-1, ferrolb.io/bgp-daemon: ferrolb,");
+    // Calico's blocks have nothing to do with podCIDRs.
+    shell(&lab, "node-1", "ip route add 10.99.0.0/26 via 10.10.0.12 proto 179");
+    shell(&lab, "node-2", "ip address add 10.99.0.1/32 dev lo");
+    lab.start("node-1").unwrap();
+    says(&lab, "node-1", &["status"], &["noDaemon", "set compat to calico"]);
+    shell(&lab, "pod-1", "ping -c 1 -w 60 10.99.0.1");
+
+    edit(&lab, "values.yaml", "enabled: true", "enabled: true, compat: ''");
+    let is_removed = |lab: &Lab| (!kernel(lab, "node-1").concat().contains("10.99.0.0")).then_some(());
+    lab.wait_for("the block has no route", is_removed).unwrap();
 }
 
 /// Boots node-3, and then all nodes, while two pools overlap.

@@ -69,9 +69,12 @@ pub(super) fn kernel_plan(snapshot: &Snapshot, config: &Config, pods: &PodNetwor
             owner: Owner::Ferrolb,
             static_routes: mesh::static_routes(snapshot, distribution.mode, pods),
             pod_network: distribution.pod_network.as_ref().map(|spec| pod_network(snapshot, spec, pods)),
+            pod_network_disabled: distribution.pod_network_disabled,
             ..KernelPlan::default()
         },
-        None if config.routes_disabled => KernelPlan { owner: Owner::Nobody, ..KernelPlan::default() },
+        None if config.routes_disabled => {
+            KernelPlan { owner: Owner::Nobody, pod_network_disabled: true, ..KernelPlan::default() }
+        }
         None => KernelPlan::default(),
     }
 }

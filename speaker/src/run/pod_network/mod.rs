@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::{KernelPlan, Owner};
+use ferrolb_fib::plan::KernelPlan;
 use ferrolb_source::{NetworkCondition, Source};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
@@ -52,10 +52,10 @@ impl PodNetworkThread {
     }
 
     pub(super) fn set(&self, plan: &KernelPlan) {
-        let desired = match (&plan.pod_network, plan.owner) {
-            (Some(pods), _) => Desired::Present(pods.clone()),
-            (None, Owner::Unknown) => Desired::Unknown,
-            (None, Owner::Nobody | Owner::Ferrolb | Owner::Bird) => Desired::Absent,
+        let desired = match &plan.pod_network {
+            Some(pods) => Desired::Present(pods.clone()),
+            None if plan.pod_network_disabled => Desired::Absent,
+            None => Desired::Unknown,
         };
         self.desired.send_if_modified(|before| std::mem::replace(before, desired) != *before);
     }

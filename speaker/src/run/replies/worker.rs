@@ -13,6 +13,7 @@ use ferrolb_netfilter::{ping, return_path};
 use tokio::sync::{oneshot, watch};
 
 use crate::run::host::{LazyTables, has_net_admin, table_name};
+use crate::run::leftovers::Feature;
 
 /// Least time between two rounds, so that a program that keeps deleting the table takes no processor.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -96,8 +97,9 @@ impl Worker {
     }
 
     fn keep_return_path(&mut self, desired: Option<&ReturnPath>) {
-        // Without values, only this process's rules are removed. Others may be those of another installation.
-        if desired.is_none() && self.has_return_path.is_none() {
+        // Only `enabled: false` removes the rules of another process, and not those of another installation.
+        let is_left_alone = |path: &ReturnPath| path.gateways.is_empty() && Feature::ReturnPath.is_maintained();
+        if self.has_return_path.is_none() && desired.is_none_or(is_left_alone) {
             return;
         }
         let path = desired.cloned().unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ferrolb_api::labels::{BGP_DAEMON, DAEMON_BIRD, DAEMON_FERROLB, DAEMON_TAKING_OVER};
+use ferrolb_api::labels::{BGP_DAEMON, DAEMON_BIRD, DAEMON_TAKING_OVER, names_speaker};
 use ferrolb_config::calico::Calico;
 use ferrolb_config::{Peer, PeerEndpoint};
 
@@ -41,7 +41,7 @@ pub(crate) fn lacks_daemon(snapshot: &Snapshot) -> bool {
 
 /// Whether the label of this Node names the speaker.
 pub(crate) fn is_given_to_speaker(snapshot: &Snapshot) -> bool {
-    matches!(label(snapshot), Some(DAEMON_FERROLB | DAEMON_TAKING_OVER))
+    label(snapshot).is_some_and(names_speaker)
 }
 
 /// Whether this node may still return to BIRD, because its move has not been verified.

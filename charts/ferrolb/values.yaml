@@ -26,18 +26,21 @@ configInline: {}
 #     protocol: layer2
 #     addresses: [192.0.2.10-192.0.2.99]
 
+# In returnPath and routeDistribution, null marks the values that an upgrade has to repeat once they are set. A feature that is null is not
+# set up, and only false removes it. See "Forgotten values" in docs/install.md.
+
 # Send replies through the interface on which the request arrived. See docs/several-networks.md.
 returnPath:
   # Grants speakers the capability NET_ADMIN.
-  enabled: false
+  enabled: null
   # The router of each network and address family, such as [192.0.2.1, "2001:db8:2::1", "fe80::1%eth1"]; at most 15.
-  gateways: []
-  # The four adjacent bits that ferrolb uses in the packet mark and the connection mark.
-  mask: "0xf0"
+  gateways: null
+  # The four adjacent bits that ferrolb uses in the packet mark and the connection mark. Default: "0xf0".
+  mask: null
 
 # Install routes to the pods of all nodes, replacing BIRD, flanneld or static routes. See docs/routes.md.
 routeDistribution:
-  enabled: false
+  enabled: null
   # mesh: BGP between all nodes. host-gw: without BGP, for nodes on one link.
   mode: mesh
   asNumber: 64512
@@ -48,18 +51,20 @@ routeDistribution:
   # reflectorNodeSelector: {node-restriction.kubernetes.io/route-reflector: "true"}
   # Also write the CNI configuration and masquerade, replacing Flannel or kube-router. See docs/pod-network.md.
   podNetwork:
-    enabled: false
-    # 0: the MTU of the link with the node's InternalIP.
-    mtu: 0
-    masquerade: true
-    masqueradeExceptions: []
-    # The container runtime's CNI directories on the nodes.
-    cniConfDir: /etc/cni/net.d
-    cniBinDir: /opt/cni/bin
+    enabled: null
+    # Default: 0, the MTU of the link with the node's InternalIP.
+    mtu: null
+    # Default: true.
+    masquerade: null
+    # A list of networks that see the addresses of pods.
+    masqueradeExceptions: null
+    # The container runtime's CNI directories on the nodes. Defaults: /etc/cni/net.d and /opt/cni/bin.
+    cniConfDir: null
+    cniBinDir: null
   # Set to calico to replace Calico's BIRD. Calico's resources then replace the settings above, except enabled. See docs/calico.md.
-  compat: ""
+  compat: null
   # With compat, replace BIRD only on nodes with the label ferrolb.io/bgp-daemon=ferrolb.
-  labelledNodesOnly: false
+  labelledNodesOnly: null
   # During `helm uninstall`, run a Job that removes the routes before the speakers stop.
   removeOnUninstall: true
 
@@ -120,7 +125,7 @@ controller:
       memory: 32Mi
   nodeSelector: {}
   tolerations: []
-  # If empty, replicas prefer different nodes.
+  # If empty, replicas run on different nodes where the cluster has enough.
   topologySpreadConstraints: []
   affinity: {}
   priorityClassName: system-cluster-critical

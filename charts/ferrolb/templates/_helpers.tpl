@@ -188,18 +188,72 @@ httpGet:
 {{- end }}
 
 {{/*
-Whether this is an upgrade that turns route distribution off, without compat. The DaemonSet's annotation says so when the ConfigMap was
-deleted, which removes no route; the chart 0.2.0 has no such annotation.
+The routeDistribution and returnPath of the installed release, as JSON; nothing is enabled without a cluster. The DaemonSet stands in for a
+ConfigMap or key that was deleted, which removes nothing from the nodes. The chart 0.2.0 has no annotations there.
 */}}
-{{- define "ferrolb.turnsRoutesOff" -}}
-{{- if and .Release.IsUpgrade (not .Values.routeDistribution.enabled) }}
+{{- define "ferrolb.installedValues" -}}
 {{- $speakers := lookup "apps/v1" "DaemonSet" .Release.Namespace (printf "%s-speaker" (include "ferrolb.fullname" .)) }}
-{{- $mode := dig "metadata" "annotations" "ferrolb.io/route-distribution" "" $speakers }}
-{{- $map := lookup "v1" "ConfigMap" .Release.Namespace "config" }}
-{{- $routes := dig "data" "routeDistribution" "" $map | fromYaml }}
-{{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $map) .Release.Name }}
-{{- if or (has $mode (list "mesh" "host-gw")) (and $isOwn $routes.enabled (not $routes.compat)) }}true{{ end }}
+{{- $pods := dict }}
+{{- range dig "spec" "template" "spec" "volumes" list $speakers }}
+{{- if eq .name "cni-configuration" }}{{ $pods = merge $pods (dict "enabled" true "cniConfDir" .hostPath.path) }}{{ end }}
+{{- if eq .name "cni-plugins" }}{{ $_ := set $pods "cniBinDir" .hostPath.path }}{{ end }}
 {{- end }}
+{{- $annotations := dig "metadata" "annotations" dict $speakers }}
+{{- $mode := get $annotations "ferrolb.io/route-distribution" }}
+{{- $routes := dict "enabled" (ne $mode "") "compat" (ternary $mode "" (eq $mode "calico")) "podNetwork" $pods }}
+{{- $_ := set $routes "labelledNodesOnly" (contains "\"--compat-labelled-nodes-only\"" (toJson $speakers.spec)) }}
+{{- $values := dict "routeDistribution" $routes "returnPath" (dict "enabled" (eq (get $annotations "ferrolb.io/return-path") "true")) }}
+{{- $map := lookup "v1" "ConfigMap" .Release.Namespace "config" }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $map) .Release.Name }}
+{{- range $key, $value := $values }}
+{{- $_ := mergeOverwrite $value (dig "data" $key "{}" $map | fromYaml) }}
+{{- end }}
+{{- end }}
+{{- toJson $values }}
+{{- end }}
+
+{{/* Whether this is an upgrade that turns route distribution off, without compat. */}}
+{{- define "ferrolb.turnsRoutesOff" -}}
+{{- if and .Release.IsUpgrade (eq (toJson .Values.routeDistribution.enabled) "false") }}
+{{- $routes := (include "ferrolb.installedValues" . | fromJson).routeDistribution }}
+{{- if and $routes.enabled (not $routes.compat) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Whether a return path stays on the nodes: only `false` removes it. */}}
+{{- define "ferrolb.keepsReturnPath" -}}
+{{- if ne (toJson .Values.returnPath.enabled) "false" }}true{{ end }}
+{{- end }}
+
+{{/*
+Whether the cluster is known to have a node for each controller. In a new cluster, the nodes that wait for their pod network count.
+A taint that the values tolerate only by a wildcard excludes its node, and an affinity excludes all.
+*/}}
+{{- define "ferrolb.hasNodeForEachController" -}}
+{{- $values := .Values.controller }}
+{{- $selector := mergeOverwrite (dict "kubernetes.io/os" "linux") (default dict $values.nodeSelector) }}
+{{- $ready := 0 }}
+{{- $waiting := 0 }}
+{{- range $node := (lookup "v1" "Node" "" "").items }}
+  {{- $obstacles := list }}
+  {{- range $key, $value := $selector }}
+    {{- if ne (dig "metadata" "labels" $key nil $node | toJson) (toJson $value) }}{{ $obstacles = append $obstacles $key }}{{ end }}
+  {{- end }}
+  {{- range $taint := dig "spec" "taints" list $node }}
+    {{- $isTolerated := eq .effect "PreferNoSchedule" }}
+    {{- range $values.tolerations }}
+      {{- $hasValue := or (eq (get . "operator") "Exists") (eq (get . "value") (get $taint "value")) }}
+      {{- if and (eq (get . "key") $taint.key) $hasValue (eq (default $taint.effect .effect) $taint.effect) }}{{ $isTolerated = true }}{{ end }}
+    {{- end }}
+    {{- if not $isTolerated }}{{ $obstacles = append $obstacles .key }}{{ end }}
+  {{- end }}
+  {{- if not $obstacles }}
+    {{- $ready = add1 $ready }}
+  {{- else if not (without $obstacles "node.kubernetes.io/not-ready" "node.kubernetes.io/network-unavailable") }}
+    {{- $waiting = add1 $waiting }}
+  {{- end }}
+{{- end }}
+{{- if and (not $values.affinity) (ge (int (default $waiting $ready)) (int $values.replicas)) }}true{{ end }}
 {{- end }}
 
 {{/* Whether speakers provide the whole pod network. */}}

@@ -2,10 +2,12 @@
 Pools, advertisements and peers of the values, as controller and speaker read them beside the custom resources. It has
 nothing to wait for, so one installation brings everything.
 
-Speakers remove their routes only for an explicit `enabled: false`; those of 0.1.0 ignore the key. That alone is no reason for a ConfigMap,
-since the user may have one of this name.
+Speakers remove routes, pod network and return path only for an explicit `enabled: false`. That alone is no reason for a ConfigMap, since the
+user may have one of this name.
 */}}
-{{- if or (include "ferrolb.hasConfiguration" .) .Values.routeDistribution.enabled .Values.returnPath.enabled (include "ferrolb.turnsRoutesOff" .) }}
+{{- $routes := .Values.routeDistribution }}
+{{- $turnsOff := or (include "ferrolb.turnsRoutesOff" .) (include "ferrolb.installedValues" . | fromJson).returnPath.enabled }}
+{{- if or (include "ferrolb.hasConfiguration" .) $routes.enabled .Values.returnPath.enabled $turnsOff }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -42,14 +44,19 @@ data:
   {{- end }}
   returnPath: |
     {{- toJson .Values.returnPath | nindent 4 }}
-  {{- end }}
-  routeDistribution: |
-    {{- if include "ferrolb.hasPodNetwork" . }}
-    {{- toYaml .Values.routeDistribution | nindent 4 }}
-    {{- else if .Values.routeDistribution.enabled }}
-    {{- /* Speakers of 0.2.0 refuse an unknown key. */}}
-    {{- omit .Values.routeDistribution "podNetwork" | toYaml | nindent 4 }}
-    {{- else }}
+  {{- else if not (include "ferrolb.keepsReturnPath" .) }}
+  returnPath: |
     enabled: false
+  {{- end }}
+  {{- if kindIs "bool" $routes.enabled }}
+  routeDistribution: |
+    {{- if not $routes.enabled }}
+    enabled: false
+    {{- else if kindIs "bool" $routes.podNetwork.enabled }}
+    {{- toYaml $routes | nindent 4 }}
+    {{- else }}
+    {{- /* Speakers of 0.2.0 refuse an unknown key. */}}
+    {{- omit $routes "podNetwork" | toYaml | nindent 4 }}
     {{- end }}
+  {{- end }}
 {{- end }}

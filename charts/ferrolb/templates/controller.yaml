@@ -144,15 +144,34 @@ spec:
         # No two on a node where there is another, so that one is left when a node dies.
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
+          {{- $hasLabelKeys := semverCompare ">=1.27-0" $.Capabilities.KubeVersion.Version }}
+          {{- /* Who creates no roles may lack the right to list Nodes. */}}
+          {{- if and $hasLabelKeys $.Values.rbac.create (include "ferrolb.hasNodeForEachController" $) }}
+          # With a mere preference, all would take the first node that becomes ready.
+          whenUnsatisfiable: DoNotSchedule
+          {{- else }}
+          # Tainted nodes count as empty ones, so a requirement could leave a replica pending for ever.
           whenUnsatisfiable: ScheduleAnyway
+          {{- end }}
+          {{- if $hasLabelKeys }}
+          # The pods that an update replaces do not count.
+          matchLabelKeys: [pod-template-hash]
+          {{- end }}
           labelSelector:
             matchLabels:
               {{- include "ferrolb.componentLabels" $own | nindent 14 }}
         {{- end }}
-      {{- with $values.tolerations }}
       tolerations:
+        {{- with $values.tolerations }}
         {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- end }}
+        # Instead of 300 s. The first toleration that matches a taint counts.
+        {{- range list "unreachable" "not-ready" }}
+        - key: node.kubernetes.io/{{ . }}
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 15
+        {{- end }}
 {{- if and $values.podDisruptionBudget.enabled (gt (int $values.replicas) 1) }}
 ---
 apiVersion: policy/v1

@@ -232,7 +232,7 @@ rules:
   - apiGroups: [ferrolb.io]
     resources: [nodenetworks]
     verbs: [create, patch, delete]
-  {{- if or .Values.speaker.keepConnections .Values.returnPath.enabled }}
+  {{- if or .Values.speaker.keepConnections (include "ferrolb.keepsReturnPath" .) }}
   # A speaker that stops removes its packet rules if no other one will follow.
   - apiGroups: [apps]
     resources: [daemonsets]

@@ -12,7 +12,7 @@ metadata:
   labels:
     {{- include "ferrolb.labels" . | nindent 4 }}
     app.kubernetes.io/component: speaker
-  {{- if or $routes.enabled $values.keepConnections .Values.returnPath.enabled }}
+  {{- if or $routes.enabled $values.keepConnections (include "ferrolb.keepsReturnPath" .) }}
   annotations:
     {{- if $routes.enabled }}
     ferrolb.io/route-distribution: {{ default $routes.mode $routes.compat | quote }}
@@ -21,8 +21,9 @@ metadata:
     # While this is there, a speaker that stops leaves its packet rules for the next one.
     ferrolb.io/keep-connections: "true"
     {{- end }}
-    {{- if .Values.returnPath.enabled }}
-    ferrolb.io/return-path: "true"
+    {{- if include "ferrolb.keepsReturnPath" . }}
+    # The same for a return path, also if the values have lost it.
+    ferrolb.io/return-path: {{ default "unset" .Values.returnPath.enabled | quote }}
     {{- end }}
   {{- end }}
 spec:
@@ -59,7 +60,12 @@ spec:
       {{- with $values.runtimeClassName }}
       runtimeClassName: {{ . }}
       {{- end }}
-      {{- with $values.securityContext }}
+      {{- $security := default dict $values.securityContext | deepCopy }}
+      {{- if include "ferrolb.hasPodNetwork" . }}
+      {{- /* SELinux denies a confined container the host's directories. */}}
+      {{- $security = merge $security (dict "seLinuxOptions" (dict "type" "spc_t")) }}
+      {{- end }}
+      {{- with $security }}
       securityContext:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -142,6 +148,11 @@ spec:
             {{- /* Variables, which an older image ignores. */}}
             - name: FERROLB_KEEP_CONNECTIONS
               value: {{ not (empty $values.keepConnections) | quote }}
+            # The ConfigMap cannot turn on what these leave off.
+            - name: FERROLB_ALLOW_ROUTE_DISTRIBUTION
+              value: {{ all $routes.enabled (not $routes.compat) | quote }}
+            - name: FERROLB_ALLOW_RETURN_PATH
+              value: {{ not (empty .Values.returnPath.enabled) | quote }}
             {{- if kindIs "bool" $values.ping }}
             - name: FERROLB_PING
               value: {{ $values.ping | quote }}

@@ -145,6 +145,7 @@ async fn routes_are_turned_off_in_so_many_words_and_a_config_map_of_the_user_is_
     let has_hook =
         || administered(&cluster, &helm, &["get", "hooks", "ferrolb", "-n", "lb"]).unwrap().contains("pre-upgrade");
     let routes = async || Some(get(&cluster, "configmap", "config").await?["data"]["routeDistribution"].clone());
+    let turn_off = "--set=routeDistribution.enabled=false";
     let off = Some(Value::from("enabled: false\n"));
 
     let own = "speaker.tolerateMaster=false,speaker.nodeSelector.lb=yes,speaker.readinessProbe.enabled=false";
@@ -152,23 +153,77 @@ async fn routes_are_turned_off_in_so_many_words_and_a_config_map_of_the_user_is_
     for words in ["Tainted nodes then announce", "tolerateMaster have no effect", "off some nodes", "will not stop"] {
         assert!(notes.contains(words), "{words}: {notes}");
     }
-    upgrade(&[]);
+    upgrade(&[turn_off]);
     assert_eq!((routes().await, has_hook()), (off.clone(), true));
 
     // Running speakers keep their routes without the ConfigMap.
     let notes = upgrade(&["--set", "routeDistribution.enabled=true"]);
     assert!(!notes.contains("WARNING"), "{notes}");
     kubectl(&cluster, &["delete", "configmap", "config", "-n", "lb"], "").await;
-    upgrade(&[]);
+    upgrade(&[turn_off]);
     assert_eq!((routes().await, has_hook()), (off.clone(), true));
 
-    upgrade(&["--set", "l2Advertisements[0].name=all"]);
+    upgrade(&[turn_off, "--set", "l2Advertisements[0].name=all"]);
     assert_eq!((routes().await, has_hook()), (off, false));
 
     upgrade(&[]);
     kubectl(&cluster, &["create", "configmap", "config", "-n", "lb", "--from-literal=config=own"], "").await;
-    upgrade(&[]);
+    upgrade(&[turn_off]);
     assert_eq!((routes().await, has_hook()), (Some(Value::Null), false));
+}
+
+#[tokio::test]
+async fn an_upgrade_fails_without_any_value_that_pods_or_replies_depend_on() {
+    const POD_NETWORK: &[&str] = &[
+        "routeDistribution.enabled=true",
+        "routeDistribution.podNetwork.enabled=true",
+        "routeDistribution.podNetwork.cniConfDir=/var/cni",
+        "routeDistribution.podNetwork.cniBinDir=/usr/cni",
+        "returnPath.enabled=true",
+        "returnPath.gateways={192.0.2.1}",
+        "returnPath.mask=251658240",
+        "routeDistribution.podNetwork.mtu=1400",
+        "routeDistribution.podNetwork.masquerade=false",
+        "routeDistribution.podNetwork.masqueradeExceptions={10.0.0.0/8}",
+    ];
+    const CALICO: &[&str] = &[
+        "routeDistribution.enabled=true",
+        "routeDistribution.compat=calico",
+        "routeDistribution.labelledNodesOnly=true",
+    ];
+
+    let Some((cluster, helm)) = cluster(helm()).await else { return };
+    let Some(helm4) = helm4() else { return };
+    let chart = repository("charts/ferrolb");
+    for (helm, values, in_daemon_set) in [(&helm, CALICO, 3), (&helm, POD_NETWORK, 5), (&helm4, POD_NETWORK, 5)] {
+        let upgrade = |more: &[&str]| {
+            let line = ["upgrade", "--install", "ferrolb", chart.to_str().unwrap(), "-n", "lb", "--create-namespace"];
+            administered(&cluster, helm, &[&line[..], &["--no-hooks", "--set=crds.enabled=false"], more].concat())
+        };
+        let lacks = |more: &[&str], expected: &[&str]| {
+            let error = upgrade(more).unwrap_err();
+            assert_eq!(error.matches(" to keep it, or to ").count(), expected.len(), "{error}");
+            for (key, _) in expected.iter().filter_map(|value| value.split_once('=')) {
+                assert!(error.contains(&format!("- {key}: ")) && error.contains("--reuse-values"), "{key}: {error}");
+            }
+        };
+
+        upgrade(&["--set", &values.join(",")]).unwrap();
+        upgrade(&["--reuse-values"]).unwrap();
+        lacks(&["--reset-values"], values);
+        lacks(&["--set=routeDistribution=null,returnPath=null"], values);
+        lacks(&["--set", &values[..2].join(",")], &values[2..]);
+
+        // As `ferrolb remove-routes` leaves it.
+        let removed = r#"--patch={"data": {"routeDistribution": "enabled: false"}}"#;
+        kubectl(&cluster, &["patch", "configmap", "config", "-n", "lb", removed], "").await;
+        upgrade(&["--set=returnPath.enabled=false", "--dry-run=server"]).unwrap();
+
+        kubectl(&cluster, &["delete", "configmap", "config", "-n", "lb"], "").await;
+        lacks(&[], &values[..in_daemon_set]);
+        upgrade(&["--set=routeDistribution.enabled=false,returnPath.enabled=false"]).unwrap();
+        upgrade(&[]).unwrap();
+    }
 }
 
 #[tokio::test]

@@ -21,9 +21,7 @@ fn the_map_says_the_same_as_the_file_of_values() {
         let rendered = helm.template(&[file], &[]).unwrap();
         let object = ObjectRef::new("ConfigMap", "ferrolb-system", "config");
         let mapped = parse(&text(&rendered).read(&object).unwrap());
-        let mut values: Value = serde_yaml::from_str(&fs::read_to_string(values_file(file)).unwrap()).unwrap();
-        // The chart's default.
-        values["routeDistribution"]["enabled"] = false.into();
+        let values: Value = serde_yaml::from_str(&fs::read_to_string(values_file(file)).unwrap()).unwrap();
         let direct = parse(&legacy::from_values(&values, file).unwrap());
         assert_eq!(mapped.config, direct.config, "{file}");
         assert!(!mapped.config.pools.is_empty(), "{file}");

@@ -183,7 +183,7 @@ fn host_paths_and_the_right_to_a_nodes_status_come_only_with_the_pod_network() {
 
     for is_enabled in [false, true] {
         let printed = render("1.30.0", true, is_enabled).unwrap();
-        for text in ["hostPath", "nodes/status", "ValidatingAdmissionPolicyBinding"] {
+        for text in ["hostPath", "type: spc_t", "nodes/status", "ValidatingAdmissionPolicyBinding"] {
             assert_eq!(printed.contains(text), is_enabled, "{text}");
         }
     }
@@ -302,6 +302,7 @@ fn one_of_several_controllers_is_left_when_a_node_is_drained() {
     assert_eq!(rendered.one("Deployment", "ferrolb-controller")["spec"]["replicas"], 2);
     let spread = &rendered.pod("controller")["spec"]["topologySpreadConstraints"][0];
     assert_eq!(spread["topologyKey"], "kubernetes.io/hostname");
+    assert_eq!(rendered.pod("controller")["spec"]["tolerations"][0]["tolerationSeconds"], 15);
     let zones = helm.template(&["everything"], &[]).unwrap();
     let spread = &zones.pod("controller")["spec"]["topologySpreadConstraints"];
     assert_eq!(spread.as_array().unwrap().len(), 1, "the user's own replace ours");

@@ -70,6 +70,11 @@ pub(crate) fn kind() -> Option<PathBuf> {
     std::env::var_os("FERROLB_KIND").map(PathBuf::from)
 }
 
+/// Whether tests take their long form.
+pub(crate) fn is_soak() -> bool {
+    std::env::var_os("FERROLB_SOAK").is_some()
+}
+
 /// Makes every test that fails from now on export the logs of this cluster on kind, before its handle is dropped.
 pub(crate) fn export_logs_at_failures(cluster: &Cluster) {
     let lab = cluster.lab().name().to_owned();

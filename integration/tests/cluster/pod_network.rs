@@ -10,7 +10,7 @@ use std::time::Duration;
 use ferrolb_lab::cluster::Cluster;
 use serde_json::Value;
 
-use crate::common::{NAMESPACE, Stage, VALUES, stage_with_routes};
+use crate::common::{NAMESPACE, Stage, VALUES, is_soak, stage_with_routes};
 use crate::pods::{wait_until_pods_reach_each_other, wait_until_webhook_answers, without_loss};
 use crate::{routes, upgrade};
 
@@ -41,10 +41,6 @@ impl Drop for ClosedPort<'_> {
             self.0.cluster.lab().exec(&node, &["nft", "delete", "table", "inet", "closed"]).ok();
         }
     }
-}
-
-fn is_soak() -> bool {
-    std::env::var_os("FERROLB_SOAK").is_some()
 }
 
 #[expect(clippy::disallowed_methods, reason = "the time for which a fault lasts is part of the fault")]
@@ -202,7 +198,7 @@ fn changing_to_a_release_and_back_costs_no_packet() {
 
     let releases: Vec<_> = releases.iter().filter(|release| release.has_routes(cluster)).collect();
     assert!(!releases.is_empty(), "no release has routeDistribution");
-    for release in releases {
+    for release in releases.iter().rev().take(if is_soak() { usize::MAX } else { 1 }) {
         cluster.load_image(&release.image).unwrap();
         let change = |what: &str, is_current: bool, helm: &dyn Fn()| {
             without_loss(&stage, what, &stage.nodes(), || {

@@ -6,6 +6,7 @@ use ferrolb_lab::cluster::{Cluster, Options, web};
 use serde_json::json;
 
 use crate::common::{NAMESPACE, Stage, can_run, kind, stage};
+use crate::controllers::set_network_unavailable;
 use crate::pods::{wait_until_pod_reaches, wait_until_pods_reach_each_other, wait_until_webhook_answers, without_loss};
 
 /// Output of a script on a host.
@@ -108,20 +109,12 @@ fn the_first_installation_needs_no_route_and_nothing_that_a_pod_makes() {
     assert_eq!(routes_to_pods(&stage, "control"), [""; 0]);
 
     // As a network plugin that was removed leaves it.
-    let condition = json!({ "type": "NetworkUnavailable", "status": "True", "reason": "Test" });
-    let patch = json!({ "status": { "conditions": [condition] } }).to_string();
-    cluster.kubectl(&["patch", "node", "control", "--subresource=status", "--patch", &patch]).unwrap();
-    let is_tainted = |cluster: &Cluster| {
-        let node = cluster.get(&["node", "control"]).ok()?;
-        node.pointer("/spec/taints")?.to_string().contains("network-unavailable").then_some(())
-    };
-    cluster.wait_for("the control plane has the taint", is_tainted).unwrap();
+    set_network_unavailable(cluster, "control", true);
 
     // Values as of MetalLB. The controller creates the first Secret, and an issuer in a pod would create the second.
     let values = "
 speaker: {secretName: memberlist, tolerateMaster: false, tolerations: [{key: other, operator: Exists}]}
 tls: {speakerMetricsTLSSecret: not-issued-yet}
-controller: {replicas: 1}
 ";
     cluster.install(values, &[]).unwrap();
 
@@ -132,4 +125,7 @@ controller: {replicas: 1}
     let speakers = ["pods", "--namespace", NAMESPACE, "--selector", "app.kubernetes.io/component=speaker"];
     let restarts = cluster.kubectl(&[&["get", "--output=jsonpath={..restartCount}"], &speakers[..]].concat()).unwrap();
     assert_eq!(restarts, "0 0");
+
+    // Both controllers share the only node without a taint, also while they are replaced.
+    cluster.install(values, &["--set=controller.podAnnotations.round=second"]).unwrap();
 }

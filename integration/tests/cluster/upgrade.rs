@@ -1,5 +1,5 @@
-//! `helm upgrade --reuse-values` from each release. `FERROLB_RELEASED` names a folder; it and each folder in it may hold the chart
-//! (`*.tgz`) and the image (`*.tar`) of one release.
+//! `helm upgrade --reuse-values` from the oldest release, and from the newest with every feature on; with `FERROLB_SOAK`, from all.
+//! `FERROLB_RELEASED` names a folder; it and each folder in it may hold the chart (`*.tgz`) and the image (`*.tar`) of one release.
 //!
 //! The new pods start under OpenShift's restrictions, which would take as long again in a test of their own.
 
@@ -7,23 +7,62 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolb_lab::cluster::{Cluster, web};
+use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
-use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, kind, say};
+use crate::cni::POD_NETWORK;
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, is_soak, kind, say};
 use crate::openshift::{self, Restrictions};
 use crate::pods::without_loss;
-use crate::routes;
+use crate::{forgotten_values, routes};
 
 /// Version of ferrolb after the upgrade.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Services beside [`WEB`], and their annotations.
 const MORE: [(&str, &str); 2] = [("fixed", "metallb.universe.tf/loadBalancerIPs: 10.10.52.77"), ("shop", "")];
+/// The features that are off by default, but for the pod network.
+const FEATURES: &str = "
+returnPath: {enabled: true, gateways: [10.10.0.1, 'fd00:10:10::1']}
+speaker: {tunnel: {enabled: true}, nodeSummaries: true, rebalance: true, bgp: {listen: true}, bfd: {realtime: true}}
+nodeFailure: {failEndpoints: true}
+bfdProfiles: [{name: usual}]
+bgpPeers: [{name: tor-1, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, bfdProfile: usual}]
+bgpAdvertisements: [{name: all}]
+";
+
+/// The lab's own CNI configuration, out of force until the value is dropped.
+struct HiddenCniFiles<'a>(&'a Cluster);
+
+impl<'a> HiddenCniFiles<'a> {
+    /// Hides each file once the node's speaker has written its own.
+    fn new(cluster: &'a Cluster) -> Self {
+        let files = Self(cluster);
+        for node in cluster.speaker_nodes() {
+            let hide = |_: &_| files.run(&node, "test -e 99-ferrolb.conflist; mv 10-lab.conflist hidden");
+            cluster.wait_for("the speaker has written its CNI file", hide).unwrap();
+        }
+        files
+    }
+
+    fn run(&self, node: &str, script: &str) -> Option<()> {
+        let script = format!("cd {}; {script}", Cluster::cni_folder(node).display());
+        self.0.lab().exec(node, &["sh", "-ec", &script]).ok()?.status.success().then_some(())
+    }
+}
+
+impl Drop for HiddenCniFiles<'_> {
+    fn drop(&mut self) {
+        for node in self.0.speaker_nodes() {
+            self.run(&node, "mv hidden 10-lab.conflist");
+        }
+    }
+}
 
 /// The archives of a release.
 pub(crate) struct Release {
@@ -49,7 +88,7 @@ pub(crate) fn released() -> Option<Vec<Release>> {
     Some(releases)
 }
 
-/// The releases in a folder and below it.
+/// The releases in a folder and below it, in order of path. That has to be their order of age.
 fn releases(folder: &Path) -> Vec<Release> {
     let mut paths: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
@@ -92,7 +131,7 @@ pub(crate) fn versions(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 #[test]
-fn an_upgrade_from_each_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
+fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
     let Some(releases) = released() else { return };
     if kind().is_some() {
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
@@ -102,14 +141,48 @@ fn an_upgrade_from_each_release_keeps_every_address_and_replaces_the_image_of_ev
         stage.cluster.uninstall().unwrap();
     }
 
-    for release in &releases {
-        install(&stage, release);
-        upgrade_and_uninstall(&stage);
+    let (newest, older) = releases.split_last().unwrap();
+    for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
+        install(&stage, release, VALUES);
+        let _restrictions = Restrictions::apply(&stage.cluster);
+        upgrade(&stage);
+        restart_and_uninstall(&stage);
     }
+
+    install(&stage, newest, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
+    let _files = HiddenCniFiles::new(&stage.cluster);
+    forgotten_values::are_refused_by_helm(&stage);
+
+    let mut flows = open_connections(&stage);
+    let _restrictions = Restrictions::apply(&stage.cluster);
+    upgrade(&stage);
+    let connections = flows.check().unwrap();
+    assert!(connections.iter().all(Flow::works), "{connections:#?}");
+    say(&format!("all {} open connections have survived the upgrade", connections.len()));
+    drop(flows);
+
+    forgotten_values::remove_nothing_without_helm(&stage);
+    restart_and_uninstall(&stage);
 }
 
-/// Installs a release, with route distribution if it has that.
-fn install(stage: &Stage, release: &Release) {
+/// Opens a connection of each kind to each address.
+fn open_connections(stage: &Stage) -> Flows {
+    let mut targets = Vec::new();
+    for address in addresses(&stage.cluster).unwrap().into_values().flatten() {
+        stage.cluster.proxies_have(address).unwrap();
+        let answers = |_: &_| stage.ask(address).starts_with("node-").then_some(());
+        stage.cluster.wait_for(&format!("{address} answers"), answers).unwrap();
+        targets.push(SocketAddr::new(address, 80));
+    }
+
+    let mut flows = stage.cluster.lab().flows().unwrap();
+    flows.open(&targets, &Traffic::TCP).unwrap();
+    assert!(flows.check().unwrap().iter().all(Flow::works));
+    flows
+}
+
+/// Installs a release, with route distribution if it has that, and the Services.
+fn install(stage: &Stage, release: &Release, values: &str) {
     let cluster = &stage.cluster;
     let chart = release.chart.to_str().unwrap();
     // The CRDs of the release come with its chart.
@@ -120,15 +193,12 @@ fn install(stage: &Stage, release: &Release) {
     // The speakers of 0.2.0 start only after the controller, which needs routes.
     cluster.network_plugin(true).unwrap();
     let routes: &[&str] = if has_routes { &["--set", "routeDistribution.enabled=true"] } else { &[] };
-    cluster.install_chart(chart, VALUES, routes).unwrap();
+    cluster.install_chart(chart, values, routes).unwrap();
     if has_routes {
         routes::wait_until_installed(stage);
         cluster.network_plugin(false).unwrap();
     }
-}
 
-fn upgrade_and_uninstall(stage: &Stage) {
-    let cluster = &stage.cluster;
     cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
     for (name, annotations) in MORE {
         cluster.apply(&web(name, annotations, "")).unwrap();
@@ -136,12 +206,15 @@ fn upgrade_and_uninstall(stage: &Stage) {
     }
     stage.web_on(&stage.nodes());
     stage.speakers_are_whole();
+}
+
+fn upgrade(stage: &Stage) {
+    let cluster = &stage.cluster;
     let (address, before) = (stage.address(WEB), addresses(cluster).unwrap());
     assert_eq!(before.values().flatten().count(), 4, "{before:?}");
     let (old, new) = (versions(cluster), [format!("ferrolb-{VERSION}"), format!("ferrolb:{VERSION}")].into());
     assert!(old.is_disjoint(&new), "an upgrade to the same version proves nothing: {old:?}");
 
-    let _restrictions = Restrictions::apply(cluster);
     let over = AtomicBool::new(false);
     let seen = std::thread::scope(|scope| {
         let watch = scope.spawn(|| {
@@ -167,6 +240,11 @@ fn upgrade_and_uninstall(stage: &Stage) {
     assert_eq!(versions(cluster), new);
     routes::wait_until_installed(stage);
     assert_eq!(addresses(cluster).unwrap(), before);
+}
+
+fn restart_and_uninstall(stage: &Stage) {
+    let cluster = &stage.cluster;
+    let address = stage.address(WEB);
     for (name, _) in MORE {
         cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();
     }
@@ -192,4 +270,15 @@ fn upgrade_and_uninstall(stage: &Stage) {
     // The Job that removes the routes has to be admitted, too.
     cluster.uninstall().unwrap();
     assert_eq!(routes::installed(stage), "");
+    for node in cluster.speaker_nodes() {
+        let list = format!("ls {}; nft list tables", Cluster::cni_folder(&node).display());
+        let is_clean = |_: &_| {
+            let left = routes::shell(stage, &node, &list);
+            ["99-ferrolb", "ferrolb-masquerade", "ferrolb-return-path"]
+                .iter()
+                .all(|name| !left.contains(name))
+                .then_some(())
+        };
+        cluster.wait_for(&format!("{node} has no pod network and no return path"), is_clean).unwrap();
+    }
 }

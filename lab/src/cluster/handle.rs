@@ -26,7 +26,7 @@ const WAIT_DEADLINE: Duration = Duration::from_secs(120);
 /// Timeout of a request to a speaker, in seconds: a speaker on a failed node never answers.
 const SPEAKER_TIMEOUT: &str = "5";
 /// Path of the Helm chart.
-const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb");
+pub const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb");
 /// The project's folder.
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Namespace in which the chart is installed.

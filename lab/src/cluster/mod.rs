@@ -45,7 +45,7 @@ pub(crate) use self::cgroups::{
 };
 pub(crate) use self::files::{node_object, write as write_files, write_machine};
 pub(crate) use self::handle::MAX_NODES;
-pub use self::handle::{Cluster, NAMESPACE, Options, web};
+pub use self::handle::{CHART, Cluster, NAMESPACE, Options, web};
 pub(crate) use self::images::write as write_images;
 pub use self::kind::{KindMode, export_logs};
 pub(crate) use self::machine::{Machine, be_first_process, hold};

@@ -28,7 +28,7 @@ pub use self::alias::{alias, set_alias};
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
-pub use self::return_path::write_return_routes;
+pub use self::return_path::{has_return_routes, write_return_routes};
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
 

@@ -25,6 +25,7 @@ use super::bgp::BgpSpeaker;
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
 use super::keys::Keys;
+use super::leftovers::Leftovers;
 use super::ping::PingThread;
 use super::pod_network::PodNetworkThread;
 use super::reachability::UnreachableNodes;
@@ -72,6 +73,7 @@ pub(super) struct Speaker {
     pub(super) rings: RingThread,
     pub(super) ping: PingThread,
     pub(super) replies: ReplyThread,
+    pub(super) leftovers: Leftovers,
     /// `None` without `--daemon-set`.
     pub(super) daemon_set: Option<DaemonSet>,
     /// `None` without `--cni-conf-dir`.
@@ -264,6 +266,7 @@ impl Speaker {
                     }
                     self.ping.set(&routes.plan.ping);
                     self.replies.set(&routes.plan);
+                    self.leftovers.set(&routes.plan);
                     self.last.routes = routes;
                     self.set_routes()?;
                 }
@@ -362,7 +365,7 @@ impl Speaker {
     }
 
     async fn cluster_changed(&mut self) -> Result<(), RunError> {
-        let cluster = Arc::clone(&self.source.cluster.borrow_and_update());
+        let cluster = self.args.allowed_part(&self.source.cluster.borrow_and_update());
         self.metrics.updates.inc();
         let seeds = self.args.seeds(&cluster, self.address);
         // Another daemon has to be known before the first attempt to connect.

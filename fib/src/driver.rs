@@ -2,6 +2,7 @@
 //! about one does not delay another.
 
 mod alias;
+mod bridge;
 mod competing_routes;
 mod follow;
 mod gateways;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::alias::{alias, set_alias};
+pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_bridge_mac};
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::return_path::write_return_routes;

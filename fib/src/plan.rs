@@ -62,6 +62,8 @@ pub struct PodNetwork {
     pub mtu: Option<u16>,
     /// The destinations that see the addresses of pods; `None`: all do.
     pub unmasqueraded: Option<Vec<IpNet>>,
+    /// Whether the container runtime is containerd.
+    pub has_containerd: bool,
 }
 
 /// Addresses and ports of Services.

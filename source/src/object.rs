@@ -416,6 +416,9 @@ pub struct Node {
     /// `metadata.creationTimestamp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
+    /// Whether `status.nodeInfo.containerRuntimeVersion` names containerd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_containerd: bool,
     /// The node's BGP properties from Calico's annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calico: Option<Box<CalicoNode>>,
@@ -443,6 +446,9 @@ impl Node {
             internal_ips: ips(internal),
             other_ips: ips(others),
             pod_cidrs: cidrs.into_iter().flatten().filter_map(|cidr| cidr.parse().ok()).collect(),
+            has_containerd: status
+                .node_info
+                .is_some_and(|info| info.container_runtime_version.starts_with("containerd:")),
             network_unavailable: conditions.iter().any(|c| c.type_ == "NetworkUnavailable" && c.status == "True"),
             drained: spec.is_some_and(|spec| {
                 let mut taints = spec.taints.iter().flatten();

@@ -32,6 +32,7 @@ mod quickstart;
 mod routes;
 mod scraping;
 mod security;
+mod stale_cni;
 #[path = "../manual/text.rs"]
 mod text;
 mod upgrade;

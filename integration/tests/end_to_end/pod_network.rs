@@ -1,10 +1,15 @@
 //! `routeDistribution.podNetwork` in the lab. The cluster's tests have the container runtime and the API server.
 
-use ferrolb_lab::{Family, Lab, Options, RouteMode};
+use std::path::Path;
+
+use ferrolb_lab::{Family, Lab, Options, RouteMode, skip};
+use serde_json::Value;
 
 use crate::common::{ferrolb, lab_with, run, shell};
+use crate::routes::reaches;
 
 const FILE: &str = "/run/lab/cni/node-1/99-ferrolb.conflist";
+const PLUGINS: &str = "/usr/lib/cni";
 const POOL: &str = "ipAddressPools: [{name: default, addresses: [10.10.52.0/24, 'fd00:10:10::52:0/112']}]";
 
 fn values(pod_network: &str) -> String {
@@ -77,7 +82,7 @@ fn only_what_leaves_the_pod_networks_is_masqueraded_also_without_a_speaker() {
     arrives(&lab, "node-2", "10.10.0.12", "10.10.0.11");
 
     lab.apply("values.yaml", &values("enabled: false")).unwrap();
-    succeeds(&lab, &format!("test ! -e {FILE} && ! nft list tables | grep masquerade"));
+    succeeds(&lab, &format!("test ! -e {FILE} && ! nft list tables | grep masquerade && ! ip link | grep ferrolb-pod"));
 }
 
 #[test]
@@ -102,4 +107,90 @@ fn what_a_node_lacks_is_named_and_the_remedy_ends_the_fault() {
 
     shell(&lab, "node-1", &format!("test ! -e {FILE}; rm {other}; ip link set eth0 mtu 1400"));
     succeeds(&lab, &format!("grep '\"mtu\": 1400' {FILE}"));
+}
+
+/// Starts a pod on node-1 with the real plugins, as a container runtime does. Returns whether they succeed.
+fn start_pod(lab: &Lab, name: &str) -> bool {
+    let file: Value = serde_json::from_str(&shell(lab, "node-1", &format!("cat {FILE}"))).unwrap();
+    let mut plugin = file["plugins"][0].clone();
+    plugin["name"] = file["name"].clone();
+    plugin["cniVersion"] = file["cniVersion"].clone();
+    plugin["ipam"]["dataDir"] = "/run/lab/cni/leases".into();
+
+    let script = format!(
+        "export CNI_PATH={PLUGINS} CNI_CONTAINERID={name} CNI_NETNS=/run/lab/cni/{name} CNI_IFNAME=eth0
+         plugin() {{ echo '{plugin}' | CNI_COMMAND=$1 {PLUGINS}/bridge; }}
+         unshare --net sh -c 'ln -s /proc/$$/ns/net $CNI_NETNS; exec sleep 600' >/dev/null 2>&1 &
+         until [ -e $CNI_NETNS ]; do sleep 0.05; done
+         plugin ADD || {{ plugin DEL; exit 1; }}"
+    );
+    run(lab, "node-1", &["sh", "-c", &script]).0 == Some(0)
+}
+
+/// Changes the number in the podCIDRs of node-1, starts its speaker, and checks that a new pod is reached in both families.
+#[track_caller]
+fn rejoins(lab: &Lab, before: u8, after: u8) {
+    let mut nodes = lab.read("nodes.yaml").unwrap().unwrap();
+    for pattern in ["244.#.0/", "244:#::/"] {
+        nodes = nodes.replace(&pattern.replace('#', &before.to_string()), &pattern.replace('#', &after.to_string()));
+    }
+    lab.apply("nodes.yaml", &nodes).unwrap();
+    lab.start("node-1").unwrap();
+
+    succeeds(lab, &format!("grep 10.244.{after}.0/24 {FILE}"));
+    assert!(start_pod(lab, &format!("in-{after}")), "a pod starts in the new podCIDR");
+    reaches(lab, "pod-2", after);
+}
+
+#[test]
+fn a_node_with_another_pod_cidr_starts_pods_in_it_and_reports_those_that_are_left_behind() {
+    if !Path::new(PLUGINS).join("bridge").exists() {
+        return skip("the CNI plugins (Debian package containernetworking-plugins)");
+    }
+    let Some(lab) = lab() else { return };
+    shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local");
+    lab.stop("node-1").unwrap();
+    rejoins(&lab, 1, 7);
+
+    lab.stop("node-1").unwrap();
+    assert!(start_pod(&lab, "unattended"), "pods start while the speaker restarts");
+    rejoins(&lab, 7, 8);
+    lab.restart("node-1").unwrap();
+    status(&lab, "2 of its pods; delete those that have an address in 10.244.7.0/24", true);
+    assert!(!shell(&lab, "node-1", "ip address show cni0").contains("244:7:"));
+
+    shell(
+        &lab,
+        "node-1",
+        "ip link delete cni0; for pod in in-7 unattended; do nsenter --net=/run/lab/cni/$pod ip link delete eth0; done",
+    );
+    status(&lab, "1 of its pods; delete those that started before their bridge was deleted", true);
+    status(&lab, "10.244.7.0/24", false);
+
+    // A boot leaves the file, and neither pods nor bridges.
+    lab.stop("node-1").unwrap();
+    let boot = "nsenter --net=/run/lab/cni/in-8 ip link delete eth0
+                ip -brief link show type bridge | while read -r name _; do ip link delete $name; done";
+    shell(&lab, "node-1", boot);
+    assert!(!start_pod(&lab, "early"), "no pod gets an address before the speaker has confirmed the podCIDR");
+    rejoins(&lab, 8, 9);
+    status(&lab, "of its pods", false);
+}
+
+#[test]
+fn files_of_container_tools_are_not_taken_for_a_pod_network() {
+    let Some(lab) = lab() else { return };
+    let files = r#"cd /run/lab/cni/node-1
+        echo '{"name": "podman", "type": "bridge", "bridge": "cni-podman0", "ipam": {"subnet": "10.88.0.0/16"}}' >87-podman.conf
+        echo '{"name": "loopback", "plugins": [{"type": "loopback"}]}' >99-loopback.conflist"#;
+    shell(&lab, "node-1", files);
+    status(&lab, "87-podman.conf for pods, although it does not serve the podCIDR", true);
+    shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local; rm /run/lab/cni/node-1/87-podman.conf");
+    succeeds(&lab, &format!("grep '\"cni0\"' {FILE}"));
+    status(&lab, "/run/lab/cni", false);
+
+    let nodes = lab.read("nodes.yaml").unwrap().unwrap();
+    let runtime = "status:\n  nodeInfo: {containerRuntimeVersion: 'containerd://2.2.0'}\n";
+    lab.apply("nodes.yaml", &nodes.replace("status:\n", runtime)).unwrap();
+    status(&lab, "lacks the CNI plugins loopback;", true);
 }

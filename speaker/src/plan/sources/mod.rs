@@ -82,6 +82,7 @@ fn pod_network(snapshot: &Snapshot, spec: &PodNetworkSpec, pods: &PodNetworks) -
         networks: pods.own().to_vec(),
         node_addresses: snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default(),
         mtu: spec.mtu,
+        has_containerd: snapshot.node(&snapshot.me).is_some_and(|node| node.has_containerd),
         unmasqueraded: spec.masquerade.then(|| exceptions.copied().collect()),
     }
 }

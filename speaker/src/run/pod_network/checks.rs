@@ -9,11 +9,15 @@ use ferrolb_netfilter::driver::dropping_forward_chains;
 use ferrolb_netfilter::table::Family;
 use ipnet::IpNet;
 
-use crate::cni::PLUGINS;
+/// containerd runs the plugin `loopback` for each pod unless it has `use_internal_loopback` (`cniLoadOptions`). CRI-O needs none.
+pub(super) fn loopback(pods: &PodNetwork, folder: &Path) -> Option<String> {
+    if pods.has_containerd { plugins(folder, &["loopback"]).err() } else { None }
+}
 
-pub(super) fn plugins(folder: &Path) -> Result<(), String> {
+pub(super) fn plugins(folder: &Path, names: &[&str]) -> Result<(), String> {
     // The target of a symbolic link may be outside the speaker's volume.
-    let missing: Vec<&str> = PLUGINS.into_iter().filter(|name| folder.join(name).symlink_metadata().is_err()).collect();
+    let missing: Vec<&str> =
+        names.iter().copied().filter(|name| folder.join(name).symlink_metadata().is_err()).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -67,7 +71,7 @@ pub(super) fn kernel(network: IpNet, bridge: &str, links: &Links) -> Vec<String>
         && let Some(old) = on_bridge.find(|net| net.addr().is_ipv4() && net.trunc() != network)
     {
         problems.push(format!(
-            "no pod can start, since {bridge} has {old} and the podCIDR is {network}; drain the node, and run `ip link delete {bridge}`"
+            "no pod can start, since {bridge} has {old} and the podCIDR is {network}; drain the node, and reboot it"
         ));
     }
     problems

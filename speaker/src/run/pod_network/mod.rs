@@ -4,6 +4,8 @@
 mod bridge;
 mod checks;
 mod folder;
+mod marker;
+mod ports;
 mod worker;
 
 use std::io;

@@ -14,8 +14,8 @@ use ferrolb_source::NetworkCondition;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::{bridge, checks, folder};
-use crate::cni::{Configuration, FILE};
+use super::{bridge, checks, folder, marker, ports};
+use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
 use crate::run::host::LazyTables;
 use crate::run::now;
 
@@ -87,6 +87,7 @@ impl Worker {
     fn remove(&mut self) -> State {
         self.content = None;
         let file = folder::remove(&self.folder).map_err(|error| self.failed("remove", &error));
+        marker::retain(&[], &self.current_links());
         let problems = file.err().into_iter().chain(self.write_tables(BTreeMap::new()).err()).collect();
         State { problems, condition: Some(NetworkCondition::Absent) }
     }
@@ -99,13 +100,19 @@ impl Worker {
         };
         let on_disk = files.get(FILE).filter(|file| file.get("plugins").is_some()).cloned();
         files.extend(on_disk.clone().or(self.content.clone()).map(|content| (FILE.to_owned(), content)));
-        let links = Arc::clone(&self.links.borrow());
+        let links = self.current_links();
         if !files.contains_key(FILE) && Configuration::new(pods, &links, &files).other.is_none() {
             files.extend(bridge::noted(&pods.networks, &links).map(|content| (FILE.to_owned(), content)));
         }
         let Configuration { content, bridge, other } = Configuration::new(pods, &links, &files);
         if let Some((link, content)) = links.by_name(&bridge).zip(content.as_ref()) {
             bridge::note(link, content);
+        }
+
+        // No pod starts between the end of the old marker and the new one, so the bridge's ports are those of the old podCIDR.
+        marker::retain(&pods.networks, &links);
+        if other.is_none() {
+            bridge::repair(&bridge, pods, on_disk.as_ref().unwrap_or(&Value::Null), &self.current_links());
         }
 
         // The table comes before the file, and so before the first pod.
@@ -116,27 +123,46 @@ impl Worker {
         let written = content.as_ref().map(|content| self.write_file(pods, content, on_disk.as_ref()));
 
         match (other, &written) {
-            (Some(other), _) => {
-                let remedy = match &written {
-                    Some(Ok(())) => "remove its program and then this file; running pods keep their addresses",
-                    Some(Err(_)) => "keep it until the other problems are solved",
-                    None => "drain the node, remove its program and this file, and reboot",
-                };
-                let path = self.folder.join(other);
-                state
-                    .problems
-                    .push(format!("another pod network is active, configured by {}: {remedy}", path.display()));
-            }
+            (Some((name, purpose)), _) => state.problems.push(self.other_file(&name, purpose, written.as_ref())),
             (None, Some(Err(problem))) if on_disk.is_none() => {
                 state.condition = Some(NetworkCondition::Unavailable(problem.clone()));
             }
             (None, _) => state.condition = Some(NetworkCondition::Available),
         }
 
+        let links = self.current_links();
         state.problems.extend(written.and_then(Result::err));
+        state.problems.extend(checks::loopback(pods, &self.plugins));
+        state.problems.extend(ports::problems(&pods.networks, &links));
         state.problems.extend(checks::mtu(pods, &links));
         state.problems.extend_from_slice(self.check_kernel(pods, &bridge, &links));
         state
+    }
+
+    fn current_links(&self) -> Arc<Links> {
+        Arc::clone(&self.links.borrow())
+    }
+
+    /// The problem that another program's file is in force. `written` is the result for this program's file.
+    fn other_file(&self, name: &str, purpose: Purpose, written: Option<&Result<(), String>>) -> String {
+        let path = self.folder.join(name);
+        let remedy = match (purpose, written) {
+            (Purpose::Tool, _) => {
+                return format!(
+                    "the container runtime uses {} for pods, although it does not serve the podCIDR; move the file out of that \
+                     directory, and then delete the pods that have started with it",
+                    path.display()
+                );
+            }
+            (_, Some(Err(_))) => "keep it until the other problems are solved",
+            (Purpose::CompatibleNetwork, Some(Ok(()))) => {
+                "remove its program and then this file; running pods keep their addresses"
+            }
+            (Purpose::IncompatibleNetwork, _) | (_, None) => {
+                "drain the node, remove its program and this file, and reboot"
+            }
+        };
+        format!("another pod network is active, configured by {}: {remedy}", path.display())
     }
 
     fn write_file(&mut self, pods: &PodNetwork, content: &Value, on_disk: Option<&Value>) -> Result<(), String> {
@@ -147,7 +173,8 @@ impl Worker {
                     .to_owned(),
             );
         }
-        checks::plugins(&self.plugins)?;
+        marker::create(&pods.networks)?;
+        checks::plugins(&self.plugins, &PLUGINS)?;
 
         if on_disk != Some(content) {
             folder::write(&self.folder, content).map_err(|error| self.failed("write", &error))?;

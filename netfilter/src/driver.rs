@@ -1,5 +1,6 @@
 //! The kernel's side, by netlink. Everything here needs `CAP_NET_ADMIN`, and probes need `CAP_NET_RAW`.
 
+mod chains;
 mod conntrack;
 mod expressions;
 mod firewall;
@@ -8,6 +9,7 @@ mod netlink;
 mod nftables;
 mod probe_socket;
 
+pub use self::chains::{has_chain, has_legacy_chain};
 pub use self::conntrack::Conntrack;
 pub use self::firewall::dropping_forward_chains;
 pub use self::nftables::Nftables;

@@ -33,6 +33,8 @@ pub fn of_node(node: &Node) -> Vec<Fault> {
         faults.push(match wait {
             Wait::Bird(port) | Wait::Mesh(port) => Fault::new(FaultCode::OtherDaemon, "Port", port, wait.to_string()),
             Wait::Router(router) => Fault::new(FaultCode::OtherDaemon, "Router", router, wait.to_string()),
+            Wait::Felix => Fault::new(FaultCode::Waiting, "Node", &snapshot.me, wait.to_string()),
+            Wait::Tunnel(_) => Fault::new(FaultCode::PodsUnreachable, "Node", &snapshot.me, wait.to_string()),
         });
     }
 

@@ -100,6 +100,7 @@ fn reasons() -> Vec<Reason> {
         NoLocalEndpoints,
         SharedIpWithServiceSelector,
         NodeNetworkUnavailable,
+        WaitingForFelix,
         PodsUnreachable,
         NodeLabeledExcludeBalancers,
         NoUsableInterface { allowed: Interfaces::All },

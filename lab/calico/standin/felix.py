@@ -1,4 +1,4 @@
-"""Felix's part: tunnel devices, and the routes of the pools that are not BIRD's."""
+"""Felix's part: tunnel devices, the routes of the pools that are not BIRD's, and an empty chain in place of the policies."""
 
 import json
 import subprocess
@@ -32,6 +32,7 @@ class Felix:
         routes = dict(_routes(state))
         commands = [*_tunnels(state), *(f"ip route replace {route} proto {PROTOCOL}" for route in routes.values())]
         commands += _underlay_filter(state)
+        commands.append("nft add table ip calico; add chain ip calico filter-cali-to-wl-dispatch")
         if commands == self._applied and time.monotonic() < self._next_resync:
             return
         self._applied = commands

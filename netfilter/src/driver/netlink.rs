@@ -78,6 +78,19 @@ impl Netlink {
         Ok(objects)
     }
 
+    /// Whether the object of nftables that a request names exists.
+    pub(super) fn has(&self, family: Family, request: NfTablesMessage) -> io::Result<bool> {
+        let mut octets = Vec::new();
+        encode(&mut octets, NetfilterMessage::new(header(family.into(), 0), request), 0);
+        self.socket.send(&octets, 0)?;
+
+        match self.receive(drop) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Requests a dump. [`receive`](Self::receive) reads it.
     pub(super) fn dump(
         &self,

@@ -16,7 +16,7 @@ use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
-use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot};
+use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
 
 /// The observed state of the links of this node.
 #[derive(Debug)]
@@ -30,6 +30,8 @@ pub struct LocalLinks {
     gateways: Arc<Vec<Gateway>>,
     other_routes: Arc<BTreeSet<OtherRoute>>,
     pub(super) other_sockets: BTreeSet<OtherSocket>,
+    /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
+    felix_rules: Option<bool>,
     dead_nodes: BTreeSet<NodeName>,
     control_plane: Option<LocalState>,
     control_plane_addresses: Vec<IpAddr>,
@@ -54,6 +56,7 @@ impl Default for LocalLinks {
             gateways: Arc::default(),
             other_routes: Arc::default(),
             other_sockets: BTreeSet::new(),
+            felix_rules: None,
             dead_nodes: BTreeSet::new(),
             control_plane: None,
             control_plane_addresses: Vec::new(),
@@ -76,6 +79,7 @@ impl LocalLinks {
             Observation::Gateways(gateways) => self.gateways = Arc::clone(gateways),
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
             Observation::OtherSockets(_) => {}
+            Observation::FelixRules(seen) => self.felix_rules = Some(*seen),
             Observation::Unreachable(nodes) => self.dead_nodes.clone_from(nodes),
             Observation::ControlPlane(state) => self.control_plane = Some(*state),
             Observation::ControlPlaneAddresses(addresses) => self.control_plane_addresses.clone_from(addresses),
@@ -118,8 +122,20 @@ impl LocalLinks {
             gateways: self.global_gateways(),
             dead_nodes: self.dead_nodes.clone(),
             other_sockets: self.other_sockets.clone(),
+            lacks_felix_rules: self.felix_rules == Some(false),
+            missing_tunnels: self.missing_tunnels(),
             control_plane: self.control_plane,
         }
+    }
+
+    fn missing_tunnels(&self) -> BTreeSet<String> {
+        if self.felix_rules.is_none() || self.links.is_empty() {
+            return BTreeSet::new();
+        }
+
+        // The module ipip creates tunl0 by itself, but leaves it down.
+        let missing = TUNNELS.into_iter().filter(|name| self.links.by_name(name).is_none_or(|link| !link.up));
+        missing.map(str::to_owned).collect()
     }
 
     fn subnets(&self) -> BTreeSet<(String, IpNet)> {

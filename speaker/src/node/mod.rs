@@ -31,7 +31,9 @@ use ferrolb_l2::Interface;
 use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
 
 use crate::excluded_interfaces::ExcludedInterfaces;
-use crate::plan::{Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
+use crate::plan::{
+    Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, awaits_felix, l2_peers, replan,
+};
 pub use checkpoint::Checkpoint;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
@@ -525,7 +527,8 @@ impl Node {
         let Some(interfaces) = self.snapshot.links.with_macs() else { return };
         let facts = Facts {
             interfaces,
-            draining: self.snapshot.is_drained(),
+            // Speakers of every version rank a draining node last for layer 2.
+            draining: self.snapshot.is_drained() || awaits_felix(&self.snapshot),
             established: self.established.clone(),
             mesh: self.mesh_state(),
             ring: self.ring.clone(),

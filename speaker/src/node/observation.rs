@@ -34,6 +34,8 @@ pub enum Observation {
     OtherRoutes(Arc<BTreeSet<OtherRoute>>),
     /// The sockets of other processes on BGP ports.
     OtherSockets(BTreeSet<OtherSocket>),
+    /// Whether the rules of Calico's Felix have been seen.
+    FelixRules(bool),
     /// Kernel settings that prevent or misdirect traffic.
     KernelSettings(Vec<KernelSetting>),
     /// The status of ARP and NDP.
@@ -179,6 +181,7 @@ impl Node {
             Observation::Unwritten(unwritten) => reports.unwritten(now, unwritten),
             Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
+            | Observation::FelixRules(_)
             | Observation::Layer2Hangs(_)
             | Observation::Bgp(_)
             | Observation::Bfd(_)

@@ -28,6 +28,7 @@ pub(crate) mod subnets;
 mod succession;
 mod trial;
 mod unannounced;
+mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -49,20 +50,22 @@ pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
-pub use other_daemon::Wait;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
 pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, OtherSocket, Snapshot, TimerState};
 pub use sources::calico::{Compat, is_superseded};
-pub(crate) use sources::calico::{all_blocks, is_given_to_speaker, is_taking_over, lacks_daemon, without_bird};
+pub(crate) use sources::calico::{
+    TUNNELS, all_blocks, awaits_felix, is_given_to_speaker, is_taking_over, lacks_daemon, without_bird,
+};
 pub use sources::{assumed_release, competing_pools, distributes_routes, has_peers, unused_source};
 pub(crate) use sources::{lacks_mesh_password, lacks_needed_sessions};
 pub use strategy::Strategy;
 pub use succession::Ranks;
 pub use trial::Trial;
 pub use unannounced::{UnannouncedAddress, unannounced_addresses};
+pub use wait::Wait;
 
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};

@@ -1,24 +1,12 @@
 //! Another BGP daemon on this node. A peer keeps one session with each address, and with graceful restart it drops the old one for the new
 //! one (RFC 4724 section 4.2). So the speaker opens no session that the other daemon has.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use ferrolb_config::{Peer, PeerEndpoint};
 use ipnet::IpNet;
 
 use super::{OtherSocket, Snapshot};
-
-/// Sessions that wait for another daemon to end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wait {
-    /// All sessions of Calico's resources, because this port is taken.
-    Bird(u16),
-    /// The sessions of `routeDistribution` with other nodes, because this port is taken.
-    Mesh(u16),
-    /// The session with this router.
-    Router(IpAddr),
-}
 
 /// Whether another process listens on a port, on one of these addresses; empty: on any.
 pub(super) fn has_port(snapshot: &Snapshot, port: u16, addresses: &[IpAddr]) -> bool {
@@ -43,27 +31,4 @@ pub(super) fn has_session(snapshot: &Snapshot, peer: &Peer) -> bool {
         let OtherSocket::Connection { local, remote, port } = socket else { return false };
         remote == router && port.is_none_or(|port| port == peer.port) && (sources.is_empty() || sources.contains(local))
     })
-}
-
-impl fmt::Display for Wait {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bird(port) => write!(
-                f,
-                "another process, probably Calico's BIRD, has port {port}, so the speaker leaves Calico's sessions and routes to it; \
-                 move the node with `ferrolb migrate calico`"
-            ),
-            Self::Mesh(port) => write!(
-                f,
-                "another process has port {port}, so the speaker opens no session with other nodes; stop that BGP daemon, or set \
-                 another routeDistribution.port"
-            ),
-            Self::Router(router) => write!(
-                f,
-                "another BGP daemon on the node peers with {router}, and would lose its session to the speaker's, so the speaker waits; \
-                 remove the router from that daemon, give the BGPPeer another sourceAddress, or replace Calico's BIRD with \
-                 `ferrolb migrate calico`"
-            ),
-        }
-    }
 }

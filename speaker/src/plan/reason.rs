@@ -83,6 +83,8 @@ pub enum Reason {
     SharedIpWithServiceSelector,
     /// The condition NetworkUnavailable of the node is true.
     NodeNetworkUnavailable,
+    /// Calico's Felix has not programmed this node since it booted.
+    WaitingForFelix,
     /// The kernel of this node has no routes to the pods of other nodes yet.
     PodsUnreachable,
     /// The node has the label `node.kubernetes.io/exclude-from-external-load-balancers`.
@@ -191,6 +193,7 @@ impl Reason {
             Self::NoLocalEndpoints => "noLocalEndpoints",
             Self::SharedIpWithServiceSelector => "sharedIPWithServiceSelector",
             Self::NodeNetworkUnavailable => "nodeNetworkUnavailable",
+            Self::WaitingForFelix => "waitingForFelix",
             Self::PodsUnreachable => "podsUnreachable",
             Self::NodeLabeledExcludeBalancers => "nodeLabeledExcludeBalancers",
             Self::NoUsableInterface { allowed: Interfaces::All } => "noUsableInterface",
@@ -237,6 +240,7 @@ impl fmt::Display for Reason {
             Self::NodeNetworkUnavailable => {
                 f.write_str("the node's network is unavailable (condition NetworkUnavailable)")
             }
+            Self::WaitingForFelix => f.write_str("Calico's Felix has not programmed this node since it booted"),
             Self::PodsUnreachable => f.write_str("this node has not learned the routes to the pods of other nodes yet"),
             Self::NodeLabeledExcludeBalancers => write!(f, "the node carries the label {}", ferrolb_api::EXCLUDE_LABEL),
             Self::NoUsableInterface { allowed: Interfaces::All } => {

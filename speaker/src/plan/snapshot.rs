@@ -98,6 +98,12 @@ pub struct LinkState {
     /// The sockets of another BGP daemon on this node, also while that daemon may only be restarting.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_sockets: BTreeSet<OtherSocket>,
+    /// Whether the rules of Calico's Felix were looked for, and have not been seen since this process started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_felix_rules: bool,
+    /// The tunnel devices of Felix that are known to be missing or down, needed or not.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub missing_tunnels: BTreeSet<String>,
     /// The state of the node's API server, with [`Options::control_plane`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<LocalState>,

@@ -5,6 +5,7 @@ mod bgp;
 mod calico_status;
 mod control_plane;
 mod daemon_set;
+mod felix;
 mod fib;
 mod host;
 mod ignored;
@@ -86,6 +87,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let help = "Failures to read the source";
     registry.register(observable_counter(WATCH_FAILURES, help, source.failure_count())?)?;
     other_daemon::load_modules().await;
+    let felix_rules = felix::follow(args, &io, end.clone()).await;
     let (node, ready) = (args.node_name.as_str(), &probes.ready);
     let mut startup = Startup { node, source: &source, ready, requests: &mut requests, shutdown: &shutdown };
     let Some(cluster_id) = startup.wait(args.cluster_id()).await else { return Ok(()) };
@@ -124,6 +126,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         api_addresses,
         pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &io).map_err(RunError::Routes)?,
         other_routes: args.compat.map(|_| ferrolb_fib::driver::follow_other_routes(&io, end.clone())),
+        felix_rules,
         l2_status: l2.observed(),
         gateways: ferrolb_fib::driver::follow_gateways(&io, end.clone()),
         links,

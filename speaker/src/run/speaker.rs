@@ -80,6 +80,8 @@ pub(super) struct Speaker {
     pub(super) api_addresses: watch::Receiver<Vec<IpAddr>>,
     /// Kernel routes that ferrolb did not install; `None` without `--compat`.
     pub(super) other_routes: Option<watch::Receiver<Arc<BTreeSet<OtherRoute>>>>,
+    /// Whether the rules of Calico's Felix have been seen; `None` without `--compat`.
+    pub(super) felix_rules: Option<watch::Receiver<bool>>,
     pub(super) requests: mpsc::Receiver<PendingRequest>,
     pub(super) reports: Queue,
     /// `None` without `--fail-endpoints` and while routes are not distributed.
@@ -123,6 +125,7 @@ impl Speaker {
     pub(super) async fn run(&mut self, shutdown: &CancellationToken) -> Result<(), RunError> {
         let [mut gossip_metrics, mut kernel_checks] = [GOSSIP_METRICS_INTERVAL, KERNEL_CHECK_INTERVAL].map(interval);
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2);
+        self.observe_felix();
         self.observe_links();
         self.observe_layer2();
         self.observe_api_addresses();
@@ -155,6 +158,7 @@ impl Speaker {
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
                 observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
                 Some(_) = next(&mut self.unreachable) => self.observe_unreachable(),
+                Some(_) = next(&mut self.felix_rules) => self.observe_felix(),
                 Some(routes) = next(&mut self.other_routes) => {
                     self.node.observe(now(), Observation::OtherRoutes(routes));
                 }
@@ -277,7 +281,10 @@ impl Speaker {
         if let Some(plan) = latest {
             self.plan_changed(&plan);
         }
-        match (&*self.keys.borrow(), self.node.waits_for().or_else(|| self.awaited_compat())) {
+        match (
+            &*self.keys.borrow(),
+            self.node.waits_for().or_else(|| self.awaited_compat()).or_else(|| self.awaited_felix()),
+        ) {
             (Keys::Awaited(awaited), _) => self.ready.wait_for(awaited),
             (Keys::Valid(_), Some(awaited)) => self.ready.wait_for(awaited),
             (Keys::Valid(_), None) => match self.node.awaited_sessions() {

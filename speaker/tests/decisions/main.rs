@@ -13,6 +13,7 @@ mod election;
 mod eligibility;
 mod explain;
 mod faults;
+mod felix;
 mod journal;
 mod mesh;
 mod moves;

@@ -3,7 +3,9 @@
 use ferrolb_lab::{Family, Lab, Options, RouteMode};
 use serde_json::Value;
 
-use super::{RESOURCES, VALUES, bird, blocks, has_bird, has_routes, kill_bird, nodes, shell, start_bird, version};
+use super::{
+    RESOURCES, VALUES, bird, blocks, felix, has_bird, has_routes, kill_bird, nodes, shell, start_bird, version,
+};
 use crate::common::{ferrolb, lab_with};
 use crate::routes::reaches;
 
@@ -27,6 +29,7 @@ fn a_speaker_leaves_bird_alone_names_each_difference_and_takes_over_when_bird_en
     let speaker_flags = vec!["--compat=calico".to_owned()];
     let options = Options { family: Family::Dual, routes: Some(RouteMode::Mesh), speaker_flags, ..Options::default() };
     let Some((lab, _)) = lab_with(options) else { return };
+    felix::program(&lab, 3);
     let configure = |release, from, to| {
         lab.apply("calico.yaml", &(RESOURCES.replacen::<&str>(from, to, 1) + &blocks(3) + &version(release))).unwrap();
     };

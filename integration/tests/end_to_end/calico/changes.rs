@@ -2,7 +2,7 @@
 
 use ferrolb_lab::{Lab, Options, RouteMode};
 
-use super::{RESOURCES, VALUES, blocks, nodes, object, shell};
+use super::{RESOURCES, VALUES, blocks, felix, nodes, object, shell};
 use crate::common::{ferrolb, lab_with, run};
 
 const KERNEL: [&str; 5] = ["ip", "route", "show", "proto", "179"];
@@ -16,6 +16,7 @@ fn mesh(configuration: &str) -> Option<Lab> {
         speaker_flags: ["--compat=calico", "--port=9120"].map(str::to_owned).into(),
         ..Options::default()
     })?;
+    felix::program(&lab, 3);
     configure(&lab, configuration);
     lab.apply("nodes.yaml", &nodes(&lab, &[None; 3]).replace("projectcalico.org/IPv6", "example.org/IPv6")).unwrap();
     Some(lab)

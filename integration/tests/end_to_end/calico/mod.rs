@@ -4,6 +4,7 @@
 mod beside_bird;
 mod changes;
 mod fabric;
+pub(crate) mod felix;
 mod reflector;
 
 use std::path::Path;
@@ -213,6 +214,7 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
+    felix::program(&lab, 1);
     let values = lab.read("values.yaml").unwrap().unwrap();
     lab.apply("values.yaml", &values.replacen("mode: mesh", "compat: calico", 1)).unwrap();
     lab.apply("nodes.yaml", &nodes(&lab, &[None])).unwrap();
@@ -266,6 +268,7 @@ fn nodes_leave_calicos_bird_one_by_one_and_go_back_without_a_lost_packet_between
     let speaker_flags = vec!["--compat=calico".to_owned(), "--compat-labelled-nodes-only".to_owned()];
     let options = Options { family: Family::Dual, routes: Some(RouteMode::Mesh), speaker_flags, ..Options::default() };
     let Some((lab, _)) = lab_with(options) else { return };
+    felix::program(&lab, 3);
     let values = lab.read("values.yaml").unwrap().unwrap();
     lab.apply("values.yaml", &values.replacen("mode: mesh", "compat: calico", 1)).unwrap();
     lab.apply("calico.yaml", &(RESOURCES.to_owned() + &blocks(3))).unwrap();

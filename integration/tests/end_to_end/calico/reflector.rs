@@ -2,7 +2,7 @@
 
 use ferrolb_lab::{Family, Lab, Options, RouteMode};
 
-use super::{RESOURCES, VALUES, blocks, nodes, object, shell};
+use super::{RESOURCES, VALUES, blocks, felix, nodes, object, shell};
 use crate::common::{ferrolb, lab_with};
 use crate::routes::reaches;
 
@@ -23,6 +23,7 @@ fn clients_keep_their_routes_to_each_other_when_the_reflector_dies() {
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
+    felix::program(&lab, 3);
     let configuration = RESOURCES.replace("asNumber: 64512", "nodeToNodeMeshEnabled: false");
     let peers = object("BGPPeer", "reflector", "peerSelector: \"kubernetes.io/hostname == 'node-1'\"");
     lab.apply("calico.yaml", &(configuration + &peers + &blocks(3))).unwrap();

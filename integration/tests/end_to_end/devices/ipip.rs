@@ -3,7 +3,7 @@
 use ferrolb_lab::{Lab, Options, RouteMode};
 
 use super::{ask, sh, wait_for};
-use crate::calico::{RESOURCES, VALUES, blocks, nodes, version};
+use crate::calico::{RESOURCES, VALUES, blocks, felix, nodes, version};
 use crate::common::run;
 
 const NODES: [&str; 2] = ["node-1", "node-2"];
@@ -53,6 +53,7 @@ fn pods_are_reached_through_tunl0_which_is_left_out_of_layer_2() {
         ..Options::default()
     };
     let lab = Lab::up(options).unwrap();
+    felix::program(&lab, 2);
     lab.apply("nodes.yaml", &nodes(&lab, &[None; 2]).replace("projectcalico.org/IPv6", "example.org/IPv6")).unwrap();
 
     // The nodes share a subnet, so CrossSubnet needs no tunnel.

@@ -11,8 +11,8 @@ mod trust;
 use ferrolb_lab::{Family, Lab, Options, Ping, RouteMode, Router};
 
 use self::configuration::SECRET;
-pub(crate) use self::pods::reaches;
 use self::pods::{edit, flush, has_bird, kernel, pods, remove_ipv6_internal_ips};
+pub(crate) use self::pods::{reaches, reaches_address};
 use self::reports::{has_sessions, says};
 use crate::common::{ferrolb, kill_process, lab_with, run};
 
@@ -136,7 +136,7 @@ fn a_router_reaches_the_pods_of_every_node_and_its_graceful_shutdown_leaves_the_
             run(lab, "tor-1", &["ip", "route", "show", &network]).1.contains(&format!("via {node}")).then_some(())
         })
         .unwrap();
-        pods::reaches_address(&lab, "tor-1", &pods(number)[0]);
+        reaches_address(&lab, "tor-1", &pods(number)[0]);
     }
     let all = |lab: &Lab| Some(kernel(lab, "node-3")).filter(|routes| routes.len() == 3);
     let before = lab.wait_for("node-3 has all routes", all).unwrap();

@@ -96,7 +96,7 @@ pub(crate) fn reaches(lab: &Lab, from: &str, number: u8) {
 
 /// Waits until a host is answered by an address.
 #[track_caller]
-pub(super) fn reaches_address(lab: &Lab, from: &str, address: &str) {
+pub(crate) fn reaches_address(lab: &Lab, from: &str, address: &str) {
     let is_answered = |lab: &Lab| (run(lab, from, &["ping", "-c", "1", "-W", "1", address]).0 == Some(0)).then_some(());
     lab.wait_for(&format!("{from} reaches {address}"), is_answered).unwrap();
 }

@@ -202,6 +202,7 @@ impl Sessions {
             | Observation::ControlPlaneAddresses(_)
             | Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
+            | Observation::FelixRules(_)
             | Observation::KernelSettings(_)
             | Observation::Layer2(_)
             | Observation::Layer2Hangs(_)

@@ -34,7 +34,7 @@ pub(super) struct Router<'a> {
     names: BTreeSet<String>,
     /// The BGPPeers that this node has no session with.
     pub(super) inactive: Vec<InactivePeer<'a>>,
-    /// The sessions that are left to another BGP daemon on this node.
+    /// The sessions and routes that wait for another program on this node.
     pub(super) waits: BTreeSet<Wait>,
     /// The routes that this node originates; sorted by [`finish`](Self::finish).
     pub(super) origins: Vec<Origin<'a>>,

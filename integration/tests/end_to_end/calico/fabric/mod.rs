@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use ferrolb_lab::{Family, Lab, Options, RouteMode, Router};
 
-use super::{VALUES, blocks, has_bird, kill_bird, nodes, object, shell, start_bird};
+use super::{VALUES, blocks, felix, has_bird, kill_bird, nodes, object, shell, start_bird};
 use crate::common::lab_with;
 
 const REFLECTORS: [u8; 2] = [1, 2];
@@ -120,6 +120,7 @@ fn routers_behind_two_reflectors_get_the_same_attributes_from_ferrolb_as_from_bi
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
+    felix::program(&lab, 4);
     for (number, asn, _) in ROUTERS {
         configure_router(&lab, number, asn);
     }

@@ -7,8 +7,7 @@ use ferrolb_config::calico::Calico;
 use ferrolb_config::{Peer, PeerEndpoint};
 
 use super::{Local, addresses, peering};
-use crate::plan::Snapshot;
-use crate::plan::other_daemon::{self, Wait};
+use crate::plan::{Snapshot, Wait, other_daemon};
 
 /// Whether BIRD speaks BGP on this node, or is meant to.
 pub(super) fn has_bird(snapshot: &Snapshot, calico: &Calico) -> bool {

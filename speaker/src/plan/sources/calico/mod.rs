@@ -4,6 +4,7 @@
 //! no filter rejects is accepted and re-advertised, and LOCAL_PREF and metrics are those of Calico's version.
 
 mod bird;
+mod felix;
 mod filter;
 mod install;
 mod origins;
@@ -21,10 +22,11 @@ use ring::digest::{SHA256, digest};
 use self::bird::has_bird;
 use crate::plan::other_daemon;
 use crate::plan::router::{PodNetwork, Router, ServiceRanges};
-use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot};
+use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot, Wait};
 
 pub(super) use bird::is_peer_of_bird;
 pub(crate) use bird::{is_given_to_speaker, is_taking_over, lacks_daemon, without_bird};
+pub(crate) use felix::{TUNNELS, awaits_felix};
 pub(super) use install::kernel_plan;
 pub(crate) use pods::all_blocks;
 pub(super) use pods::pod_networks;
@@ -95,13 +97,17 @@ pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &
 
     let services = origins::services(&local);
     let peerings = peering::peerings(&local);
-    origins::add(router, &local, &services, &peerings);
+    router.waits.extend(felix::waits(&local));
+    if !awaits_felix(snapshot) {
+        origins::add(router, &local, &services, &peerings);
+    }
 
     let exports = filter::rules(&local, &services);
+    let transit = felix::transit_rules(&local);
     for peering in &peerings {
-        let neighbor = peering.neighbor(&local, &exports);
+        let neighbor = peering.neighbor(&local, &transit, &exports);
         if !peering.is_node() && other_daemon::has_session(snapshot, &neighbor.peer) {
-            router.waits.insert(other_daemon::Wait::Router(peering.address));
+            router.waits.insert(Wait::Router(peering.address));
         } else {
             router.add_neighbor(neighbor);
         }
@@ -111,8 +117,9 @@ pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &
 /// The ranges of LoadBalancer addresses, which count even where this node speaks no BGP.
 fn service_ranges(snapshot: &Snapshot, calico: &Calico) -> ServiceRanges {
     let local = Local::new(snapshot, calico);
-    // Nodes with BIRD report no sessions.
-    let mut has_other_routers = snapshot.options.labelled_nodes_only || has_bird(snapshot, calico);
+    // Nodes with BIRD report no sessions, and a node that waits for Felix has no route of its own to judge by.
+    let mut has_other_routers =
+        snapshot.options.labelled_nodes_only || has_bird(snapshot, calico) || awaits_felix(snapshot);
     for peer in calico.peers.iter().filter(|peer| matches!(peer.remote, Remote::Address { .. })) {
         if has_other_routers || local.is_some_and(|local| peer.covers(local.name(), &local.node.labels)) {
             continue;

@@ -193,10 +193,10 @@ impl Peering<'_> {
         Some((self.address, self.options.gateway?))
     }
 
-    /// The neighbour. `exports` are the rules that apply after its BGPFilters.
-    pub(super) fn neighbor(&self, local: &Local<'_>, exports: &Arc<[Rule]>) -> Neighbor {
+    /// The neighbour. `transit` applies before its BGPFilters if it gets this node as the next hop, and `exports` after them.
+    pub(super) fn neighbor(&self, local: &Local<'_>, transit: &Arc<[Rule]>, exports: &Arc<[Rule]>) -> Neighbor {
         let peer = self.peer(local);
-        let policy = self.policy(local, peer.is_internal(), exports);
+        let policy = self.policy(local, peer.is_internal(), transit, exports);
         let exports = Exports { networks: AddressFamilies::of(&[self.address]), ..Exports::default() };
         Neighbor::new(Arc::new(peer), self.node.map(|(name, _)| name), self.peer_type, policy, exports)
     }
@@ -222,10 +222,17 @@ impl Peering<'_> {
         peer
     }
 
-    fn policy(&self, local: &Local<'_>, is_internal: bool, exports: &Arc<[Rule]>) -> Policy {
+    fn policy(&self, local: &Local<'_>, is_internal: bool, transit: &Arc<[Rule]>, exports: &Arc<[Rule]>) -> Policy {
+        let keeps_next_hop = self.options.keeps_external_next_hop && !is_internal;
+        let next_hop = if keeps_next_hop { NextHopMode::Keep } else { self.options.next_hop };
+        let is_transit = next_hop == NextHopMode::Own || (next_hop == NextHopMode::Auto && !is_internal);
+
         let family = if self.address.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 };
         let mut import = Vec::new();
         let mut export = Vec::new();
+        if is_transit && !transit.is_empty() {
+            export.push(Arc::clone(transit));
+        }
         for filter in self.filters {
             import.push(Arc::clone(filter.import.get(family)));
             export.push(Arc::clone(filter.export.get(family)));
@@ -241,14 +248,13 @@ impl Peering<'_> {
         // Route reflectors with the same cluster ID are ordinary peers of each other.
         let cluster_id = local.bgp.cluster_id;
         let same_cluster = self.node.is_some_and(|(_, bgp)| bgp.cluster_id == cluster_id);
-        let keeps_next_hop = self.options.keeps_external_next_hop && !is_internal;
         Policy {
             import,
             reflector_client: is_internal && cluster_id.is_some() && !same_cluster,
             cluster_id,
             readvertise: true,
             export: Some(Filter(export)),
-            next_hop: if keeps_next_hop { NextHopMode::Keep } else { self.options.next_hop },
+            next_hop,
             allowed_local_asns: self.options.allowed_local_asns,
             any_first_as: true,
             ..Policy::default()

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use ferrolb_config::calico::Calico;
 use ipnet::IpNet;
 
+use super::felix::pools_without_tunnel;
 use super::install::is_ours;
 use super::{Local, addresses, peering};
 use crate::plan::{NodeFault, PodNetworks, PodNode, Snapshot};
@@ -37,6 +38,8 @@ pub(in crate::plan) fn pod_networks(snapshot: &Snapshot, calico: &Calico) -> Pod
         return PodNetworks::of(local.name(), nodes);
     }
 
+    // A missing tunnel is a fault of this node, not of those behind it.
+    let without_tunnel = pools_without_tunnel(&local);
     for (name, block) in all_blocks(snapshot) {
         let is_exported = calico.pools.iter().any(|pool| pool.exported && pool.network.contains(&block));
         let bgp = cluster.nodes.get(name).and_then(|node| node.calico.as_deref());
@@ -48,6 +51,7 @@ pub(in crate::plan) fn pod_networks(snapshot: &Snapshot, calico: &Calico) -> Pod
             && is_exported
             && has_route
             && !is_tunneled
+            && !without_tunnel.iter().any(|(pool, _)| pool.contains(&block))
             && is_ours(&calico.pools, calico.installs, &block)
         {
             node.networks.push(block);

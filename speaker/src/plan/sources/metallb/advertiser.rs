@@ -13,7 +13,7 @@ use ferrolb_source::{Endpoint, Family, Node, ObjectKey, Service, TrafficPolicy};
 use super::conditions::{conflict, usable};
 use super::other_nodes::OtherNodes;
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
-use crate::plan::{DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity};
+use crate::plan::{DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity, awaits_felix};
 
 /// Evaluates one Service after the other, and adds their origins to a router.
 #[derive(Debug)]
@@ -219,6 +219,9 @@ fn exclusion(snapshot: &Snapshot, me: Option<&Node>) -> Option<Reason> {
     let Some(me) = me else { return Some(Reason::NodeUnknown) };
     if me.network_unavailable {
         return Some(Reason::NodeNetworkUnavailable);
+    }
+    if awaits_felix(snapshot) {
+        return Some(Reason::WaitingForFelix);
     }
     snapshot.is_excluded(me).then_some(Reason::NodeLabeledExcludeBalancers)
 }

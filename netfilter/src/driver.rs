@@ -1,5 +1,6 @@
 //! The kernel's side, by netlink. Everything here needs `CAP_NET_ADMIN`, and probes need `CAP_NET_RAW`.
 
+mod chains;
 mod conntrack;
 mod expressions;
 mod features;
@@ -10,6 +11,7 @@ mod nftables;
 mod ping_socket;
 mod probe_socket;
 
+pub use self::chains::{has_chain, has_legacy_chain};
 pub use self::conntrack::Conntrack;
 pub use self::features::{duplication, has_arp_family, translation};
 pub use self::firewall::{dropping_forward_chains, has_rules};

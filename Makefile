@@ -105,7 +105,7 @@ export FERROLB_RELEASED ?= $(RELEASED)
 endif
 
 part-packages:
-	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh bgp ndisc6 firewalls $(call WITH,test-cluster,cluster browser) $(call WITH,test-long,lint)
+	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh bgp ndisc6 hosts $(call WITH,test-cluster,cluster browser) $(call WITH,test-long,lint)
 	@$(call WITH,test-cluster,$(STEP) node-modules $(MAKE) --no-print-directory node-modules)
 part-kubernetes:
 	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm helm4'

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs what ferrolb's build, lab and tests need and this machine lacks. Idempotent; says what it does.
-# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [firewalls] [kernel] [kind] [browser] [lint] [clang] [release]: also the peer that benches compare with; what the nodes of
+# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [hosts] [kernel] [kind] [browser] [lint] [clang] [release]: also the peer that benches compare with; what the nodes of
 # a cluster run, and who watches them; the routers of the lab; those and the others that BGP is tried with; the client that NDP is tried with;
-# what firewalld and ufw need, and a server to try them with; what boots Debian's kernel and tests on it; what builds a node image for kind; the browser that tests the live page; what assembles for macOS; what packs a release and tests it.
+# what firewalld, ufw and the CNI plugins need; what boots Debian's kernel and tests on it; what builds a node image for kind; the browser that tests the live page; what assembles for macOS; what packs a release and tests it.
 set -euo pipefail
 
 declare -A package=(
@@ -21,7 +21,8 @@ for extra in "$@"; do
     bgp) package+=([bird]=bird2 [gobgpd]=gobgpd [exabgp]=exabgp [bgpctl]=openbgpd [bgpdump]=bgpdump)
       [ -x /usr/lib/frr/bgpd ] || package[/usr/lib/frr/bgpd]=frr ;;
     ndisc6) package+=([ndisc6]=ndisc6) ;;
-    firewalls) package+=([dbus-daemon]=dbus-daemon [iptables]=iptables [socat]=socat)
+    hosts) package+=([dbus-daemon]=dbus-daemon [iptables]=iptables [socat]=socat)
+      [ -x /usr/lib/cni/bridge ] || package[/usr/lib/cni/bridge]=containernetworking-plugins
       for module in dbus gi nftables; do
         [ -d /usr/lib/python3/dist-packages/$module ] || package[/usr/lib/python3/dist-packages/$module]=python3-$module
       done ;;
@@ -35,7 +36,7 @@ for extra in "$@"; do
     lint) package+=([shellcheck]=shellcheck) ;;
     clang) package+=([clang]=clang) ;;
     release) package+=([busybox]=busybox-static [docker-registry]=docker-registry [dpkg-deb]=dpkg [jq]=jq [openssl]=openssl [skopeo]=skopeo) ;;
-    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, firewalls, kernel, kind, browser, lint, clang and release" >&2; exit 2 ;;
+    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, hosts, kernel, kind, browser, lint, clang and release" >&2; exit 2 ;;
   esac
 done
 

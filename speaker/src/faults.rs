@@ -11,7 +11,7 @@ use ipnet::IpNet;
 
 use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
 use crate::node::{Cause, Node};
-use crate::plan::{Snapshot, Verdict, Wait, assumed_release, competing_pools, subnets, unannounced_addresses};
+use crate::plan::{Reason, Snapshot, Verdict, Wait, assumed_release, competing_pools, subnets, unannounced_addresses};
 
 /// The device on which kube-proxy in IPVS mode puts every Service's address. The check of kernel settings covers it.
 const IPVS_DEVICE: &str = "kube-ipvs0";
@@ -63,6 +63,10 @@ pub fn of_node(node: &Node) -> Vec<Fault> {
         let message = format!("no node announces {}: {}", unannounced.address, unannounced.reason);
         let fault = Fault::new(FaultCode::NotAnnounced, "Service", &unannounced.service, message);
         faults.push(Fault { address: Some(unannounced.address), ..fault });
+    }
+    for verdict in node.plan().verdicts.iter().filter(|verdict| matches!(verdict.reason, Reason::InUse { .. })) {
+        let message = format!("{} is not advertised: {}", verdict.address, verdict.reason);
+        faults.push(of_address(FaultCode::AddressInUse, verdict, message));
     }
     faults.extend(of_interfaces(node));
     if let Some((config, subnets)) = snapshot.config.as_ref().zip(subnets::of_members(&snapshot.view)) {

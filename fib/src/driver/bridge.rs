@@ -9,12 +9,12 @@ use rtnetlink::{LinkBridge, LinkUnspec};
 
 use super::netlink::{Netlink, family_of};
 
-/// Creates a bridge that is down, unless a link has this name.
+/// Creates a bridge that is down, unless a link has this name. It has no ARP, so it never announces or counts as an uplink.
 ///
 /// # Errors
 /// The kernel lacks bridges, or the process `CAP_NET_ADMIN`.
 pub fn create_bridge(name: &str) -> io::Result<()> {
-    Netlink::open()?.create(NewLink(LinkBridge::new(name).down().build()))
+    Netlink::open()?.create(NewLink(LinkBridge::new(name).down().arp(false).build()))
 }
 
 /// Removes the bridge with this index.

@@ -10,8 +10,9 @@ use rtnetlink::packet_core::{NLM_F_CREATE, NLM_F_REPLACE};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressScope, CacheInfo};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType};
-use rtnetlink::{AddressMessageBuilder, LinkBridge, LinkUnspec};
+use rtnetlink::{AddressMessageBuilder, LinkUnspec};
 
+use super::bridge::{create_bridge, remove_bridge};
 use super::netlink::{Netlink, family_of};
 
 /// Time after the last renewal at which a route expires.
@@ -43,8 +44,7 @@ impl LocalRoutes {
     /// Creates the device unless it exists, and returns its index. It is a bridge without ports, since not every kernel has `dummy`.
     pub fn create_device(&self) -> io::Result<u32> {
         let mut netlink = Netlink::open()?;
-        // Without ARP, no address is announced on the device.
-        netlink.create(RouteNetlinkMessage::NewLink(LinkBridge::new(&self.device).arp(false).build()))?;
+        create_bridge(&self.device)?;
         let index = netlink.link(&self.device)?.ok_or(ErrorKind::NotFound)?.header.index;
         netlink.request(RouteNetlinkMessage::SetLink(LinkUnspec::new_with_index(index).up().build()), 0)?;
         Ok(index)
@@ -52,9 +52,8 @@ impl LocalRoutes {
 
     /// Removes the device, if it exists.
     pub fn remove_device(&self) -> io::Result<()> {
-        let mut netlink = Netlink::open()?;
-        let Some(link) = netlink.link(&self.device)? else { return Ok(()) };
-        netlink.request(RouteNetlinkMessage::DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
+        let Some(link) = Netlink::open()?.link(&self.device)? else { return Ok(()) };
+        remove_bridge(link.header.index)
     }
 
     /// Makes an address local for the next 10 s. The node's own connections to it come from `source`.

@@ -39,6 +39,7 @@ mod hangs;
 mod kernel_routes;
 #[cfg(test)]
 mod ping;
+#[cfg(test)]
 mod pod_network;
 #[cfg(test)]
 mod process;

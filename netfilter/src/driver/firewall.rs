@@ -35,21 +35,6 @@ pub fn dropping_forward_chains(family: Family, interface: &str) -> io::Result<Ve
     Ok(found)
 }
 
-/// Whether this chain has a rule in the family `ip` or `ip6`.
-///
-/// # Errors
-/// The tables cannot be read.
-pub fn has_rules(table: &str, chain: &str) -> io::Result<bool> {
-    let mut is_found = false;
-    for family in Family::ALL {
-        // The first datagram of the dump is enough.
-        let netlink = Netlink::open()?;
-        netlink.dump(family.into(), NfTablesMessage::GetRule(messages::rules(table, Some(chain))))?;
-        netlink.receive(|_rule| is_found = true)?;
-    }
-    Ok(is_found)
-}
-
 /// Table and name of a chain at the hook `forward` with the policy `drop`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "enums of netlink grow with the kernel")]
 fn dropping(chain: &NfTablesMessage) -> Option<(&str, &str)> {

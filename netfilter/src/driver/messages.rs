@@ -27,7 +27,7 @@ pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Ch
         Change::AddTable => push(NfTablesMessage::NewTable(name()), NLM_F_CREATE),
         Change::DeleteTable => push(NfTablesMessage::DeleteTable(name()), 0),
         Change::AddChain(name, hook) => {
-            push(NfTablesMessage::NewChain(chain(family, table, name, *hook)), NLM_F_CREATE)
+            push(NfTablesMessage::NewChain(chain(family, table, name, *hook)), NLM_F_CREATE);
         }
         Change::FlushChain(name) => push(NfTablesMessage::DeleteRule(rules(table, Some(name))), 0),
         Change::DeleteChain(name) => push(NfTablesMessage::DeleteChain(chain(family, table, name, None)), 0),

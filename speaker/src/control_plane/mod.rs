@@ -32,6 +32,9 @@ pub const GOSSIP_PORT: u16 = 7947;
 pub const SOCKET: &str = "/run/ferrolb/control-plane.sock";
 /// Default file with the gossip encryption keys.
 pub const KEY_FILE: &str = "/etc/kubernetes/ferrolb/gossip.key";
+/// The user of an address that a Service has too, with the remedy.
+pub(crate) const CONFLICTING_HOST: &str =
+    "the speaker of an API server (remove the address from its pool, or request another one)";
 /// The name under which logs, metrics and commands show the address.
 pub(crate) static NAME: LazyLock<ObjectKey> = LazyLock::new(|| ObjectKey::new("kube-system", "kube-apiserver"));
 

@@ -14,7 +14,7 @@ use ipnet::IpNet;
 
 use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
-use crate::control_plane::LocalState;
+use crate::control_plane::{CONFLICTING_HOST, LocalState};
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
 
@@ -125,6 +125,7 @@ impl LocalLinks {
             lacks_felix_rules: self.felix_rules == Some(false),
             missing_tunnels: self.missing_tunnels(),
             control_plane: self.control_plane,
+            control_plane_addresses: self.control_plane_addresses(),
         }
     }
 
@@ -136,6 +137,10 @@ impl LocalLinks {
         // The module ipip creates tunl0 by itself, but leaves it down.
         let missing = TUNNELS.into_iter().filter(|name| self.links.by_name(name).is_none_or(|link| !link.up));
         missing.map(str::to_owned).collect()
+    }
+
+    fn control_plane_addresses(&self) -> BTreeSet<IpAddr> {
+        self.control_plane_addresses.iter().chain(&self.layer2.control_plane_addresses).copied().collect()
     }
 
     fn subnets(&self) -> BTreeSet<(String, IpNet)> {
@@ -194,9 +199,7 @@ impl LocalLinks {
     /// Describes the host `mac`, which uses `vip`, with the remedy if it may be another node.
     pub fn host(&self, vip: IpAddr, mac: MacAddr, snapshot: &Snapshot) -> String {
         if self.layer2.control_plane_addresses.contains(&vip) {
-            return format!(
-                "the speaker of an API server at {mac} (remove the address from its pool, or request another one)"
-            );
+            return format!("{mac}, {CONFLICTING_HOST}");
         }
         // Linux answers NDP only for the addresses of the interface that was asked.
         if self.lacks_strict_arp && vip.is_ipv4() {
@@ -223,9 +226,7 @@ impl LocalLinks {
     /// The networks of this node, from which the controller detects addresses that would be unreachable.
     pub(super) fn network(&self) -> NodeNetwork {
         let mut network = interfaces::network(&self.links, &self.interfaces, &self.gateways);
-        let of_api_server: BTreeSet<_> =
-            self.control_plane_addresses.iter().chain(&self.layer2.control_plane_addresses).collect();
-        network.addresses.extend(of_api_server.into_iter().copied().map(IpNet::from));
+        network.addresses.extend(self.control_plane_addresses().into_iter().map(IpNet::from));
         network
     }
 

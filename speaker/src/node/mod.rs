@@ -55,6 +55,7 @@ pub use without_route::{Cause, NodeWithoutRoute};
 
 /// An event that the node handles.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "inputs are handled one at a time")]
 pub enum Input {
     /// The state of the source.
     Cluster(Arc<Cluster>),

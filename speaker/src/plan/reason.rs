@@ -38,7 +38,7 @@ pub enum Reason {
         /// The successor.
         to: NodeName,
     },
-    /// This node owns the address, and another host uses it.
+    /// This node would announce the address, and another host uses it.
     InUse {
         /// Hardware address of the host.
         by: Box<str>,

@@ -107,6 +107,9 @@ pub struct LinkState {
     /// The state of the node's API server, with [`Options::control_plane`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<LocalState>,
+    /// The addresses that the speaker of an API server announces, on this node or on its links.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub control_plane_addresses: BTreeSet<IpAddr>,
 }
 
 /// A socket of another process on a BGP port.

@@ -16,6 +16,7 @@ use crate::plan::LinkState;
 /// An [`Input`], or an expired deadline.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::large_enum_variant, reason = "inputs are handled one at a time")]
 pub(super) enum RecordedInput {
     Cluster(Box<ClusterDelta>),
     View(Box<ViewDelta>),

@@ -29,7 +29,7 @@ pub enum Obstacle {
         interface: &'static str,
     },
     /// Nothing shows that kube-proxy serves the node.
-    #[error("the data plane is unknown: kube-proxy has no rules in nftables, and does not listen on port 10249")]
+    #[error("the data plane is unknown: kube-proxy has no rules on the node, and does not listen on port 10249")]
     UnknownDataPlane,
     /// The kernel would drop the packets that other nodes pass to this interface.
     #[error("rp_filter is strict on {0} and the node has several uplinks; set it to 2, or set speaker.tunnel.enabled")]

@@ -75,9 +75,7 @@ const LAST_WRITES_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// The speaker cannot start, or a part of it has failed permanently.
 pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: CancellationToken) -> Result<(), RunError> {
-    for (name, value) in args.ignored.given() {
-        tracing::info!(name, value, "MetalLB flag accepted and ignored");
-    }
+    log_ignored_flags(args);
     let mut key_source = KeySource::new(args.gossip_key_file.as_ref(), args.ml_secret_key_path.as_ref())?;
     let profile = args.profile()?;
     let excluded = ExcludedInterfaces::read(args.interface_exclude_file.as_deref(), &args.interface_exclude)?;
@@ -156,6 +154,12 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         speaker.endpoint = Some(Endpoint::start(&speaker, control_plane, own, cluster_id).await?);
     }
     Box::pin(run_to_end(speaker, &shutdown, &end)).await
+}
+
+fn log_ignored_flags(args: &SpeakerArgs) {
+    for (name, value) in args.ignored.given() {
+        tracing::info!(name, value, "MetalLB flag accepted and ignored");
+    }
 }
 
 fn new_node(args: &SpeakerArgs, view: Arc<gossip::View>) -> Node {

@@ -304,3 +304,16 @@ fn a_configuration_that_takes_an_announced_address_away_waits_for_the_controller
     assert_eq!(node.plan().verdicts[0].address, IpAddr::from([10, 9, 0, 1]));
     assert!(world.view.members.contains_key(&name("node-a")));
 }
+
+#[test]
+fn an_address_on_the_link_is_watched_and_not_advertised_if_it_is_the_api_servers() {
+    let mut world = world(&[("a", TOR)], &[("all", "{}")]);
+    let address = IpAddr::from([10, 0, 0, 1]);
+    assert!(world.plan("node-a").on_link(&world.links).is_empty());
+
+    world.links.subnets.insert(("eth0".to_owned(), "10.0.0.0/24".parse().unwrap()));
+    world.links.control_plane_addresses.insert(address);
+    let plan = world.plan("node-a");
+    assert_eq!((routes(&plan).len(), over_bgp(&plan)), (0, vec!["inUse"]));
+    assert_eq!(*plan.on_link(&world.links), [address].into());
+}

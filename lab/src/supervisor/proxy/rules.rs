@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::objects::{Endpoint, Objects, Port, Protocol, TrafficPolicy};
 
-/// The table; there is one of each family. Speakers recognize kube-proxy by this name and by the chain `nat-prerouting`.
+/// The table; there is one of each family. Speakers recognize kube-proxy by this name and by the chain `services`.
 const TABLE: &str = "kube-proxy";
 /// Mark of packets whose source is to be translated: the reply has to come back to this node.
 const MASQUERADE_MARK: &str = "0x4000";
@@ -142,7 +142,7 @@ table {family} {TABLE} {{
 {dispatch}  }}
   chain refused {{
 {refuse}  }}
-  chain nat-prerouting {{
+  chain prerouting {{
     type nat hook prerouting priority -100
     jump services
   }}

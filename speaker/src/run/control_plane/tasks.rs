@@ -102,7 +102,7 @@ impl Tasks {
                 match result {
                     Some(Ok(answer)) => findings.answer = Some((now(), answer)),
                     Some(Err(error)) if !announces => {
-                        findings.discovery_error = Some((error, errors.saturating_add(1)))
+                        findings.discovery_error = Some((error, errors.saturating_add(1)));
                     }
                     Some(Err(_)) | None => {}
                 }

@@ -34,7 +34,7 @@ pub(super) fn repair(name: &str, pods: &PodNetwork, before: &Value, links: &Link
         match remove_bridge_address(bridge.index, address) {
             Ok(()) => tracing::info!(%address, bridge = name, "address outside of the podCIDR removed"),
             Err(error) => {
-                tracing::warn!(%error, %address, bridge = name, "cannot remove an address outside of the podCIDR")
+                tracing::warn!(%error, %address, bridge = name, "cannot remove an address outside of the podCIDR");
             }
         }
     }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use ferrolb_fib::links::{Link, Links};
-use ferrolb_netfilter::driver::has_rules;
+use ferrolb_netfilter::driver::{has_chain, has_legacy_chain};
 
 use crate::rings::{LocalNode, Obstacle};
 use crate::run::host::is_strict;
@@ -15,8 +15,6 @@ const IPVS: &str = "kube-ipvs0";
 const OTHER_PROXIES: [(&str, &str); 2] = [("kube-dummy-if", "kube-router"), ("ovn-k8s-mp0", "OVN-Kubernetes")];
 /// Interfaces of Cilium, and of Calico's eBPF data plane. Either may also run beside kube-proxy.
 const EBPF: [&str; 2] = ["cilium_host", "bpfin.cali"];
-/// A table and a chain that always has rules, for kube-proxy's modes `iptables` and `nftables` (`pkg/proxy` of Kubernetes 1.34).
-const KUBE_PROXY_CHAINS: [(&str, &str); 2] = [("nat", "KUBE-SERVICES"), ("kube-proxy", "nat-prerouting")];
 /// The default port of kube-proxy's metrics.
 const KUBE_PROXY_PORT: u16 = 10249;
 const TIMEOUT: Duration = Duration::from_millis(100);
@@ -51,7 +49,7 @@ impl DataPlane {
             }
         }
 
-        // The rules of iptables-legacy cannot be read by netlink.
+        // A cluster without IPv4 may lack the chains.
         self.is_known = self.is_known || has_kube_proxy_rules() || self.finds_kube_proxy(local);
         if !self.is_known {
             return Err(Obstacle::UnknownDataPlane);
@@ -81,6 +79,9 @@ impl DataPlane {
     }
 }
 
+/// Whether the chain of Services exists, of the mode `iptables` or `nftables` (`pkg/proxy` of Kubernetes 1.34).
 fn has_kube_proxy_rules() -> bool {
-    KUBE_PROXY_CHAINS.iter().any(|(table, chain)| has_rules(table, chain).unwrap_or_default())
+    has_chain("nat", "KUBE-SERVICES").unwrap_or_default()
+        || has_chain("kube-proxy", "services").unwrap_or_default()
+        || has_legacy_chain("nat", "KUBE-SERVICES").unwrap_or_default()
 }

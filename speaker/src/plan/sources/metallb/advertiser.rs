@@ -12,6 +12,7 @@ use ferrolb_source::{Endpoint, Family, Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, usable};
 use super::other_nodes::OtherNodes;
+use crate::control_plane::CONFLICTING_HOST;
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
 use crate::plan::{DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity, awaits_felix};
 
@@ -182,6 +183,9 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         let Some(local) = local else { return Some(Reason::NotOnThisNode) };
         if advertisements.is_empty() {
             return Some(unmatched(self.config, local, service));
+        }
+        if service.ingress.iter().any(|address| self.snapshot.links.control_plane_addresses.contains(address)) {
+            return Some(Reason::InUse { by: CONFLICTING_HOST.into() });
         }
         if advertisements.len() > 1 {
             let known = self.conflicts.entry((pool, advertisements.clone()));

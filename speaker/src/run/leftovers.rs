@@ -15,8 +15,8 @@ use ferrolb_netfilter::table::Family;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
+use super::SpeakerArgs;
 use super::host::has_net_admin;
-use super::speaker::Speaker;
 use crate::admin::{Fault, FaultCode};
 
 /// Interval in which the kernel is read again while it has leftovers.
@@ -92,6 +92,31 @@ impl Leftovers {
         let features = Feature::ALL.into_iter().filter(|feature| feature.is_in_plan(plan)).collect();
         self.maintained.send_if_modified(|before| std::mem::replace(before, features) != *before);
     }
+
+    /// A fault for each leftover that this plan neither maintains nor removes.
+    pub(super) fn faults(&self, args: &SpeakerArgs, plan: &KernelPlan) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for feature in self.found.borrow().iter() {
+            let (what, is_handled) = match feature {
+                Feature::Routes => ("routes to pods", plan.owner != Owner::Unknown || args.compat.is_some()),
+                Feature::PodNetwork => {
+                    ("CNI file and masquerading rules", plan.pod_network_disabled && args.cni_conf_dir.is_some())
+                }
+                Feature::ReturnPath => ("rules for replies", plan.return_path.is_some()),
+            };
+            if feature.is_in_plan(plan) || is_handled && has_net_admin() {
+                continue;
+            }
+
+            let message = format!(
+                "its {what} are left in place, but no speaker updates them or restores them after a reboot; restore the values of \
+                 {} with enabled: true, and to remove them set enabled: false afterwards",
+                feature.key()
+            );
+            faults.push(Fault::new(FaultCode::NotMaintained, "Node", &args.node_name, message));
+        }
+        faults
+    }
 }
 
 async fn run(mut maintained: watch::Receiver<BTreeSet<Feature>>, found: watch::Sender<Vec<Feature>>) {
@@ -109,37 +134,5 @@ async fn run(mut maintained: watch::Receiver<BTreeSet<Feature>>, found: watch::S
             changed = maintained.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(INTERVAL), if has_any => {}
         }
-    }
-}
-
-impl Speaker {
-    pub(super) fn leftover_faults(&self) -> Vec<Fault> {
-        // A configuration that is refused may have the values. The speaker of the control plane never has any.
-        if self.node.snapshot().config.is_none() || self.endpoint.is_some() {
-            return Vec::new();
-        }
-
-        let plan = &self.node.plan().kernel;
-        let mut faults = Vec::new();
-        for feature in self.leftovers.found.borrow().iter() {
-            let (what, is_handled) = match feature {
-                Feature::Routes => ("routes to pods", plan.owner != Owner::Unknown || self.args.compat.is_some()),
-                Feature::PodNetwork => {
-                    ("CNI file and masquerading rules", plan.pod_network_disabled && self.pod_network.is_some())
-                }
-                Feature::ReturnPath => ("rules for replies", plan.return_path.is_some()),
-            };
-            if feature.is_in_plan(plan) || is_handled && has_net_admin() {
-                continue;
-            }
-
-            let message = format!(
-                "its {what} are left in place, but no speaker updates them or restores them after a reboot; restore the values of \
-                 {} with enabled: true, and to remove them set enabled: false afterwards",
-                feature.key()
-            );
-            faults.push(Fault::new(FaultCode::NotMaintained, "Node", &self.args.node_name, message));
-        }
-        faults
     }
 }

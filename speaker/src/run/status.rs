@@ -124,7 +124,10 @@ impl Speaker {
         found.extend(self.daemon_fault());
         found.extend(self.control_plane_faults());
         found.extend(self.pod_network_faults());
-        found.extend(self.leftover_faults());
+        // A configuration that is refused may have the values. The speaker of the control plane never has any.
+        if self.node.snapshot().config.is_some() && self.endpoint.is_none() {
+            found.extend(self.leftovers.faults(&self.args, &self.node.plan().kernel));
+        }
         found.extend(self.ring_faults());
 
         for verdict in self.node.plan().verdicts.iter().filter(|verdict| is_announced_in_layer2(verdict)) {

@@ -4,6 +4,7 @@
 //! no filter rejects is accepted and re-advertised, and LOCAL_PREF and metrics are those of Calico's version.
 
 mod bird;
+mod blocks;
 mod felix;
 mod filter;
 mod install;
@@ -26,9 +27,9 @@ use crate::plan::{ForeignOrigin, ForeignRoute, Identity, RouterId, Snapshot, Wai
 
 pub(super) use bird::is_peer_of_bird;
 pub(crate) use bird::{is_given_to_speaker, is_taking_over, lacks_daemon, without_bird};
+pub(crate) use blocks::all_blocks;
 pub(crate) use felix::{TUNNELS, awaits_felix};
 pub(super) use install::kernel_plan;
-pub(crate) use pods::all_blocks;
 pub(super) use pods::pod_networks;
 
 /// Another product whose BGP resources are in force.

@@ -4,11 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use ferrolb_config::calico::Calico;
-use ipnet::IpNet;
 
 use super::felix::pools_without_tunnel;
 use super::install::is_ours;
-use super::{Local, addresses, peering};
+use super::{Local, addresses, all_blocks, peering};
 use crate::plan::{NodeFault, PodNetworks, PodNode, Snapshot};
 
 /// The Nodes that speak BGP, each with the blocks that are routed by BGP.
@@ -58,16 +57,4 @@ pub(in crate::plan) fn pod_networks(snapshot: &Snapshot, calico: &Calico) -> Pod
         }
     }
     PodNetworks::of(local.name(), nodes)
-}
-
-/// The blocks with their nodes. If there is no `BlockAffinity` at all, the podCIDRs of the Nodes are the blocks.
-pub(crate) fn all_blocks(snapshot: &Snapshot) -> Vec<(&String, IpNet)> {
-    let cluster = &snapshot.cluster;
-    let mut blocks: Vec<_> = cluster.blocks.iter().map(|block| (&block.node, block.network)).collect();
-    if blocks.is_empty() {
-        for (name, node) in &cluster.nodes {
-            blocks.extend(node.pod_cidrs.iter().map(|network| (name, *network)));
-        }
-    }
-    blocks
 }

@@ -11,10 +11,10 @@ use crate::numbers::{AFTER_DNAT, AFTER_FIREWALL, ARP, BEFORE_CONNTRACK};
 use crate::segment;
 use crate::statement::Field::{
     self, ArpOperation, ConntrackDirection, ConntrackState, Destination, DestinationPort, DestinationType, InputType,
-    OriginalZone, Protocol, Source,
+    OriginalZone, OutputType, Protocol, Source,
 };
 use crate::statement::Statement::{self, In};
-use crate::statement::{ACCEPT, DROP, ICMP_TYPE, REPLY, TCP, UDP, goto, has_bit, is, octets};
+use crate::statement::{ACCEPT, DROP, ICMP_TYPE, Operator, REPLY, TCP, UDP, goto, has_bit, is, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table, Translation};
 
 /// Name of the tables.
@@ -75,7 +75,7 @@ impl Rules {
         table.hook("output", Hook::NatOutput, AFTER_DNAT);
         table.rule("output", [is_announced.clone(), is_local.clone(), In(PORT, "own-ports"), dnat.clone()]);
 
-        table.rule("prerouting", [is_announced, is_local.clone(), goto("arrival")]);
+        table.rule("prerouting", [is_announced.clone(), is_local.clone(), goto("arrival")]);
         match translation {
             Translation::Stateless => self.translate(&mut table),
             Translation::Dnat => {
@@ -83,6 +83,14 @@ impl Rules {
                 table.rule("arrival", [In(PORT, "ports"), dnat]);
             }
         }
+
+        // An IPv6 socket keeps its route to the former owner: a new route invalidates only those of its own table.
+        let leaves_node = Statement::Compare(OutputType, Operator::NotEqual, LOOPBACK.to_ne_bytes().into());
+        table.hook("own-former-connections", Hook::Output, AFTER_DNAT);
+        table.rule(
+            "own-former-connections",
+            [is_announced, is_local.clone(), leaves_node, is(Protocol, [TCP]), Statement::Reset],
+        );
 
         // The kernel resets the connections of a former owner, unless a firewall drops them as invalid. This set is not renewed.
         table.sets.insert("moved", self.address_set());

@@ -21,6 +21,8 @@ pub enum Field {
     InputInterface,
     /// `meta iiftype`, in the host's byte order.
     InputType,
+    /// `meta oiftype`, in the host's byte order.
+    OutputType,
     /// `ether saddr`.
     SourceMac,
     /// `th sport`.

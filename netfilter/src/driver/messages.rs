@@ -128,7 +128,7 @@ fn data_type(family: Family, field: Field) -> u32 {
         Field::Protocol => 12,
         Field::SourcePort | Field::DestinationPort => 13,
         Field::Mark | Field::ConntrackMark => 19,
-        Field::InputType => 21,
+        Field::InputType | Field::OutputType => 21,
         Field::ConntrackState => 26,
         Field::ConntrackDirection => 27,
         Field::ConntrackStatus => 28,

@@ -128,6 +128,8 @@ fn judges_the_address(firewall: &str, rules: &str) {
     }
     plane.start_speaker("node-1", "").unwrap();
     plane.lab.wait_for_members().unwrap();
+    // As after a crash, no packet comes back from the former owner.
+    plane.shell("node-2", "sysctl net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0").unwrap();
     plane.stop("node-2", "speaker", "TERM").unwrap();
     for mut client in clients {
         plane.wait_for("an idle connection is reset", || client.try_wait().unwrap()).unwrap();

@@ -27,7 +27,7 @@ for extra in "$@"; do
         [ -d /usr/lib/python3/dist-packages/$module ] || package[/usr/lib/python3/dist-packages/$module]=python3-$module
       done ;;
     kernel) package+=([qemu-system-x86_64]=qemu-system-x86 [depmod]=kmod [xz]=xz-utils [bird]=bird2 [arping]=iputils-arping [ndisc6]=ndisc6)
-      package+=([ipset]=ipset [iptables]=iptables)
+      package+=([ipset]=ipset [ipvsadm]=ipvsadm [iptables]=iptables)
       # The busybox of the package busybox needs libraries, which an initramfs lacks.
       [ -d /usr/share/doc/busybox-static ] || package[/usr/share/doc/busybox-static]=busybox-static ;;
     # Only a machine without a Docker engine builds a node image.

@@ -10,8 +10,9 @@ use ferrolb_source::Protocol;
 use ipnet::IpNet;
 
 use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
+use crate::control_plane::CONFLICTING_HOST;
 use crate::node::{Cause, Node};
-use crate::plan::{Reason, Snapshot, Verdict, Wait, assumed_release, competing_pools, subnets, unannounced_addresses};
+use crate::plan::{Snapshot, Verdict, Wait, assumed_release, competing_pools, subnets, unannounced_addresses};
 
 /// The device on which kube-proxy in IPVS mode puts every Service's address. The check of kernel settings covers it.
 const IPVS_DEVICE: &str = "kube-ipvs0";
@@ -64,10 +65,7 @@ pub fn of_node(node: &Node) -> Vec<Fault> {
         let fault = Fault::new(FaultCode::NotAnnounced, "Service", &unannounced.service, message);
         faults.push(Fault { address: Some(unannounced.address), ..fault });
     }
-    for verdict in node.plan().verdicts.iter().filter(|verdict| matches!(verdict.reason, Reason::InUse { .. })) {
-        let message = format!("{} is not advertised: {}", verdict.address, verdict.reason);
-        faults.push(of_address(FaultCode::AddressInUse, verdict, message));
-    }
+    services_at_control_plane(node, &mut faults);
     faults.extend(of_interfaces(node));
     if let Some((config, subnets)) = snapshot.config.as_ref().zip(subnets::of_members(&snapshot.view)) {
         faults.extend(config.unused_gateways(subnets.iter()).iter().map(Fault::from));
@@ -87,6 +85,18 @@ pub(crate) fn of_interfaces(node: &Node) -> Vec<Fault> {
         pools_outside_subnets(node, config, &mut faults);
     }
     faults
+}
+
+/// Every node reports these: the one that also has the API server's address does not receive its own frames.
+fn services_at_control_plane(node: &Node, faults: &mut Vec<Fault>) {
+    let addresses = &node.snapshot().links.control_plane_addresses;
+    for verdict in node.plan().verdicts.iter().filter(|verdict| addresses.contains(&verdict.address)) {
+        let fault =
+            of_address(FaultCode::AddressInUse, verdict, format!("{} belongs to {CONFLICTING_HOST}", verdict.address));
+        if !faults.contains(&fault) {
+            faults.push(fault);
+        }
+    }
 }
 
 fn invalid_annotations(snapshot: &Snapshot, faults: &mut Vec<Fault>) {

@@ -8,7 +8,7 @@ use super::Announcer;
 use super::frame::Frame;
 use super::io::AddressInUse;
 
-/// Time for which a marked frame reserves its address: several refreshes. After a longer outage, the first probe reserves it again.
+/// Time for which a marked frame reserves its address. After a longer outage, the first probe reserves it again.
 pub(super) const RESERVED_FOR: Duration = Duration::from_secs(300);
 
 /// An address of an API server.

@@ -1,4 +1,4 @@
-"""Felix's part: tunnel devices, the routes of the pools that are not BIRD's, and an empty chain in place of the policies."""
+"""Felix's part: tunnel devices, the routes of the pools that are not BIRD's, and an empty chain for the policies."""
 
 import json
 import subprocess

@@ -115,10 +115,14 @@ fn a_service_that_keeps_the_address_is_not_announced_even_while_the_control_plan
     lab.wait_for("all nodes report it", |lab| run(lab, "control", &["sh", "-c", &reports]).1.is_empty().then_some(()))
         .unwrap();
 
+    let successor = &beside(&lab, &owner)[0];
+    let names_it =
+        |lab: &Lab| ferrolb(lab, successor, &["status"]).ok()?.find("belongs to the speaker of an API server");
+    lab.wait_for("a standby names the fault", names_it).unwrap();
+
     shell(&lab, "control", "kill $(cat /run/lab/api.pid)");
     lab.stop(&owner).unwrap();
-    let successor = &beside(&lab, &owner)[0];
-    let names_it = |lab: &Lab| ferrolb(lab, successor, &["status"]).ok()?.find("the speaker of an API server");
+    let names_it = |lab: &Lab| ferrolb(lab, successor, &["status"]).ok()?.find("is not announced");
     lab.wait_for("the next owner names the fault", names_it).unwrap();
     wait_for_answers(&lab, address, &[]);
     assert_eq!(lab.service_address(WEB).unwrap(), Some(address));

@@ -50,6 +50,8 @@ pub fn defaults_of_source(mut command: Command) -> Command {
         ("gossip_key_file", KEY_FILE),
         ("keep_connections", "false"),
         ("ping", "false"),
+        // Speakers that advertise by BGP do not probe, and learn only from these frames that the address is taken.
+        ("gratuitous_arp_interval", "3"),
     ] {
         command = command.mut_arg(id, |flag| flag.default_value(value));
     }

@@ -60,7 +60,7 @@ fn follow_the_page(cluster: &Cluster) {
 
 /// The output of kubectl through the address, once it succeeds.
 fn kubectl(cluster: &Cluster, line: &str, input: &str) -> String {
-    let line = format!("{line} --kubeconfig /run/lab/workstation/kubeconfig --request-timeout 20s");
+    let line = format!("--kubeconfig /run/lab/workstation/kubeconfig --request-timeout 20s {line}");
     cluster.wait_for(&line, |cluster| cluster.kubectl_with(&line.split(' ').collect::<Vec<_>>(), input).ok()).unwrap()
 }
 

@@ -73,6 +73,9 @@ pub(crate) async fn run(
                 let now = clock::now();
                 tally.attempt(now);
                 attempts.spawn(attempt(socket, options.target, (now, now + options.timeout), options.answers));
+                // Otherwise overdue attempts are started faster than tokio polls tasks, and the long-lived connections wait behind a
+                // queue that only grows.
+                tokio::task::yield_now().await;
             }
         }
     }

@@ -62,3 +62,15 @@ fn source_ports_that_are_used_again_meet_no_leftover_of_their_former_connections
     let report = lab.probe(&options).unwrap().wait().unwrap();
     assert_eq!((report.failures, report.kept), (0, 1), "{report:?}");
 }
+
+/// No machine keeps up with this interval, just as a busy one does not with the usual one.
+#[test]
+fn a_probe_that_is_behind_its_schedule_piles_up_no_attempts() {
+    let Some(lab) = lab(1) else { return };
+    run(&lab, "client", &["ping", "-c", "1", "10.10.0.11"]).unwrap();
+
+    // A closed port ends each attempt at once, so only attempts that wait for the probe itself hold a file.
+    let script = "ulimit -n 100; lab probe-here 10.10.0.11:1 --every 20us --for 1s";
+    let output = lab.exec("switch", &["sh", "-c", script]).unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("connection refused"), "{output:?}");
+}

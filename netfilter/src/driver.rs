@@ -13,7 +13,7 @@ mod probe_socket;
 
 pub use self::chains::{has_chain, has_legacy_chain};
 pub use self::conntrack::Conntrack;
-pub use self::features::{duplication, has_arp_family, translation};
+pub use self::features::{can_rewrite, duplication, has_arp_family, translation};
 pub use self::firewall::dropping_forward_chains;
 pub use self::nftables::Nftables;
 pub use self::ping_socket::PingSocket;

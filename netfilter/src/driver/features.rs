@@ -18,6 +18,11 @@ pub fn duplication() -> Option<Duplication> {
     accepts_rule(&[Statement::Tee(ADDRESS.into(), None)]).then_some(Duplication::Tee)
 }
 
+/// Whether rules may write to packets. Linux forbids that in user namespaces since commit 968cc2c96390.
+pub fn can_rewrite() -> bool {
+    accepts_rule(&[Statement::Set(Field::Destination, ADDRESS.into())])
+}
+
 /// The best means of translation that the kernel permits.
 pub fn translation() -> Translation {
     let rule = [Statement::Set(Field::OriginalZone, vec![0; 2]), Statement::Set(Field::Destination, ADDRESS.into())];

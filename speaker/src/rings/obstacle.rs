@@ -37,6 +37,9 @@ pub enum Obstacle {
     /// The kernel cannot send a packet to another node.
     #[error("the kernel has neither dup of nftables nor the target TEE; load nft_dup_ipv4 and nft_dup_ipv6")]
     NoDuplication,
+    /// The kernel refuses rules that write to packets.
+    #[error("the kernel lets no rule rewrite packets here; run the node outside a user namespace")]
+    NoRewriting,
     /// A request to the kernel has failed: what was tried, and the error.
     #[error("the speaker cannot {0}: {1}")]
     Failed(&'static str, String),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ferrolb_fib::driver::TunnelWriter;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::tunnel::Tunnel;
-use ferrolb_netfilter::driver::{Nftables, ProbeSocket, duplication};
+use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication};
 use ferrolb_netfilter::probe::{Answer, Probe};
 use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TunnelDevice};
 use ferrolb_netfilter::table::Family;
@@ -48,8 +48,13 @@ impl Kernel {
     pub(super) fn open(instance: u16) -> Result<Self, Obstacle> {
         let (table, device) = names(instance);
         let nftables = Nftables::open(&table).map_err(failed("use nftables"))?;
+        let packets = nftables.packets(PASSED_CHAIN).map_err(failed("use nftables"))?;
+        if !can_rewrite() {
+            return Err(Obstacle::NoRewriting);
+        }
+
         Ok(Self {
-            packets: nftables.packets(PASSED_CHAIN).map_err(failed("use nftables"))?,
+            packets,
             duplication: duplication().ok_or(Obstacle::NoDuplication)?,
             nftables,
             tunnel: TunnelWriter::new(&device),

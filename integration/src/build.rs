@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use ferrolb_lab::image::NAMES;
+use crate::image::NAMES;
 
 use super::error::{Error, file};
 

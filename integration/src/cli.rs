@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
+use crate::image::{Contents, ImageArchive, Platform, Source, archive};
 use clap::Parser;
-use ferrolb_lab::image::{Contents, ImageArchive, Platform, Source, archive};
 
 use super::PACKAGES;
 use super::build::{Build, build, check_programs, is_native};

@@ -18,7 +18,7 @@ pub(crate) enum Error {
     },
     /// The archive cannot be written.
     #[error(transparent)]
-    Archive(#[from] ferrolb_lab::image::Error),
+    Archive(#[from] crate::image::Error),
     /// A program cannot be run.
     #[error("cannot run {program}")]
     Run {

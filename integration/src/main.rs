@@ -12,6 +12,8 @@
 mod build;
 mod cli;
 mod error;
+#[path = "../../lab/src/image.rs"]
+pub mod image;
 mod sbom;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use ferrolb_lab::image::NAMES;
+use crate::image::NAMES;
 use tempfile::TempDir;
 
 use crate::PACKAGES;

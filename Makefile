@@ -6,18 +6,19 @@ CARGO ?= cargo
 LAB = $(CARGO) run --quiet --locked --bin lab --
 # Installs conda-forge's build of a tool (name, version, suffix of its folder) below target/tools; fails without micromamba.
 FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1$3 --override-channels --channel conda-forge $1=$2; } >/dev/null
-export PATH := $(PATH):$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
+export PATH := $(PATH):/usr/sbin:/sbin:$(CURDIR)/target/tools/packages/commands:$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
+SKIPPING = echo "what needs these packages will be skipped"
 
-.PHONY: help setup demo cluster-demo kind check test test-cluster test-long test-kernel simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-python lint-workflows tools check-macos site lint-site
+.PHONY: help released setup demo cluster-demo kind check test test-cluster test-long test-kernel simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-python lint-workflows tools check-macos site lint-site
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup: ## Install missing dependencies (without root, only list the missing Debian packages)
+setup: ## Install missing dependencies (without root, unpack them into target/tools)
 	@lab/setup.sh
 
 demo: setup ## Run a demo in the lab: address assignment, node crash, failover time, recovery, routes in FRR and BIRD
-	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh routers
+	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh routers || $(SKIPPING)
 	@echo "building (the first time takes a few minutes) ..."
 	@$(CARGO) build --quiet --locked --workspace
 	@$(LAB) demo --api $(or $(API),dir)
@@ -70,7 +71,8 @@ ROWS = $(call WITH,test,row-others row-end-to-end $(call WITH,test-long,,row-sho
   $(call WITH,test-long,row-long row-fuzz)
 
 .PHONY: schedule $(ROWS) part-packages part-kubernetes part-programs part-build
-schedule: setup
+schedule:
+	@lab/setup.sh || { command -v cc >/dev/null && $(SKIPPING); }
 	@$(CARGO) fmt --all --check
 	@$(STEP) --begin
 	@echo "each part prints a line when it ends; logs are in $(TEST_LOGS) (the first build takes some minutes) ..."
@@ -82,7 +84,8 @@ schedule: setup
 # GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
 STEP = integration/step.sh
 LOW_PRIORITY = nice -n 10
-IN_IDLE_TIME = chrt --idle 0
+# Such a part may get no processor until the others have ended.
+IN_IDLE_TIME = env TEST_TIME_LIMIT=4800 chrt --idle 0
 RUN = $(CARGO) test --locked --workspace --no-fail-fast
 
 # `make test-cluster` runs these test programs, and the modules named with_kubernetes of all others. `make test` runs the rest;
@@ -99,13 +102,17 @@ QUICK_TESTS = $(filter-out end_to_end $(SLOW_TESTS) $(COMPUTING_TESTS),$(OTHER_T
 RUN_WITHOUT_KUBERNETES = $(WITHOUT_KUBERNETES) $(RUN) $1 -- --skip $(KUBERNETES_MODULE) --show-output
 
 # The chart and the image of each release. The cluster's tests upgrade from them, and are skipped without them.
-RELEASED = $(abspath $(firstword $(wildcard ../released ../*/released)))
+BUILT_RELEASES = $(or $(FERROLB_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ferrolb)/released
+# A folder counts if it has a release's chart, and not by its name alone.
+RELEASED = $(abspath $(addsuffix /../..,$(firstword $(wildcard $(addsuffix /*/ferrolb-*.tgz,../released ../*/released $(BUILT_RELEASES))))))
 ifneq ($(RELEASED),)
 export FERROLB_RELEASED ?= $(RELEASED)
 endif
+released: setup ## Build the earlier releases from their commits, once per user, for the tests that upgrade from them (VERSIONS=0.3.0: only some)
+	@lab/released.sh $(BUILT_RELEASES) $(VERSIONS)
 
 part-packages:
-	@[ "$$(id -u)" -ne 0 ] || $(STEP) packages lab/setup.sh bgp ndisc6 hosts $(call WITH,test-cluster,cluster browser) $(call WITH,test-long,lint)
+	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(call WITH,test-cluster,cluster browser) $(call WITH,test-long,lint) || $(SKIPPING)
 	@$(call WITH,test-cluster,$(STEP) node-modules $(MAKE) --no-print-directory node-modules)
 part-kubernetes:
 	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm helm4'
@@ -161,7 +168,7 @@ simulation: ## Simulate random faults in virtual time: 1,000 runs of gossip and 
 fuzz: fuzz-of-any-kind fuzz-others ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 
 # Of the whole workspace, as the tests before: with the features of one crate alone, much would be built anew.
-FUZZ = FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(CARGO) test --locked --quiet --workspace
+FUZZ = TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(CARGO) test --locked --quiet --workspace
 fuzz-of-any-kind:
 	$(FUZZ) --test fuzz -- of_any_kind --nocapture
 fuzz-others:
@@ -183,6 +190,7 @@ bench: setup $(if $(BINARIES),,image) ## Measure ferrolb, MetalLB, keepalived, B
 	install $(or $(BINARIES),$(IMAGE_BINARIES))/ferrolb{,-controller,-speaker} target/measure
 	target/measure/lab bench-page $(if $(PARTS),--parts $(PARTS))
 
+soak: export TEST_TIME_LIMIT ?= 86400
 soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the simulation, 200 crashes and 1,000 faults in the lab, 100 on a cluster, 180 crashes of the control plane
 	@lab/setup.sh cluster routers keepalived browser
 	SEEDS=$${SEEDS:-100000} $(CARGO) test --release --locked -p ferrolb-integration --test simulation -- --nocapture

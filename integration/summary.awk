@@ -59,6 +59,7 @@ FILENAME == ARGV[1] {
 
 FNR == 1 { part = FILENAME; sub(/.*\//, "", part); sub(/\.log$/, "", part); is_running = 0 }
 /running [0-9]+ tests?$/ { is_running = 1 }
+/^error: over the time limit / { failed++ }
 /^test result: / { end_program($0); next }
 
 # The name of a test, and its outcome, which other output may have pushed to a later line.

@@ -7,7 +7,10 @@ set -euo pipefail
 
 declare -A package=(
   [ip]=iproute2 [nft]=nftables [conntrack]=conntrack [curl]=curl [cc]=gcc [ps]=procps [nsenter]=util-linux [mount]=mount [ping]=iputils-ping
+  [openssl]=openssl
 )
+# gcc only recommends the files that it links with.
+[[ $(cc -print-file-name=crt1.o 2>/dev/null) == /* ]] || package[crt1.o]=libc6-dev
 for extra in "$@"; do
   case "$extra" in
     # GoBGP takes many routes over gRPC only.
@@ -46,6 +49,9 @@ flock 9
 
 # Programs for administrators are not on every user's PATH.
 PATH="$PATH:/usr/sbin:/sbin"
+here=$(dirname "$(realpath "$0")")
+unpacked=${here%/*}/target/tools/packages
+[ "$(id -u)" -eq 0 ] || PATH="$PATH:$unpacked/commands"
 missing=()
 for program in "${!package[@]}"; do
   command -v "$program" >/dev/null || missing+=("${package[$program]}")
@@ -64,6 +70,11 @@ if ! command -v apt-get >/dev/null; then
   exit 1
 fi
 if [ "$(id -u)" -ne 0 ]; then
+  # The commands of every lab run from any folder; a compiler and the extras do not.
+  if [[ $# -eq 0 && ! ${missing[*]} =~ gcc|libc6-dev ]]; then
+    echo "setup: unpacking Debian packages into target/tools/packages: ${missing[*]}"
+    "$here/debian/commands.sh" "$unpacked" "${missing[@]}" && exit 0
+  fi
   echo "setup: please install as root: apt-get install ${missing[*]}" >&2
   exit 1
 fi
@@ -77,7 +88,8 @@ if [ ! -e "$policy" ]; then
   printf '#!/bin/sh\nexit 101\n' >"$policy"
   chmod 755 "$policy"
 fi
-apt-get update -qq
+# A source that fails may be none that is needed.
+apt-get update -qq || true
 apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 if [ -d /run/systemd/system ]; then
   for service in bird frr gobgpd exabgp openbgpd keepalived prometheus docker-registry; do

@@ -105,7 +105,7 @@ fn a_test_that_fails_after_a_skip_counts_as_failed_only() {
 
 #[test]
 fn releases_may_be_missing_only_on_githubs_runners() {
-    let log = log_with("skipped: FERROLB_RELEASED names no folder [one]");
+    let log = log_with("skipped: no archive of Debian is known [one]");
     assert!(summary(&log, "ok", &["CI", "GITHUB_ACTIONS"]).0);
     assert!(!summary(&log, "ok", &["CI"]).0);
 }
@@ -122,4 +122,34 @@ fn a_skip_that_names_no_test_fails_everywhere() {
 fn a_skipped_lint_is_counted_and_takes_nothing_from_the_tests() {
     let (succeeded, text) = summary(&(log_with("") + "skipped: needs Go [actionlint]\n"), "ok", &[]);
     assert!(succeeded && text.ends_with("  part: actionlint\n1 passed, 0 failed, 1 skipped\n"), "{text}");
+}
+
+/// Runs a script as a test program under cargo's runner, and returns its exit code and output.
+fn with_time_limit(seconds: &str, script: &str) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("deps/program");
+    fs::create_dir(folder.path().join("deps")).unwrap();
+    fs::write(&program, script).unwrap();
+
+    let runner = concat!(env!("CARGO_MANIFEST_DIR"), "/time-limit.sh");
+    let output = Command::new(runner).arg("sh").arg(program).env("TEST_TIME_LIMIT", seconds).output().unwrap();
+    (output.status.code(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn a_test_that_hangs_is_ended_named_and_counted_as_failed() {
+    for hang in [
+        "printf 'test a::hangs ... '; exec sleep 600",
+        "echo test a::hangs has been running for over 60 seconds; while echo still; do sleep 1; done",
+    ] {
+        let (code, log) = with_time_limit("5", &format!("echo test a::ends ... ok; {hang}"));
+        assert_eq!(code, Some(1), "{log}");
+        let (_, text) = summary(&log, "failed", &[]);
+        assert!(text.contains("(TEST_TIME_LIMIT): a::hangs\n") && text.contains(" 1 failed, "), "{text}");
+    }
+}
+
+#[test]
+fn within_the_time_limit_output_and_exit_code_are_the_programs() {
+    assert_eq!(with_time_limit("600", "echo ' one' >&2; printf two; exit 101"), (Some(101), " one\ntwo".to_owned()));
 }

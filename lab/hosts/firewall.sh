@@ -1,10 +1,10 @@
 #!/bin/bash
-# firewall.sh FOLDER firewalld|ufw COMMANDS: starts Debian's firewall on a host of the lab, and runs the commands that configure it.
-# FOLDER is that of get.sh. The firewall's files exist only in a mount namespace, and its rules stay on the host.
+# firewall.sh firewalld|ufw COMMANDS: starts a firewall of get.sh on a host of the lab, and runs the commands that configure it.
+# The firewall's files exist only in a mount namespace, and its rules stay on the host.
 set -euo pipefail
 [[ -d /run/lab ]] || { echo "firewall.sh: run it on a host of the lab" >&2; exit 1; }
 [[ $1 == inside ]] || exec unshare --mount "$0" inside "$@"
-root=$2/root
+root=$("$(dirname "$0")/get.sh" firewalls)
 
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /var/log
@@ -12,11 +12,9 @@ mkdir -p /run/{dbus,usr,usr.work,etc,etc.work}
 for folder in usr etc; do
   mount -t overlay overlay -o "lowerdir=$root/$folder:/$folder,upperdir=/run/$folder,workdir=/run/$folder.work" "/$folder"
 done
-export PATH=/usr/sbin:/usr/bin
+export PATH=/usr/sbin:/usr/bin:$PATH
 
-if [[ $3 == ufw ]]; then
-  cp -r "$root/lib/ufw" /usr/lib
-  cp /usr/share/ufw/{ufw.conf,iptables/*.rules} /etc/ufw
+if [[ $2 == ufw ]]; then
   ufw --force enable
 else
   export DBUS_SYSTEM_BUS_ADDRESS=unix:path=/run/dbus/bus
@@ -27,4 +25,4 @@ else
     sleep 0.5
   done
 fi
-eval "$4"
+eval "$3"

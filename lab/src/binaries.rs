@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::missing::Missing;
 
+/// Folders of administrators' commands, which an ordinary user's PATH often lacks.
+const ADMINISTRATORS_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+/// The commands that `lab/setup.sh` unpacks for a user who cannot install them.
+const UNPACKED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/tools/packages/commands");
+
 /// The binaries of ferrolb that a lab runs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Binaries {
@@ -43,6 +48,20 @@ pub(crate) fn ferrolb() -> Result<PathBuf, Missing> {
     Ok(Binaries::in_folder(lab.parent().unwrap_or(Path::new(".")))?.cli)
 }
 
+/// The PATH of everything in the lab: the caller's, where `ip` and `nft` are, and where `lab` and `ferrolb` are.
+pub(crate) fn search_path() -> String {
+    let own = env::var("PATH").unwrap_or_default();
+    let mut folders: Vec<&str> = own.split(':').filter(|folder| !folder.is_empty()).collect();
+    let lab = lab().ok();
+    let built = lab.as_deref().and_then(Path::parent).and_then(Path::to_str);
+    for folder in ADMINISTRATORS_PATH.into_iter().chain([UNPACKED]).chain(built) {
+        if !folders.contains(&folder) {
+            folders.push(folder);
+        }
+    }
+    folders.join(":")
+}
+
 impl Binaries {
     /// The binaries in `folder`.
     ///
@@ -59,5 +78,18 @@ impl Binaries {
             speaker: find("ferrolb-speaker", "ferrolb-speaker")?,
             cli: find("ferrolb", "ferrolb-cli")?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn administrators_commands_are_found_without_an_administrators_path() {
+        let path = search_path();
+        for folder in ADMINISTRATORS_PATH {
+            assert!(path.split(':').any(|entry| entry == folder), "{path}");
+        }
     }
 }

@@ -76,13 +76,14 @@ impl ControlPlane {
         self.start_speaker_from(&binaries::lab()?.with_file_name("ferrolb-speaker"), node, more)
     }
 
-    /// Starts this program as a node's speaker. As in the image, it has no trust store.
+    /// Starts this program as a node's speaker. It sees only the files of the image, and the folder.
     pub fn start_speaker_from(&self, program: &Path, node: &str, more: &str) -> Result<(), Error> {
         let [ipv4, ipv6] = ADDRESSES;
         let line = format!(
-            "env SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent \
+            "'{}' in-image -- \
              '{}' --source control-plane={ipv4},{ipv6} --node-name {node} --admin-socket /run/lab/{node}.sock \
              --gossip-key-file gossip.key --gossip-profile {} {more}",
+            binaries::lab()?.display(),
             program.display(),
             self.profile
         );

@@ -4,22 +4,17 @@ use std::process::Command;
 
 /// The folder of the scripts.
 pub const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../lab/hosts");
-/// The exit code of `get.sh` on a machine that is no Debian.
-const UNAVAILABLE: i32 = 3;
 
-/// The folder of the tools; `None`: this machine cannot get them, and the test is skipped.
+/// The folder of the tools `nft` or `firewalls`, which the first call downloads.
 ///
 /// # Errors
-/// A download fails.
-pub fn folder() -> std::io::Result<Option<String>> {
-    let output = Command::new(format!("{SCRIPTS}/get.sh")).output()?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    match output.status.code() {
-        Some(0) => Ok(Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())),
-        Some(UNAVAILABLE) => {
-            crate::skip::skip(error.trim());
-            Ok(None)
-        }
-        _ => Err(std::io::Error::other(error)),
+/// The reason why this machine cannot get them.
+pub fn folder(tools: &str) -> Result<String, String> {
+    let script = format!("{SCRIPTS}/get.sh");
+    let output = Command::new(&script).arg(tools).output().map_err(|error| format!("{script}: {error}"))?;
+    if !output.status.success() {
+        let error = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("`lab/hosts/get.sh {tools}` fails: {}", error.lines().last().unwrap_or_default()));
     }
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

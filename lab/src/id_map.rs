@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 
 use nix::unistd::{Uid, User, getegid, geteuid};
 
+use crate::binaries::search_path;
 use crate::error::{Error, system};
-use crate::requirements::search_path;
 
 /// A granted range: first id and count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ struct Range {
 }
 
 /// Writes the maps of the process `pid`, which has just made a user namespace.
-pub(super) fn give_ids(pid: u32) -> Result<(), Error> {
+pub(crate) fn give_ids(pid: u32) -> Result<(), Error> {
     let (uid, gid) = (geteuid(), getegid());
     let names = names_of(uid);
     let granted = |file: &str| fs::read_to_string(file).ok().and_then(|text| range_of(&text, &names));

@@ -4,11 +4,14 @@
 //! Everything follows from the name, so that a packet dump reads without a table: `node-3` is 10.10.0.13 and
 //! fd00:10:10::13, 02:00:00:00:00:03, and its pods are 10.244.3.0/24 and fd00:10:244:3::/64.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+
+use crate::variant::HostVariant;
 
 /// Most nodes a lab can have: their addresses end before the client's.
 pub(crate) const MAX_NODES: u8 = 80;
@@ -114,6 +117,9 @@ pub struct Host {
     /// The addresses of the host's `eth1` in the second network, 10.30.0.0/24 and fd00:10:30::/64; empty: it has no such link.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub second_addresses: Vec<IpAddr>,
+    /// The host's kinds, in the order in which they are set up.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub variants: BTreeSet<HostVariant>,
 }
 
 /// All hosts of a lab.
@@ -247,6 +253,13 @@ impl Host {
         mac
     }
 
+    /// The names and hardware addresses of the host's interfaces on the LAN beside `eth0`.
+    pub(crate) fn further_interfaces(&self) -> impl Iterator<Item = (&'static str, Mac)> {
+        let [.., group, number] = self.mac.0;
+        let names = self.variants.iter().filter_map(|variant| variant.row().interface);
+        names.zip((1..).map(move |position| Mac([2, 0, 0, position, group, number])))
+    }
+
     fn infrastructure(name: &str, kind: HostKind, number: u8, family: Family) -> Self {
         Self {
             name: name.to_owned(),
@@ -255,6 +268,7 @@ impl Host {
             mac: Mac([2, 0, 0, 0, 0xee, decimal_digits(number)]),
             pod: None,
             second_addresses: Vec::new(),
+            variants: BTreeSet::new(),
         }
     }
 
@@ -275,6 +289,7 @@ impl Host {
             mac: Mac([2, 0, 0, 0, 0, decimal_digits(number)]),
             pod: Some(pod),
             second_addresses: Vec::new(),
+            variants: BTreeSet::new(),
         }
     }
 }
@@ -405,6 +420,20 @@ impl Layout {
         self
     }
 
+    /// Makes the nodes hosts of these kinds. The kind of a client goes to the hosts that resolve the Services' addresses for it.
+    #[must_use]
+    pub(crate) fn with_variants(mut self, variants: &[HostVariant]) -> Self {
+        let (of_clients, of_nodes) = variants.iter().partition(|variant| **variant == HostVariant::RouterClient);
+        for host in &mut self.hosts {
+            if host.kind == HostKind::Node {
+                host.variants.clone_from(&of_nodes);
+            } else if host.kind == HostKind::Client || !host.second_addresses.is_empty() {
+                host.variants.clone_from(&of_clients);
+            }
+        }
+        self
+    }
+
     /// The stateful router between the client and the second network, if there is one.
     pub fn firewall(&self) -> Option<&Host> {
         self.hosts.iter().find(|host| host.kind != HostKind::Node && !host.second_addresses.is_empty())
@@ -460,6 +489,11 @@ impl Layout {
         self.family.of("10.10.0.0/16", "fd00:10:10::/64")
     }
 
+    /// The network of all pods, in each family.
+    pub(crate) fn pod_networks(&self) -> Vec<&'static str> {
+        self.family.of("10.244.0.0/16", "fd00:10:244::/48")
+    }
+
     /// The network in which a router takes the nodes' sessions, in each family: the second one if it is there.
     pub(crate) fn peering_networks(&self, router: &Host) -> Vec<&'static str> {
         if router.second_addresses.is_empty() { self.lans() } else { second_network(self.family) }
@@ -472,8 +506,7 @@ impl Layout {
 
     /// Prefixes that the nodes may advertise to the routers: the routed pool and, with route distribution, the pod networks.
     pub(crate) fn advertised(&self) -> Vec<Vec<&'static str>> {
-        let pods = self.family.of("10.244.0.0/16", "fd00:10:244::/48");
-        let both = self.routed().into_iter().zip(pods);
+        let both = self.routed().into_iter().zip(self.pod_networks());
         both.map(|(routed, pods)| if self.has_learned_routes() { vec![routed, pods] } else { vec![routed] }).collect()
     }
 
@@ -515,7 +548,7 @@ impl Layout {
 
     /// The host with that hardware address.
     pub fn by_mac(&self, mac: Mac) -> Option<&Host> {
-        self.hosts.iter().find(|host| host.mac == mac)
+        self.hosts.iter().find(|host| host.mac == mac || host.further_interfaces().any(|(_, other)| other == mac))
     }
 
     /// The gateway's addresses.
@@ -531,8 +564,6 @@ impl Layout {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

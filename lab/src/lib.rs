@@ -59,9 +59,12 @@ mod demo;
 mod error;
 mod flows;
 pub mod host_tools;
+mod id_map;
 pub mod image;
+mod image_root;
 mod lab;
 mod layout;
+mod libraries;
 mod missing;
 mod namespaces;
 mod observer;
@@ -77,6 +80,7 @@ mod supervisor;
 mod table;
 mod up;
 mod usage;
+mod variant;
 
 pub use self::binaries::lab as program;
 pub use self::clock::polling_interval;
@@ -90,5 +94,8 @@ pub use self::options::{Api, Options};
 pub use self::probe::{Gap, NodeAddress, ProbeLine, ProbeOptions, ProbeReport, Progress, Reset};
 pub use self::protocol::{Carrier, Event, Exit, Fault, Groups, HostState, ProcessState, ServiceState, State};
 pub use self::report::{Connections, Durations};
-pub use self::requirements::{missing_requirements, missing_routers};
+pub use self::requirements::{
+    missing_command, missing_for, missing_for_host, missing_requirements, missing_rewriting, missing_routers,
+};
 pub use self::skip::skip;
+pub use self::variant::HostVariant;

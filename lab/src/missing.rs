@@ -6,28 +6,26 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
     /// A command is not installed.
-    #[error("the lab needs the command `{command}` (Debian package {package}): run `make setup`")]
+    #[error("the lab needs `{command}`: run `sudo apt-get install {package}`")]
     Command {
         /// The command.
         command: &'static str,
         /// Debian's package.
         package: &'static str,
     },
-    /// The daemon of a router is not installed.
-    #[error("a router of the lab needs `{command}` (Debian package {package}): run `lab/setup.sh bgp`")]
-    RouterCommand {
-        /// The command.
-        command: &'static str,
-        /// Debian's package.
-        package: &'static str,
+    /// An operation was tried and has failed.
+    #[error("{what}, which this machine refuses ({cause}): {remedy}")]
+    Refused {
+        /// The operation, and what needs it.
+        what: &'static str,
+        /// The error.
+        cause: String,
+        /// The remedy.
+        remedy: &'static str,
     },
-    /// Neither root nor user namespaces.
-    #[error(
-        "the lab needs root or unprivileged user namespaces: run it as root, or allow them \
-         (sysctl user.max_user_namespaces, kernel.unprivileged_userns_clone=1, \
-         kernel.apparmor_restrict_unprivileged_userns=0)"
-    )]
-    Namespaces,
+    /// A package cannot be downloaded, for this reason.
+    #[error("{0}")]
+    Download(String),
     /// A command or network plugin of a cluster's nodes is not installed.
     #[error("a cluster needs `{command}` (Debian package {package}): run `lab/setup.sh cluster`")]
     ClusterCommand {
@@ -39,11 +37,6 @@ pub enum Missing {
     /// A cluster runs containers, which an ordinary user cannot here.
     #[error("a cluster needs root: run it with sudo")]
     Root,
-    /// Packet sockets are refused; ARP cannot be spoken.
-    #[error(
-        "the lab needs packet sockets (CONFIG_PACKET, CAP_NET_RAW): run it on a kernel and in a container that allow them"
-    )]
-    PacketSockets,
     /// The programs of an API server are not available.
     #[error(
         "a lab on an API server needs etcd, kube-apiserver and kubectl: run `make kubernetes`, which needs Go 1.26, \

@@ -16,23 +16,25 @@
 use std::env;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::chroot;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use std::time::Duration;
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitStatus, wait};
-use nix::unistd::{Pid, getppid};
+use nix::unistd::{Pid, fchdir, geteuid, getppid};
 
+use crate::binaries::search_path;
 use crate::error::{Error, system};
 use crate::layout::SWITCH;
-use crate::privileges;
-use crate::requirements::{needs_user_namespace, search_path};
+use crate::{id_map, privileges};
 
 /// Folder in which `ip` keeps named network namespaces; inside a lab this is on the lab's own tmpfs.
 pub(crate) const NETNS_FOLDER: &str = "/run/netns";
@@ -42,6 +44,8 @@ pub(crate) const LAB_FOLDER: &str = "/run/lab";
 pub(crate) const SOURCE_FOLDER: &str = "/run/lab/source";
 /// Logs of the processes.
 pub(crate) const LOG_FOLDER: &str = "/run/lab/logs";
+/// The mount point of each daemon's root.
+pub(crate) const IMAGE_ROOT: &str = "/run/lab/image";
 /// The administrator's kubeconfig, in a lab that has an API server.
 pub(crate) const KUBECONFIG: &str = "/run/lab/kubeconfig";
 /// Path of kubectl in a lab that has an API server.
@@ -57,6 +61,8 @@ pub(crate) const UNPRIVILEGED_CLIENT: &str = "/run/lab/unprivileged-client";
 
 /// The byte for "the namespaces are made", and that for "the user ids are written".
 const HANDSHAKE: [u8; 1] = *b"n";
+/// Timeout for the creation of the namespaces.
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The file that is the network namespace of `place`.
 pub(crate) fn netns(place: &str) -> PathBuf {
@@ -75,18 +81,31 @@ pub(crate) fn shake_hands_first(stream: &mut UnixStream) -> io::Result<()> {
     stream.read_exact(&mut [0])
 }
 
-/// The other half of [`shake_hands_first`]: waits for the byte; [`answer_handshake`] completes it.
-pub(crate) fn await_handshake(stream: &mut UnixStream) -> io::Result<()> {
-    stream.read_exact(&mut [0])
+/// The command that makes the namespaces of a lab, and the stream to its process. The caller adds the command line of pid 1, starts the
+/// command, drops it, and calls [`give_ids`].
+pub(crate) fn maker(lab: &Path) -> Result<(Command, UnixStream), Error> {
+    let (ours, theirs) = UnixStream::pair().map_err(system("make the stream to the lab"))?;
+    let mut command = Command::new(lab);
+    command.args(["make-namespaces", "--"]).env("PATH", search_path()).stdout(OwnedFd::from(theirs));
+    Ok((command, ours))
 }
 
-/// Signals to `make-namespaces` that its ID maps are written.
-pub(crate) fn answer_handshake(stream: &mut UnixStream) -> io::Result<()> {
-    stream.write_all(&HANDSHAKE)
+/// The other half of [`shake_hands_first`]: waits for the namespaces of the process `pid`, writes their ID maps, and lets it go on.
+pub(crate) fn give_ids(pid: u32, stream: &mut UnixStream) -> Result<(), Error> {
+    stream.set_read_timeout(Some(DEADLINE)).map_err(system("set a deadline for the namespaces"))?;
+    stream.read_exact(&mut [0]).map_err(system("wait for the lab's namespaces"))?;
+    if needs_user_namespace() {
+        id_map::give_ids(pid)?;
+    }
+    stream.write_all(&HANDSHAKE).map_err(system("let the lab's first process go on"))
+}
+
+fn needs_user_namespace() -> bool {
+    !geteuid().is_root()
 }
 
 /// The hidden verb `make-namespaces`: moves into new namespaces, waits for its user ids, starts pid 1 and waits for its end.
-pub(crate) fn make() -> Result<u8, Error> {
+pub(crate) fn make(program: &Path, arguments: &[String]) -> Result<u8, Error> {
     let mut flags = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNET;
     if needs_user_namespace() {
         flags |= CloneFlags::CLONE_NEWUSER;
@@ -95,8 +114,7 @@ pub(crate) fn make() -> Result<u8, Error> {
     // After unshare: a change of credentials clears the setting.
     die_with_parent()?;
     shake_hands_first(&mut stream_to_lab_up()?).map_err(system("complete the handshake with `lab up`"))?;
-    let mut init = own_command()?;
-    let status = init.arg("init").status().map_err(system("start the lab's first process"))?;
+    let status = Command::new(program).args(arguments).status().map_err(system("start the lab's first process"))?;
     Ok(exit_code(status))
 }
 
@@ -137,7 +155,7 @@ fn make_mounts() -> Result<(), Error> {
     mount(Some("proc"), "/proc", Some("proc"), plain, NONE).map_err(system("mount the lab's /proc"))?;
     mount(Some("lab"), "/run", Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755,size=1g"))
         .map_err(system("mount the lab's /run"))?;
-    for folder in [NETNS_FOLDER, LAB_FOLDER, SOURCE_FOLDER, LOG_FOLDER] {
+    for folder in [NETNS_FOLDER, LAB_FOLDER, SOURCE_FOLDER, LOG_FOLDER, IMAGE_ROOT] {
         fs::create_dir_all(folder).map_err(system(format!("make {folder}")))?;
     }
     name_netns(SWITCH)
@@ -228,13 +246,17 @@ pub(crate) fn enter_and_run(init_pid: u32, place: &str, command: &[String]) -> R
 /// Gives this process the files of the lab whose first process is `init_pid`. The process must have one thread.
 pub(crate) fn enter_mounts(init_pid: u32) -> Result<(), Error> {
     let mounts = open_namespace(init_pid, "mnt")?;
+    let root = File::open(format!("/proc/{init_pid}/root")).map_err(system("open the lab's root"))?;
     let working_folder = env::current_dir();
     if fs::read_link("/proc/self/ns/user").ok() != fs::read_link(format!("/proc/{init_pid}/ns/user")).ok() {
         setns(open_namespace(init_pid, "user")?, CloneFlags::CLONE_NEWUSER)
             .map_err(system("enter the lab's user namespace"))?;
     }
     setns(mounts, CloneFlags::CLONE_NEWNS).map_err(system("enter the lab's mount namespace"))?;
-    // Entering a mount namespace moves to its root.
+
+    // Entering a mount namespace moves to its root, which is not that of a lab in a chroot.
+    fchdir(root).map_err(system("go to the lab's root"))?;
+    chroot(".").map_err(system("enter the lab's root"))?;
     if let Ok(folder) = working_folder {
         env::set_current_dir(folder).or_else(|_covered| env::set_current_dir("/")).map_err(system("change folder"))?;
     }

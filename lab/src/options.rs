@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::layout::{
     Family, Layout, MAX_NODES, MAX_SERVICES, NODES_ASN, RouteMode, Router, in_second_network, routed, router_asn,
 };
+use crate::variant::HostVariant;
 
 /// Options of a lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
@@ -25,6 +26,9 @@ pub struct Options {
     /// With 2, the nodes have a second link, eth1, whose network the client reaches through a stateful router.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
     pub networks: u8,
+    /// Kinds of host that all nodes are, separated by commas.
+    #[arg(long = "host", value_enum, value_delimiter = ',', value_name = "KIND")]
+    pub hosts: Vec<HostVariant>,
     /// A router that the nodes speak BGP with, and its daemon; given twice, there are two: tor-1, tor-2.
     #[arg(long = "router", value_enum, value_name = "DAEMON")]
     pub routers: Vec<Router>,
@@ -77,6 +81,7 @@ impl Default for Options {
             name: None,
             nodes: 3,
             networks: 1,
+            hosts: Vec::new(),
             family: Family::default(),
             routers: Vec::new(),
             routes: None,
@@ -93,6 +98,17 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Refuses options that contradict each other.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        if self.hosts.contains(&HostVariant::Dhcpv6) && self.family == Family::Ipv4 {
+            return Err("--host dhcpv6 needs IPv6: add --family ipv6 or --family dual".to_owned());
+        }
+        if self.hosts.contains(&HostVariant::Firewalld) && self.hosts.contains(&HostVariant::Ufw) {
+            return Err("--host names two firewalls: choose firewalld or ufw".to_owned());
+        }
+        Ok(())
+    }
+
     /// The values of the lab. With two networks, the default pool and `tor-1` are in the second one, and replies return there.
     pub(crate) fn values_or_default(&self) -> String {
         let values = self.values.clone().unwrap_or_else(|| default_values(self.family, &self.routers, self.routes));

@@ -10,6 +10,8 @@ use serde::Deserialize;
 use crate::error::{Error, system};
 use crate::image::PROGRAMS;
 
+/// The reason to skip a test without the variable `FERROLB_RELEASED`.
+pub const NOT_AT_HAND: &str = "FERROLB_RELEASED names no folder with the earlier releases: run `make released`";
 /// The first bytes of a gzip stream (RFC 1952 section 2.3.1).
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 

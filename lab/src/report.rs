@@ -218,11 +218,19 @@ pub(crate) struct Report {
     began: Instant,
     steps: usize,
     checks: Vec<Figure>,
+    /// The parts that this machine cannot run, each with its reason.
+    skips: Vec<String>,
 }
 
 impl Report {
     pub(crate) fn new() -> Self {
-        Self { terminal: io::stdout().is_terminal(), began: clock::now(), steps: 0, checks: Vec::new() }
+        Self {
+            terminal: io::stdout().is_terminal(),
+            began: clock::now(),
+            steps: 0,
+            checks: Vec::new(),
+            skips: Vec::new(),
+        }
     }
 
     fn paint(&self, code: &str, text: &str) -> String {
@@ -269,10 +277,19 @@ impl Report {
         Ok(holds)
     }
 
+    /// Prints why a part does not run, and keeps that for the summary.
+    pub(crate) fn skip(&mut self, reason: impl fmt::Display) -> Result<(), Error> {
+        let line = format!("skipped: {reason}");
+        self.say(&line)?;
+        self.skips.push(line);
+        Ok(())
+    }
+
     /// Prints a summary of all checks; returns whether all passed.
     pub(crate) fn summary(&mut self) -> Result<bool, Error> {
         self.step("Summary")?;
         self.say(&figures(&self.checks))?;
+        self.say(&self.skips.join("\n"))?;
         let (all, failed) = (self.checks.len(), self.checks.iter().filter(|check| check.met == Some(false)).count());
         let took = self.began.elapsed().as_secs();
         let verdict = match failed {

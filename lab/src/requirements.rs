@@ -1,96 +1,158 @@
 //! Requirements of the lab on the machine, each with one sentence and its remedy.
 //!
-//! Commands are looked up; namespaces and packet sockets are tried in a child process, because the settings that
-//! forbid them have many names.
+//! Commands are looked up. What the kernel permits is tried in the namespaces of a lab, because the settings that forbid it have
+//! many names.
 
 use std::env;
-use std::path::Path;
-use std::process::Command;
+use std::io::ErrorKind;
+use std::process::Stdio;
+use std::sync::LazyLock;
 
-use nix::sched::{CloneFlags, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use nix::unistd::geteuid;
 
-use crate::binaries;
+use crate::binaries::{self, search_path};
+use crate::error::{Error, chain, system};
 use crate::layout::Router;
 use crate::missing::Missing;
+use crate::options::Options;
+use crate::variant::HostVariant;
+use crate::{host_tools, namespaces};
 
-/// Exit codes of the hidden verb `try-namespaces`.
-const NAMESPACES_REFUSED: u8 = 3;
-const PACKET_SOCKET_REFUSED: u8 = 4;
-/// Folders of administrators' commands, which an ordinary user's PATH often lacks.
-const ADMINISTRATORS_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+/// The commands of every lab, and Debian's packages.
+const COMMANDS: [(&str, &str); 6] = [
+    ("ip", "iproute2"),
+    ("nft", "nftables"),
+    ("conntrack", "conntrack"),
+    ("curl", "curl"),
+    ("ping", "iputils-ping"),
+    ("sysctl", "procps"),
+];
 
-/// Requirements of a lab that this machine does not meet; empty if a lab can run. Binaries of ferrolb are not asked for.
+/// Ubuntu 24.04's AppArmor permits a user namespace, and denies the capabilities in it.
+const NAMESPACES: Trial = Trial {
+    what: "the lab needs namespaces and mounts of its own",
+    script: "mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs lab /run",
+    remedy: "run it with sudo, or allow user namespaces (sysctl kernel.apparmor_restrict_unprivileged_userns=0, \
+             kernel.unprivileged_userns_clone=1, user.max_user_namespaces); a container must be privileged, \
+             and the root of a chroot a mount point",
+};
+const NETWORK: Trial = Trial {
+    what: "the lab needs packet sockets, bridges, veth and nftables",
+    script: "\"$0\" try-packet-socket; ip link add br0 type bridge; ip link add type veth
+             nft 'table bridge t; table ip t { chain c { type nat hook postrouting priority 0; masquerade; }; }'",
+    remedy: "run `sudo modprobe --all af_packet bridge veth nf_tables nft_chain_nat nft_masq`",
+};
+/// Linux forbids this in user namespaces since commit 968cc2c96390.
+const REWRITING: Trial = Trial {
+    what: "keeping connections needs nftables to rewrite packets",
+    script: "nft 'table ip t { chain c { ip saddr set 192.0.2.1; }; }'",
+    remedy: "run it with sudo",
+};
+const USER_OF_FRR: Trial = Trial {
+    what: "FRR needs to become the user frr",
+    script: "setpriv --reuid frr --regid frr --init-groups true",
+    remedy: "run it with sudo, or install the package uidmap and have a range in /etc/subuid and /etc/subgid",
+};
+
+/// An operation that a machine may refuse.
+struct Trial {
+    what: &'static str,
+    /// `$0` is the binary `lab`.
+    script: &'static str,
+    remedy: &'static str,
+}
+
+/// Requirements of every lab that this machine does not meet; empty if a lab can run. Binaries of ferrolb are not asked for.
 pub fn missing_requirements() -> Vec<Missing> {
-    let mut missing = Vec::new();
-    let path = search_path();
-    for (command, package) in [("ip", "iproute2"), ("nft", "nftables"), ("conntrack", "conntrack")] {
-        if !env::split_paths(&path).any(|folder| folder.join(command).is_file()) {
-            missing.push(Missing::Command { command, package });
-        }
+    static REFUSED: LazyLock<Option<Missing>> = LazyLock::new(|| NAMESPACES.run().or_else(|| NETWORK.run()));
+
+    let mut missing = Vec::from_iter(binaries::lab().err());
+    for (command, package) in COMMANDS {
+        missing.extend(missing_command(command, package));
     }
-    match binaries::lab() {
-        Ok(lab) => missing.extend(refused_namespaces(&lab)),
-        Err(error) => missing.push(error),
+    if missing.is_empty() {
+        missing.extend(REFUSED.clone());
+    }
+    missing
+}
+
+/// Requirements of a lab with these options that this machine does not meet.
+pub fn missing_for(options: &Options) -> Vec<Missing> {
+    let mut missing = missing_requirements();
+    if missing.is_empty() {
+        missing.extend(missing_routers(&options.routers));
+        missing.extend(options.hosts.iter().copied().filter_map(missing_for_host));
     }
     missing
 }
 
 /// Requirements of these routers that this machine does not meet; empty if they can run.
 pub fn missing_routers(routers: &[Router]) -> Vec<Missing> {
-    let path = search_path();
-    let needs = |router: &Router| match router {
-        Router::Frr => ("/usr/lib/frr/bgpd", "frr"),
-        Router::Bird => ("bird", "bird2"),
-    };
+    let mut missing = Vec::new();
+    if routers.contains(&Router::Frr) {
+        missing.extend(missing_command("/usr/lib/frr/bgpd", "frr").or_else(|| USER_OF_FRR.run()));
+    }
+    if routers.contains(&Router::Bird) {
+        missing.extend(missing_command("bird", "bird2"));
+    }
+    missing
+}
+
+/// The reason why a lab's speakers can neither keep connections nor translate addresses statelessly.
+pub fn missing_rewriting() -> Option<Missing> {
+    missing_requirements().pop().or_else(|| REWRITING.run())
+}
+
+/// The first requirement of a kind of host that this machine does not meet. A firewall is downloaded if necessary.
+pub fn missing_for_host(variant: HostVariant) -> Option<Missing> {
+    let row = variant.row();
+    let missing = row.needs.iter().find_map(|(command, package)| missing_command(command, package));
+    if missing.is_some() || row.firewall.is_none() {
+        return missing;
+    }
+    host_tools::folder("firewalls").err().map(Missing::Download)
+}
+
+/// The requirement of a command, or of a file with an absolute path, unless it is installed.
+pub fn missing_command(command: &'static str, package: &'static str) -> Option<Missing> {
     // Joining an absolute path ignores the folder.
-    let is_there = |command: &str| env::split_paths(&path).any(|folder| folder.join(command).is_file());
-    let lacking = routers.iter().map(needs).filter(|(command, _)| !is_there(command));
-    lacking.map(|(command, package)| Missing::RouterCommand { command, package }).collect()
+    let is_there = env::split_paths(&search_path()).any(|folder| folder.join(command).exists());
+    (!is_there).then_some(Missing::Command { command, package })
 }
 
-/// The PATH of everything in the lab: the caller's, where `ip` and `nft` are, and where `lab` and `ferrolb` are.
-pub(crate) fn search_path() -> String {
-    let own = env::var("PATH").unwrap_or_default();
-    let mut folders: Vec<&str> = own.split(':').filter(|folder| !folder.is_empty()).collect();
-    let lab = binaries::lab().ok();
-    let built = lab.as_deref().and_then(Path::parent).and_then(Path::to_str);
-    for folder in ADMINISTRATORS_PATH.into_iter().chain(built) {
-        if !folders.contains(&folder) {
-            folders.push(folder);
+/// The hidden verb `try-packet-socket`.
+pub(crate) fn try_packet_socket() -> Result<u8, Error> {
+    socket(AddressFamily::Packet, SockType::Raw, SockFlag::SOCK_CLOEXEC, None)
+        .map_err(system("open a packet socket"))?;
+    Ok(0)
+}
+
+// === impl Trial ===
+
+impl Trial {
+    /// Runs the script in namespaces that vanish with it. `None`: it works.
+    fn run(&self) -> Option<Missing> {
+        let cause = self.refusal().unwrap_or_else(|error| Some(chain(&error)))?;
+        let cause = cause.lines().next().unwrap_or_default().to_owned();
+        Some(Missing::Refused { what: self.what, cause, remedy: self.remedy })
+    }
+
+    /// The error output of the script, if that fails.
+    fn refusal(&self) -> Result<Option<String>, Error> {
+        let lab = binaries::lab()?;
+        let (mut command, mut stream) = namespaces::maker(&lab)?;
+        command.args(["sh", "-ec", self.script]).arg(lab).stdin(Stdio::null()).stderr(Stdio::piped());
+        let process = command.spawn().map_err(system("start a trial"))?;
+        drop(command);
+
+        let admitted = namespaces::give_ids(process.id(), &mut stream);
+        drop(stream);
+        let output = process.wait_with_output().map_err(system("wait for a trial"))?;
+        // A process that has ended before the handshake has printed why.
+        if !matches!(&admitted, Err(Error::System { source, .. }) if source.kind() == ErrorKind::UnexpectedEof) {
+            admitted?;
         }
-    }
-    folders.join(":")
-}
-
-/// Whether a lab of this user needs a user namespace of its own.
-pub(crate) fn needs_user_namespace() -> bool {
-    !geteuid().is_root()
-}
-
-fn refused_namespaces(lab: &Path) -> Option<Missing> {
-    let status = Command::new(lab).arg("try-namespaces").status();
-    match status.ok().and_then(|status| status.code()) {
-        Some(0) => None,
-        Some(code) if code == i32::from(PACKET_SOCKET_REFUSED) => Some(Missing::PacketSockets),
-        Some(_) | None => Some(Missing::Namespaces),
-    }
-}
-
-/// The hidden verb `try-namespaces`: makes the namespaces of a lab, tries a packet socket in them, and says by its
-/// exit code what was refused. They vanish with the process.
-pub(crate) fn try_namespaces() -> u8 {
-    let mut flags = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNET;
-    if needs_user_namespace() {
-        flags |= CloneFlags::CLONE_NEWUSER;
-    }
-    if unshare(flags).is_err() {
-        return NAMESPACES_REFUSED;
-    }
-    match socket(AddressFamily::Packet, SockType::Raw, SockFlag::SOCK_CLOEXEC, None) {
-        Ok(_socket) => 0,
-        Err(_refused) => PACKET_SOCKET_REFUSED,
+        Ok((!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned()))
     }
 }
 
@@ -102,11 +164,9 @@ mod tests {
     fn every_requirement_is_one_sentence_with_its_remedy() {
         for missing in [
             Missing::Command { command: "nft", package: "nftables" },
-            Missing::Namespaces,
-            Missing::PacketSockets,
+            Missing::Refused { what: NAMESPACES.what, cause: "EPERM".to_owned(), remedy: NAMESPACES.remedy },
             Missing::ClusterCommand { command: "runc", package: "runc" },
             Missing::Root,
-            Missing::RouterCommand { command: "bird", package: "bird2" },
             Missing::Cluster,
             Missing::Kubernetes,
             Missing::Lab { beside: "/target/debug".into() },
@@ -115,14 +175,6 @@ mod tests {
             let text = missing.to_string();
             assert!(text.contains(": run "), "{text}");
             assert!(!text.contains('\n'), "{text}");
-        }
-    }
-
-    #[test]
-    fn administrators_commands_are_found_without_an_administrators_path() {
-        let path = search_path();
-        for folder in ADMINISTRATORS_PATH {
-            assert_eq!(path.split(':').filter(|entry| *entry == folder).count(), 1, "{path}");
         }
     }
 }

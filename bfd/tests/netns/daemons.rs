@@ -11,8 +11,7 @@ use ferrolb_bfd::driver::{Parameters, Peer};
 use ferrolb_bfd::{Config, DownCause, State};
 use nix::sys::signal::Signal;
 
-use crate::lab::{BFDD, BIRD, Bfdd, Bird, Driver, Host, Lab, config, run, skip_reason};
-use crate::skip::skip;
+use crate::lab::{BFDD, BIRD, Bfdd, Bird, Driver, Host, Lab, can_run, config, run};
 
 /// ferrolb as a peer in bfdd's configuration.
 const FERROLB_PEER: &str = "peer 192.0.2.2 local-address 192.0.2.1 interface eth0";
@@ -309,8 +308,7 @@ fn held_down(kind: Kind) {
 
 #[test]
 fn every_feature_of_bfd_works_with_every_router_that_has_it() {
-    if let Some(skip_reason) = skip_reason(BFDD).or_else(|| skip_reason(BIRD)) {
-        skip(skip_reason);
+    if !can_run(&[BFDD, BIRD].concat()) {
         return;
     }
     let cells = FEATURES.iter().flat_map(|feature| [Kind::Frr, Kind::Bird].map(|kind| (feature, kind)));

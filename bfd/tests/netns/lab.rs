@@ -25,23 +25,19 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 const FRR: &str = "/usr/lib/frr";
 
-/// Reason to skip a test, if any: no privileges to create namespaces, or a program of `needs` is missing.
-pub(crate) fn skip_reason(needs: &[&str]) -> Option<String> {
-    let status = fs::read_to_string("/proc/self/status").expect("the own status");
-    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:")).expect("effective capabilities");
-    let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
-    let needed = (1 << 12) | (1 << 13) | (1 << 21); // NET_ADMIN, NET_RAW, SYS_ADMIN
-    if capabilities & needed != needed {
-        return Some("making network namespaces needs root".to_owned());
+/// Whether namespaces can be made and the programs of `needs` are installed; otherwise the test is skipped.
+pub(crate) fn can_run(needs: &[&str]) -> bool {
+    if !crate::namespaces::are_permitted() {
+        return false;
     }
-    let missing = needs.iter().find(|path| !Path::new(path).exists())?;
-    Some(format!("{missing} is not installed (lab/setup.sh bgp)"))
+    let Some(missing) = needs.iter().find(|path| !Path::new(path).exists()) else { return true };
+    skip(format!("{missing} is not installed: run `lab/setup.sh bgp`"));
+    false
 }
 
 /// Runs `test` in an event loop, unless it has to be skipped.
 pub(crate) fn run(needs: &[&str], test: impl Future<Output = ()>) {
-    if let Some(skip_reason) = skip_reason(needs) {
-        skip(skip_reason);
+    if !can_run(needs) {
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("an event loop");

@@ -7,6 +7,8 @@ mod crafted;
 mod daemons;
 #[cfg(test)]
 mod lab;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[cfg(test)]
 mod paths;
 #[path = "../../../lab/src/skip.rs"]

@@ -9,6 +9,8 @@ mod cells;
 mod daemon;
 #[cfg(test)]
 mod interfaces;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[cfg(test)]
 mod net;
 #[cfg(test)]
@@ -39,8 +41,7 @@ static PROCESSOR: Mutex<()> = Mutex::new(());
 
 #[test]
 fn every_feature_works_with_every_router_that_has_it() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let missing: Vec<&str> = Kind::ALL
@@ -99,8 +100,7 @@ fn every_feature_works_with_every_router_that_has_it() {
 
 #[test]
 fn openbgpd_refuses_a_refresh_for_the_documented_reason() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     if !std::fs::exists(Kind::Openbgpd.program()).unwrap_or_default() {

@@ -21,15 +21,6 @@ pub(crate) const OURS_TOO: &str = "192.0.2.3";
 pub(crate) const OURS6: &str = "2001:db8::1";
 pub(crate) const THEIRS6: &str = "2001:db8::2";
 
-/// Why the tests cannot run here, if so.
-pub(crate) fn obstacle() -> Option<&'static str> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:"))?;
-    let capabilities = u64::from_str_radix(capabilities.trim(), 16).ok()?;
-    let needed = (1 << 12) | (1 << 13) | (1 << 21); // NET_ADMIN, NET_RAW, SYS_ADMIN
-    (capabilities & needed != needed).then_some("making network namespaces needs root")
-}
-
 /// Two network namespaces joined by a veth pair. Removed when dropped.
 pub(crate) struct Cable {
     prefix: String,

@@ -12,8 +12,8 @@ use ferrolb_bgp::wire::{Capability, Family, Open, encode_keepalive};
 use ipnet::IpNet;
 
 use crate::interfaces::interfaces;
-use crate::net::{self, Cable, OURS, OURS6, THEIRS, THEIRS6, eventually};
-use crate::skip::skip;
+use crate::namespaces;
+use crate::net::{Cable, OURS, OURS6, THEIRS, THEIRS6, eventually};
 use crate::speaker::{OUR_ROUTE, peer, set, spawn, with};
 
 /// One end: a session with a key over IPv4, and one without over IPv6.
@@ -58,8 +58,7 @@ fn times_up(handle: &Handle, name: &str) -> Option<u64> {
 
 #[test]
 fn key_changes_on_both_sides_end_no_session() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let (_cable, near, far) = pair("old");
@@ -83,8 +82,7 @@ fn key_changes_on_both_sides_end_no_session() {
 /// Any device can stand in for a VRF, which few kernels of test machines have: sockets are bound to both in the same way.
 #[test]
 fn sessions_and_listeners_follow_a_device_that_is_deleted_and_created_again() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let cable = Cable::new();
@@ -127,8 +125,7 @@ fn sessions_and_listeners_follow_a_device_that_is_deleted_and_created_again() {
 
 #[test]
 fn a_recording_that_is_not_read_delays_no_session_and_counts_what_it_missed() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let (_cable, near, far) = pair("key");
@@ -154,8 +151,7 @@ fn a_recording_that_is_not_read_delays_no_session_and_counts_what_it_missed() {
 
 #[test]
 fn a_port_that_is_in_use_is_in_the_status_and_does_not_affect_active_sessions() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let cable = Cable::new();
@@ -184,8 +180,7 @@ fn a_port_that_is_in_use_is_in_the_status_and_does_not_affect_active_sessions() 
 
 #[test]
 fn a_connection_from_an_unknown_address_is_refused_and_counted() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let cable = Cable::new();
@@ -208,8 +203,7 @@ fn a_connection_from_an_unknown_address_is_refused_and_counted() {
 
 #[test]
 fn an_unsigned_connection_gets_no_session_with_an_unnumbered_peer_that_has_a_password() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let cable = Cable::new();
@@ -255,8 +249,7 @@ fn stuck(listener: &std::net::TcpListener) {
 
 #[test]
 fn a_peer_that_does_not_read_delays_no_other_and_is_closed_in_time() {
-    if let Some(obstacle) = net::obstacle() {
-        skip(obstacle);
+    if !namespaces::are_permitted() {
         return;
     }
     let _processor = crate::PROCESSOR.lock();

@@ -18,7 +18,7 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::skip::skip;
+use crate::namespaces;
 
 /// Long enough for any machine, and shorter than the interval at which everything is listed anew anyhow.
 const DEADLINE: Duration = Duration::from_secs(45);
@@ -107,12 +107,7 @@ impl<T: Debug> Watcher<T> {
 
 /// Enters a new namespace with this thread, unless namespaces cannot be made. Each test has a thread of its own.
 pub(crate) fn enter() -> Option<Lab> {
-    let status = std::fs::read_to_string("/proc/self/status").expect("the own status");
-    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:")).expect("effective capabilities");
-    let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
-    let needed = (1 << 12) | (1 << 21); // NET_ADMIN, SYS_ADMIN
-    if capabilities & needed != needed {
-        skip("making network namespaces needs root");
+    if !namespaces::are_permitted() {
         return None;
     }
     let lab = Lab::new();

@@ -9,6 +9,8 @@ mod kernel_routes;
 mod lab;
 #[cfg(test)]
 mod loop_prevention;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[cfg(test)]
 mod next_hops;
 #[cfg(test)]

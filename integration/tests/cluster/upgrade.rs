@@ -80,7 +80,7 @@ impl Release {
 /// The releases that `FERROLB_RELEASED` names; `None`, with the reason printed, without that variable.
 pub(crate) fn released() -> Option<Vec<Release>> {
     let Ok(folder) = std::env::var("FERROLB_RELEASED") else {
-        ferrolb_lab::skip("FERROLB_RELEASED names no folder with the chart and image of a release");
+        ferrolb_lab::skip(ferrolb_lab::releases::NOT_AT_HAND);
         return None;
     };
     let releases = releases(Path::new(&folder));

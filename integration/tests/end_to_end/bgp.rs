@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::IpAddr;
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Family, Lab, Options, ProbeOptions, Router, missing_requirements, skip};
+use ferrolb_lab::{Family, Lab, Options, ProbeOptions, Router, skip};
 use serde_json::Value;
 
 use crate::common::{binary, client_is_served, ferrolb, kill_process, nodes, target};
@@ -39,18 +38,7 @@ fn watched() -> Options {
 
 /// A lab with FRR and BIRD; none, with the reason printed, where the machine cannot run one.
 pub(crate) fn lab(options: Options) -> Option<Lab> {
-    let mut missing: Vec<String> = missing_requirements().iter().map(ToString::to_string).collect();
-    if !Path::new("/usr/lib/frr/bgpd").is_file() {
-        missing.push("FRR (Debian package frr)".to_owned());
-    }
-    if !["/usr/sbin/bird", "/sbin/bird"].iter().any(|program| Path::new(program).is_file()) {
-        missing.push("BIRD (Debian package bird2)".to_owned());
-    }
-    for what in &missing {
-        skip(what);
-    }
-    let routers = vec![Router::Frr, Router::Bird];
-    missing.is_empty().then(|| Lab::up(Options { routers, ..options }).unwrap())
+    crate::common::up(Options { routers: vec![Router::Frr, Router::Bird], ..options })
 }
 
 /// A Service in the routed pool with endpoints on `nodes`, in the families of the lab.
@@ -202,7 +190,7 @@ fn recorded(lab: &Lab) {
     for (file, word) in [(&messages, "BGP4MP_ET"), (&tables, "TABLE_DUMP2")] {
         let printed = std::process::Command::new("bgpdump").args(["-m", file]).output();
         let Ok(printed) = printed else {
-            skip("bgpdump is not installed");
+            skip("bgpdump is not installed: run `sudo lab/setup.sh bgp`");
             return;
         };
         let printed = String::from_utf8_lossy(&printed.stdout).into_owned();

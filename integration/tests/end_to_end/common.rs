@@ -3,11 +3,21 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use ferrolb_lab::{Lab, Options, missing_requirements, skip};
+use ferrolb_lab::{HostVariant, Lab, Missing, Options, missing_for, skip};
 use serde_json::Value;
 
 /// The service of the lab.
 pub(crate) const WEB: &str = "default/web";
+
+/// Whether nothing is missing; otherwise the test is skipped.
+pub(crate) fn can_run(missing: impl IntoIterator<Item = Missing>) -> bool {
+    missing.into_iter().inspect(|what| skip(what)).count() == 0
+}
+
+/// A lab with these options; none, with the reason printed, where the machine cannot run one.
+pub(crate) fn up(options: Options) -> Option<Lab> {
+    can_run(missing_for(&options)).then(|| Lab::up(options).unwrap())
+}
 
 /// A lab with three nodes and everything running, and the address of its service; none, with the reason printed, where
 /// the machine cannot run one.
@@ -17,14 +27,7 @@ pub(crate) fn lab() -> Option<(Lab, IpAddr)> {
 
 /// A lab with these options and everything running, and the address of its Service.
 pub(crate) fn lab_with(options: Options) -> Option<(Lab, IpAddr)> {
-    let missing = missing_requirements();
-    for what in &missing {
-        skip(what);
-    }
-    if !missing.is_empty() {
-        return None;
-    }
-    let lab = Lab::up(options).unwrap();
+    let lab = up(options)?;
     let vip = lab.wait_for("the service has an address", |lab| lab.service_address(WEB).unwrap()).unwrap();
     Some((lab, vip))
 }
@@ -74,6 +77,11 @@ pub(crate) fn binary(name: &str) -> PathBuf {
     own.ancestors().nth(2).unwrap().join(name)
 }
 
+/// The shell words that start a speaker with only the files of the image.
+pub(crate) fn speaker() -> String {
+    format!("'{}' in-image -- '{}'", binary("lab").display(), binary("ferrolb-speaker").display())
+}
+
 pub(crate) fn target(vip: IpAddr) -> SocketAddr {
     SocketAddr::new(vip, 80)
 }
@@ -121,9 +129,9 @@ pub(crate) fn shell(lab: &Lab, host: &str, script: &str) -> String {
     output
 }
 
-/// Starts `firewalld` or `ufw` from the folder of the host's tools, and runs the commands that configure it.
-pub(crate) fn start_firewall(lab: &Lab, host: &str, tools: &str, firewall: &str, commands: &str) {
+/// Starts firewalld or ufw, and runs the commands that configure it.
+pub(crate) fn start_firewall(lab: &Lab, host: &str, firewall: HostVariant, commands: &str) {
     let script = format!("{}/firewall.sh", ferrolb_lab::host_tools::SCRIPTS);
-    let (code, output) = run(lab, host, &[&script, tools, firewall, commands]);
+    let (code, output) = run(lab, host, &[&script, &firewall.to_string(), commands]);
     assert_eq!(code, Some(0), "{output}");
 }

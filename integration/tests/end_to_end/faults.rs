@@ -5,21 +5,16 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_lab::chaos::{self, Fault, LabTarget, Limit, Plan, Target as _};
-use ferrolb_lab::{Carrier, Connections, Family, Lab, Options, ProbeOptions, missing_requirements, skip};
+use ferrolb_lab::{
+    Carrier, Connections, Family, Lab, Options, ProbeOptions, missing_for_host, missing_rewriting, skip,
+};
 use serde_json::Value;
 
-use crate::common::{WEB, beside, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, target};
+use crate::common::{WEB, beside, can_run, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, target, up};
 
 /// A dual-stack lab with everything running, and the addresses of its service.
 fn dual_lab(options: Options) -> Option<(Lab, Vec<IpAddr>)> {
-    let missing = missing_requirements();
-    for what in &missing {
-        skip(what);
-    }
-    if !missing.is_empty() {
-        return None;
-    }
-    let lab = Lab::up(Options { family: Family::Dual, ..options }).unwrap();
+    let lab = up(Options { family: Family::Dual, ..options })?;
     let addresses = lab.wait_for("the service has both its addresses", |lab| {
         Some(lab.service_addresses(WEB).unwrap()).filter(|addresses| addresses.len() == 2)
     });
@@ -154,9 +149,16 @@ fn a_rolling_update_and_a_drain_lose_no_connection() {
 
 #[test]
 fn ten_faults_at_random_leave_exactly_one_who_answers() {
-    let options = Options { nodes: 4, services: 2, ..Options::default() };
-    let Some((lab, _)) = dual_lab(options) else { return };
     let plan = Plan { seed: 5, limit: Limit::Faults(10), without: BTreeSet::new() };
+    let mut options = Options { nodes: 4, services: 2, family: Family::Dual, ..Options::default() };
+    options.hosts = chaos::draw_hosts(plan.seed, &options);
+    options.hosts.retain(|variant| can_run(missing_for_host(*variant)));
+    println!("{:?}", options.hosts);
+    let Some((lab, _)) = dual_lab(options) else { return };
+    if let Some(missing) = missing_rewriting() {
+        skip(missing);
+    }
+
     let report = chaos::run(&LabTarget::new(&lab, 2), &plan, |line| {
         println!("{line}");
         Ok(())

@@ -161,7 +161,7 @@ fn kernels_agree(lab: &Lab, family: AddressFamily, next_hops: &[usize]) {
 fn compare(family: AddressFamily, asn: u32) {
     let AddressFamily { name, link, all, prefix, .. } = family;
     if !["/usr/sbin/bird", "/usr/lib/frr/bgpd", "/usr/bin/gobgpd"].iter().all(|program| Path::new(program).is_file()) {
-        skip("BIRD, FRR and GoBGP (lab/setup.sh bgp)");
+        skip("BIRD, FRR or GoBGP is not installed: run `sudo lab/setup.sh bgp`");
         return;
     }
     let options = Options { nodes: 6, family: Family::Dual, routes: Some(RouteMode::HostGw), ..Options::default() };

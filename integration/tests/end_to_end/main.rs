@@ -36,6 +36,8 @@ mod guarded;
 #[cfg(test)]
 mod hangs;
 #[cfg(test)]
+mod hosts;
+#[cfg(test)]
 mod kernel_routes;
 #[cfg(test)]
 mod ping;

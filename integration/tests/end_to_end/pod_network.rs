@@ -154,7 +154,7 @@ fn rejoins(lab: &Lab, before: u8, after: u8) {
 #[test]
 fn a_node_with_another_pod_cidr_starts_pods_in_it_and_reports_those_that_are_left_behind() {
     if !Path::new(PLUGINS).join("bridge").exists() {
-        return skip("the CNI plugins (Debian package containernetworking-plugins)");
+        return skip("the CNI plugins are not installed: run `sudo lab/setup.sh hosts`");
     }
     let Some(lab) = lab() else { return };
     shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local");

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use ferrolb_lab::Lab;
 
-use crate::common::{binary, ferrolb, lab, run, settled_owner};
+use crate::common::{binary, ferrolb, lab, run, settled_owner, speaker};
 
 const PENDING: &str = "
 apiVersion: v1
@@ -69,7 +69,7 @@ fn a_speaker_without_its_api_server_says_what_it_waits_for_and_counts_the_failur
     let script = format!(
         "printf %s \"$0\" > /run/lab/kubeconfig && exec {} --kubeconfig /run/lab/kubeconfig --node-name client \
          --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/client.sock",
-        binary("ferrolb-speaker").display()
+        speaker()
     );
     let mut speaker =
         lab.command("client", &["sh", "-c", &script, KUBECONFIG]).unwrap().stderr(Stdio::null()).spawn().unwrap();

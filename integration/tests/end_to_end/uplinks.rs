@@ -64,7 +64,7 @@ END
 /// A lab in which node-1 uses both routers.
 fn uplinks(options: &[&str]) -> Option<Lab> {
     if !Path::new("/usr/sbin/bird").is_file() {
-        skip("BIRD (Debian package bird2)");
+        skip("BIRD is not installed: run `sudo lab/setup.sh bgp`");
         return None;
     }
     let (lab, _) = lab_with(Options { routes: Some(RouteMode::HostGw), ..Options::default() })?;

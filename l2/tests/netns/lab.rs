@@ -16,19 +16,14 @@ use nix::sched::{CloneFlags, setns};
 use tokio::sync::mpsc;
 use tokio::time;
 
-use crate::skip::skip;
+use crate::namespaces;
 
 /// Long enough for any machine: what does not happen within it never will.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Runs `test` in an event loop, unless namespaces cannot be made.
 pub(crate) fn run(test: impl Future<Output = ()>) {
-    let status = std::fs::read_to_string("/proc/self/status").expect("the own status");
-    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:")).expect("effective capabilities");
-    let capabilities = u64::from_str_radix(capabilities.trim(), 16).expect("a mask");
-    let needed = (1 << 12) | (1 << 13) | (1 << 21); // NET_ADMIN, NET_RAW, SYS_ADMIN
-    if capabilities & needed != needed {
-        skip("making network namespaces needs root");
+    if !namespaces::are_permitted() {
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("an event loop");

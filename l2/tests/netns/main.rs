@@ -11,6 +11,8 @@ mod forms;
 mod interfaces;
 #[cfg(test)]
 mod lab;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[cfg(test)]
 mod ndp;
 #[path = "../../../lab/src/skip.rs"]

@@ -14,6 +14,7 @@ use crate::lab::{Flows, Lab, Probe};
 use crate::layout::second_port;
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
+use crate::requirements::missing_rewriting;
 
 /// Maximum duration of a probe, longer than the recovery from any fault.
 const LONGEST: Duration = Duration::from_secs(200);
@@ -241,7 +242,7 @@ impl Target for LabTarget<'_> {
     }
 
     fn flows(&self) -> Result<Option<Flows>, Error> {
-        self.lab.flows().map(Some)
+        if missing_rewriting().is_some() { Ok(None) } else { self.lab.flows().map(Some) }
     }
 
     fn evidence(&self) -> String {

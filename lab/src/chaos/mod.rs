@@ -13,6 +13,7 @@
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
 mod fault;
+mod hosts;
 mod in_cluster;
 mod in_lab;
 mod model;
@@ -29,6 +30,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 pub use self::fault::Fault;
+pub use self::hosts::draw_hosts;
 pub use self::in_cluster::ClusterTarget;
 pub use self::in_lab::LabTarget;
 use self::model::Model;

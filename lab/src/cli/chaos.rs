@@ -12,6 +12,8 @@ use crate::lab::Lab;
 use crate::layout::{Family, MAX_NODES, Router};
 use crate::options::{Api, Options};
 use crate::report::print;
+use crate::requirements::{missing_for_host, missing_rewriting};
+use crate::variant::HostVariant;
 
 /// Number of faults with `--short`.
 const SHORT_FAULTS: usize = 10;
@@ -45,6 +47,9 @@ pub(super) struct ChaosArguments {
     /// Number of networks, as for `lab up`; default: 2 for an even seed, 1 for an odd one.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2))]
     networks: Option<u8>,
+    /// Kinds of host, as for `lab up`; default: drawn from the seed.
+    #[arg(long = "host", value_enum, value_delimiter = ',', value_name = "KIND")]
+    hosts: Vec<HostVariant>,
     /// Address families.
     #[arg(long, value_enum, default_value_t)]
     family: Family,
@@ -88,7 +93,8 @@ impl ChaosArguments {
 pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(rand::random);
     print(&format!("SEED={seed}\n"))?;
-    let lab = Lab::up(Options {
+    let mut options = Options {
+        hosts: arguments.hosts.clone(),
         networks: arguments.networks.unwrap_or(if seed.is_multiple_of(2) { 2 } else { 1 }),
         nodes: arguments.nodes,
         services: arguments.services,
@@ -96,7 +102,23 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
         profile: arguments.profile.clone(),
         api: arguments.api,
         ..Options::default()
-    })?;
+    };
+
+    if options.hosts.is_empty() {
+        for variant in chaos::draw_hosts(seed, &options) {
+            match missing_for_host(variant) {
+                Some(missing) => print(&format!("skipped: --host {variant}: {missing}\n"))?,
+                None => options.hosts.push(variant),
+            }
+        }
+    }
+    let kinds: Vec<String> = options.hosts.iter().map(ToString::to_string).collect();
+    print(&format!("--host {}\n", if kinds.is_empty() { HostVariant::Plain.to_string() } else { kinds.join(",") }))?;
+
+    let lab = Lab::up(options)?;
+    if let Some(missing) = missing_rewriting() {
+        print(&format!("skipped: {missing}\n"))?;
+    }
     let target = LabTarget::new(&lab, arguments.services);
     let without = arguments.without.iter().cloned().collect();
     let code = run_plan(&target, &Plan { seed, limit: arguments.limit(), without })?;

@@ -11,17 +11,17 @@ use super::probe::{self, ProbeArguments};
 use crate::cluster::{self, Machine};
 use crate::error::Error;
 use crate::observer::Protocol;
-use crate::{apibench, apiserver, backend, flows, namespaces, requirements, supervisor};
+use crate::{apibench, apiserver, backend, flows, image_root, namespaces, requirements, supervisor};
 
 /// Hidden subcommands, with which the lab starts its own processes.
 #[derive(Debug, Subcommand)]
 pub(super) enum Internal {
-    /// Try to make the namespaces of a lab.
+    /// Try to open a packet socket.
     #[command(hide = true)]
-    TryNamespaces,
+    TryPacketSocket,
     /// Make the namespaces of a lab and hold them.
     #[command(hide = true)]
-    MakeNamespaces,
+    MakeNamespaces { program: PathBuf, arguments: Vec<String> },
     /// Be pid 1 of a lab.
     #[command(hide = true)]
     Init,
@@ -42,6 +42,9 @@ pub(super) enum Internal {
         #[arg(last = true)]
         command: Vec<String>,
     },
+    /// Execute a daemon in a root with only the files of the image.
+    #[command(hide = true)]
+    InImage { program: PathBuf, arguments: Vec<String> },
     /// Answer HTTP requests with a name.
     #[command(hide = true)]
     Backend {
@@ -94,8 +97,9 @@ pub(super) enum Internal {
 impl Internal {
     pub(super) fn run(self) -> Result<u8, Error> {
         match self {
-            Self::TryNamespaces => Ok(requirements::try_namespaces()),
-            Self::MakeNamespaces => namespaces::make(),
+            Self::TryPacketSocket => requirements::try_packet_socket(),
+            Self::MakeNamespaces { program, arguments } => namespaces::make(&program, &arguments),
+            Self::InImage { program, arguments } => image_root::exec(&program, &arguments),
             Self::Init => namespaces::init(),
             Self::Supervise { init_pid } => supervisor::supervise(init_pid),
             Self::Inside { place, die_with_parent, command } => namespaces::inside(&place, die_with_parent, &command),

@@ -4,18 +4,21 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
+use clap::ValueEnum as _;
+
 use super::common::{check, exec, init_pid, options_of_program};
 use super::{UpArguments, Verb, answers, chaos, cluster, probe, status};
 use crate::consistency::{self, Plan};
 use crate::error::{Error, system};
 use crate::lab::Lab;
-use crate::layout::SWITCH;
+use crate::layout::{Router, SWITCH};
 use crate::namespaces::{KUBECONFIG, KUBECTL, LAB_FOLDER, LOG_FOLDER, SOURCE_FOLDER, enter_mounts};
 use crate::options::read;
 use crate::protocol::Fault;
 use crate::report::print;
-use crate::requirements::missing_requirements;
+use crate::requirements::{missing_for_host, missing_requirements, missing_rewriting, missing_routers};
 use crate::up::{self, UpOptions};
+use crate::variant::HostVariant;
 use crate::{apibench, apiserver, bench, binaries, demo};
 
 /// Runs a verb for the lab called `name`; the exit code.
@@ -47,10 +50,33 @@ pub(super) fn run(name: &str, verb: Verb) -> Result<u8, Error> {
         Verb::Apibench(options) => return Ok(u8::from(!apibench::apibench(&options)?)),
         Verb::Churn { seed, short } => return churn(seed, short),
         Verb::Cluster { verb } => return cluster::run(name, verb),
-        Verb::Check => return check(&missing_requirements(), "a lab"),
+        Verb::Check => return check_lab(),
         Verb::Internal(internal) => return internal.run(),
     }
     Ok(0)
+}
+
+/// Prints whether a lab can run, and which of its options cannot; returns the exit code.
+fn check_lab() -> Result<u8, Error> {
+    let code = check(&missing_requirements(), "a lab")?;
+    if code != 0 {
+        return Ok(code);
+    }
+
+    for &router in Router::value_variants() {
+        for missing in missing_routers(&[router]) {
+            print(&format!("but not with --router {}: {missing}\n", router.name()))?;
+        }
+    }
+    for &variant in HostVariant::value_variants() {
+        if let Some(missing) = missing_for_host(variant) {
+            print(&format!("but not with --host {variant}: {missing}\n"))?;
+        }
+    }
+    if let Some(missing) = missing_rewriting() {
+        print(&format!("but {missing}\n"))?;
+    }
+    Ok(code)
 }
 
 fn up(name: &str, UpArguments { mut options, managed }: UpArguments) -> Result<u8, Error> {

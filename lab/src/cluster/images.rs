@@ -13,6 +13,7 @@ use super::Setup;
 use crate::binaries;
 use crate::error::{Error, system};
 use crate::image::{Compression, Contents, NAMES, PROGRAMS, Platform, Source, archive};
+use crate::libraries::libraries;
 
 /// Image with the program `lab`: the sandbox ("pause") container of every pod, and the backend of test Services.
 pub(crate) const PAUSE_IMAGE: &str = "ferrolb-lab:latest";
@@ -91,34 +92,4 @@ fn refused(error: &crate::image::Error) -> Error {
 /// Copies a program without its debug information. Returns false if that failed, as where `strip` is not installed.
 fn strip(from: &Path, to: &Path) -> bool {
     Command::new("strip").arg("-o").arg(to).arg(from).output().is_ok_and(|output| output.status.success())
-}
-
-/// Shared libraries of a program; none for a static one.
-fn libraries(program: &Path) -> Result<Vec<PathBuf>, Error> {
-    let output = Command::new("ldd").arg(program).output().map_err(system("run ldd"))?;
-    Ok(paths(&String::from_utf8_lossy(&output.stdout)))
-}
-
-/// Paths in the output of `ldd`, whose lines are `libc.so.6 => /lib/libc.so.6 (0x..)` or `/lib64/ld-linux-x86-64.so.2 (0x..)`.
-fn paths(text: &str) -> Vec<PathBuf> {
-    let path = |line: &str| {
-        let line = line.split_once("=>").map_or(line, |(_, path)| path);
-        let path = line.split_whitespace().next()?;
-        path.starts_with('/').then(|| PathBuf::from(path))
-    };
-    text.lines().filter_map(path).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_libraries_of_a_program_are_those_with_a_path() {
-        let text = "\tlinux-vdso.so.1 (0x1)\n\tlibm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x2)\n\
-                    \t/lib64/ld-linux-x86-64.so.2 (0x3)\n";
-        let expected: [PathBuf; 2] = ["/lib/x86_64-linux-gnu/libm.so.6".into(), "/lib64/ld-linux-x86-64.so.2".into()];
-        assert_eq!(paths(text), expected);
-        assert!(paths("\tstatically linked\n").is_empty());
-    }
 }

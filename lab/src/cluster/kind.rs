@@ -14,10 +14,10 @@ use super::configuration::SHADOWED;
 use super::tools::successful;
 use super::{ProxyMode, disk, folder};
 use crate::apiserver::{CA_FILE, CA_KEY_FILE};
+use crate::binaries::search_path;
 use crate::error::{Error, system};
 use crate::lab::Lab;
 use crate::layout::{Family, Host, HostKind, Layout, SWITCH};
-use crate::requirements::search_path;
 
 /// Folder of the scripts that get and run kind.
 pub(crate) const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kind");

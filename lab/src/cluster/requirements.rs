@@ -6,8 +6,9 @@ use std::path::Path;
 use nix::unistd::geteuid;
 
 use super::configuration::PLUGINS;
+use crate::binaries::search_path;
 use crate::missing::Missing;
-use crate::requirements::{self, search_path};
+use crate::requirements;
 
 /// Commands that the nodes run, and Debian's packages.
 const COMMANDS: [(&str, &str); 5] = [

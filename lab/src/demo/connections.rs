@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::flows::Traffic;
 use crate::lab::{Flows, Lab};
 use crate::report::Report;
+use crate::requirements::missing_rewriting;
 
 /// Downloads from each address: enough for a router to give each node some.
 const DOWNLOADS: [Traffic; 12] = [Traffic::Download; 12];
@@ -16,6 +17,10 @@ const DOWNLOADS: [Traffic; 12] = [Traffic::Download; 12];
 /// Runs this part. `vip` is announced in layer 2.
 pub(super) fn demo(report: &mut Report, lab: &Lab, vip: IpAddr) -> Result<(), Error> {
     report.step("Downloads go on while their addresses move")?;
+    if let Some(missing) = missing_rewriting() {
+        return report.skip(missing);
+    }
+
     let routed = lab.service_address("default/api")?;
     let targets: Vec<_> = [vip].into_iter().chain(routed).map(|address| (address, 80).into()).collect();
     let mut flows = lab.flows()?;

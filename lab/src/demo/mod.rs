@@ -17,7 +17,7 @@ use crate::layout::{Family, RouteMode, Router};
 use crate::options::{Api, Options, default_values};
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::report::{Report, millis};
-use crate::requirements::missing_routers;
+use crate::requirements::{missing_requirements, missing_routers};
 
 /// The demo's Service.
 const WEB: &str = "default/web";
@@ -40,11 +40,15 @@ spec: {type: LoadBalancer, clusterIP: 10.96.0.11, ports: [{port: 80}]}
 
 /// Runs the demo; returns whether all checks passed.
 pub(crate) fn demo(api: Api) -> Result<bool, Error> {
+    if let Some(missing) = missing_requirements().pop() {
+        return Err(missing.into());
+    }
+
     let mut report = Report::new();
     report.step("What the operator writes")?;
-    let routers = [Router::Frr, Router::Bird];
+    let mut routers = vec![Router::Frr, Router::Bird];
     let missing = missing_routers(&routers);
-    let routers = if missing.is_empty() { routers.to_vec() } else { Vec::new() };
+    routers.retain(|router| missing_routers(&[*router]).is_empty());
     let values = default_values(Family::default(), &routers, Some(RouteMode::Mesh));
     show_configuration(&mut report, &values, api)?;
 

@@ -31,13 +31,14 @@ const FETCHES: usize = 6;
 /// Time in which BFD must detect the failure; the hold time of BGP would take 90 s.
 const LONGEST_GAP: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Runs the BGP part of the demo, or prints why it is skipped.
+/// Runs the BGP part of the demo, and prints why a router is missing.
 pub(super) fn demo(report: &mut Report, lab: &Lab, missing: &[Missing]) -> Result<(), Error> {
-    if !missing.is_empty() {
-        let what: Vec<String> = missing.iter().map(ToString::to_string).collect();
-        return report.say(&format!("BGP is left out: {}", what.join("; ")));
-    }
     report.step("The same speakers announce over BGP, to a router that runs FRR and one that runs BIRD")?;
+    missing.iter().try_for_each(|missing| report.skip(missing))?;
+    if lab.layout().routers().next().is_none() {
+        return Ok(());
+    }
+
     report.say("A third service asks for the pool `routed`, which the client reaches through the routers only.")?;
     lab.apply("api.yaml", SERVICE)?;
     let vip = lab.wait_for("the service has an address", |lab| lab.service_address("default/api").ok()?)?;
@@ -78,7 +79,7 @@ pub(super) fn at_routers(report: &mut Report, lab: &Lab, vip: IpAddr, nodes: &BT
         report.say(&format!("$ ip route show {prefix}        (on {})", router.name))?;
         report.quote(&String::from_utf8_lossy(&route.stdout))?;
     }
-    check_routes(report, lab, vip, "both routers have all nodes as next hops", nodes)?;
+    check_routes(report, lab, vip, "the routers have all nodes as next hops", nodes)?;
     let url = format!("http://{vip}");
     let mut served = 0;
     for _ in 0..FETCHES {

@@ -75,6 +75,7 @@ pub(super) fn backends(lab: &Path, layout: &Layout) -> Vec<Spec> {
 /// Specifications of the controller and of a speaker on every node, which read their objects from `origin`. The speakers also
 /// get the gossip `profile`, if any, and the flags in `more`.
 pub(super) fn daemons(
+    lab: &Path,
     binaries: &Binaries,
     layout: &Layout,
     origin: &Origin,
@@ -86,7 +87,7 @@ pub(super) fn daemons(
     let controller = control.map(|host| Spec {
         name: CONTROLLER.to_owned(),
         place: host.name.clone(),
-        command: words(&binaries.controller, &[&refs(&for_controller), NO_PORTS].concat()),
+        command: in_image(lab, &binaries.controller, &[&refs(&for_controller), NO_PORTS].concat()),
     });
     let speaker = |node: &Host| {
         let (key_file, socket, gossip_port) = (key_file(&node.name), admin_socket(&node.name), GOSSIP_PORT.to_string());
@@ -108,7 +109,11 @@ pub(super) fn daemons(
         Spec {
             name: speaker_name(&node.name),
             place: node.name.clone(),
-            command: words(&binaries.speaker, &[&refs(&for_speaker), own, NO_PORTS, &profile, &refs(&more)].concat()),
+            command: in_image(
+                lab,
+                &binaries.speaker,
+                &[&refs(&for_speaker), own, NO_PORTS, &profile, &refs(&more)].concat(),
+            ),
         }
     };
     controller.into_iter().chain(layout.nodes().map(speaker)).collect()
@@ -136,6 +141,11 @@ impl Origin {
             }
         }
     }
+}
+
+/// The command line of a daemon that sees only the files of the image.
+fn in_image(lab: &Path, program: &Path, arguments: &[&str]) -> Vec<String> {
+    [words(lab, &["in-image", "--"]), words(program, arguments)].concat()
 }
 
 fn refs(words: &[String]) -> Vec<&str> {

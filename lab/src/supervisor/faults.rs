@@ -177,11 +177,11 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Unplugs a host's cable, or plugs it in again.
+    /// Unplugs a host's cable, or plugs it in again. Further interfaces on the LAN stay as they are.
     pub(super) async fn carrier(&self, host: &str, carrier: Carrier) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         let host = self.host(host)?;
-        self.plug(&host.name, carrier).await?;
+        self.plug(&topology::main_ports(&self.layout, &host.name), carrier).await?;
         if carrier == Carrier::Up {
             self.set_up(host).await?;
         }
@@ -265,7 +265,7 @@ impl Supervisor {
             }
 
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
-            self.plug(&host.name, Carrier::Up).await?;
+            self.plug(&topology::ports(&self.layout, &host.name), Carrier::Up).await?;
             self.set_up(host).await?;
             for spec in self.processes.in_place(&host.name) {
                 if !running(&spec.name) {
@@ -282,7 +282,7 @@ impl Supervisor {
     /// Crashes a machine: its port at the switch goes down, then everything on it is killed. In this order, so that nothing of
     /// the dying processes (a TCP reset, a leave message) gets out.
     pub(super) async fn crash(&self, host: &str) -> Result<(), Error> {
-        self.plug(host, Carrier::Down).await?;
+        self.plug(&topology::ports(&self.layout, host), Carrier::Down).await?;
         self.processes.kill_all_in(host).await
     }
 
@@ -308,10 +308,9 @@ impl Supervisor {
         Ok(())
     }
 
-    async fn plug(&self, host: &str, carrier: Carrier) -> Result<(), Error> {
+    async fn plug(&self, ports: &[String], carrier: Carrier) -> Result<(), Error> {
         let state = if carrier == Carrier::Up { "up" } else { "down" };
-        let lines: Vec<String> =
-            topology::ports(&self.layout, host).iter().map(|port| format!("link set {port} {state}\n")).collect();
+        let lines: Vec<String> = ports.iter().map(|port| format!("link set {port} {state}\n")).collect();
         self.runner.ip_batch(SWITCH, &lines.concat()).await
     }
 

@@ -21,6 +21,7 @@ mod routers;
 mod speakers;
 mod store;
 mod topology;
+mod variants;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -134,7 +135,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
         Some(cluster) if cluster.kind.is_some() => Layout::for_kind(options.nodes, options.family),
         Some(_) => Layout::for_cluster(options.nodes, options.family),
     };
-    let layout = layout.with_routers(&options.routers).with_networks(options.networks);
+    let layout = layout.with_routers(&options.routers).with_networks(options.networks).with_variants(&options.hosts);
     // MetalLB's speakers do not distribute pod routes.
     let layout = layout.with_learned_routes(match &setup.cluster {
         None => options.routes,
@@ -266,7 +267,8 @@ impl Supervisor {
         let options = &self.setup.options;
         let (profile, more) = (options.profile.as_deref(), options.speaker_flags.as_slice());
         let binaries = self.setup.binaries.as_ref();
-        let daemons = binaries.map(|binaries| daemons::daemons(binaries, &self.layout, &origin, profile, more));
+        let daemons =
+            binaries.map(|binaries| daemons::daemons(&self.setup.lab, binaries, &self.layout, &origin, profile, more));
         for spec in backends.iter().cloned().chain(daemons.unwrap_or_default()) {
             self.processes.start(spec).await?;
         }

@@ -10,11 +10,13 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use super::command::Runner;
+use super::variants;
 use crate::error::{Error, system};
 use crate::layout::{
     API_MAC, BRIDGE, Host, HostKind, INTERFACE, Layout, SWITCH, lan_prefix, second_network, second_port,
 };
 use crate::namespaces;
+use crate::variant::HostVariant;
 
 /// Whether something in the switch has an address on the LAN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +82,7 @@ pub(super) async fn add_host(runner: &Runner, layout: &Layout, host: &Host, inte
         runner.ip_batch(name, &in_node).await?;
         runner.ip_batch(&pod, &in_pod).await?;
     }
-    Ok(())
+    variants::set_up(runner, layout, host).await
 }
 
 /// Removes a host's cables and its network namespace, and with that all the state of its kernel.
@@ -95,8 +97,15 @@ pub(super) async fn remove_host(runner: &Runner, layout: &Layout, host: &str) ->
     namespaces::remove_netns(host)
 }
 
-/// The ports of a host at the switch.
+/// All ports of a host at the switch.
 pub(super) fn ports(layout: &Layout, host: &str) -> Vec<String> {
+    let mut ports = main_ports(layout, host);
+    ports.extend(layout.host(host).into_iter().flat_map(variants::ports));
+    ports
+}
+
+/// A host's first port in each network.
+pub(super) fn main_ports(layout: &Layout, host: &str) -> Vec<String> {
     let has_second = layout.host(host).is_some_and(|host| !host.second_addresses.is_empty());
     [host.to_owned()].into_iter().chain(has_second.then(|| second_port(host))).collect()
 }
@@ -142,7 +151,13 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
     let mut script = String::from("link set lo up\n");
     writeln!(script, "link set {interface} up").ok();
     for address in &host.addresses {
-        writeln!(script, "{}", addr(*address, interface)).ok();
+        if address.is_ipv6() && host.variants.contains(&HostVariant::Dhcpv6) {
+            // DHCPv6 has no prefix length; the router advertises what is on the link (RFC 5942).
+            writeln!(script, "addr replace {address}/128 nodad dev {interface}").ok();
+            writeln!(script, "route replace {address}/64 dev {interface} proto ra metric 100").ok();
+        } else {
+            writeln!(script, "{}", addr(*address, interface)).ok();
+        }
     }
     for address in &host.second_addresses {
         let rest = if address.is_ipv4() { "24" } else { "64 nodad" };

@@ -3,13 +3,12 @@
 //! It makes the control socket in the caller's network namespace, starts the process that makes the lab's namespaces (see
 //! `namespaces`), writes its user ids, prints events, and takes the lab down when it is stopped. It writes nothing to disk.
 
-mod id_map;
 mod output;
 
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -27,15 +26,13 @@ use crate::cleanup::Cleanup;
 use crate::cluster;
 use crate::error::{Error, chain, system};
 use crate::missing::Missing;
-use crate::namespaces::{answer_handshake, await_handshake};
+use crate::namespaces;
 use crate::options::{Api, Options};
 use crate::protocol::{Event, Setup};
-use crate::requirements::{missing_requirements, missing_routers, needs_user_namespace, search_path};
+use crate::requirements::missing_for;
 
 /// Timeout of an orderly end, after which the lab is killed.
 const GRACE: Duration = Duration::from_secs(5);
-/// Timeout for the creation of the namespaces.
-const NAMESPACES_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Arguments of `lab up`.
 #[derive(Debug)]
@@ -67,11 +64,12 @@ pub(crate) fn up(options: &UpOptions) -> Result<u8, Error> {
 
 fn run(up: &UpOptions) -> Result<u8, Error> {
     let options = &up.options;
-    let missing = if up.cluster.is_some() { cluster::missing_requirements() } else { missing_requirements() };
-    if let Some(missing) = missing.into_iter().next() {
-        return Err(missing.into());
+    options.check().map_err(|reason| Error::Refused { reason })?;
+    let mut missing = missing_for(options);
+    if up.cluster.is_some() {
+        missing.extend(cluster::missing_requirements());
     }
-    if let Some(missing) = missing_routers(&options.routers).into_iter().next() {
+    if let Some(missing) = missing.into_iter().next() {
         return Err(missing.into());
     }
     let lab = binaries::lab()?;
@@ -168,26 +166,20 @@ async fn follow(listener: UnixListener, lab: PathBuf, setup: Setup, up: &UpOptio
 
 /// Starts the process that makes the lab's namespaces and writes its user IDs. Blocks briefly, while nothing else runs yet.
 /// Must be called in the runtime's context and on the main thread, whose exit triggers that process's parent-death signal.
-fn start_namespaces(listener: UnixListener, lab: &PathBuf) -> Result<(Child, tokio::net::UnixStream), Error> {
-    let (mut ours, theirs) = UnixStream::pair().map_err(system("make the stream to the supervisor"))?;
-    let process = Command::new(lab)
-        .arg("make-namespaces")
-        .env("PATH", search_path())
+fn start_namespaces(listener: UnixListener, lab: &Path) -> Result<(Child, tokio::net::UnixStream), Error> {
+    let (command, mut ours) = namespaces::maker(lab)?;
+    let process = Command::from(command)
+        .arg(lab)
+        .arg("init")
         // Ctrl-C reaches this process alone, which then ends the lab.
         .process_group(0)
         .stdin(Stdio::from(OwnedFd::from(listener)))
-        .stdout(Stdio::from(OwnedFd::from(theirs)))
         .kill_on_drop(true)
         .spawn()
         .map_err(system("start the lab's first process"))?;
     // `Command` held the other copies of both descriptors; they are closed by now.
-    ours.set_read_timeout(Some(NAMESPACES_DEADLINE)).map_err(system("set a deadline for the namespaces"))?;
-    await_handshake(&mut ours).map_err(system("wait for the lab's namespaces"))?;
-    if needs_user_namespace() {
-        let pid = process.id().ok_or_else(|| Error::Ended { reason: "its first process ended at once".to_owned() })?;
-        id_map::give_ids(pid)?;
-    }
-    answer_handshake(&mut ours).map_err(system("let the lab's first process go on"))?;
+    let pid = process.id().ok_or_else(|| Error::Ended { reason: "its first process ended at once".to_owned() })?;
+    namespaces::give_ids(pid, &mut ours)?;
     ours.set_nonblocking(true).map_err(system("prepare the stream to the supervisor"))?;
     let stream = tokio::net::UnixStream::from_std(ours).map_err(system("prepare the stream to the supervisor"))?;
     Ok((process, stream))

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[path = "../../../lab/src/skip.rs"]
 pub mod skip;
 
@@ -31,8 +33,12 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Moves this thread into a new network namespace, and opens the writer of the table `t` there.
 fn enter() -> Option<Nftables> {
-    if unshare(CloneFlags::CLONE_NEWNET).is_err() {
-        skip::skip("making network namespaces needs root");
+    if !namespaces::are_permitted() {
+        return None;
+    }
+    unshare(CloneFlags::CLONE_NEWNET).unwrap();
+    if !ferrolb_netfilter::driver::can_rewrite() {
+        skip::skip("the kernel lets no rule rewrite packets here: run the test outside a user namespace");
         return None;
     }
     sh("ip link set lo up");

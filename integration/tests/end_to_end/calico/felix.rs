@@ -85,7 +85,7 @@ fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdr
         return;
     }
     if !Path::new("/usr/sbin/iptables-legacy").exists() {
-        return skip("iptables-legacy (Debian package iptables)");
+        return skip("iptables-legacy is not installed: run `sudo lab/setup.sh hosts`");
     }
     let options = Options {
         nodes: 2,

@@ -179,7 +179,7 @@ fn has_sessions(lab: &Lab, number: u8) {
 fn has_bird() -> bool {
     let there = ["/usr/sbin/bird", "/sbin/bird"].iter().any(|program| Path::new(program).is_file());
     if !there {
-        skip("BIRD (Debian package bird2)");
+        skip("BIRD is not installed: run `sudo lab/setup.sh bgp`");
     }
     there
 }

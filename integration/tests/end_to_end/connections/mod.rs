@@ -6,10 +6,10 @@ mod tunnel;
 
 use std::net::{IpAddr, SocketAddr};
 
-use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic};
+use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting};
 use serde_json::Value;
 
-use crate::common::{WEB, beside, ferrolb, lab_with, nodes, settled_owner, shell, target};
+use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, target};
 
 /// A dual-stack lab whose speakers keep connections, and a client that holds some.
 struct Scene {
@@ -25,6 +25,10 @@ impl Scene {
     }
 
     fn with(options: Options, flags: &[&str]) -> Option<Self> {
+        if !can_run(missing_rewriting()) {
+            return None;
+        }
+
         let speaker_flags = ["--port=9120"].iter().chain(flags).map(ToString::to_string).collect();
         // No node is declared down because the machine is busy.
         let profile = Some("relaxed".to_owned());

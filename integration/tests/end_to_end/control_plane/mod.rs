@@ -5,10 +5,10 @@ mod with_kubernetes;
 use std::net::IpAddr;
 use std::process::Command;
 
-use ferrolb_lab::{Family, Lab, Options};
+use ferrolb_lab::{Family, Lab, Options, missing_command};
 use serde_json::Value;
 
-use crate::common::{WEB, beside, binary, client_is_served, ferrolb, lab_with, run, shell};
+use crate::common::{WEB, beside, binary, can_run, client_is_served, ferrolb, lab_with, run, shell, speaker, up};
 
 fn control_plane(flags: &[&str]) -> Result<String, String> {
     let output = Command::new(binary("ferrolb")).arg("control-plane").args(flags).output().unwrap();
@@ -52,11 +52,10 @@ fn the_units_command_runs_beside_a_speaker_and_no_service_gets_its_address() {
     let flags = ["--as=systemd", "--address=10.10.52.1", "--gossip-key-file=/run/lab/gossip.key"];
     let unit = control_plane(&flags).unwrap();
     let line = unit.lines().find_map(|line| line.strip_prefix("ExecStart=ferrolb-speaker")).unwrap();
-    let speaker = binary("ferrolb-speaker");
     shell(
         &lab,
         "node-1",
-        &format!("setsid --fork {} {line} --admin-socket /run/lab/api.sock >/dev/null 2>&1", speaker.display()),
+        &format!("setsid --fork {} {line} --admin-socket /run/lab/api.sock >/dev/null 2>&1", speaker()),
     );
     lab.wait_for("the address is announced", |lab| lab.owner([10, 10, 52, 1].into()).unwrap()).unwrap();
 
@@ -79,7 +78,7 @@ fn the_units_command_runs_beside_a_speaker_and_no_service_gets_its_address() {
 /// Starts the speaker of a control plane on `control`, which is no Node, and waits until it answers alone.
 fn start_outside_the_cluster(lab: &Lab, address: IpAddr) {
     let flags = "--node-name control --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/api.sock";
-    let speaker = format!("{} --source control-plane={address} {flags}", binary("ferrolb-speaker").display());
+    let speaker = format!("{} --source control-plane={address} {flags}", speaker());
     shell(lab, "control", &format!("setsid {speaker} >/dev/null 2>&1 & echo $! >/run/lab/api.pid"));
     wait_for_answers(lab, address, &["control"]);
 }
@@ -126,4 +125,34 @@ fn a_service_that_keeps_the_address_is_not_announced_even_while_the_control_plan
     lab.wait_for("the next owner names the fault", names_it).unwrap();
     wait_for_answers(&lab, address, &[]);
     assert_eq!(lab.service_address(WEB).unwrap(), Some(address));
+}
+
+/// OpenSSL stands for the API server: it answers every request with 200, and has a certificate that no host trusts.
+#[test]
+fn without_a_trust_store_the_address_follows_the_server_that_is_ready() {
+    if !can_run(missing_command("openssl", "openssl")) {
+        return;
+    }
+    let Some(lab) = up(Options { nodes: 2, no_daemons: true, ..Options::default() }) else { return };
+    let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /run/lab/tls.key";
+    shell(&lab, "control", &format!("openssl req -config /dev/null -x509 -subj /CN=api {key} -out /run/lab/tls.crt"));
+    for node in ["node-1", "node-2"] {
+        let flags =
+            format!("--node-name {node} --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/{node}.sock");
+        shell(
+            &lab,
+            node,
+            &format!("setsid --fork {} --source control-plane=10.10.52.5 {flags} >/dev/null 2>&1", speaker()),
+        );
+    }
+    lab.wait_for_members().unwrap();
+
+    for node in ["node-1", "node-2"] {
+        let server = "openssl s_server -www -accept 0.0.0.0:6443 -cert /run/lab/tls.crt -key /run/lab/tls.key";
+        let pid = shell(&lab, node, &format!("setsid {server} >/dev/null 2>&1 & echo $!"));
+        let curl = ["curl", "--insecure", "--fail", "--max-time", "2", "https://10.10.52.5:6443"];
+        let is_served = |lab: &Lab| (run(lab, "client", &curl).0 == Some(0)).then_some(());
+        lab.wait_for(&format!("the client reaches the server of {node}"), is_served).unwrap();
+        shell(&lab, node, &format!("kill -KILL {pid}"));
+    }
 }

@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 
 use ferrolb_lab::control_plane::{ADDRESSES, ControlPlane, PORT};
-use ferrolb_lab::host_tools;
+use ferrolb_lab::{HostVariant, missing_for_host, missing_rewriting};
 
 use super::{answers_ping, up};
-use crate::common::start_firewall;
+use crate::common::{can_run, start_firewall};
 
 /// The addresses of `node-1`.
 fn own_addresses() -> [IpAddr; 2] {
@@ -92,7 +92,7 @@ fn listeners_and_the_nat_of_other_programs_answer_at_the_address() {
 
 #[test]
 fn firewalld_judges_the_address_and_lets_idle_connections_be_reset() {
-    judges_the_address("firewalld", "firewall-cmd --add-port={6443,2001,2002,7947}/tcp --add-port=7947/udp");
+    judges_the_address(HostVariant::Firewalld, "firewall-cmd --add-port={6443,2001,2002,7947}/tcp --add-port=7947/udp");
 }
 
 #[test]
@@ -101,13 +101,15 @@ fn ufw_judges_the_address_and_lets_idle_connections_be_reset() {
     let rules = format!(
         "ufw allow 6443,2002/tcp; ufw allow 7947; ufw allow to {ipv4} port 2001; ufw allow to {ipv6} port 2001"
     );
-    judges_the_address("ufw", &rules);
+    judges_the_address(HostVariant::Ufw, &rules);
 }
 
-fn judges_the_address(firewall: &str, rules: &str) {
-    let Some(tools) = host_tools::folder().unwrap() else { return };
+fn judges_the_address(firewall: HostVariant, rules: &str) {
+    if !can_run(missing_rewriting().or_else(|| missing_for_host(firewall))) {
+        return;
+    }
     let Some(plane) = up(2) else { return };
-    start_firewall(&plane.lab, "node-1", &tools, firewall, rules);
+    start_firewall(&plane.lab, "node-1", firewall, rules);
     for (port, addresses) in
         [(10250, wildcards()), (2379, own_addresses()), (2001, wildcards()), (2002, own_addresses())]
     {

@@ -302,7 +302,7 @@ fn owners_that_started_apart_find_each_other() {
 
 #[test]
 fn speakers_of_0_3_0_and_of_this_version_share_the_address() {
-    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip("FERROLB_RELEASED names no folder") };
+    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip(releases::NOT_AT_HAND) };
     let Some(plane) = up(2) else { return };
     let folder = tempfile::tempdir().unwrap();
     let old = releases::speaker(released.as_ref(), "0.3.0", folder.path()).unwrap();

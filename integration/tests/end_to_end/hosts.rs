@@ -1,0 +1,235 @@
+//! The same questions for each kind of host, judged by the client in both families.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ferrolb_lab::HostVariant::{
+    self, Dhcpv6, Docker, Firewalld, Plain, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
+};
+use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, skip};
+use serde_json::Value;
+
+use crate::common::{WEB, can_run, ferrolb, lab_with, nodes, run, settled_owner, shell, target};
+
+/// What every kind of host is asked, in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Question {
+    ServicesAnswer,
+    StatusHasNoFault,
+    DrainKeepsConnections,
+    CrashMovesAddress,
+    PulledCableMovesAddress,
+}
+
+/// The question that has failed, and what was seen.
+type Failure = (Question, String);
+
+struct Scene {
+    lab: Lab,
+    addresses: Vec<IpAddr>,
+}
+
+/// Asks all questions. With a known defect, `failing` is the first one that has to fail.
+fn check(hosts: &[HostVariant], failing: Option<Question>) {
+    // Pods are hosts of their own, so their traffic passes the FORWARD chain. No node is declared down because the machine is busy.
+    let options = Options {
+        hosts: hosts.to_vec(),
+        nodes: 2,
+        family: Family::Dual,
+        routes: Some(RouteMode::Mesh),
+        profile: Some("relaxed".to_owned()),
+        ..Options::default()
+    };
+    let Some((lab, _)) = lab_with(options) else { return };
+    let scene = Scene { addresses: lab.service_addresses(WEB).unwrap(), lab };
+    assert_eq!(scene.addresses.len(), 2);
+
+    match (scene.ask_all(), HostVariant::known_defect(hosts)) {
+        (Ok(()), None) => {}
+        (Ok(()), Some(defect)) => panic!("no longer true, so remove it from `known_defect`: {defect}"),
+        (Err((question, seen)), Some(defect)) if Some(question) == failing => {
+            println!("{seen}");
+            skip(format!("expected to fail, and fails at {question:?}: {defect}"));
+        }
+        (Err((question, seen)), _) => panic!("{question:?}: {seen}"),
+    }
+}
+
+impl Scene {
+    fn ask_all(&self) -> Result<(), Failure> {
+        let lab = &self.lab;
+        lab.wait_for_members().unwrap();
+        self.every_port_that_answers_serves()?;
+        self.has_no_fault()?;
+        if can_run(missing_rewriting()) {
+            self.drain_keeps_connections()?;
+        }
+
+        let owner = self.owner_without_endpoint()?;
+        lab.kill(&owner).unwrap();
+        self.is_served(Question::CrashMovesAddress)?;
+        lab.heal(&owner).unwrap();
+        lab.wait_for_members().unwrap();
+
+        // The node that has just booted takes over.
+        let owner = self.owner_without_endpoint()?;
+        lab.carrier(&owner, Carrier::Down).unwrap();
+        self.is_served(Question::PulledCableMovesAddress)?;
+        lab.heal(&owner).unwrap();
+        lab.wait_for_members().unwrap();
+        self.has_no_fault()
+    }
+
+    /// Which of several answers a client keeps is chance, so it is pointed at each.
+    fn every_port_that_answers_serves(&self) -> Result<(), Failure> {
+        for &address in &self.addresses {
+            let answers = self.lab.wait_for("the address is announced", |lab| {
+                settled_owner(lab, address);
+                let answers = lab.answers("client", &[address], Duration::from_secs(1)).unwrap().remove(&address)?;
+                (!answers.is_empty()).then_some(answers.iter().map(|answer| answer.mac).collect::<BTreeSet<_>>())
+            });
+            for mac in answers.unwrap() {
+                shell(&self.lab, "client", &format!("ip neighbour replace {address} dev eth0 lladdr {mac}"));
+                self.eventually(Question::ServicesAnswer, || self.fetch(address))?;
+            }
+            shell(&self.lab, "client", &format!("ip neighbour delete {address} dev eth0"));
+        }
+        Ok(())
+    }
+
+    fn drain_keeps_connections(&self) -> Result<(), Failure> {
+        let question = Question::DrainKeepsConnections;
+        self.every_status(question, |status| {
+            let connections = &status["connections"];
+            connections["kept"] == true && connections["limits"].as_array().is_some_and(Vec::is_empty)
+        })?;
+        let owner = self.owner_without_endpoint()?;
+        let targets: Vec<_> = self.addresses.iter().copied().map(target).collect();
+        let mut flows = self.lab.flows().unwrap();
+        flows.open(&targets, &Traffic::TCP).unwrap();
+        flows.check().unwrap();
+
+        self.lab.drain(&owner).unwrap();
+        for &address in &self.addresses {
+            self.eventually(question, || {
+                let host = self.lab.client_arp(address).unwrap().and_then(|mac| self.lab.layout().by_mac(mac));
+                host.filter(|host| host.name != owner).map(drop).ok_or_else(|| format!("{address} stays on {owner}"))
+            })?;
+        }
+        let after = flows.check().unwrap();
+        if after.is_empty() || !after.iter().all(Flow::works) {
+            return Err((question, format!("{after:#?}")));
+        }
+        self.lab.undrain(&owner).unwrap();
+        Ok(())
+    }
+
+    /// The owner, once the client is served through it by the pod of the other node.
+    fn owner_without_endpoint(&self) -> Result<String, Failure> {
+        let owner = settled_owner(&self.lab, self.addresses[0]);
+        self.lab.endpoints_off(&owner).unwrap();
+        self.is_served(Question::ServicesAnswer)?;
+        Ok(owner)
+    }
+
+    fn has_no_fault(&self) -> Result<(), Failure> {
+        self.every_status(Question::StatusHasNoFault, |status| status["faults"].as_array().is_some_and(Vec::is_empty))
+    }
+
+    fn every_status(&self, question: Question, is_right: impl Fn(&Value) -> bool) -> Result<(), Failure> {
+        self.eventually(question, || {
+            for node in nodes(&self.lab) {
+                let text = ferrolb(&self.lab, &node, &["status", "--output", "json"])?;
+                let status: Value = serde_json::from_str(&text).unwrap();
+                if status["ready"] != true || !is_right(&status) {
+                    return Err(format!("{node}: {} {}", status["faults"], status["connections"]));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn is_served(&self, question: Question) -> Result<(), Failure> {
+        self.eventually(question, || self.addresses.iter().try_for_each(|address| self.fetch(*address)))
+    }
+
+    fn fetch(&self, address: IpAddr) -> Result<(), String> {
+        let url = format!("http://{}", target(address));
+        let (_, output) = run(&self.lab, "client", &["curl", "--no-progress-meter", "--max-time", "2", &url]);
+        if output.starts_with("node-") { Ok(()) } else { Err(format!("{url}: {output}")) }
+    }
+
+    /// Waits until `ask` succeeds; the failure has its last error.
+    fn eventually(&self, question: Question, ask: impl Fn() -> Result<(), String>) -> Result<(), Failure> {
+        let mut seen = String::new();
+        let waited = self.lab.wait_for("the answer is right", |_| ask().map_err(|error| seen = error).ok());
+        waited.map_err(|_timeout| (question, seen))
+    }
+}
+
+#[test]
+fn clients_are_served_by_plain_hosts() {
+    check(&[Plain], None);
+}
+
+#[test]
+fn clients_are_served_behind_firewalld() {
+    check(&[Firewalld], None);
+}
+
+#[test]
+fn clients_are_served_behind_ufw() {
+    check(&[Ufw], None);
+}
+
+#[test]
+fn clients_are_served_beside_docker() {
+    check(&[Docker], None);
+}
+
+#[test]
+fn clients_are_served_with_strict_rp_filter() {
+    check(&[StrictRpFilter], None);
+}
+
+#[test]
+fn clients_are_served_beside_docker_with_strict_rp_filter() {
+    check(&[Docker, StrictRpFilter], Some(Question::StatusHasNoFault));
+}
+
+#[test]
+fn clients_are_served_with_a_spare_port() {
+    check(&[SparePort], Some(Question::ServicesAnswer));
+}
+
+#[test]
+fn clients_are_served_with_a_second_interface() {
+    check(&[SecondInterface], Some(Question::PulledCableMovesAddress));
+}
+
+#[test]
+fn clients_are_served_with_an_address_from_dhcpv6() {
+    check(&[Dhcpv6], Some(Question::StatusHasNoFault));
+}
+
+#[test]
+fn clients_are_served_although_they_keep_arp_entries_for_hours() {
+    check(&[RouterClient], None);
+}
+
+#[test]
+fn daemons_see_no_file_and_no_variable_that_the_image_lacks() {
+    let Some((lab, address)) = lab_with(Options { nodes: 1, ..Options::default() }) else { return };
+    lab.wait_for_owner(address).unwrap();
+    for (host, program) in [("node-1", "ferrolb-speaker"), ("control", "ferrolb-controller")] {
+        let script = format!(
+            "cd /proc/$(pgrep --full ^/usr/local/bin/{program})
+             for path in etc bin sbin usr/bin usr/sbin usr/share usr/lib/ssl; do [ ! -e root/$path ] || echo $path; done
+             ! touch root/file 2>/dev/null || echo writable
+             ! grep --text --only-matching HOME= environ
+             ls root/usr/local/bin"
+        );
+        assert_eq!(shell(&lab, host, &script).trim(), program);
+    }
+}

@@ -1,0 +1,43 @@
+//! Makes a host that has just booted one of its [kinds](crate::HostVariant).
+
+use std::time::Duration;
+
+use super::command::{Runner, run_within};
+use crate::error::Error;
+use crate::host_tools::SCRIPTS;
+use crate::layout::{BRIDGE, Host, Layout, SWITCH, second_network};
+
+/// Timeout of a script. firewalld needs several seconds of processor time.
+const DEADLINE: Duration = Duration::from_secs(280);
+
+/// Plugs in the host's further interfaces, and runs the scripts.
+pub(super) async fn set_up(runner: &Runner, layout: &Layout, host: &Host) -> Result<(), Error> {
+    for ((interface, mac), port) in host.further_interfaces().zip(ports(host)) {
+        let peer = format!("name {interface} netns {} address {mac}", host.name);
+        runner.ip_batch(SWITCH, &format!("link add {port} master {BRIDGE} up type veth peer {peer}\n")).await?;
+    }
+
+    let addresses: Vec<String> = host.addresses.iter().map(ToString::to_string).collect();
+    let mut networks = layout.lans();
+    if !host.second_addresses.is_empty() {
+        networks.extend(second_network(layout.family()));
+    }
+
+    for variant in &host.variants {
+        let row = variant.row();
+        let mut command = runner.command_in(&host.name);
+        match row.firewall {
+            Some(firewall) => command.args([&format!("{SCRIPTS}/firewall.sh"), firewall]),
+            None => command.args(["bash", "-ec"]),
+        };
+        command.arg(row.commands()).env("ADDRESSES", addresses.join(" "));
+        command.env("NODES", networks.join(" ")).env("PODS", layout.pod_networks().join(" "));
+        run_within(DEADLINE, &mut command, None).await?;
+    }
+    Ok(())
+}
+
+/// The ports of the host's further interfaces at the switch.
+pub(super) fn ports(host: &Host) -> impl Iterator<Item = String> {
+    host.further_interfaces().map(|(interface, _)| format!("{}-{interface}", host.name))
+}

@@ -237,9 +237,12 @@ impl Bfdd {
     /// Starts bfdd, for the first time or after [`crash`](Self::crash).
     pub(crate) fn start(&mut self) {
         let path = self.folder.path().display();
-        let arguments = format!(
-            "-f {path}/bfdd.conf -z {path}/zserv --vty_socket {path} -i {path}/bfdd.pid -P 0 --bfdctl {path}/ctl"
-        );
+        // FRR 8 has a control socket, which instances would share. FRR 10.3 has none, and refuses the flag.
+        let help = Command::new(format!("{FRR}/bfdd")).arg("--help").output().expect("bfdd runs").stdout;
+        let has_control = String::from_utf8_lossy(&help).contains("--bfdctl");
+        let control = if has_control { format!("--bfdctl {path}/ctl") } else { String::new() };
+        let arguments =
+            format!("-f {path}/bfdd.conf -z {path}/zserv --vty_socket {path} -i {path}/bfdd.pid -P 0 {control}");
         self.daemon = Some(self.host.start(&format!("{FRR}/bfdd"), &arguments));
     }
 

@@ -24,6 +24,7 @@ mod table;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
@@ -44,15 +45,7 @@ fn every_feature_works_with_every_router_that_has_it() {
     if !namespaces::are_permitted() {
         return;
     }
-    let missing: Vec<&str> = Kind::ALL
-        .into_iter()
-        .map(Kind::program)
-        .filter(|program| !std::fs::exists(program).unwrap_or_default())
-        .collect();
-    if !missing.is_empty() {
-        skip(format!("{missing:?} are not installed; `lab/setup.sh bgp` does that"));
-        return;
-    }
+    let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| can_run(*kind)).collect();
     let _processor = PROCESSOR.lock();
     let log = tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env());
     log.with_writer(std::io::stderr).try_init().ok();
@@ -60,7 +53,7 @@ fn every_feature_works_with_every_router_that_has_it() {
     let mut marks = BTreeMap::new();
     let mut todo = Vec::new();
     for feature in FEATURES {
-        for kind in Kind::ALL {
+        for &kind in &kinds {
             let cell = format!("{}/{}", kind.name().to_lowercase(), feature.key);
             if chosen.as_ref().is_some_and(|chosen| !chosen.split(',').any(|part| cell.contains(part))) {
                 continue;
@@ -93,18 +86,14 @@ fn every_feature_works_with_every_router_that_has_it() {
     assert!(failures.is_empty(), "these do not work: {failures:#?}");
     let text = table::write(&marks);
     println!("{text}");
-    if chosen.is_none() {
+    if chosen.is_none() && kinds == Kind::ALL {
         table::compare(&text);
     }
 }
 
 #[test]
-fn openbgpd_refuses_a_refresh_for_the_documented_reason() {
-    if !namespaces::are_permitted() {
-        return;
-    }
-    if !std::fs::exists(Kind::Openbgpd.program()).unwrap_or_default() {
-        skip("OpenBGPD is not installed; `lab/setup.sh bgp` does that");
+fn openbgpd_refuses_a_refresh_only_for_the_documented_reason() {
+    if !namespaces::are_permitted() || !can_run(Kind::Openbgpd) {
         return;
     }
     cells::openbgpd_refuses_a_negotiated_refresh().unwrap_or_else(|error| panic!("{error}"));
@@ -116,4 +105,20 @@ fn try_cell(feature: &Feature, kind: Kind) -> Result<(), String> {
         let text = panic.downcast_ref::<String>().cloned();
         Err(text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default())
     })
+}
+
+/// Whether the daemon is installed and starts; otherwise its part of the test is skipped.
+fn can_run(kind: Kind) -> bool {
+    let flag = if kind == Kind::Openbgpd { "-V" } else { "--version" };
+    match Command::new(kind.program()).arg(flag).output() {
+        Ok(output) if output.status.success() => return true,
+        // ExaBGP 4.2.21 does not start on Python 3.12 (Exa-Networks/exabgp#1177).
+        Ok(output) => {
+            let error = String::from_utf8_lossy(&output.stderr);
+            let cause = error.lines().last().unwrap_or_default();
+            skip(format!("{} does not start ({cause}): install another version", kind.name()));
+        }
+        Err(_) => skip(format!("{} is not installed: run `lab/setup.sh bgp`", kind.name())),
+    }
+    false
 }

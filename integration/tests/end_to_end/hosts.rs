@@ -32,12 +32,13 @@ struct Scene {
 
 /// Asks all questions. With a known defect, `failing` is the first one that has to fail.
 fn check(hosts: &[HostVariant], failing: Option<Question>) {
-    // Pods are hosts of their own, so their traffic passes the FORWARD chain. No node is declared down because the machine is busy.
     let options = Options {
         hosts: hosts.to_vec(),
         nodes: 2,
         family: Family::Dual,
-        routes: Some(RouteMode::Mesh),
+        // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink, like Docker's bridge.
+        routes: (!hosts.contains(&StrictRpFilter)).then_some(RouteMode::Mesh),
+        // No node is declared down because the machine is busy.
         profile: Some("relaxed".to_owned()),
         ..Options::default()
     };

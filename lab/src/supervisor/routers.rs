@@ -9,6 +9,7 @@ use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use nix::mount::{MsFlags, mount};
 use nix::unistd::User;
@@ -85,6 +86,10 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
         Ok(Spec { name: format!("{name}-{}", host.name), place: host.name.clone(), command })
     };
     let control = folder.join("bfdd.sock").to_string_lossy().into_owned();
+    // FRR 8 has a control socket, which routers would share. FRR 10.3 has none, and refuses the flag.
+    let help = Command::new(format!("{FRR}/bfdd")).arg("--help").output().map_err(system("run bfdd"))?.stdout;
+    let control: &[&str] =
+        if String::from_utf8_lossy(&help).contains("--bfdctl") { &["--bfdctl", &control] } else { &[] };
     write(&folder.join("vtysh.conf"), "")?;
     // Start them in order, as FRR's own scripts do: a daemon that finds no zebra retries only after 10 s, and bgpd's requests
     // to a bfdd that does not run yet are lost.
@@ -92,7 +97,7 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
     let clients = format!("vtysh --vty_socket {} -d zebra -c 'show zebra client summary'", folder.display());
     let daemons = vec![
         daemon("zebra", "", "true", &[])?,
-        daemon("bfdd", &bfd_profile(), &zebra, &["--bfdctl", &control])?,
+        daemon("bfdd", &bfd_profile(), &zebra, control)?,
         daemon("bgpd", &frr_configuration(host, layout), &format!("{clients} 2>/dev/null | grep -q '^bfd '"), &[])?,
     ];
     give_to_frr(folder)?;

@@ -75,7 +75,9 @@ async fn nft_lists_the_same_tables_as_those_that_it_makes_from_their_text() {
 
 #[tokio::test]
 async fn old_and_new_nft_list_every_table_as_json_and_load_it_before_any_interface_exists() {
-    let Some(_) = enter() else { return };
+    if !crate::namespaces::are_permitted() {
+        return;
+    }
     let Ok(tools) = host_tools::folder("nft").map_err(crate::skip::skip) else { return };
     for (name, tables) in [Translation::Stateless, Translation::Dnat].into_iter().flat_map(every_table) {
         let Some(mut nftables) = enter() else { return };

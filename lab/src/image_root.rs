@@ -47,7 +47,9 @@ pub(crate) fn exec(program: &Path, arguments: &[String]) -> Result<u8, Error> {
     enter(&paths, program, &installed, &working_folder).map_err(system("make the root of a daemon"))?;
 
     let mut command = Command::new(installed);
-    command.args(arguments).env_clear().env("PATH", programs).env("LD_LIBRARY_PATH", library_path);
+    // The command line in `ps` stays one that can be run on the host.
+    command.arg0(program).args(arguments);
+    command.env_clear().env("PATH", programs).env("LD_LIBRARY_PATH", library_path);
     for (name, value) in env::vars_os() {
         if VARIABLES.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             command.env(name, value);

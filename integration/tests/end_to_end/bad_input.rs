@@ -95,9 +95,10 @@ fn a_source_that_is_not_there_is_named() {
     for program in ["ferrolb-controller", "ferrolb-speaker"] {
         let key = folder();
         let path = key.path().join("key").display().to_string();
+        let socket = key.path().join("speaker.sock").display().to_string();
         let mut arguments = vec!["--source", "dir=/nonexistent/manifests"];
         if program == "ferrolb-speaker" {
-            arguments.extend_from_slice(&["--node-name", "n1", "--gossip-key-file", &path]);
+            arguments.extend_from_slice(&["--node-name", "n1", "--gossip-key-file", &path, "--admin-socket", &socket]);
         }
         let (code, message) = refused(program, &arguments);
         assert_eq!(code, Some(2), "{message}");

@@ -223,14 +223,16 @@ fn clients_are_served_although_they_keep_arp_entries_for_hours() {
 fn daemons_see_no_file_and_no_variable_that_the_image_lacks() {
     let Some((lab, address)) = lab_with(Options { nodes: 1, ..Options::default() }) else { return };
     lab.wait_for_owner(address).unwrap();
-    for (host, program) in [("node-1", "ferrolb-speaker"), ("control", "ferrolb-controller")] {
+    let processes = lab.state().unwrap().processes;
+    for (name, program) in [("speaker-node-1", "ferrolb-speaker"), ("controller", "ferrolb-controller")] {
+        let pid = processes.iter().find(|process| process.name == name).unwrap().pid.unwrap();
         let script = format!(
-            "cd /proc/$(pgrep --full ^/usr/local/bin/{program})
+            "cd /proc/{pid}
              for path in etc bin sbin usr/bin usr/sbin usr/share usr/lib/ssl; do [ ! -e root/$path ] || echo $path; done
-             ! touch root/file 2>/dev/null || echo writable
+             [ ! -w root/ ] || echo writable
              ! grep --text --only-matching HOME= environ
              ls root/usr/local/bin"
         );
-        assert_eq!(shell(&lab, host, &script).trim(), program);
+        assert_eq!(shell(&lab, "switch", &script).trim(), program);
     }
 }

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use ferrolb_lab::{Family, Lab, Options, RouteMode, skip};
+use ferrolb_lab::{Family, Lab, Options, RouteMode, Router, missing_routers, skip};
 use serde_json::Value;
 
-use crate::common::{ferrolb, lab_with, run};
+use crate::common::{can_run, ferrolb, lab_with, run};
 
 const NODES_ASN: u32 = 64_512;
 /// Last octets of the addresses of the three daemons in the middle, and of the origin.
@@ -162,6 +162,9 @@ fn compare(family: AddressFamily, asn: u32) {
     let AddressFamily { name, link, all, prefix, .. } = family;
     if !["/usr/sbin/bird", "/usr/lib/frr/bgpd", "/usr/bin/gobgpd"].iter().all(|program| Path::new(program).is_file()) {
         skip("BIRD, FRR or GoBGP is not installed: run `sudo lab/setup.sh bgp`");
+        return;
+    }
+    if !can_run(missing_routers(&[Router::Frr])) {
         return;
     }
     let options = Options { nodes: 6, family: Family::Dual, routes: Some(RouteMode::HostGw), ..Options::default() };

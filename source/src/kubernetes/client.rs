@@ -102,6 +102,10 @@ pub(super) async fn config(kubeconfig: Option<&Path>, context: Option<&str>) -> 
     if config.accept_invalid_certs {
         skip_verification(&mut config);
     }
+    // A server without TLS, such as `kubectl proxy`, needs no trust store either.
+    if config.cluster_url.scheme_str() == Some("http") {
+        config.root_cert.get_or_insert_default();
+    }
     Ok(config)
 }
 

@@ -5,6 +5,7 @@
 #   get.sh helm     Helm 3
 #   get.sh helm4    Helm 4
 #   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
+#   get.sh flannel  flanneld and the CNI plugin flannel, for the tests beside it
 #
 # KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
 # Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
@@ -25,6 +26,9 @@ fi
 # conda-forge's etcd is too old for these.
 packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
 helm4=4.2.0
+flannel=0.27.4
+# The last release of the standard CNI plugins that has the plugin flannel.
+flannel_plugin=0.9.1
 assets=${KUBEBUILDER_ASSETS:-} instead=", or set KUBEBUILDER_ASSETS"
 programs=(etcd kube-apiserver kubectl)
 case ${1:-} in
@@ -33,7 +37,8 @@ case ${1:-} in
   cluster) programs+=(kube-controller-manager kubelet kube-proxy kube-scheduler) ;;
   helm | helm4) programs=(helm) assets="" instead="" ;;
   metallb) programs=(controller speaker) assets="" instead="" ;;
-  *) say "unknown: '$1'; known are cluster, helm, helm4 and metallb"; exit 2 ;;
+  flannel) programs=(flanneld flannel) assets="" instead="" ;;
+  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb and flannel"; exit 2 ;;
 esac
 package() {
   case $1 in
@@ -58,6 +63,7 @@ cache=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}
 folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -c 8)
 [[ ${1:-} != metallb ]] || folder+=/metallb
 [[ ${1:-} != helm4 ]] || folder=$cache/helm-$helm4
+[[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
 if complete "$folder"; then echo "$folder"; exit 0; fi
 command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$instead"; exit 3; }
 
@@ -66,9 +72,33 @@ mkdir -p "$folder"
 exec 9>"$folder/.lock"
 flock 9
 
+# With the same flags, all builds share Go's cache. Nobody debugs the programs, and what only debuggers read takes time to make.
+export CGO_ENABLED=0
+flags=(-trimpath -gcflags=all=-dwarf=false)
+
+# In a copy of this module, Flannel finds most of its libraries compiled, and does not change the versions of MetalLB's.
+build_flannel() (
+  module=github.com/flannel-io/flannel
+  work=$(mktemp --directory "$folder/.work.XXXXXX")
+  trap 'rm -rf "$work"' EXIT
+  cp go.mod go.sum "$work"
+  cd "$work"
+  go get "$module@v$flannel"
+
+  # Two backends are left out: udp needs cgo, which shares nothing with the other builds, and tencentvpc is large.
+  grep -vE '/backend/(udp|tencentvpc)"$' "$(go list -m -f '{{.Dir}}' $module)/main.go" >main.go
+  go build "${flags[@]}" -ldflags "-s -w -X $module/pkg/version.Version=v$flannel" -o flanneld main.go
+  GOBIN=$work go install "${flags[@]}" -ldflags "-s -w" "github.com/containernetworking/plugins/plugins/meta/flannel@v$flannel_plugin"
+  mv "${programs[@]}" "$folder"
+)
+if [[ ${1:-} == flannel ]] && ! complete "$folder"; then
+  say "building Flannel $flannel once into $folder ..."
+  build_flannel >&2
+fi
+
 installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl helm)
 [[ ${1:-} != helm4 ]] || packages=("kubernetes-helm=$helm4") installed=(helm)
-if [[ ${1:-} != metallb && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
+if [[ ${1:-} != metallb && ${1:-} != flannel && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
   say "installing ${packages[*]} once into $folder ..."
   rm -rf "$folder/.conda"
   if micromamba create --quiet --yes --prefix "$folder/.conda" --override-channels --channel conda-forge "${packages[@]}" >&2; then
@@ -81,7 +111,7 @@ fi
 
 if [[ ${1:-} == helm4 && ! -x $folder/helm ]]; then
   say "building Helm $helm4 once into $folder ..."
-  CGO_ENABLED=0 GOBIN=$folder/.go go install -trimpath -gcflags=all=-dwarf=false -ldflags "-s -w" "helm.sh/helm/v4/cmd/helm@v$helm4" >&2
+  GOBIN=$folder/.go go install "${flags[@]}" -ldflags "-s -w" "helm.sh/helm/v4/cmd/helm@v$helm4" >&2
   mv "$folder/.go/helm" "$folder"
 fi
 
@@ -97,9 +127,7 @@ for program in "${programs[@]}"; do
   if [[ -x $folder/$program ]]; then continue; fi
   begin=$SECONDS
   say "building $program once into $folder ..."
-  # Nobody debugs them, and what only debuggers read takes time to make.
-  CGO_ENABLED=0 go build -mod=readonly -trimpath -gcflags=all=-dwarf=false -ldflags "-s -w $stamps" \
-    -o "$folder/.$program" "$(package "$program")" >&2
+  go build -mod=readonly "${flags[@]}" -ldflags "-s -w $stamps" -o "$folder/.$program" "$(package "$program")" >&2
   mv "$folder/.$program" "$folder/$program"
   say "$program built in $((SECONDS - begin)) s"
 done

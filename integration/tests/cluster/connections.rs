@@ -1,4 +1,5 @@
-//! Established connections survive every planned event, on a cluster of their own with kube-proxy in either mode.
+//! Established connections survive every planned event, on a cluster of their own with kube-proxy in either mode. Moves in layer 2
+//! also run on the shared cluster.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -8,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
 use ferrolb_lab::{Family, Flow, Flows, Router, Traffic};
 
-use crate::common::{NAMESPACE, Stage, VALUES, can_run, say};
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, can_run, say, stage};
 use crate::upgrade::released;
 
 /// Name, pool and traffic policy of each Service.
@@ -183,6 +184,41 @@ fn planned_events(proxy: ProxyMode) {
 
     scene.install(&["--set=speaker.keepConnections=false"]);
     scene.kernels_are_clean();
+}
+
+/// Moves the addresses of [`WEB`] twice, so that connections of two former owners are open, and fails if one breaks.
+pub(crate) fn survive_moves(stage: &Stage) {
+    let addresses = stage.addresses(WEB);
+    let targets: Vec<SocketAddr> = addresses.iter().map(|address| (*address, 80).into()).collect();
+    for address in &addresses {
+        stage.cluster.proxies_have(*address).unwrap();
+    }
+
+    let mut flows = stage.cluster.lab().flows().unwrap();
+    let mut broken = Vec::new();
+    for _ in 0..2 {
+        let owner = stage.owner(stage.address(WEB));
+        flows.open(&targets, &Traffic::TCP).unwrap();
+        broken.extend(flows.check().unwrap().into_iter().filter(|flow| !flow.works()));
+
+        stage.cluster.kubectl(&["label", "node", &owner, &format!("{EXCLUDED}=")]).unwrap();
+        for address in &addresses {
+            stage.owner_beside(*address, &owner);
+        }
+        broken.extend(flows.check().unwrap().into_iter().filter(|flow| !flow.works()));
+    }
+
+    // Before the assertion: other tests share the cluster.
+    for node in stage.nodes() {
+        stage.cluster.kubectl(&["label", "node", &node, &format!("{EXCLUDED}-")]).unwrap();
+    }
+    assert_eq!(broken, []);
+}
+
+#[test]
+fn connections_survive_two_moves_of_their_address() {
+    let Some(stage) = stage() else { return };
+    survive_moves(&stage);
 }
 
 #[test]

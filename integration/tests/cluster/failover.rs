@@ -1,15 +1,22 @@
 //! Nodes that crash and cables that are cut.
 
+#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
+
 use std::net::SocketAddr;
 
 use ferrolb_lab::cluster::web;
 
-use crate::common::{WEB, say, stage};
+use crate::common::{Stage, WEB, say, stage};
 use crate::plugin::{self, Installation};
 
 #[test]
 fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_again() {
     let Some(stage) = stage() else { return };
+    crash_and_boot(&stage);
+}
+
+/// Crashes the owner of [`WEB`] and boots it again, while the client connects.
+pub(crate) fn crash_and_boot(stage: &Stage) {
     let address = stage.address(WEB);
     let first = stage.owner(address);
     stage.web_on(&stage.others(&first));

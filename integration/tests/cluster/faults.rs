@@ -68,6 +68,18 @@ fn status_drops(stage: &Stage, texts: &[&str]) {
     assert!(stage.cluster.wait_for("the faults are gone", is_clear).is_ok(), "{}", printed(stage, &["status"]));
 }
 
+/// Waits until `status` has no fault. Nodes may count as flapping: a busy machine stalls their speakers.
+pub(crate) fn status_has_none(stage: &Stage) {
+    let mut last = String::new();
+    let healthy = stage.cluster.wait_for("status has no fault", |_| {
+        last = printed(stage, &["status"]);
+        // The first line is the head of the table, or says that there is no fault.
+        let mut faults = last.lines().take_while(|line| !line.is_empty()).skip(1);
+        (last.contains("ANNOUNCED BY") && faults.all(|row| row.contains("declared down repeatedly"))).then_some(())
+    });
+    assert!(healthy.is_ok(), "{last}");
+}
+
 fn change_address(stage: &Stage, node: &str, verb: &str, address: &str) {
     let changed = stage.cluster.lab().exec(node, &["ip", "address", verb, address, "dev", "eth0"]).unwrap();
     assert!(changed.status.success(), "{changed:?}");

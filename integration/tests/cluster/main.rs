@@ -14,6 +14,7 @@ mod controllers;
 mod failover;
 mod faults;
 mod fixed_addresses;
+mod flannel;
 mod forgotten_values;
 mod installation;
 mod interruptions;

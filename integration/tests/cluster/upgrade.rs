@@ -145,7 +145,8 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
         install(&stage, release, VALUES);
         let _restrictions = Restrictions::apply(&stage.cluster);
-        upgrade(&stage);
+        upgrade(&stage, &openshift::ENABLED);
+        routes::wait_until_installed(&stage);
         restart_and_uninstall(&stage);
     }
 
@@ -153,16 +154,22 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     let _files = HiddenCniFiles::new(&stage.cluster);
     forgotten_values::are_refused_by_helm(&stage);
 
-    let mut flows = open_connections(&stage);
     let _restrictions = Restrictions::apply(&stage.cluster);
-    upgrade(&stage);
-    let connections = flows.check().unwrap();
-    assert!(connections.iter().all(Flow::works), "{connections:#?}");
-    say(&format!("all {} open connections have survived the upgrade", connections.len()));
-    drop(flows);
+    keeps_connections(&stage, &openshift::ENABLED);
+    routes::wait_until_installed(&stage);
 
     forgotten_values::remove_nothing_without_helm(&stage);
     restart_and_uninstall(&stage);
+}
+
+/// Upgrades with these flags of Helm while connections are open to each address, and fails if one breaks.
+pub(crate) fn keeps_connections(stage: &Stage, flags: &[&str]) {
+    let mut flows = open_connections(stage);
+    upgrade(stage, flags);
+
+    let connections = flows.check().unwrap();
+    assert!(connections.iter().all(Flow::works), "{connections:#?}");
+    say(&format!("all {} open connections have survived the upgrade", connections.len()));
 }
 
 /// Opens a connection of each kind to each address.
@@ -198,7 +205,12 @@ fn install(stage: &Stage, release: &Release, values: &str) {
         routes::wait_until_installed(stage);
         cluster.network_plugin(false).unwrap();
     }
+    create_services(stage);
+}
 
+/// Creates [`WEB`] and [`MORE`], with pods on all nodes.
+pub(crate) fn create_services(stage: &Stage) {
+    let cluster = &stage.cluster;
     cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
     for (name, annotations) in MORE {
         cluster.apply(&web(name, annotations, "")).unwrap();
@@ -208,7 +220,14 @@ fn install(stage: &Stage, release: &Release, values: &str) {
     stage.speakers_are_whole();
 }
 
-fn upgrade(stage: &Stage) {
+/// Deletes [`MORE`] and their pods.
+pub(crate) fn delete_more_services(stage: &Stage) {
+    for (name, _) in MORE {
+        stage.cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();
+    }
+}
+
+fn upgrade(stage: &Stage, flags: &[&str]) {
     let cluster = &stage.cluster;
     let (address, before) = (stage.address(WEB), addresses(cluster).unwrap());
     assert_eq!(before.values().flatten().count(), 4, "{before:?}");
@@ -224,7 +243,7 @@ fn upgrade(stage: &Stage) {
             }
             seen
         });
-        let flags = [&["--reuse-values"][..], &openshift::ENABLED].concat();
+        let flags = [&["--reuse-values"][..], flags].concat();
         let install = || drop(cluster.install("", &flags).unwrap());
         let upgrade = || stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
         // The scope waits for the other thread, also when this one panics.
@@ -238,16 +257,13 @@ fn upgrade(stage: &Stage) {
     assert_eq!(seen, [before.clone()].into(), "no address changed at any time");
     stage.speakers_are_whole();
     assert_eq!(versions(cluster), new);
-    routes::wait_until_installed(stage);
     assert_eq!(addresses(cluster).unwrap(), before);
 }
 
 fn restart_and_uninstall(stage: &Stage) {
     let cluster = &stage.cluster;
     let address = stage.address(WEB);
-    for (name, _) in MORE {
-        cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();
-    }
+    delete_more_services(stage);
 
     let owner = stage.owner(address);
     cluster.signal_speaker(&owner, "KILL").unwrap();

@@ -52,6 +52,14 @@ pub fn metallb() -> Result<Option<PathBuf>, Error> {
     get(&["metallb"], "no MetalLB")
 }
 
+/// The folder with `flanneld` and the CNI plugin `flannel`, in the same way.
+///
+/// # Errors
+/// [`Error::Refused`] when the build fails: that is no reason to skip.
+pub fn flannel() -> Result<Option<PathBuf>, Error> {
+    get(&["flannel"], "no Flannel")
+}
+
 /// The chart that installs MetalLB: the folder or archive that `FERROLB_METALLB_CHART` names, else `lab/metallb-chart`.
 ///
 /// # Errors

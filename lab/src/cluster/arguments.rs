@@ -13,7 +13,7 @@ pub(super) const API_PORT: u16 = 6443;
 /// User name with which the API server authenticates at kubelets.
 pub(super) const KUBELET_CLIENT: &str = "kubelet-client";
 /// The cluster's pod CIDRs; each node has a part.
-const PODS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
+pub(super) const PODS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
 const SERVICES: [&str; 2] = ["10.96.0.0/16", "fd00:10:96::/112"];
 
 /// A process of the control plane: its name and its command line.
@@ -133,7 +133,8 @@ pub(crate) fn machine_command(lab: &Path, setup: &Setup, family: Family, node: &
         format!("--proxy={}", setup.proxy),
         format!("--family={family}"),
     ];
-    begin.into_iter().chain(addresses).collect()
+    let flannel = setup.flannel.iter().map(|programs| format!("--flannel={}", programs.display()));
+    begin.into_iter().chain(addresses).chain(flannel).collect()
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::cgroups::node_cgroup;
-use super::folder;
 use super::images::PAUSE_IMAGE;
+use super::{Setup, flannel, folder};
 use crate::apiserver;
 use crate::layout::Host;
 
@@ -16,7 +16,7 @@ pub(super) const PLUGINS: &str = "/usr/lib/cni";
 pub(super) const CONTAINERD_SOCKET: &str = "/run/containerd/containerd.sock";
 
 /// The configuration of containerd. Its paths are the usual ones, since each node has its own mounts there.
-pub(super) fn containerd(network: &Path) -> String {
+pub(super) fn containerd(node_folder: &Path) -> String {
     // Without CAP_SYS_RESOURCE, as in many containers, runc cannot lower the score of a process: `restrict_oom_score_adj`.
     format!(
         r#"version = 2
@@ -34,14 +34,15 @@ disabled_plugins = [
   sandbox_image = "{PAUSE_IMAGE}"
   restrict_oom_score_adj = true
   [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "{PLUGINS}"
+    bin_dir = "{plugins}"
     conf_dir = "{network}"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
       SystemdCgroup = false
 "#,
-        network = network.display(),
+        plugins = node_folder.join(PLUGIN_FOLDER).display(),
+        network = node_folder.join(NETWORK_FOLDER).display(),
     )
 }
 
@@ -109,16 +110,25 @@ pub(super) const SHADOWED: [(&str, &str); 6] = [
 /// Files of a node below its folder.
 pub(super) const CONTAINERD_FILE: &str = "etc/containerd.toml";
 pub(super) const KUBELET_FILE: &str = "etc/kubelet.json";
+/// Links to the network plugins.
+pub(super) const PLUGIN_FOLDER: &str = "plugins";
 /// The node and its pods see it as `/var/lib/cni/net.d`.
 pub(super) const NETWORK_FOLDER: &str = "lib/cni/net.d";
 
 /// The configuration files of a node, by their path below the node's folder.
-pub(super) fn all(node: &Host, node_folder: &Path, cgroup: &str) -> Vec<(String, String)> {
-    vec![
-        (CONTAINERD_FILE.to_owned(), containerd(&node_folder.join(NETWORK_FOLDER))),
-        (KUBELET_FILE.to_owned(), kubelet(&node_cgroup(cgroup, &node.name)).to_string()),
-        (format!("{NETWORK_FOLDER}/10-lab.conflist"), network(node).to_string()),
-    ]
+pub(super) fn all(node: &Host, node_folder: &Path, setup: &Setup) -> Vec<(String, String)> {
+    let mut files = vec![
+        (CONTAINERD_FILE.to_owned(), containerd(node_folder)),
+        (KUBELET_FILE.to_owned(), kubelet(&node_cgroup(&setup.cgroup, &node.name)).to_string()),
+    ];
+
+    if setup.flannel.is_some() {
+        files.push(flannel::backend(node));
+        files.push((format!("{NETWORK_FOLDER}/10-flannel.conflist"), flannel::network().to_string()));
+    } else {
+        files.push((format!("{NETWORK_FOLDER}/10-lab.conflist"), network(node).to_string()));
+    }
+    files
 }
 
 #[cfg(test)]
@@ -143,9 +153,9 @@ mod tests {
 
     #[test]
     fn nothing_of_a_node_is_outside_its_folders() {
-        let text = format!("{}{}", containerd(Path::new("/run/lab/network")), kubelet("/group/node-1"));
+        let text = format!("{}{}", containerd(Path::new("/run/lab/node-1")), kubelet("/group/node-1"));
         for path in text.split('"').filter(|word| word.starts_with('/') && word.len() > 1) {
-            let own = ["/var/lib/", "/run/", "/group/", PLUGINS].iter().any(|folder| path.starts_with(folder));
+            let own = ["/var/lib/", "/run/", "/group/"].iter().any(|folder| path.starts_with(folder));
             assert!(own, "{path}");
         }
     }

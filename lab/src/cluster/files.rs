@@ -1,13 +1,15 @@
 //! The files of a cluster, and the Nodes that it begins with.
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::{fs, io};
 
 use nix::mount::{MsFlags, mount};
 use serde_json::{Value, json};
 
 use super::arguments::{API_PORT, KUBELET_CLIENT};
-use super::{Setup, configuration, disk, folder, image_folder, machine_folder};
+use super::{Setup, configuration, disk, flannel, folder, image_folder, machine_folder};
 use crate::apiserver::{self, Identity};
 use crate::error::{Error, system};
 use crate::layout::{Host, HostKind, Layout};
@@ -42,11 +44,29 @@ pub(crate) fn write_machine(setup: &Setup, node: &Host) -> Result<(), Error> {
         fs::remove_dir_all(&machine).map_err(system(format!("empty {}", machine.display())))?;
     }
 
-    for (path, content) in configuration::all(node, &machine, &setup.cgroup) {
+    for (path, content) in configuration::all(node, &machine, setup) {
         let path = machine.join(path);
         let parent = path.parent().unwrap_or(&machine);
         fs::create_dir_all(parent).map_err(system(format!("make {}", parent.display())))?;
         fs::write(&path, content).map_err(system(format!("write {}", path.display())))?;
+    }
+
+    let plugins = machine.join(configuration::PLUGIN_FOLDER);
+    link_plugins(setup, &plugins).map_err(system(format!("link the network plugins into {}", plugins.display())))
+}
+
+/// Gathers the network plugins in one folder: containerd searches no more before version 2.1.
+fn link_plugins(setup: &Setup, folder: &Path) -> io::Result<()> {
+    fs::create_dir(folder)?;
+    for plugin in fs::read_dir(configuration::PLUGINS)? {
+        let plugin = plugin?;
+        if plugin.file_name() != flannel::PLUGIN {
+            symlink(plugin.path(), folder.join(plugin.file_name()))?;
+        }
+    }
+
+    if let Some(programs) = &setup.flannel {
+        symlink(programs.join(flannel::PLUGIN), folder.join(flannel::PLUGIN))?;
     }
     Ok(())
 }

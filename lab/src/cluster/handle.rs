@@ -58,6 +58,9 @@ pub struct Options {
     /// Put MetalLB's images on the nodes, too: `metallb-controller:test` and `metallb-speaker:test`.
     #[arg(long)]
     pub metallb: bool,
+    /// Run Flannel in VXLAN mode as the pod network.
+    #[arg(long, conflicts_with = "kind")]
+    pub flannel: bool,
     /// Let kind make the control plane and the nodes, as containers of a Docker engine in the lab.
     #[arg(long, value_enum, value_name = "MODE", num_args = 0..=1, default_missing_value = "cluster")]
     #[arg(conflicts_with = "metallb")]
@@ -92,6 +95,7 @@ impl Default for Options {
             routers: Vec::new(),
             image: None,
             metallb: false,
+            flannel: false,
             kind: None,
             binaries: None,
             echo: false,

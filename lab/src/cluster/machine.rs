@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The end of pid 1 is the end of all of it, mounts included. Paths are the usual ones: `/var/lib` and `/var/log` are
-//! folders of the lab that outlive a crash, `/run/containerd` and `/run/netns` are empty at every start.
+//! folders of the lab that outlive a crash, and the node's folders in `/run` are empty at every start.
 
 use std::fs;
 use std::fs::{File, OpenOptions};
@@ -26,7 +26,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname};
 
 use super::configuration::{CONTAINERD_FILE, CONTAINERD_SOCKET, KUBELET_FILE, SHADOWED};
-use super::{ProxyMode, arguments, cgroups, image_folder};
+use super::{ProxyMode, arguments, cgroups, flannel, image_folder};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::layout::Family;
@@ -37,6 +37,8 @@ const CONTAINERD_DEADLINE: Duration = Duration::from_secs(60);
 const CONTAINERD_POLL: Duration = Duration::from_millis(20);
 /// Delay before a program that has exited is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// Folders that each node has for itself, empty at every start. containerd 2 has a socket in `/run/nri`.
+const VOLATILE: [&str; 4] = ["/run/containerd", "/run/flannel", "/run/netns", "/run/nri"];
 
 /// Flags of the machine of a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -50,6 +52,9 @@ pub(crate) struct Machine {
     /// Folder of kubelet and kube-proxy.
     #[arg(long)]
     programs: PathBuf,
+    /// Folder of flanneld, if the node runs it.
+    #[arg(long)]
+    flannel: Option<PathBuf>,
     /// The parent control group of the node's pods.
     #[arg(long)]
     cgroup: String,
@@ -92,6 +97,7 @@ pub(crate) fn be_first_process(machine: &Machine) -> Result<u8, Error> {
     await_containerd(&mut programs, machine)?;
     import_images(machine)?;
     programs.extend([machine.kubelet(), machine.kube_proxy()]);
+    programs.extend(machine.flanneld());
     programs.iter_mut().skip(1).try_for_each(|program| program.start(machine))?;
     loop {
         reap_and_restart(&mut programs, machine, None)?;
@@ -121,8 +127,8 @@ fn make_mounts(machine: &Machine) -> Result<(), Error> {
         make_folder(&kept)?;
         bind(&kept, Path::new(usual))?;
     }
-    for (volatile, usual) in [("run/containerd", "/run/containerd"), ("run/netns", "/run/netns")] {
-        let volatile = machine.folder.join(volatile);
+    for usual in VOLATILE {
+        let volatile = machine.folder.join(usual.trim_start_matches('/'));
         match fs::remove_dir_all(&volatile) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(system(format!("empty {}", volatile.display()))(error));
@@ -213,6 +219,10 @@ impl Machine {
     fn kube_proxy(&self) -> Program {
         let program = self.programs.join("kube-proxy").display().to_string();
         Program::new("kube-proxy", arguments::kube_proxy(&program, self.proxy, self.family, &self.node))
+    }
+
+    fn flanneld(&self) -> Option<Program> {
+        Some(Program::new("flanneld", flannel::command(self.flannel.as_ref()?, &self.node)))
     }
 
     fn log(&self, name: &str) -> io::Result<File> {

@@ -23,6 +23,7 @@ mod arguments;
 mod cgroups;
 mod configuration;
 mod files;
+pub(crate) mod flannel;
 mod handle;
 mod images;
 pub(crate) mod kind;
@@ -84,6 +85,8 @@ pub(crate) struct Setup {
     pub(crate) binaries: Binaries,
     /// The folder with MetalLB's programs, if the nodes also get its images.
     pub(crate) metallb: Option<PathBuf>,
+    /// The folder with Flannel's programs, if it is the pod network.
+    pub(crate) flannel: Option<PathBuf>,
     /// Settings of kind, if its containers are the machines.
     pub(crate) kind: Option<kind::Kind>,
 }

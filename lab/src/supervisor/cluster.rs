@@ -78,6 +78,9 @@ impl Supervisor {
             self.start_machine(kubernetes, node).await?;
         }
         self.until("all nodes are ready", || nodes_are_ready(&client)).await?;
+        if kubernetes.flannel.is_some() {
+            self.until("Flannel is ready", || std::future::ready(flannel_is_ready(&self.layout))).await?;
+        }
         self.events.progress("all nodes are ready").await;
         Ok(())
     }
@@ -174,6 +177,13 @@ async fn api_server_is_ready(client: &Client) -> Result<(), String> {
     if answer == "ok" { Ok(()) } else { Err(answer) }
 }
 
+fn flannel_is_ready(layout: &Layout) -> Result<(), String> {
+    match layout.machines().find(|node| !cluster::flannel::has_subnet(&node.name)) {
+        Some(node) => Err(format!("the flanneld of {} has no subnet", node.name)),
+        None => Ok(()),
+    }
+}
+
 pub(super) async fn nodes_are_ready(client: &Client) -> Result<(), String> {
     let nodes = Api::<Node>::all(client.clone()).list(&ListParams::default()).await.map_err(|error| chain(&error))?;
     let is_ready = |node: &Node| {
@@ -187,7 +197,7 @@ pub(super) async fn nodes_are_ready(client: &Client) -> Result<(), String> {
 
 /// Whether `process` is a program of a node's machine, which has a log of its own.
 pub(super) fn has_log(process: &str, layout: &Layout) -> bool {
-    ["containerd", "kubelet", "kube-proxy"].iter().any(|program| {
+    ["containerd", "kubelet", "kube-proxy", "flanneld"].iter().any(|program| {
         let node = process.strip_prefix(program).and_then(|rest| rest.strip_prefix('-'));
         layout.machines().any(|machine| node == Some(&machine.name))
     })

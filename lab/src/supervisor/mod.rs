@@ -139,6 +139,7 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
     let layout = layout.with_learned_routes(match &setup.cluster {
         None => options.routes,
         Some(cluster) if cluster.kind.as_ref().is_some_and(|kind| kind.mode.has_network_plugin()) => None,
+        Some(cluster) if cluster.flannel.is_some() => None,
         Some(cluster) => cluster.metallb.is_none().then_some(RouteMode::Mesh),
     });
     let runner = Runner::new(&setup.lab);
@@ -248,7 +249,7 @@ async fn serve_connection(supervisor: Arc<Supervisor>, stream: UnixStream) {
 impl Supervisor {
     /// Starts the processes and emits [`Event::Ready`]; returns only on failure.
     async fn start_everything(&self) -> Result<(), Error> {
-        self.set_network_plugin(!self.layout.has_learned_routes()).await?;
+        self.start_network_plugin().await?;
         for spec in routers::specs(&self.layout)? {
             self.processes.start(spec).await?;
         }

@@ -1,7 +1,7 @@
 //! The stand-in for a network plugin: static routes on every node to the pods of the others.
 //!
-//! It is on from the start where speakers distribute no routes: in a lab without `--routes`, and in a cluster with MetalLB.
-//! Tests turn it on for installations of ferrolb without `routeDistribution`.
+//! It is on from the start where speakers distribute no routes: in a lab without `--routes`, and in a cluster with MetalLB and
+//! without Flannel. Tests turn it on for installations of ferrolb without `routeDistribution`.
 
 use std::sync::atomic::Ordering;
 
@@ -10,6 +10,12 @@ use crate::error::Error;
 use crate::layout::Host;
 
 impl Supervisor {
+    /// Adds the routes on all nodes, unless speakers or Flannel make them.
+    pub(super) async fn start_network_plugin(&self) -> Result<(), Error> {
+        let has_flannel = self.setup.cluster.as_ref().is_some_and(|cluster| cluster.flannel.is_some());
+        self.set_network_plugin(!has_flannel && !self.layout.has_learned_routes()).await
+    }
+
     /// Adds the routes on all nodes, or removes them.
     pub(super) async fn set_network_plugin(&self, enabled: bool) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;

@@ -120,6 +120,7 @@ fn cluster_setup(name: &str, requested: &cluster::Options, folder: &Path) -> Res
         image: image.transpose()?,
         binaries: Binaries::in_folder(folder)?,
         metallb: if requested.metallb { Some(apiserver::metallb()?.ok_or(Missing::Cluster)?) } else { None },
+        flannel: if requested.flannel { Some(apiserver::flannel()?.ok_or(Missing::Cluster)?) } else { None },
         kind: requested.kind.map(cluster::kind::Kind::get).transpose()?,
     })
 }

@@ -34,21 +34,9 @@ debian_archive() {
     { say "no archive of Debian is known: run apt-get update, or install and start Docker $oldest_docker or newer"; exit 1; }
 }
 
-# Unpacks Docker from Debian 13, with package lists of its own. It runs with the containerd and runc of Debian 12.
+# Unpacks Docker from Debian 13. It runs with the containerd and runc of Debian 12.
 unpack_docker() {
-  local archive
-  archive=$(debian_archive)
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $archive trixie main" >"$work/sources.list"
-  mkdir -p "$work/lists/partial"
-
-  local apt=(apt-get -qq -o "APT::Sandbox::User=$(id -un)" -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=-
-    -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work")
-  "${apt[@]}" update
-  (cd "$work" && "${apt[@]}" download docker.io docker-cli)
-
-  for package in "$work"/*.deb; do
-    dpkg-deb --extract "$package" "$work/docker"
-  done
+  ../debian/unpack.sh trixie "$work/docker" docker.io docker-cli
   mv "$work"/docker/usr/*bin/{docker,docker-proxy,dockerd} "$folder"
 }
 

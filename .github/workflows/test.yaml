@@ -15,15 +15,28 @@ jobs:
       matrix:
         tier: [test, test-cluster, test-long]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # With an empty cache, test-cluster first builds Kubernetes and the earlier releases.
+    timeout-minutes: 150
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      with: {persist-credentials: false}
+      # Earlier releases are built from their commits.
+      with: {persist-credentials: false, fetch-depth: 0}
     - if: matrix.tier != 'test'
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.26", cache: false}
-    # Root installs the packages and makes network namespaces. Git must know that root may read this user's checkout.
-    - run: sudo git config --system --add safe.directory "$PWD"
+    - run: .github/prepare-runner.sh
+    - if: matrix.tier == 'test-cluster'
+      uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+      with:
+        path: ~/.cache/ferrolb/released
+        # The chart's version changes after each release.
+        key: released-ubuntu-24.04-${{ hashFiles('charts/ferrolb/Chart.yaml') }}
+    # The cache is saved as the runner's user.
+    - if: matrix.tier == 'test-cluster'
+      run: |
+        sudo -E env "PATH=$PATH" make released
+        sudo chown --recursive "$USER" ~/.cache/ferrolb/released
+    # Root installs the packages and makes network namespaces.
     - run: sudo -E env "PATH=$PATH" make ${{ matrix.tier }}
     - if: failure()
       uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

@@ -36,6 +36,9 @@ pub enum Missing {
         /// Debian's package.
         package: &'static str,
     },
+    /// Bridged packets do not pass netfilter.
+    #[error("a cluster needs the kernel module br_netfilter: run `modprobe br_netfilter` as root")]
+    BridgeNetfilter,
     /// A cluster runs containers, which an ordinary user cannot here.
     #[error("a cluster needs root: run it with sudo")]
     Root,

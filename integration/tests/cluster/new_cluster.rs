@@ -32,6 +32,16 @@ ferrolb() { kubectl ferrolb "$@"; }
 mkdir /run/lab/workstation; ln -s $PWD/charts /run/lab/workstation; cd /run/lab/workstation
 "#;
 
+/// Installs the plugin `bridge`, as the page requires. kind's own node image lacks it, and has the others in `/opt/cni/bin`
+/// (`images/base/Dockerfile` of kind 0.33).
+const PLUGINS: &str = "
+for node in $(docker ps --quiet); do
+  if ! docker exec $node test -e /usr/lib/cni; then
+    docker exec --interactive $node sh -ec 'ln -s /opt/cni/bin /usr/lib/cni; install /dev/stdin /opt/cni/bin/bridge' </usr/lib/cni/bridge
+  fi
+done
+";
+
 /// Adds to kubeadm's flags what every node of kind needs. The checks of preflight would pull images, and kube-proxy must leave the size
 /// of the machine's conntrack table alone.
 const KUBEADM: &str = r#"#!/bin/sh -e
@@ -49,6 +59,7 @@ fn follow_the_page(cluster: &Cluster) {
     for machine in MACHINES {
         cluster.in_container(machine, &["install", "/dev/stdin", "/usr/local/bin/kubeadm"], KUBEADM).unwrap();
     }
+    cluster.paste(PLUGINS).unwrap();
 
     let (kubeadm, _) = PAGE.split_once("\n## k0s").unwrap();
     let mut script: String = kubeadm.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();

@@ -18,6 +18,8 @@ const PREFIX: &str = "ferrolb-cluster.";
 const PROCESSORS: usize = 2;
 /// Files of a group of cpuset (version 1) without which no process can enter it.
 const CPUSET: [&str; 2] = ["cpuset.cpus", "cpuset.mems"];
+/// The controllers of the root group, on a machine with cgroup v2 alone.
+const UNIFIED_CONTROLLERS: &str = "/sys/fs/cgroup/cgroup.controllers";
 
 /// A name for the groups of the cluster `name` that this process holds.
 pub(crate) fn unique_name(name: &str) -> String {
@@ -84,8 +86,11 @@ fn prepare(parent: &Path, group: &Path) -> io::Result<()> {
             fs::write(group.join(file), value)?;
         }
     }
-    // cgroup v2: delegate this group's controllers to its children.
-    let Ok(controllers) = fs::read_to_string(group.join("cgroup.controllers")) else { return Ok(()) };
+
+    // Beside cgroup v1, kubelet does not use the hierarchy of cgroup v2.
+    let Ok(controllers) = fs::read_to_string(UNIFIED_CONTROLLERS) else { return Ok(()) };
+    // kubelet needs cpuset and hugetlb if the root has them (`Validate` in `pkg/kubelet/cm/cgroup_v2_manager_linux.go`), but
+    // systemd passes on only the controllers that its units use.
     for folder in [parent, group] {
         for controller in controllers.split_whitespace() {
             // A controller that is in use elsewhere is refused; kubelet reports those that it lacks.

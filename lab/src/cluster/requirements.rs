@@ -36,5 +36,9 @@ pub fn missing_requirements() -> Vec<Missing> {
             missing.push(Missing::ClusterCommand { command: plugin, package: "containernetworking-plugins" });
         }
     }
+    // Without it, a pod's reply to a neighbour on its bridge misses kube-proxy's translation, and flanneld does not start.
+    if !Path::new("/proc/sys/net/bridge").exists() {
+        missing.push(Missing::BridgeNetfilter);
+    }
     missing
 }

@@ -21,12 +21,12 @@ use std::time::Duration;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname};
 
 use super::configuration::{CONTAINERD_FILE, CONTAINERD_SOCKET, KUBELET_FILE, SHADOWED};
-use super::{ProxyMode, arguments, cgroups, flannel, image_folder};
+use super::{ProxyMode, arguments, cgroups, flannel, image_store};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::layout::Family;
@@ -92,10 +92,9 @@ pub(crate) fn be_first_process(machine: &Machine) -> Result<u8, Error> {
     die_with_parent()?;
     make_mounts(machine)?;
     cgroups::clear(&machine.cgroup)?;
-    let mut programs = vec![machine.containerd()];
-    programs.iter_mut().try_for_each(|program| program.start(machine))?;
-    await_containerd(&mut programs, machine)?;
-    import_images(machine)?;
+    image_store::install(&machine.folder, || import_images(machine))?;
+
+    let mut programs = vec![start_containerd(machine)?];
     programs.extend([machine.kubelet(), machine.kube_proxy()]);
     programs.extend(machine.flanneld());
     programs.iter_mut().skip(1).try_for_each(|program| program.start(machine))?;
@@ -153,40 +152,31 @@ fn bind(from: &Path, to: &Path) -> Result<(), Error> {
     )))
 }
 
-fn await_containerd(programs: &mut [Program], machine: &Machine) -> Result<(), Error> {
+/// Starts containerd, and waits until it listens.
+fn start_containerd(machine: &Machine) -> Result<Program, Error> {
+    let mut containerd = machine.containerd();
+    containerd.start(machine)?;
+
     let began = clock::now();
     while UnixStream::connect(CONTAINERD_SOCKET).is_err() {
         if began.elapsed() > CONTAINERD_DEADLINE {
             return Err(Error::TimedOut { what: "containerd listens".to_owned(), after: CONTAINERD_DEADLINE });
         }
-        reap_and_restart(programs, machine, Some(WaitPidFlag::WNOHANG))?;
+        reap_and_restart(std::slice::from_mut(&mut containerd), machine, Some(WaitPidFlag::WNOHANG))?;
         clock::pause(CONTAINERD_POLL);
     }
-    Ok(())
+    Ok(containerd)
 }
 
-/// Imports all image archives of the cluster, once: the node's disk keeps them.
+/// Imports the images with a containerd that has ended on return, so that its data can be copied.
 fn import_images(machine: &Machine) -> Result<(), Error> {
-    let done = machine.folder.join("imported");
-    if done.exists() {
-        return Ok(());
+    let containerd = start_containerd(machine)?;
+    image_store::import()?;
+
+    if let Some(pid) = containerd.pid {
+        kill(pid, Signal::SIGKILL).and_then(|()| waitpid(pid, None)).map_err(system("stop containerd"))?;
     }
-    let folder = image_folder();
-    for archive in fs::read_dir(&folder).map_err(system("list the image archives"))?.flatten() {
-        let output = Command::new("ctr")
-            .args(["--address", CONTAINERD_SOCKET, "--namespace", "k8s.io", "images", "import"])
-            .arg(archive.path())
-            .stdin(Stdio::null())
-            .output()
-            .map_err(system("run ctr"))?;
-        if !output.status.success() {
-            return Err(Error::Command {
-                command: format!("ctr images import {}", archive.path().display()),
-                message: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            });
-        }
-    }
-    fs::write(&done, "").map_err(system(format!("write {}", done.display())))
+    Ok(())
 }
 
 /// Reaps a process that has ended, and starts it again when it is one of `programs`.

@@ -25,6 +25,7 @@ mod configuration;
 mod files;
 pub(crate) mod flannel;
 mod handle;
+mod image_store;
 mod images;
 pub(crate) mod kind;
 mod leader;

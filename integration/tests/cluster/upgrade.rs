@@ -8,9 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolb_lab::cluster::{Cluster, web};
 use ferrolb_lab::{Flow, Flows, Traffic};
@@ -109,12 +107,27 @@ fn releases(folder: &Path) -> Vec<Release> {
 fn addresses(cluster: &Cluster) -> Option<BTreeMap<String, Vec<IpAddr>>> {
     let services = cluster.get(&["services"]).ok()?;
     let balancers = services["items"].as_array()?.iter().filter(|service| service["spec"]["type"] == "LoadBalancer");
-    let entry = |service: &Value| {
-        let ingress = service["status"]["loadBalancer"]["ingress"].as_array().cloned().unwrap_or_default();
-        let ips = ingress.iter().map(|one| one["ip"].as_str().unwrap().parse().unwrap()).collect();
-        (service["metadata"]["name"].as_str().unwrap().to_owned(), ips)
-    };
-    Some(balancers.map(entry).collect())
+    Some(balancers.map(name_and_addresses).collect())
+}
+
+fn name_and_addresses(service: &Value) -> (String, Vec<IpAddr>) {
+    let ingress = service["status"]["loadBalancer"]["ingress"].as_array().cloned().unwrap_or_default();
+    let addresses = ingress.iter().map(|one| one["ip"].as_str().unwrap().parse().unwrap()).collect();
+    (service["metadata"]["name"].as_str().unwrap().to_owned(), addresses)
+}
+
+/// Every state that a Service has taken since this list of the Services was read.
+fn states_since(cluster: &Cluster, list: &Value) -> Vec<Value> {
+    let version = list["metadata"]["resourceVersion"].as_str().unwrap();
+    let watch = format!("/api/v1/namespaces/default/services?watch=1&timeoutSeconds=1&resourceVersion={version}");
+
+    // A last change shows that the history is complete.
+    let mark = format!("after-{version}");
+    cluster.kubectl(&["annotate", "--overwrite", "service", "web", &format!("history={mark}")]).unwrap();
+    let history = |_: &_| cluster.kubectl(&["get", "--raw", &watch]).ok().filter(|events| events.contains(&mark));
+    let events = cluster.wait_for("the API server replays the changes of Services", history).unwrap();
+
+    events.lines().map(|event| serde_json::from_str::<Value>(event).unwrap()["object"].take()).collect()
 }
 
 /// The chart of the release and the images of its pods, but for pods that end: `ferrolb-0.2.0`, `ferrolb:0.2.0`.
@@ -234,27 +247,17 @@ fn upgrade(stage: &Stage, flags: &[&str]) {
     let (old, new) = (versions(cluster), [format!("ferrolb-{VERSION}"), format!("ferrolb:{VERSION}")].into());
     assert!(old.is_disjoint(&new), "an upgrade to the same version proves nothing: {old:?}");
 
-    let over = AtomicBool::new(false);
-    let seen = std::thread::scope(|scope| {
-        let watch = scope.spawn(|| {
-            let mut seen = BTreeSet::new();
-            while !over.load(Ordering::Relaxed) {
-                seen.extend(addresses(cluster));
-            }
-            seen
-        });
-        let flags = [&["--reuse-values"][..], flags].concat();
-        let install = || drop(cluster.install("", &flags).unwrap());
-        let upgrade = || stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
-        // The scope waits for the other thread, also when this one panics.
-        let report = catch_unwind(AssertUnwindSafe(upgrade));
-        over.store(true, Ordering::Relaxed);
-        let report = report.unwrap_or_else(|panic| resume_unwind(panic));
-        let (lost, attempts, gap) = (report.failures, report.attempts, report.longest_gap());
-        say(&format!("upgrade from {old:?}: {lost} of {attempts} connections lost, longest gap {gap:?}"));
-        watch.join().unwrap()
-    });
-    assert_eq!(seen, [before.clone()].into(), "no address changed at any time");
+    let services = cluster.get(&["services"]).unwrap();
+    let flags = [&["--reuse-values"][..], flags].concat();
+    let install = || drop(cluster.install("", &flags).unwrap());
+    let report = stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
+    let (lost, attempts, gap) = (report.failures, report.attempts, report.longest_gap());
+    say(&format!("upgrade from {old:?}: {lost} of {attempts} connections lost, longest gap {gap:?}"));
+
+    for service in states_since(cluster, &services) {
+        let (name, addresses) = name_and_addresses(&service);
+        assert_eq!(Some(&addresses), before.get(&name), "the addresses of {name} never change");
+    }
     stage.speakers_are_whole();
     assert_eq!(versions(cluster), new);
     assert_eq!(addresses(cluster).unwrap(), before);

@@ -54,7 +54,6 @@ fn only_its_own_condition(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation_leaves_nothing() {
     if !can_run() {
         return;
@@ -84,6 +83,7 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
             .install(&[VALUES, POD_NETWORK].concat(), &["--set=routeDistribution.podNetwork.enabled=false"])
             .unwrap();
         cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
+        stage.speakers_are_whole();
 
         // With the address of an old pod, a new one would take its pings.
         cluster.apply(&web("new", "", "")).unwrap();

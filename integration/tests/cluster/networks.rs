@@ -5,7 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
-use ferrolb_lab::{Family, Flow, Router, Traffic};
+use ferrolb_lab::{Family, Flow, Router, Traffic, missing_routers};
 
 use crate::cni::POD_NETWORK;
 use crate::common::{NAMESPACE, Stage, can_run, say};
@@ -28,6 +28,11 @@ const RETURN_PATH: &str = "returnPath: {enabled: true, gateways: [10.30.0.1, 'fd
 /// Three nodes, of which node-3 is not in the second network.
 fn up(proxy: ProxyMode) -> Option<Stage> {
     let routers = vec![Router::Frr];
+    if let Some(missing) = missing_routers(&routers).first() {
+        ferrolb_lab::skip(missing);
+        return None;
+    }
+
     let options = Options { family: Family::Dual, networks: 2, routers, proxy, ..Options::default() };
     let stage = Stage::new(can_run().then(|| Cluster::up(&options).unwrap())?);
     shell(&stage, "node-3", "ip link delete eth1");
@@ -126,7 +131,6 @@ fn replies_leave_by_the_link_of_their_request_with_iptables() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn replies_leave_by_the_link_of_their_request_with_nftables() {
     return_path(ProxyMode::Nftables);
 }

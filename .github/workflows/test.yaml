@@ -29,8 +29,7 @@ jobs:
       uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
         path: ~/.cache/ferrolb/released
-        # The chart's version changes after each release.
-        key: released-ubuntu-24.04-${{ hashFiles('charts/ferrolb/Chart.yaml') }}
+        key: released-ubuntu-24.04-${{ hashFiles('lab/released.sh') }}
     # The cache is saved as the runner's user.
     - if: matrix.tier == 'test-cluster'
       run: |

@@ -2,13 +2,14 @@
 
 use ferrolb_lab::chaos::{self, ClusterTarget, Limit, Plan};
 
-use crate::common::{say, stage};
+use crate::common::{heavy_load, say, stage};
 
 /// A fixed seed; `lab cluster chaos` uses random ones.
 const SEED: u64 = 1;
 
 #[test]
 fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose_nothing() {
+    let _load = heavy_load();
     let Some(stage) = stage() else { return };
     // Tests on the lab have the others.
     let without = ClusterTarget::WITHOUT.into_iter().chain(["address", "log", "gossip", "key"]);

@@ -6,7 +6,7 @@ use ferrolb_lab::Family;
 use ferrolb_lab::cluster::{Cluster, Options, web};
 use serde_json::json;
 
-use crate::common::{NAMESPACE, Stage, VALUES, can_run};
+use crate::common::{NAMESPACE, Stage, VALUES, can_run, heavy_load};
 use crate::pods::{in_pod, wait_until_pod_reaches, without_loss};
 use crate::routes::shell;
 
@@ -58,6 +58,7 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
     if !can_run() {
         return;
     }
+    let _load = heavy_load();
     let stage = Stage::new(Cluster::up(&Options { nodes: 2, family: Family::Dual, ..Options::default() }).unwrap());
     let cluster = &stage.cluster;
     cluster.network_plugin(true).unwrap();

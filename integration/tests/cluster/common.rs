@@ -64,6 +64,12 @@ pub(crate) fn stage_with_routes() -> Option<MutexGuard<'static, Stage>> {
     Some(stage)
 }
 
+/// Waits until no other test that loads the machine heavily runs: two of them starve each other's kubelets. Call it before [`stage`].
+pub(crate) fn heavy_load() -> MutexGuard<'static, ()> {
+    static LOCK: Mutex<()> = Mutex::new(());
+    LOCK.lock()
+}
+
 /// The archive of ferrolb's image, where `make kind` asks for the tests to run on kind. Empty: the image is made of the programs
 /// of this build.
 pub(crate) fn kind() -> Option<PathBuf> {

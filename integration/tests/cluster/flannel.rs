@@ -5,7 +5,7 @@
 use ferrolb_lab::cluster::{Cluster, Options};
 use ferrolb_lab::{Family, apiserver};
 
-use crate::common::{Stage, VALUES, can_run};
+use crate::common::{Stage, VALUES, can_run, heavy_load};
 use crate::pods::{in_pod, wait_until_pods_reach_each_other, wait_until_webhook_answers};
 use crate::routes::{self, shell};
 use crate::{connections, failover, faults, upgrade};
@@ -46,6 +46,7 @@ fn services_survive_an_upgrade_moves_and_a_crash_beside_flannels_vxlan() {
     if !can_run() || apiserver::flannel().unwrap().is_none() {
         return;
     }
+    let _load = heavy_load();
     let options = Options { family: Family::Dual, flannel: true, ..Options::default() };
     let stage = Stage::new(Cluster::up(&options).unwrap());
 

@@ -8,7 +8,7 @@ use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
 use ferrolb_lab::{Family, Flow, Router, Traffic, missing_routers};
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, can_run, say};
+use crate::common::{NAMESPACE, Stage, can_run, heavy_load, say};
 use crate::pods::in_pod;
 use crate::upgrade::released;
 
@@ -71,6 +71,7 @@ fn all_answer(stage: &Stage, addresses: &[IpAddr]) {
 }
 
 fn return_path(proxy: ProxyMode) {
+    let _load = heavy_load();
     let Some(stage) = up(proxy) else { return };
     let install = |values: &[&str], flags: &[&str]| {
         stage.cluster.install(&values.concat(), flags).unwrap();

@@ -15,7 +15,7 @@ use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, is_soak, kind, say};
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, heavy_load, is_soak, kind, say};
 use crate::openshift::{self, Restrictions};
 use crate::pods::without_loss;
 use crate::{forgotten_values, routes};
@@ -149,6 +149,7 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     if kind().is_some() {
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
     }
+    let _load = heavy_load();
     let Some(stage) = bare_stage() else { return };
     if stage.heal() {
         stage.cluster.uninstall().unwrap();

@@ -6,7 +6,7 @@ use ferrolb_lab::Family;
 use ferrolb_lab::cluster::{Cluster, Options, web};
 use serde_json::json;
 
-use crate::common::{NAMESPACE, Stage, VALUES, can_run};
+use crate::common::{NAMESPACE, Stage, VALUES, can_run, heavy_load};
 use crate::pods::{in_pod, wait_until_pod_reaches, without_loss};
 use crate::routes::shell;
 
@@ -54,11 +54,11 @@ fn only_its_own_condition(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation_leaves_nothing() {
     if !can_run() {
         return;
     }
+    let _load = heavy_load();
     let stage = Stage::new(Cluster::up(&Options { nodes: 2, family: Family::Dual, ..Options::default() }).unwrap());
     let cluster = &stage.cluster;
     cluster.network_plugin(true).unwrap();
@@ -84,6 +84,7 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
             .install(&[VALUES, POD_NETWORK].concat(), &["--set=routeDistribution.podNetwork.enabled=false"])
             .unwrap();
         cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
+        stage.speakers_are_whole();
 
         // With the address of an old pod, a new one would take its pings.
         cluster.apply(&web("new", "", "")).unwrap();

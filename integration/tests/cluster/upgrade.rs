@@ -8,16 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolb_lab::cluster::{Cluster, web};
 use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, is_soak, kind, say};
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, heavy_load, is_soak, kind, say};
 use crate::openshift::{self, Restrictions};
 use crate::pods::without_loss;
 use crate::{forgotten_values, routes};
@@ -109,12 +107,27 @@ fn releases(folder: &Path) -> Vec<Release> {
 fn addresses(cluster: &Cluster) -> Option<BTreeMap<String, Vec<IpAddr>>> {
     let services = cluster.get(&["services"]).ok()?;
     let balancers = services["items"].as_array()?.iter().filter(|service| service["spec"]["type"] == "LoadBalancer");
-    let entry = |service: &Value| {
-        let ingress = service["status"]["loadBalancer"]["ingress"].as_array().cloned().unwrap_or_default();
-        let ips = ingress.iter().map(|one| one["ip"].as_str().unwrap().parse().unwrap()).collect();
-        (service["metadata"]["name"].as_str().unwrap().to_owned(), ips)
-    };
-    Some(balancers.map(entry).collect())
+    Some(balancers.map(name_and_addresses).collect())
+}
+
+fn name_and_addresses(service: &Value) -> (String, Vec<IpAddr>) {
+    let ingress = service["status"]["loadBalancer"]["ingress"].as_array().cloned().unwrap_or_default();
+    let addresses = ingress.iter().map(|one| one["ip"].as_str().unwrap().parse().unwrap()).collect();
+    (service["metadata"]["name"].as_str().unwrap().to_owned(), addresses)
+}
+
+/// Every state that a Service has taken since this list of the Services was read.
+fn states_since(cluster: &Cluster, list: &Value) -> Vec<Value> {
+    let version = list["metadata"]["resourceVersion"].as_str().unwrap();
+    let watch = format!("/api/v1/namespaces/default/services?watch=1&timeoutSeconds=1&resourceVersion={version}");
+
+    // A last change shows that the history is complete.
+    let mark = format!("after-{version}");
+    cluster.kubectl(&["annotate", "--overwrite", "service", "web", &format!("history={mark}")]).unwrap();
+    let history = |_: &_| cluster.kubectl(&["get", "--raw", &watch]).ok().filter(|events| events.contains(&mark));
+    let events = cluster.wait_for("the API server replays the changes of Services", history).unwrap();
+
+    events.lines().map(|event| serde_json::from_str::<Value>(event).unwrap()["object"].take()).collect()
 }
 
 /// The chart of the release and the images of its pods, but for pods that end: `ferrolb-0.2.0`, `ferrolb:0.2.0`.
@@ -136,6 +149,7 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     if kind().is_some() {
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
     }
+    let _load = heavy_load();
     let Some(stage) = bare_stage() else { return };
     if stage.heal() {
         stage.cluster.uninstall().unwrap();
@@ -145,7 +159,8 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
         install(&stage, release, VALUES);
         let _restrictions = Restrictions::apply(&stage.cluster);
-        upgrade(&stage);
+        upgrade(&stage, &openshift::ENABLED);
+        routes::wait_until_installed(&stage);
         restart_and_uninstall(&stage);
     }
 
@@ -153,16 +168,22 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     let _files = HiddenCniFiles::new(&stage.cluster);
     forgotten_values::are_refused_by_helm(&stage);
 
-    let mut flows = open_connections(&stage);
     let _restrictions = Restrictions::apply(&stage.cluster);
-    upgrade(&stage);
-    let connections = flows.check().unwrap();
-    assert!(connections.iter().all(Flow::works), "{connections:#?}");
-    say(&format!("all {} open connections have survived the upgrade", connections.len()));
-    drop(flows);
+    keeps_connections(&stage, &openshift::ENABLED);
+    routes::wait_until_installed(&stage);
 
     forgotten_values::remove_nothing_without_helm(&stage);
     restart_and_uninstall(&stage);
+}
+
+/// Upgrades with these flags of Helm while connections are open to each address, and fails if one breaks.
+pub(crate) fn keeps_connections(stage: &Stage, flags: &[&str]) {
+    let mut flows = open_connections(stage);
+    upgrade(stage, flags);
+
+    let connections = flows.check().unwrap();
+    assert!(connections.iter().all(Flow::works), "{connections:#?}");
+    say(&format!("all {} open connections have survived the upgrade", connections.len()));
 }
 
 /// Opens a connection of each kind to each address.
@@ -198,7 +219,12 @@ fn install(stage: &Stage, release: &Release, values: &str) {
         routes::wait_until_installed(stage);
         cluster.network_plugin(false).unwrap();
     }
+    create_services(stage);
+}
 
+/// Creates [`WEB`] and [`MORE`], with pods on all nodes.
+pub(crate) fn create_services(stage: &Stage) {
+    let cluster = &stage.cluster;
     cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
     for (name, annotations) in MORE {
         cluster.apply(&web(name, annotations, "")).unwrap();
@@ -208,46 +234,40 @@ fn install(stage: &Stage, release: &Release, values: &str) {
     stage.speakers_are_whole();
 }
 
-fn upgrade(stage: &Stage) {
+/// Deletes [`MORE`] and their pods.
+pub(crate) fn delete_more_services(stage: &Stage) {
+    for (name, _) in MORE {
+        stage.cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();
+    }
+}
+
+fn upgrade(stage: &Stage, flags: &[&str]) {
     let cluster = &stage.cluster;
     let (address, before) = (stage.address(WEB), addresses(cluster).unwrap());
     assert_eq!(before.values().flatten().count(), 4, "{before:?}");
     let (old, new) = (versions(cluster), [format!("ferrolb-{VERSION}"), format!("ferrolb:{VERSION}")].into());
     assert!(old.is_disjoint(&new), "an upgrade to the same version proves nothing: {old:?}");
 
-    let over = AtomicBool::new(false);
-    let seen = std::thread::scope(|scope| {
-        let watch = scope.spawn(|| {
-            let mut seen = BTreeSet::new();
-            while !over.load(Ordering::Relaxed) {
-                seen.extend(addresses(cluster));
-            }
-            seen
-        });
-        let flags = [&["--reuse-values"][..], &openshift::ENABLED].concat();
-        let install = || drop(cluster.install("", &flags).unwrap());
-        let upgrade = || stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
-        // The scope waits for the other thread, also when this one panics.
-        let report = catch_unwind(AssertUnwindSafe(upgrade));
-        over.store(true, Ordering::Relaxed);
-        let report = report.unwrap_or_else(|panic| resume_unwind(panic));
-        let (lost, attempts, gap) = (report.failures, report.attempts, report.longest_gap());
-        say(&format!("upgrade from {old:?}: {lost} of {attempts} connections lost, longest gap {gap:?}"));
-        watch.join().unwrap()
-    });
-    assert_eq!(seen, [before.clone()].into(), "no address changed at any time");
+    let services = cluster.get(&["services"]).unwrap();
+    let flags = [&["--reuse-values"][..], flags].concat();
+    let install = || drop(cluster.install("", &flags).unwrap());
+    let report = stage.under_load(address, |stage| without_loss(stage, "upgrade", &stage.nodes(), install));
+    let (lost, attempts, gap) = (report.failures, report.attempts, report.longest_gap());
+    say(&format!("upgrade from {old:?}: {lost} of {attempts} connections lost, longest gap {gap:?}"));
+
+    for service in states_since(cluster, &services) {
+        let (name, addresses) = name_and_addresses(&service);
+        assert_eq!(Some(&addresses), before.get(&name), "the addresses of {name} never change");
+    }
     stage.speakers_are_whole();
     assert_eq!(versions(cluster), new);
-    routes::wait_until_installed(stage);
     assert_eq!(addresses(cluster).unwrap(), before);
 }
 
 fn restart_and_uninstall(stage: &Stage) {
     let cluster = &stage.cluster;
     let address = stage.address(WEB);
-    for (name, _) in MORE {
-        cluster.kubectl(&["delete", "service,daemonset", name]).unwrap();
-    }
+    delete_more_services(stage);
 
     let owner = stage.owner(address);
     cluster.signal_speaker(&owner, "KILL").unwrap();

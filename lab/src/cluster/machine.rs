@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The end of pid 1 is the end of all of it, mounts included. Paths are the usual ones: `/var/lib` and `/var/log` are
-//! folders of the lab that outlive a crash, `/run/containerd` and `/run/netns` are empty at every start.
+//! folders of the lab that outlive a crash, and the node's folders in `/run` are empty at every start.
 
 use std::fs;
 use std::fs::{File, OpenOptions};
@@ -21,12 +21,12 @@ use std::time::Duration;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname};
 
 use super::configuration::{CONTAINERD_FILE, CONTAINERD_SOCKET, KUBELET_FILE, SHADOWED};
-use super::{ProxyMode, arguments, cgroups, image_folder};
+use super::{ProxyMode, arguments, cgroups, flannel, image_store};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::layout::Family;
@@ -37,6 +37,8 @@ const CONTAINERD_DEADLINE: Duration = Duration::from_secs(60);
 const CONTAINERD_POLL: Duration = Duration::from_millis(20);
 /// Delay before a program that has exited is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// Folders that each node has for itself, empty at every start. containerd 2 has a socket in `/run/nri`.
+const VOLATILE: [&str; 4] = ["/run/containerd", "/run/flannel", "/run/netns", "/run/nri"];
 
 /// Flags of the machine of a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -50,6 +52,9 @@ pub(crate) struct Machine {
     /// Folder of kubelet and kube-proxy.
     #[arg(long)]
     programs: PathBuf,
+    /// Folder of flanneld, if the node runs it.
+    #[arg(long)]
+    flannel: Option<PathBuf>,
     /// The parent control group of the node's pods.
     #[arg(long)]
     cgroup: String,
@@ -87,11 +92,11 @@ pub(crate) fn be_first_process(machine: &Machine) -> Result<u8, Error> {
     die_with_parent()?;
     make_mounts(machine)?;
     cgroups::clear(&machine.cgroup)?;
-    let mut programs = vec![machine.containerd()];
-    programs.iter_mut().try_for_each(|program| program.start(machine))?;
-    await_containerd(&mut programs, machine)?;
-    import_images(machine)?;
+    image_store::install(&machine.folder, || import_images(machine))?;
+
+    let mut programs = vec![start_containerd(machine)?];
     programs.extend([machine.kubelet(), machine.kube_proxy()]);
+    programs.extend(machine.flanneld());
     programs.iter_mut().skip(1).try_for_each(|program| program.start(machine))?;
     loop {
         reap_and_restart(&mut programs, machine, None)?;
@@ -121,8 +126,8 @@ fn make_mounts(machine: &Machine) -> Result<(), Error> {
         make_folder(&kept)?;
         bind(&kept, Path::new(usual))?;
     }
-    for (volatile, usual) in [("run/containerd", "/run/containerd"), ("run/netns", "/run/netns")] {
-        let volatile = machine.folder.join(volatile);
+    for usual in VOLATILE {
+        let volatile = machine.folder.join(usual.trim_start_matches('/'));
         match fs::remove_dir_all(&volatile) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(system(format!("empty {}", volatile.display()))(error));
@@ -147,40 +152,31 @@ fn bind(from: &Path, to: &Path) -> Result<(), Error> {
     )))
 }
 
-fn await_containerd(programs: &mut [Program], machine: &Machine) -> Result<(), Error> {
+/// Starts containerd, and waits until it listens.
+fn start_containerd(machine: &Machine) -> Result<Program, Error> {
+    let mut containerd = machine.containerd();
+    containerd.start(machine)?;
+
     let began = clock::now();
     while UnixStream::connect(CONTAINERD_SOCKET).is_err() {
         if began.elapsed() > CONTAINERD_DEADLINE {
             return Err(Error::TimedOut { what: "containerd listens".to_owned(), after: CONTAINERD_DEADLINE });
         }
-        reap_and_restart(programs, machine, Some(WaitPidFlag::WNOHANG))?;
+        reap_and_restart(std::slice::from_mut(&mut containerd), machine, Some(WaitPidFlag::WNOHANG))?;
         clock::pause(CONTAINERD_POLL);
     }
-    Ok(())
+    Ok(containerd)
 }
 
-/// Imports all image archives of the cluster, once: the node's disk keeps them.
+/// Imports the images with a containerd that has ended on return, so that its data can be copied.
 fn import_images(machine: &Machine) -> Result<(), Error> {
-    let done = machine.folder.join("imported");
-    if done.exists() {
-        return Ok(());
+    let containerd = start_containerd(machine)?;
+    image_store::import()?;
+
+    if let Some(pid) = containerd.pid {
+        kill(pid, Signal::SIGKILL).and_then(|()| waitpid(pid, None)).map_err(system("stop containerd"))?;
     }
-    let folder = image_folder();
-    for archive in fs::read_dir(&folder).map_err(system("list the image archives"))?.flatten() {
-        let output = Command::new("ctr")
-            .args(["--address", CONTAINERD_SOCKET, "--namespace", "k8s.io", "images", "import"])
-            .arg(archive.path())
-            .stdin(Stdio::null())
-            .output()
-            .map_err(system("run ctr"))?;
-        if !output.status.success() {
-            return Err(Error::Command {
-                command: format!("ctr images import {}", archive.path().display()),
-                message: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            });
-        }
-    }
-    fs::write(&done, "").map_err(system(format!("write {}", done.display())))
+    Ok(())
 }
 
 /// Reaps a process that has ended, and starts it again when it is one of `programs`.
@@ -213,6 +209,10 @@ impl Machine {
     fn kube_proxy(&self) -> Program {
         let program = self.programs.join("kube-proxy").display().to_string();
         Program::new("kube-proxy", arguments::kube_proxy(&program, self.proxy, self.family, &self.node))
+    }
+
+    fn flanneld(&self) -> Option<Program> {
+        Some(Program::new("flanneld", flannel::command(self.flannel.as_ref()?, &self.node)))
     }
 
     fn log(&self, name: &str) -> io::Result<File> {

@@ -23,7 +23,9 @@ mod arguments;
 mod cgroups;
 mod configuration;
 mod files;
+pub(crate) mod flannel;
 mod handle;
+mod image_store;
 mod images;
 pub(crate) mod kind;
 mod leader;
@@ -84,6 +86,8 @@ pub(crate) struct Setup {
     pub(crate) binaries: Binaries,
     /// The folder with MetalLB's programs, if the nodes also get its images.
     pub(crate) metallb: Option<PathBuf>,
+    /// The folder with Flannel's programs, if it is the pod network.
+    pub(crate) flannel: Option<PathBuf>,
     /// Settings of kind, if its containers are the machines.
     pub(crate) kind: Option<kind::Kind>,
 }

@@ -43,14 +43,21 @@ kind: ## Test on kind, with the image of `make image`: crashes, moves, updates, 
 	$(KIND_TESTS) --ignored --test-threads=1 kind:: new_cluster::
 	target/debug/lab cluster chaos --kind --image $(IMAGE) --faults $(FAULTS) $(if $(SEED),--seed $(SEED))
 
-KERNEL_TESTS = $(CARGO) test --locked -p ferrolb-integration --test end_to_end -- --ignored devices::$(CASE)
-test-kernel: ## Test VLANs, bonds, VRFs, IP-in-IP and kube-proxy's IPVS mode, on Debian's kernel under QEMU (CASE=ipvs selects tests)
+KERNELS = 5.10 6.1 6.12
+KERNEL_TESTS = $(CARGO) test --locked --workspace --test end_to_end -- --ignored
+# $(call KERNEL_CASE,VERSION): emulation is slow, so only one kernel runs all tests.
+KERNEL_CASE = devices::$(or $(CASE),$(if $(filter 6.1,$1),,features::))
+IN_GUEST = CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh \
+  PRELOAD='$(addprefix $(CURDIR)/target/debug/,lab ferrolb ferrolb-controller ferrolb-speaker)'
+test-kernel: ## Test on Debian's Linux 5.10, 6.1 and 6.12 under QEMU, on 6.1 also VLANs, bonds, VRFs, IP-in-IP and IPVS (KERNELS=5.10 and CASE=ipvs select)
 	@lab/setup.sh kernel
-	@lab/kernel/get.sh >/dev/null
+	@for kernel in $(KERNELS); do lab/kernel/get.sh $$kernel >/dev/null || exit; done
 	@lab/kubernetes/get.sh cluster >/dev/null
 	$(CARGO) build --locked --workspace --bins --test end_to_end
-	@$(KERNEL_TESTS) --list | grep ': test$$' >/dev/null || { echo "test-kernel: no test's name begins with devices::$(CASE)" >&2; exit 1; }
-	CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh $(KERNEL_TESTS) --nocapture
+	@$(KERNEL_TESTS) devices::$(CASE) --list | grep ': test$$' >/dev/null || { echo "test-kernel: no test's name begins with devices::$(CASE)" >&2; exit 1; }
+	@failed=; $(foreach kernel,$(or $(KERNELS),$(error KERNELS is empty: name a version, such as 5.10)), \
+	  KERNEL=$(kernel) $(IN_GUEST) $(KERNEL_TESTS) $(call KERNEL_CASE,$(kernel)) --nocapture || failed+=' $(kernel)';) \
+	  [ -z "$$failed" ] || { echo "test-kernel: failed on Linux$$failed" >&2; exit 1; }
 
 test: schedule ## Run the tests that do not need Kubernetes, Helm or Go: unit, simulation, fuzzers, routers and the daemons in namespaces
 test-cluster: schedule ## Run the Kubernetes tests: API server, chart, cluster, migration (needs Go; the cluster needs root)

@@ -1,15 +1,24 @@
 #!/bin/bash
-# Gets Debian's kernel, and prints the folder that holds it on stdout, progress on stderr. The folder has `vmlinuz` and `lib/modules`.
-# The kernel is the one that `linux-image-amd64` names in this machine's package lists. It is unpacked per user and version, not installed.
+# get.sh VERSION: gets one of Debian's kernels, such as 5.10, and prints its folder on stdout, progress on stderr.
+# The folder has `vmlinuz` and `lib/modules`. The kernel is unpacked once per user, not installed.
 set -euo pipefail
 PATH="$PATH:/usr/sbin:/sbin"
+debian=$(dirname "$(realpath "$0")")/../debian
 
 say() { echo "kernel: $*" >&2; }
 
-package=$(apt-cache depends linux-image-amd64 2>/dev/null | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2; exit }') || true
-[[ -n $package ]] || { say "the package linux-image-amd64 is unknown: this needs Debian on x86-64, after apt-get update"; exit 1; }
-version=${package#linux-image-}
-folder=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}/linux-$version
+case ${1:-} in
+  5.10) suite=bullseye ;;
+  6.1) suite=bookworm ;;
+  6.12) suite=trixie ;;
+  *) say "unknown version '${1:-}'; known are 5.10, 6.1 and 6.12"; exit 2 ;;
+esac
+[[ $(uname -m) == x86_64 ]] || { say "the guest runs this machine's programs as x86-64: run this on such a machine"; exit 1; }
+
+package=$("$debian/apt.sh" "$suite" apt-cache depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2 }')
+release=${package#linux-image-}
+[[ $release == "$1".* ]] || { say "linux-image-amd64 of $suite is '$package', not Linux $1: correct the suite in $0"; exit 1; }
+folder=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}/linux-$release
 
 # A second run waits for the first one's download.
 mkdir -p "$folder"
@@ -19,15 +28,10 @@ flock 9
 
 if [[ ! -f vmlinuz ]]; then
   say "unpacking $package once into $folder ..."
-  apt-get download -qq -o APT::Sandbox::User="$(id -un)" "$package" >&2
-  # Debian 12 has the modules in /lib, later releases in /usr/lib.
-  mkdir -p usr/lib
-  ln -sfn usr/lib lib
-  dpkg-deb --fsys-tarfile "$package"_*.deb | tar --extract --keep-directory-symlink
-  rm "$package"_*.deb
-  depmod --basedir . "$version"
+  "$debian/unpack.sh" "$suite" . "$package" >&2
+  depmod --basedir . "$release"
   # Last, since this file marks the folder as complete.
-  cp "boot/vmlinuz-$version" .vmlinuz
+  cp "boot/vmlinuz-$release" .vmlinuz
   mv .vmlinuz vmlinuz
 fi
 echo "$folder"

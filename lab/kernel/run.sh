@@ -4,18 +4,21 @@
 #
 # The guest is emulated by QEMU and has no network card. It sees this machine's files; what it writes stays in its memory.
 # `lab/setup.sh kernel` installs what this needs.
+#
+# KERNEL: a version that get.sh knows; default 6.1.
+# PRELOAD: programs that the guest has in its memory from the start, separated by spaces.
 set -euo pipefail
 PATH="$PATH:/usr/sbin:/sbin"
 here=$(dirname "$(realpath "$0")")
 
 [[ $# -gt 0 ]] || { echo "usage: $0 COMMAND [ARGUMENT...]" >&2; exit 2; }
-kernel=$("$here/get.sh")
+kernel=$("$here/get.sh" "${KERNEL:-6.1}")
 version=$(ls "$kernel/lib/modules")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # The initramfs: busybox, `init`, the command, and the modules that mount this machine's files, numbered in the order of loading.
-mkdir -p "$work/initramfs/"{bin,modules}
+mkdir -p "$work/initramfs/"{bin,modules,preload}
 cp "$(command -v busybox)" "$work/initramfs/bin/busybox"
 cp "$here/init" "$work/initramfs/init"
 ln -s "/host$(realpath "$kernel/lib/modules")" "$work/initramfs/all-modules"
@@ -25,6 +28,15 @@ for module in $(modprobe --dirname "$kernel" --set-version "$version" --show-dep
   xz --decompress --force --stdout "$module" >"$work/initramfs/modules/$number.ko"
   number=$((number + 1))
 done
+
+# The guest fetches other programs page by page as they run. On a busy machine, that blocks a speaker until its watchdog ends it.
+for program in ${PRELOAD:-}; do
+  program=$(realpath "$program")
+  # The folders cover those of this machine, so they need the same modes.
+  (cd / && cp --parents --preserve=mode --attributes-only "${program#/}" "$work/initramfs/preload")
+  strip -o "$work/initramfs/preload$program" "$program"
+done
+
 {
   # With these, lab/kubernetes/get.sh finds the same programs as on this machine.
   for variable in PATH HOME XDG_CACHE_HOME FERROLB_CACHE KUBEBUILDER_ASSETS; do
@@ -35,10 +47,16 @@ done
 } >"$work/initramfs/command"
 (cd "$work/initramfs" && find . | busybox cpio -o -H newc 2>/dev/null) >"$work/initrd"
 
+echo "kernel: booting Linux $version ..." >&2
+
+# With random addresses, QEMU would translate a program anew for each process.
+parameters='console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0 norandmaps'
+
+# -icount: while the guest computes, its clock advances by 4 ns for each instruction, so a busy machine does not make it miss deadlines.
 # The first serial port is the console, the second one carries the exit status.
-qemu-system-x86_64 -accel tcg -cpu max -smp 1 -m 2G -nodefaults -nic none -display none -no-reboot \
+qemu-system-x86_64 -accel tcg -icount shift=2 -cpu qemu64 -smp 1 -m 2G -nodefaults -nic none -display none -no-reboot \
   -serial stdio -serial "file:$work/status" \
-  -kernel "$kernel/vmlinuz" -initrd "$work/initrd" -append 'console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off cryptomgr.notests' \
+  -kernel "$kernel/vmlinuz" -initrd "$work/initrd" -append "$parameters" \
   -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap </dev/null
 
 status=$(tr -dc 0-9 <"$work/status")

@@ -1,14 +1,13 @@
 //! kube-proxy in IPVS mode, which puts the addresses of Services on the device `kube-ipvs0` of every node.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::process::Child;
 
-use ferrolb_lab::control_plane::ADDRESSES;
-use ferrolb_lab::{Api, Family, Lab, Options, apiserver};
+use ferrolb_lab::{Api, Lab, Options, apiserver};
 use tempfile::NamedTempFile;
 
-use super::{ask, events, sh, wait_for, wait_until_served};
-use crate::common::{WEB, binary, kill_process, lab_with, run};
+use super::{ask, events, sh, two_nodes, wait_for, wait_for_addresses, wait_until_served};
+use crate::common::{WEB, kill_process, lab_with};
 
 const NODES: [&str; 2] = ["node-1", "node-2"];
 /// The kernel's defaults. The lab's nodes start with the values of `strictARP`.
@@ -113,11 +112,8 @@ fn wait_until_balanced(lab: &Lab, vips: [IpAddr; 2]) {
 #[test]
 #[ignore = "needs Debian's kernel: make test-kernel"]
 fn with_kube_proxy_every_node_answers_arp_and_is_reported_until_strict_arp_is_set() {
-    let profile = Some("safe".to_owned());
-    let lab =
-        Lab::up(Options { nodes: 2, family: Family::Dual, api: Api::Kube, profile, ..Options::default() }).unwrap();
-    let vips: [IpAddr; 2] =
-        wait_for(&lab, "the Service has its addresses", || lab.service_addresses(WEB).unwrap().try_into().ok());
+    let lab = two_nodes(Options { api: Api::Kube, ..Options::default() });
+    let vips = wait_for_addresses(&lab, WEB);
     let [v4, v6] = vips;
     for node in NODES {
         remove_stand_in(&lab, node, vips);
@@ -157,37 +153,6 @@ fn with_kube_proxy_every_node_answers_arp_and_is_reported_until_strict_arp_is_se
         let tables = sh(&lab, node, "nft list tables");
         assert!(!tables.contains("ferrolb-rings"), "speakers keep no connections under IPVS: {tables}");
         assert!(!tables.contains("kube-proxy"), "the stand-in may have served the client: {tables}");
-    }
-}
-
-#[test]
-#[ignore = "needs Debian's kernel: make test-kernel"]
-fn a_node_port_answers_at_the_address_of_the_api_server_and_a_service_answers_ping() {
-    let profile = Some("safe".to_owned());
-    let lab = Lab::up(Options { nodes: 1, family: Family::Dual, profile, ..Options::default() }).unwrap();
-    let vips: [IpAddr; 2] =
-        wait_for(&lab, "the Service has its addresses", || lab.service_addresses(WEB).unwrap().try_into().ok());
-    for vip in vips {
-        let ping = || run(&lab, "client", &["ping", "-nc1", &vip.to_string()]).1.find(&format!("bytes from {vip}:"));
-        wait_for(&lab, "ping is answered", ping);
-    }
-
-    let node = lab.layout().node("node-1").unwrap();
-    for (own, pod) in node.addresses.iter().zip(&node.pod.as_ref().unwrap().addresses) {
-        let [own, pod] = [SocketAddr::new(*own, 80), SocketAddr::new(*pod, 8080)];
-        sh(
-            &lab,
-            "node-1",
-            &format!("ipvsadm -A -t {own} -s rr; ipvsadm -a -t {own} -r {pod} -m; sysctl net.ipv4.vs.conntrack=1"),
-        );
-    }
-
-    let [ipv4, ipv6] = ADDRESSES;
-    let flags = "--gossip-profile safe --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/api.sock";
-    let speaker = format!("{} --source control-plane={ipv4},{ipv6} {flags}", binary("ferrolb-speaker").display());
-    sh(&lab, "node-1", &format!("setsid --fork {speaker} >/dev/null 2>&1"));
-    for address in ADDRESSES {
-        wait_until_served(&lab, address, "node-1");
     }
 }
 

@@ -1,6 +1,7 @@
-//! VLANs, bonds, VRFs, IP-in-IP and IPVS. Many kernels lack them, so `make test-kernel` runs these tests on Debian's kernel under
-//! QEMU. Emulation is slow: they check behaviour, never times.
+//! Older kernels, and the VLANs, bonds, VRFs, IP-in-IP and IPVS that many kernels lack. `make test-kernel` runs these tests on Debian's
+//! kernels under QEMU. Emulation is slow: they check behaviour, never times.
 
+mod features;
 mod ipip;
 mod ipvs;
 mod rings;
@@ -10,11 +11,17 @@ use std::net::IpAddr;
 use ferrolb_lab::{Family, Lab, Options, Router};
 use serde_json::Value;
 
-use crate::common::{ferrolb, run, target};
+use crate::common::{WEB, ferrolb, nodes, run, target};
 
 /// The addresses of the lab's Service, in a network that only these tests create.
 const V4: &str = "10.30.0.100";
 const V6: &str = "fd00:30::100";
+
+/// Stops a test that would change the modules of a real machine.
+fn assert_in_guest() {
+    // Only the guest of lab/kernel/run.sh has this file.
+    assert!(std::fs::exists("/run/command").unwrap(), "run this test by make test-kernel");
+}
 
 /// A lab with one node, both families and these values.
 fn one_node(values: &str, routers: &[Router]) -> Lab {
@@ -27,6 +34,11 @@ fn one_node(values: &str, routers: &[Router]) -> Lab {
         ..Options::default()
     };
     Lab::up(options).unwrap()
+}
+
+/// A lab with two nodes and both families.
+fn two_nodes(options: Options) -> Lab {
+    Lab::up(Options { nodes: 2, family: Family::Dual, profile: Some("safe".to_owned()), ..options }).unwrap()
 }
 
 /// Values with a pool of the two addresses.
@@ -54,13 +66,23 @@ fn wait_for<T>(lab: &Lab, what: &str, mut condition: impl FnMut() -> Option<T>) 
             return value;
         }
     }
-    panic!("did not happen: {what}\n{}", lab.logs("speaker-node-1").unwrap().unwrap());
+
+    for node in nodes(lab) {
+        let log = lab.logs(&format!("speaker-{node}")).unwrap().unwrap_or_default();
+        println!("{node}: {}\n{log}", ask(lab, &node, &["status"]));
+    }
+    panic!("did not happen: {what}");
 }
 
 /// A JSON answer of a node's speaker; null while it does not answer.
 fn ask(lab: &Lab, node: &str, command: &[&str]) -> Value {
     let answer = ferrolb(lab, node, &[command, &["--output", "json"]].concat());
     answer.map_or(Value::Null, |text| serde_json::from_str(&text).unwrap())
+}
+
+/// The addresses of a Service, once it has one of each family.
+fn wait_for_addresses(lab: &Lab, service: &str) -> [IpAddr; 2] {
+    wait_for(lab, &format!("{service} has its addresses"), || lab.service_addresses(service).ok()?.try_into().ok())
 }
 
 /// Waits until node-1 announces both addresses on `count` interfaces.
@@ -95,6 +117,14 @@ fn wait_until_served(lab: &Lab, address: IpAddr, node: &str) {
     wait_for(lab, &format!("{node} answers at {url}"), || {
         let (_, answer) = run(lab, "client", &["curl", "--no-progress-meter", "--max-time", "5", &url]);
         answer.starts_with(node).then_some(())
+    });
+}
+
+/// Waits until a host's ping is answered from the address that it asked.
+fn wait_for_ping(lab: &Lab, host: &str, address: IpAddr) {
+    wait_for(lab, &format!("{address} answers the ping of {host}"), || {
+        let (_, output) = run(lab, host, &["ping", "-n", "-c", "1", "-W", "3", &address.to_string()]);
+        output.contains(&format!("bytes from {address}:")).then_some(())
     });
 }
 
@@ -208,11 +238,8 @@ fn clients_in_a_vlan_on_a_bond_are_served_after_its_active_link_fails() {
 #[test]
 #[ignore = "needs Debian's kernel: make test-kernel"]
 fn the_node_in_a_vlan_on_a_bond_owns_its_addresses_and_replies_there() {
-    let profile = Some("safe".to_owned());
-    let lab = Lab::up(Options { nodes: 2, networks: 2, family: Family::Dual, profile, ..Options::default() }).unwrap();
-    let addresses = wait_for(&lab, "the Service has addresses", || {
-        lab.service_addresses("default/web").ok().filter(|addresses| addresses.len() == 2)
-    });
+    let lab = two_nodes(Options { networks: 2, ..Options::default() });
+    let addresses = wait_for_addresses(&lab, WEB);
     let outside =
         wait_for(&lab, "they have an owner", || lab.answerers("client", &addresses).ok()?.pop_first()?.1.pop_first());
     let inside = if outside == "node-1" { "node-2" } else { "node-1" };
@@ -230,7 +257,7 @@ fn the_node_in_a_vlan_on_a_bond_owns_its_addresses_and_replies_there() {
     }
     for address in addresses {
         wait_until_served(&lab, address, &outside);
-        sh(&lab, "client", &format!("ping -c 1 -w 60 {address}"));
+        wait_for_ping(&lab, "client", address);
     }
 }
 

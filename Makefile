@@ -152,7 +152,7 @@ row-api-server: part-build $(call WITH,test,row-end-to-end)
 row-web: row-cluster row-api-server
 	@$(STEP) web $(RUN) --test web -- --test-threads=1 --show-output; true
 row-metallb: part-build
-	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS=metallb
+	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS='metallb flannel'
 row-long: part-build
 	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 row-fuzz: part-build $(call WITH,test-cluster,row-cluster)
@@ -182,8 +182,8 @@ fuzz-others:
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --skip of_any_kind --nocapture
 
-PROGRAMS = cluster helm helm4 metallb
-kubernetes: ## Get the Kubernetes binaries, etcd, helm and MetalLB for the tests (once per user; faster with micromamba)
+PROGRAMS = cluster helm helm4 metallb flannel
+kubernetes: ## Get the Kubernetes binaries, etcd, helm, MetalLB and Flannel for the tests (once per user; faster with micromamba)
 	@for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what >/dev/null || exit; done
 
 # The benchmarks run the image's binaries, which the lab finds beside itself. BINARIES=FOLDER names those of an image that is already built.
@@ -217,7 +217,7 @@ soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the 
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network:: upgrade::
-	$(CARGO) test --release --locked --workspace --test cluster -- --ignored --test-threads=1 connections:: cni:: networks:: controllers::
+	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 connections:: cni:: networks:: controllers::
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test web -- --test-threads=1 --nocapture
 	SEEDS=$${SEEDS:-2000} $(CARGO) test --release --locked --workspace --test rings
 	FERROLB_EVERY_STEP=1 $(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 calico::

@@ -6,6 +6,7 @@ mod ipip;
 mod ipvs;
 mod rings;
 
+use std::fs;
 use std::net::IpAddr;
 
 use ferrolb_lab::{Family, Lab, Options, Router};
@@ -20,7 +21,7 @@ const V6: &str = "fd00:30::100";
 /// Stops a test that would change the modules of a real machine.
 fn assert_in_guest() {
     // Only the guest of lab/kernel/run.sh has this file.
-    assert!(std::fs::exists("/run/command").unwrap(), "run this test by make test-kernel");
+    assert!(fs::exists("/run/command").unwrap(), "run this test by make test-kernel");
 }
 
 /// A lab with one node, both families and these values.
@@ -137,6 +138,25 @@ fn claim(lab: &Lab, host: &str, interface: &str) {
          arping -U -c 1 -I {interface} {V4}"
     );
     sh(lab, host, &script);
+}
+
+/// Talos lacks `dup`. This test runs first, since the module cannot be unloaded while the namespace of an earlier test lingers.
+#[test]
+#[ignore = "needs Debian's kernel: make test-kernel"]
+fn a_drain_keeps_connections_by_tee_where_dup_is_missing() {
+    const BLOCKED: &str = "/run/modprobe.d/no-dup.conf";
+
+    assert_in_guest();
+    assert!(!fs::exists("/sys/module/nft_dup_ipv4").unwrap(), "the name of this test must sort before all others");
+    fs::create_dir_all("/run/modprobe.d").unwrap();
+    fs::write(BLOCKED, "install nft_dup_ipv4 /bin/false\n").unwrap();
+
+    let lab = two_nodes(Options::default());
+    let [_, owner] = rings::drain_under_traffic(&lab);
+    let rules = sh(&lab, owner, "nft --debug netlink list table ip ferrolb-rings");
+    assert!(rules.contains("target name TEE"), "{rules}");
+
+    fs::remove_file(BLOCKED).unwrap();
 }
 
 #[test]

@@ -1,12 +1,10 @@
-//! Connections survive a move, also without `dup`, which Talos lacks.
+//! The check that connections survive a drain.
 
-use std::fs;
 use std::net::IpAddr;
-use std::process::Command;
 
-use ferrolb_lab::{Flow, Lab, Options, Traffic};
+use ferrolb_lab::{Flow, Lab, Traffic};
 
-use super::{ask, assert_in_guest, sh, two_nodes, wait_for, wait_for_addresses};
+use super::{ask, sh, wait_for, wait_for_addresses};
 use crate::common::{WEB, target};
 
 /// Whether the neighbour entry of the client, or of its router, leads to this node.
@@ -39,24 +37,4 @@ pub(super) fn drain_under_traffic(lab: &Lab) -> [&'static str; 2] {
     let flows = flows.check().unwrap();
     assert!(flows.iter().all(Flow::works), "{flows:#?}");
     [owner, other]
-}
-
-#[test]
-#[ignore = "needs Debian's kernel: make test-kernel"]
-fn connections_survive_a_move_by_tee_where_dup_is_missing() {
-    const BLOCKED: &str = "/run/modprobe.d/no-dup.conf";
-
-    assert_in_guest();
-    fs::create_dir_all("/run/modprobe.d").unwrap();
-    fs::write(BLOCKED, "install nft_dup_ipv4 /bin/false\n").unwrap();
-    // The kernel removes the namespaces of earlier tests some time after their end.
-    let unload = "for try in $(seq 60); do modprobe --remove nft_dup_ipv4 && exit; sleep 1; done; false";
-    assert!(Command::new("sh").args(["-c", unload]).status().unwrap().success());
-
-    let lab = two_nodes(Options::default());
-    let [_, owner] = drain_under_traffic(&lab);
-    let rules = sh(&lab, owner, "nft --debug netlink list table ip ferrolb-rings");
-    assert!(rules.contains("target name TEE"), "{rules}");
-
-    fs::remove_file(BLOCKED).unwrap();
 }

@@ -2,8 +2,9 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 CARGO ?= cargo
-# `cargo lab` with the features of the workspace: nothing is built a second time.
-LAB = $(CARGO) run --quiet --locked --bin lab --
+# With a test among the targets, the programs have the features of the tests, and `make test` does not build them again.
+BUILD_PROGRAMS = $(CARGO) build --locked --workspace --bins --test $(call WITH,test-cluster,cluster,dependencies)
+LAB = "$$($(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/debug/lab"
 # Installs conda-forge's build of a tool (name, version, suffix of its folder) below target/tools; fails without micromamba.
 FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1$3 --override-channels --channel conda-forge $1=$2; } >/dev/null
 export PATH := $(PATH):/usr/sbin:/sbin:$(CURDIR)/target/tools/packages/commands:$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
@@ -20,13 +21,13 @@ setup: ## Install missing dependencies (without root, unpack them into target/to
 demo: setup ## Run a demo in the lab: address assignment, node crash, failover time, recovery, routes in FRR and BIRD
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh routers || $(SKIPPING)
 	@echo "building (the first time takes a few minutes) ..."
-	@$(CARGO) build --quiet --locked --workspace
+	@$(BUILD_PROGRAMS) --quiet
 	@$(LAB) demo --api $(or $(API),dir)
 
 cluster-demo: setup kubernetes ## Run the demo on a real Kubernetes cluster in namespaces: helm install, address, crash, routers, upgrade under load, removal
 	@lab/setup.sh cluster routers
 	@echo "building (the first time takes a few minutes) ..."
-	@$(CARGO) build --quiet --locked --workspace
+	@$(BUILD_PROGRAMS) --quiet
 	@$(LAB) cluster demo
 
 IMAGE = $$(ls -t $(CURDIR)/target/image/*.tar | head -n 1)
@@ -48,7 +49,7 @@ KERNELS = 5.10 6.1 6.12
 KERNEL_TESTS = $(CARGO) test --locked --workspace --test end_to_end -- --ignored
 # $(call KERNEL_CASE,VERSION): emulation is slow, so only one kernel runs all tests.
 KERNEL_CASE = devices::$(or $(CASE),$(if $(filter 6.1,$1),,features::))
-IN_GUEST = CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/lab/kernel/run.sh \
+IN_GUEST = CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER='$(CURDIR)/integration/time-limit.sh $(CURDIR)/lab/kernel/run.sh' \
   PRELOAD='$(addprefix $(CURDIR)/target/debug/,lab ferrolb ferrolb-controller ferrolb-speaker)'
 test-kernel: ## Test on Debian's Linux 5.10, 6.1 and 6.12 under QEMU, on 6.1 also VLANs, bonds, VRFs, IP-in-IP and IPVS (KERNELS=5.10 and CASE=ipvs select)
 	@lab/setup.sh kernel
@@ -123,9 +124,8 @@ part-packages:
 	@$(call WITH,test-cluster,$(STEP) node-modules $(MAKE) --no-print-directory node-modules)
 part-kubernetes:
 	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm helm4'
-# With a test among the targets, the programs have the features of the tests.
 part-programs:
-	@$(STEP) build-programs $(CARGO) build --locked --workspace --bins --test $(call WITH,test-cluster,cluster,dependencies)
+	@$(STEP) build-programs $(BUILD_PROGRAMS)
 # The first lints start from a copy of the build, whose macros and build scripts they need too; without one they build those again.
 part-build: part-packages part-programs $(call WITH,test-cluster,part-kubernetes)
 	@$(call WITH,test-cluster,$(STEP) --await cluster)

@@ -57,7 +57,8 @@ for program in "${!package[@]}"; do
   command -v "$program" >/dev/null || missing+=("${package[$program]}")
 done
 
-if ! command -v cargo >/dev/null; then
+# Under sudo, which is only needed for extras, a user's cargo is not on the PATH.
+if [ $# -eq 0 ] && ! command -v cargo >/dev/null; then
   echo "setup: cargo is missing; install Rust with rustup (the version is in rust-toolchain.toml)" >&2
   exit 1
 fi

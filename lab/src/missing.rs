@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
     /// A command is not installed.
-    #[error("the lab needs `{command}`: run `sudo apt-get install {package}`")]
+    #[error("the lab needs `{command}` (Debian package {package}): run `sudo lab/setup.sh bgp hosts`")]
     Command {
         /// The command.
         command: &'static str,

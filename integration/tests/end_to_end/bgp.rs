@@ -41,6 +41,20 @@ pub(crate) fn lab(options: Options) -> Option<Lab> {
     crate::common::up(Options { routers: vec![Router::Frr, Router::Bird], ..options })
 }
 
+/// Such a lab for peers without BFD. FRR 10.2 and 10.3.0 refuse a neighbor while its BFD is down (FRRouting/frr#18562).
+pub(crate) fn lab_without_bfd(options: Options) -> Option<Lab> {
+    let lab = lab(options)?;
+    wait_for_frr(&lab);
+    vtysh(&lab, &["configure terminal", "router bgp 64601", "no neighbor nodes bfd"]);
+    Some(lab)
+}
+
+/// Waits until FRR's bgpd takes commands.
+pub(crate) fn wait_for_frr(lab: &Lab) {
+    let bgpd = ["vtysh", "--vty_socket", "/run/lab/tor-1", "-d", "bgpd", "-c", "show bgp summary"];
+    lab.wait_for("FRR listens", |lab| lab.exec("tor-1", &bgpd).unwrap().status.success().then_some(())).unwrap();
+}
+
 /// A Service in the routed pool with endpoints on `nodes`, in the families of the lab.
 pub(crate) fn service(lab: &Lab, policy: &str, nodes: &[String]) {
     let dual = lab.layout().family() == Family::Dual;
@@ -310,7 +324,9 @@ bgpPeers:
 
 #[test]
 fn a_speaker_that_is_killed_and_started_again_loses_no_connection_under_graceful_restart() {
-    let Some(lab) = lab(Options { values: Some(RESTARTS.to_owned()), ..Options::default() }) else { return };
+    let Some(lab) = lab_without_bfd(Options { values: Some(RESTARTS.to_owned()), ..Options::default() }) else {
+        return;
+    };
     service(&lab, "Cluster", &nodes(&lab));
     routed_to(&lab, &nodes(&lab));
     let vip: IpAddr = VIPS[0].parse().unwrap();
@@ -344,7 +360,9 @@ fn a_speaker_that_is_killed_and_started_again_loses_no_connection_under_graceful
 
 #[test]
 fn routers_do_not_wait_for_the_speaker_of_a_drained_node_under_graceful_restart() {
-    let Some(lab) = lab(Options { values: Some(RESTARTS.to_owned()), ..Options::default() }) else { return };
+    let Some(lab) = lab_without_bfd(Options { values: Some(RESTARTS.to_owned()), ..Options::default() }) else {
+        return;
+    };
     let stop = || {
         let stopped = lab.stop("node-1").unwrap();
         assert_eq!(stopped.code, Some(0), "{stopped:?}");

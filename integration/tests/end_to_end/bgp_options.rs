@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ferrolb_lab::{Lab, Options};
 use serde_json::Value;
 
-use crate::bgp::{lab, sessions, vtysh};
+use crate::bgp::{lab_without_bfd, sessions, vtysh};
 use crate::common::{ferrolb, nodes};
 
 const VIP: &str = "10.20.0.0/32";
@@ -76,7 +76,9 @@ fn weights(lab: &Lab) -> BTreeMap<String, u64> {
 
 #[test]
 fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
-    let Some(lab) = lab(Options { nodes: 2, values: Some(PLAIN.to_owned()), ..Options::default() }) else { return };
+    let Some(lab) = lab_without_bfd(Options { nodes: 2, values: Some(PLAIN.to_owned()), ..Options::default() }) else {
+        return;
+    };
     service(&lab, &[("node-1", 3), ("node-2", 1)]);
     let both = |first: u64, second: u64| BTreeMap::from([("node-1".to_owned(), first), ("node-2".to_owned(), second)]);
     lab.wait_for("the nodes are next hops alike", |lab| (weights(lab) == both(1, 1)).then_some(())).unwrap();
@@ -87,7 +89,9 @@ fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
     .unwrap();
 
     lab.apply("options.yaml", OPTIONS).unwrap();
-    lab.wait_for("connections go by the number of endpoints", |lab| (weights(lab) == both(75, 25)).then_some(()))
+    // FRR 8.4 scales the weights to a sum of 100, and 10.3 to a maximum of 254.
+    let three_to_one = [both(75, 25), both(254, 84)];
+    lab.wait_for("connections go by the number of endpoints", |lab| three_to_one.contains(&weights(lab)).then_some(()))
         .unwrap();
     let at_frr = vtysh(&lab, &["show bgp ipv4 unicast 10.20.0.0/32 json"]);
     let route: Value = serde_json::from_str(&at_frr).unwrap();

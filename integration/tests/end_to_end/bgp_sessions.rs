@@ -105,7 +105,9 @@ fn a_router_is_met_inside_the_as_at_an_interface_and_as_if_it_were_far_away() {
     lab.wait_for("the summary names the interface", names_it).unwrap();
 
     let address = lab.layout().node("node-1").unwrap().addresses.iter().find(|address| address.is_ipv6()).unwrap();
-    vtysh(&lab, &["configure terminal", "router bgp 64601", &format!("neighbor {address} ebgp-multihop 255")]);
+    // Without it, FRR 10.3.0 starts no multihop BFD.
+    let source = format!("neighbor {address} update-source fd00:10:10::4");
+    vtysh(&lab, &["configure terminal", "router bgp 64601", &source, &format!("neighbor {address} ebgp-multihop 255")]);
     lab.apply("far.yaml", AS_IF_FAR).unwrap();
     let of = |name: &str| sessions(&lab, "node-1").into_iter().find(|peer| peer["name"] == name);
     lab.wait_for("BFD watches over several hops", |_| (of("far")?["bfd"]["state"] == "Up").then_some(())).unwrap();

@@ -4,7 +4,7 @@
 use ferrolb_lab::{Family, Lab, Options};
 use serde_json::Value;
 
-use crate::bgp::{lab, service, sessions, vtysh};
+use crate::bgp::{lab, service, sessions, vtysh, wait_for_frr};
 use crate::common::nodes;
 
 const VALUES: &str = "
@@ -34,11 +34,7 @@ const BFDD_ALONE: [&str; 7] = [
 fn peering(fields: &str, prepare: impl FnOnce(&Lab)) -> Option<Lab> {
     let options = Options { nodes: 1, family: Family::Dual, values: Some(VALUES.to_owned()), ..Options::default() };
     let lab = lab(options)?;
-    lab.wait_for("FRR listens", |lab| {
-        let bgpd = ["vtysh", "--vty_socket", "/run/lab/tor-1", "-d", "bgpd", "-c", "show bgp summary"];
-        lab.exec("tor-1", &bgpd).unwrap().status.success().then_some(())
-    })
-    .unwrap();
+    wait_for_frr(&lab);
     lab.wait_for_members().unwrap();
     prepare(&lab);
     service(&lab, "Cluster", &nodes(&lab));
@@ -84,6 +80,10 @@ fn node_leaves_router(lab: &Lab) {
 
 /// Cuts the cable of the node: both sides notice by BFD, and find each other again.
 fn failure_is_detected(lab: &Lab, family: &str, prefix: &str) {
+    // bgpd registers its BFD session anew when BGP comes up, and ignores the failure of one that it has not seen up.
+    lab.wait_for("bgpd knows that BFD is up", |lab| vtysh(lab, &["show bgp neighbors"]).find("Status: Up")).unwrap();
+    is_watched(lab, family, prefix);
+
     lab.cut("node-1").unwrap();
     lab.wait_for("the router leaves the node", |lab| paths(lab, family, prefix).is_empty().then_some(())).unwrap();
     node_leaves_router(lab);
@@ -100,7 +100,13 @@ fn filter(lab: &Lab, hook: &str, rule: &str) {
 
 #[test]
 fn a_router_with_ttl_security_is_watched_over_several_hops_as_it_wants() {
-    let expect = ["configure terminal", "router bgp 64601", "neighbor 10.10.0.11 ttl-security hops 1"];
+    // Without `update-source`, FRR 10.3.0 starts no multihop BFD.
+    let expect = [
+        "configure terminal",
+        "router bgp 64601",
+        "neighbor 10.10.0.11 update-source 10.10.0.4",
+        "neighbor 10.10.0.11 ttl-security hops 1",
+    ];
     let Some(lab) = peering("peerAddress: 10.10.0.4", |lab| {
         vtysh(lab, &expect);
         let options = "apiVersion: ferrolb.io/v1alpha1\n\

@@ -4,13 +4,15 @@
 //! Everything follows from the name, so that a packet dump reads without a table: `node-3` is 10.10.0.13 and
 //! fd00:10:10::13, 02:00:00:00:00:03, and its pods are 10.244.3.0/24 and fd00:10:244:3::/64.
 
+mod mac;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::mac::Mac;
 use crate::variant::HostVariant;
 
 /// Most nodes a lab can have: their addresses end before the client's.
@@ -33,6 +35,8 @@ pub(crate) const NODES_ASN: u32 = 64_512;
 pub(crate) const MAX_ROUTERS: usize = 4;
 /// Router N has this number plus N as the last octet of its address.
 const ROUTER_BASE: u8 = API_NUMBER;
+/// The network of all pods, for IPv4 and for IPv6.
+pub(crate) const POD_NETWORKS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
 /// The port that every backend listens on.
 pub(crate) const BACKEND_PORT: u16 = 8080;
 
@@ -48,11 +52,6 @@ pub enum Family {
     /// Both, IPv4 first.
     Dual,
 }
-
-/// A hardware address.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Mac(pub [u8; 6]);
 
 /// The BGP daemon of a router.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -182,60 +181,6 @@ impl Router {
         }
     }
 }
-
-// === impl Mac ===
-
-impl fmt::Display for Mac {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, byte) in self.0.iter().enumerate() {
-            let colon = if index == 0 { "" } else { ":" };
-            write!(f, "{colon}{byte:02x}")?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Debug for Mac {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl FromStr for Mac {
-    type Err = BadMac;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut bytes = [0; 6];
-        let mut parts = text.split(':');
-        for byte in &mut bytes {
-            let part = parts.next().ok_or(BadMac)?;
-            *byte = u8::from_str_radix(part, 16).map_err(|_not_hex| BadMac)?;
-        }
-        if parts.next().is_some() {
-            return Err(BadMac);
-        }
-        Ok(Self(bytes))
-    }
-}
-
-impl TryFrom<String> for Mac {
-    type Error = BadMac;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
-}
-
-impl From<Mac> for String {
-    fn from(mac: Mac) -> Self {
-        mac.to_string()
-    }
-}
-
-/// The text is no hardware address in colon notation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a hardware address such as 02:00:00:00:00:01")]
-pub struct BadMac;
 
 // === impl Host ===
 
@@ -491,7 +436,8 @@ impl Layout {
 
     /// The network of all pods, in each family.
     pub(crate) fn pod_networks(&self) -> Vec<&'static str> {
-        self.family.of("10.244.0.0/16", "fd00:10:244::/48")
+        let [ipv4, ipv6] = POD_NETWORKS;
+        self.family.of(ipv4, ipv6)
     }
 
     /// The network in which a router takes the nodes' sessions, in each family: the second one if it is there.
@@ -603,15 +549,5 @@ mod tests {
         assert!(layout.api_addresses().iter().all(|address| !addresses.contains(address)));
         assert!(layout.hosts().iter().all(|host| host.mac != API_MAC));
         assert!(layout.hosts().iter().all(|host| host.name.len() < 16), "names are interface names at the switch");
-    }
-
-    #[test]
-    fn hardware_addresses_survive_text_and_refuse_nonsense() {
-        let mac: Mac = "02:00:00:00:ee:01".parse().unwrap();
-        assert_eq!(mac, Mac([2, 0, 0, 0, 0xee, 1]));
-        assert_eq!(serde_json::to_string(&mac).unwrap(), "\"02:00:00:00:ee:01\"");
-        for wrong in ["", "02:00:00:00:ee", "02:00:00:00:ee:01:02", "02:00:00:00:ee:zz"] {
-            assert_eq!(wrong.parse::<Mac>(), Err(BadMac), "{wrong}");
-        }
     }
 }

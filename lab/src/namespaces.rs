@@ -227,7 +227,8 @@ pub(crate) fn enter_and_run(init_pid: u32, place: &str, command: &[String]) -> R
     // Found before entering: there, /proc knows only processes of the lab.
     let pids = open_namespace(init_pid, "pid")?;
     let mut inside = own_command()?;
-    inside.env("PATH", search_path());
+    // No proxy can be reached from a lab.
+    inside.env("PATH", search_path()).env("no_proxy", "*").env("NO_PROXY", "*");
     enter_mounts(init_pid)?;
     setns(pids, CloneFlags::CLONE_NEWPID).map_err(system("enter the lab's pid namespace"))?;
     // Ctrl-C goes to the command, and this process exits with it. The mask is inherited: `inside` clears it.

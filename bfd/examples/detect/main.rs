@@ -16,6 +16,8 @@
 #[path = "../../tests/netns/lab.rs"]
 #[expect(dead_code, clippy::print_stderr, clippy::indexing_slicing, reason = "shared with the tests")]
 mod lab;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[path = "../../../lab/src/skip.rs"]
 pub mod skip;
 

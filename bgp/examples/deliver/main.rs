@@ -21,12 +21,16 @@
 
 #[path = "../../tests/interop/interfaces.rs"]
 mod interfaces;
+#[path = "../../../lab/tests/namespaces/mod.rs"]
+mod namespaces;
 #[path = "../../tests/interop/net.rs"]
 #[expect(dead_code, clippy::print_stderr, reason = "shared with the tests")]
 mod net;
 mod packed;
 mod receiver;
 mod sender;
+#[path = "../../../lab/src/skip.rs"]
+pub mod skip;
 mod speaker;
 mod tables;
 
@@ -61,8 +65,7 @@ fn main() {
         ["packed", count, peers @ ..] => return packed::run(count.parse().unwrap(), peers.len()),
         _ => {}
     }
-    if let Some(obstacle) = net::obstacle() {
-        println!("skipped: {obstacle}");
+    if !namespaces::are_permitted() {
         return;
     }
     let runs: usize = words.first().map_or(5, |runs| runs.parse().expect("a number of runs"));

@@ -1,7 +1,5 @@
 //! ferrolb with its default values beside the real Flannel in VXLAN mode, on a cluster of its own.
 
-#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
-
 use ferrolb_lab::cluster::{Cluster, Options};
 use ferrolb_lab::{Family, apiserver};
 

@@ -122,5 +122,5 @@ fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
         .unwrap();
         assert_eq!(of(&node, "two")["established"], 1, "{node}");
     }
-    lab.wait_for("the shares are as before", |lab| (weights(lab) == both(75, 25)).then_some(())).unwrap();
+    lab.wait_for("the shares are as before", |lab| three_to_one.contains(&weights(lab)).then_some(())).unwrap();
 }

@@ -6,14 +6,12 @@ use std::path::Path;
 use super::cgroups::node_cgroup;
 use super::{ProxyMode, Setup, folder, machine_folder};
 use crate::apiserver;
-use crate::layout::{Family, Host, Layout};
+use crate::layout::{Family, Host, Layout, POD_NETWORKS};
 
 /// Port of the API server.
 pub(super) const API_PORT: u16 = 6443;
 /// User name with which the API server authenticates at kubelets.
 pub(super) const KUBELET_CLIENT: &str = "kubelet-client";
-/// The cluster's pod CIDRs; each node has a part.
-pub(super) const PODS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
 const SERVICES: [&str; 2] = ["10.96.0.0/16", "fd00:10:96::/112"];
 
 /// A process of the control plane: its name and its command line.
@@ -25,7 +23,7 @@ fn service_ranges(family: Family) -> String {
 }
 
 fn pod_ranges(family: Family) -> String {
-    family.of(PODS[0], PODS[1]).join(",")
+    family.of(POD_NETWORKS[0], POD_NETWORKS[1]).join(",")
 }
 
 /// Programs of the host `control`, in the order of their start: the first two alone, the others once the API

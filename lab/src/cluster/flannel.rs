@@ -6,10 +6,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::arguments::PODS;
 use super::{folder, machine_folder};
 use crate::apiserver;
-use crate::layout::Host;
+use crate::layout::{Host, POD_NETWORKS};
 
 /// flanneld's configuration, below a node's folder.
 const BACKEND_FILE: &str = "etc/flannel.json";
@@ -34,8 +33,8 @@ pub(super) fn backend(node: &Host) -> (String, String) {
     let content = json!({
         "EnableIPv4": node.addresses.iter().any(std::net::IpAddr::is_ipv4),
         "EnableIPv6": node.addresses.iter().any(std::net::IpAddr::is_ipv6),
-        "Network": PODS[0],
-        "IPv6Network": PODS[1],
+        "Network": POD_NETWORKS[0],
+        "IPv6Network": POD_NETWORKS[1],
         "Backend": { "Type": "vxlan" },
     });
     (BACKEND_FILE.to_owned(), content.to_string())

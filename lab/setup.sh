@@ -51,7 +51,11 @@ flock 9
 PATH="$PATH:/usr/sbin:/sbin"
 here=$(dirname "$(realpath "$0")")
 unpacked=${here%/*}/target/tools/packages
-[ "$(id -u)" -eq 0 ] || PATH="$PATH:$unpacked/commands"
+# What was unpacked for another distribution does not run, and root installs the real packages.
+if [ "$(id -u)" -eq 0 ] || ! cmp --silent /etc/os-release "$unpacked/os-release"; then
+  rm -rf "$unpacked"
+fi
+PATH="$PATH:$unpacked/commands"
 missing=()
 for program in "${!package[@]}"; do
   command -v "$program" >/dev/null || missing+=("${package[$program]}")
@@ -74,7 +78,7 @@ if [ "$(id -u)" -ne 0 ]; then
   # The commands of every lab run from any folder; a compiler and the extras do not.
   if [[ $# -eq 0 && ! ${missing[*]} =~ gcc|libc6-dev ]]; then
     echo "setup: unpacking Debian packages into target/tools/packages: ${missing[*]}"
-    "$here/debian/commands.sh" "$unpacked" "${missing[@]}" && exit 0
+    "$here/debian/commands.sh" "$unpacked" "${missing[@]}" && cp /etc/os-release "$unpacked" && exit 0
   fi
   echo "setup: please install as root: apt-get install ${missing[*]}" >&2
   exit 1

@@ -59,7 +59,9 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, target: &Target<'_>) -> Resul
     report.quote(String::from_utf8_lossy(&output.stdout).trim())?;
     report.check("a pod answers a pod", format!("{source} -> {address}"), output.status.success())?;
     for router in lab.layout().routers() {
-        let answered = ping(&router.name, &[])?.status.success();
+        // After the speakers' update, a router may take some seconds to accept their sessions again.
+        let is_answered = |_: &Lab| ping(&router.name, &[]).ok().filter(|output| output.status.success());
+        let answered = lab.wait_for("the router reaches the pod", is_answered).is_ok();
         report.check("and a router in the rack", format!("{} -> {address}", router.name), answered)?;
     }
     let routes = || routes(lab, other);

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Family, Lab, Options, ProbeOptions, Router, skip};
+use ferrolb_lab::{Carrier, Family, Lab, Options, ProbeOptions, Router, skip};
 use serde_json::Value;
 
 use crate::common::{binary, client_is_served, ferrolb, kill_process, nodes, target};
@@ -443,4 +443,26 @@ fn a_peer_in_a_vrf_is_connected_from_its_device_and_from_nowhere_else() {
     })
     .unwrap();
     assert!(lab.next_hops("tor-2", VIPS[0].parse().unwrap()).unwrap().is_empty());
+}
+
+#[test]
+fn a_session_returns_with_the_carrier_of_a_link_that_was_renamed() {
+    // Without graceful restart, FRR refuses a new session while it has the old one.
+    let values = Some(RESTARTS.replace(", enableGracefulRestart: true", ""));
+    let Some(lab) = lab_without_bfd(Options { nodes: 1, values, ..Options::default() }) else { return };
+    lab.wait_for_members().unwrap();
+    let wait_for_sessions = |count: usize| {
+        let established =
+            |lab: &Lab| sessions(lab, "node-1").iter().filter(|peer| peer["state"] == "Established").count();
+        lab.wait_for(&format!("{count} sessions are up"), |lab| (established(lab) == count).then_some(())).unwrap();
+    };
+    wait_for_sessions(2);
+
+    lab.carrier("node-1", Carrier::Down).unwrap();
+    lab.rename("node-1", "enp1s0").unwrap();
+    wait_for_sessions(0);
+    lab.carrier("node-1", Carrier::Up).unwrap();
+
+    service(&lab, "Cluster", &nodes(&lab));
+    routed_to(&lab, &nodes(&lab));
 }

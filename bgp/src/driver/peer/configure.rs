@@ -39,13 +39,26 @@ impl Task {
             return None;
         }
         let interface = self.interfaces.iter().find(|interface| Some(interface.index) == addresses.interface)?;
-        Some(DirectLink { name: interface.name.clone(), carrier: interface.carrier, abandoned: None })
+        Some(DirectLink {
+            index: interface.index,
+            name: interface.name.clone(),
+            carrier: interface.carrier,
+            abandoned: None,
+        })
     }
 
     /// Reports a change of the carrier of the peer's link. A link that was deleted has none.
     fn check_carrier(&mut self) {
         let Some(link) = &mut self.link else { return };
-        let carrier = interface::named(&self.interfaces, &link.name).is_some_and(|interface| interface.carrier);
+        // A renamed link keeps its index, and one that is made anew its name.
+        let by_index = self.interfaces.iter().find(|interface| interface.index == link.index);
+        let current = by_index.or_else(|| interface::named(&self.interfaces, &link.name));
+        if let Some(current) = current {
+            link.index = current.index;
+            link.name.clone_from(&current.name);
+        }
+
+        let carrier = current.is_some_and(|interface| interface.carrier);
         if link.carrier == carrier {
             return;
         }

@@ -73,6 +73,7 @@ type Connecting = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
 /// The link to a directly connected peer.
 struct DirectLink {
+    index: u32,
     name: String,
     /// The carrier as last reported to the state machine.
     carrier: bool,

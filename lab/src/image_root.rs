@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::chroot;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::mount::{MsFlags, mount};
@@ -65,13 +65,16 @@ fn volumes(arguments: &[String], working_folder: &Path) -> BTreeSet<PathBuf> {
     for argument in arguments {
         let value = argument.split_once('=').map_or(argument.as_str(), |(_, value)| value);
         let path = working_folder.join(value);
-        let folder = path.ancestors().find(|path| path.is_dir()).unwrap_or(&path);
-        if !SYSTEM.map(Path::new).contains(&folder) {
-            // Behind `..`, a path would seem to be below the working folder.
-            let has_parent = folder.components().any(|part| part == Component::ParentDir);
-            volumes.extend(if has_parent { folder.canonicalize().ok() } else { Some(folder.to_owned()) });
-        } else if path.is_file() {
-            volumes.insert(path);
+        // A symbolic link or `..` leads to another folder.
+        let resolved = path.ancestors().find_map(|path| path.canonicalize().ok());
+
+        for path in resolved.into_iter().chain([path]) {
+            let folder = path.ancestors().find(|path| path.is_dir()).unwrap_or(&path);
+            if !SYSTEM.map(Path::new).contains(&folder) {
+                volumes.insert(folder.to_owned());
+            } else if path.is_file() {
+                volumes.insert(path);
+            }
         }
     }
     volumes
@@ -123,5 +126,12 @@ mod tests {
         let later = format!("--record={}/made/later", folder.path().display());
         let arguments = [&later, "--key", "/etc/passwd", "--file=/etc/missing", "node-1"].map(str::to_owned);
         assert_eq!(volumes(&arguments, Path::new("/")), [folder.path().into(), "/etc/passwd".into()].into());
+    }
+
+    #[test]
+    fn a_symbolic_link_brings_its_target() {
+        let folder = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("/etc/passwd", folder.path().join("link")).unwrap();
+        assert!(volumes(&["--file=link".to_owned()], folder.path()).contains(Path::new("/etc/passwd")));
     }
 }

@@ -70,8 +70,7 @@ pub enum Api {
     #[default]
     #[value(name = "dir")]
     Directory,
-    /// On an API server: etcd and kube-apiserver run in the lab. [`apiserver::available`](crate::apiserver::available) checks
-    /// beforehand whether they are installed.
+    /// On an API server: etcd and kube-apiserver run in the lab. `make kubernetes` installs them.
     Kube,
 }
 

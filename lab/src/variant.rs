@@ -45,7 +45,7 @@ pub(crate) struct Row {
     pub(crate) interface: Option<&'static str>,
     /// The heading in the manual whose commands run after the script.
     heading: Option<&'static str>,
-    /// A script that runs at each boot. It has the manual's variables `NODES` and `PODS`, and the host's `ADDRESSES`.
+    /// A script that runs at each boot. It has the manual's variables, and the host's `ADDRESSES`.
     script: &'static str,
 }
 

@@ -10,7 +10,7 @@ use ferrolb_lab::HostVariant::{
 use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, skip};
 use serde_json::Value;
 
-use crate::common::{WEB, can_run, ferrolb, lab_with, nodes, run, settled_owner, shell, target};
+use crate::common::{WEB, can_run, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, shell, target};
 
 /// What every kind of host is asked, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,6 +177,13 @@ fn clients_are_served_by_plain_hosts() {
 #[test]
 fn clients_are_served_behind_firewalld() {
     check(&[Firewalld], None);
+}
+
+#[test]
+fn clients_of_a_second_network_are_served_behind_firewalld() {
+    let options = Options { hosts: vec![Firewalld], nodes: 1, networks: 2, family: Family::Ipv6, ..Options::default() };
+    let Some((lab, address)) = lab_with(options) else { return };
+    client_is_served(&lab, address);
 }
 
 #[test]

@@ -19,7 +19,8 @@ pub(super) async fn set_up(runner: &Runner, layout: &Layout, host: &Host) -> Res
 
     let addresses: Vec<String> = host.addresses.iter().map(ToString::to_string).collect();
     let mut networks = layout.lans();
-    if !host.second_addresses.is_empty() {
+    let has_second_network = !host.second_addresses.is_empty();
+    if has_second_network {
         networks.extend(second_network(layout.family()));
     }
 
@@ -32,6 +33,7 @@ pub(super) async fn set_up(runner: &Runner, layout: &Layout, host: &Host) -> Res
         };
         command.arg(row.commands()).env("ADDRESSES", addresses.join(" "));
         command.env("NODES", networks.join(" ")).env("PODS", layout.pod_networks().join(" "));
+        command.env("RETURN_PATH", has_second_network.to_string());
         run_within(DEADLINE, &mut command, None).await?;
     }
     Ok(())

@@ -69,14 +69,14 @@ impl Scene {
 
         let owner = self.owner_without_endpoint()?;
         lab.kill(&owner).unwrap();
-        self.is_served(Question::CrashMovesAddress)?;
+        self.has_moved(Question::CrashMovesAddress, &owner)?;
         lab.heal(&owner).unwrap();
         lab.wait_for_members().unwrap();
 
         // The node that has just booted takes over.
         let owner = self.owner_without_endpoint()?;
         lab.carrier(&owner, Carrier::Down).unwrap();
-        self.is_served(Question::PulledCableMovesAddress)?;
+        self.has_moved(Question::PulledCableMovesAddress, &owner)?;
         lab.heal(&owner).unwrap();
         lab.wait_for_members().unwrap();
         self.has_no_fault()
@@ -149,6 +149,16 @@ impl Scene {
             }
             Ok(())
         })
+    }
+
+    /// Checks that another node alone answers ARP and NDP, and serves the client.
+    fn has_moved(&self, question: Question, from: &str) -> Result<(), Failure> {
+        self.eventually(question, || {
+            let answerers = self.lab.answerers("client", &self.addresses).unwrap();
+            let is_moved = answerers.values().all(|nodes| nodes.len() == 1 && !nodes.contains(from));
+            if is_moved { Ok(()) } else { Err(format!("{answerers:?}")) }
+        })?;
+        self.is_served(question)
     }
 
     fn is_served(&self, question: Question) -> Result<(), Failure> {

@@ -36,12 +36,15 @@ pub(super) async fn follow(
 
     let (sender, receiver) = watch::channel(first.unwrap_or(false));
     tasks.spawn(async move {
-        while !*sender.borrow() && tokio::time::timeout(INTERVAL, end.cancelled()).await.is_err() {
+        while !*sender.borrow() {
+            if tokio::time::timeout(INTERVAL, end.cancelled()).await.is_ok() {
+                return;
+            }
             if has_rules().await.unwrap_or(false) {
-                tracing::info!("Calico's Felix has programmed the node");
                 sender.send_replace(true);
             }
         }
+        tracing::info!("Calico's Felix has programmed the node");
     });
     Some(receiver)
 }

@@ -23,9 +23,18 @@ pub(crate) fn program(lab: &Lab, count: u8) {
         shell(lab, &format!("node-{number}"), MODES[0].0);
     }
     for number in 1..=count {
-        let log = |lab: &Lab| lab.logs(&format!("speaker-node-{number}")).unwrap();
-        lab.wait_for("the speaker notices Felix", |lab| log(lab)?.find("Felix has programmed the node")).unwrap();
+        has_noticed(lab, number, 1);
     }
+}
+
+/// Waits until this many speakers of a node, one after the other, have logged that they saw the chain.
+#[track_caller]
+fn has_noticed(lab: &Lab, number: u8, speakers: usize) {
+    let is_logged = |lab: &Lab| {
+        let log = lab.logs(&format!("speaker-node-{number}")).unwrap()?;
+        (log.matches("Felix has programmed the node").count() >= speakers).then_some(())
+    };
+    lab.wait_for("the speaker notices Felix", is_logged).unwrap();
 }
 
 /// Waits until the router sends the packets for a prefix to the nodes with these numbers.
@@ -130,6 +139,8 @@ fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdr
         lab.restart("node-1").unwrap();
         attracts_nothing(&lab);
     }
+    // In each mode, one speaker started before the chain was there, and one after.
+    has_noticed(&lab, 1, 2 * MODES.len());
 
     // For the routes, any device of that name will do.
     shell(&lab, "node-1", &format!("{}; ip link add tunl0 up type bridge", MODES[0].0));

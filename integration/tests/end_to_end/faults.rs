@@ -175,16 +175,20 @@ fn an_idle_node_whose_address_goes_for_half_a_second_resets_no_connection() {
     let idle = nodes(&lab).into_iter().next().unwrap();
     // It gets no address while another node lives, and takes all of them if it believes that it is alone.
     lab.drain(&idle).unwrap();
-    // A node that joins lets the others level their shares. That moves connections, and is to happen now.
-    lab.restart(&idle).unwrap();
-    let owned = |lab: &Lab| {
+    let shares = |lab: &Lab| {
         let services = lab.state().unwrap().services;
         let addresses: Vec<IpAddr> = services.into_iter().flat_map(|service| service.addresses).collect();
         let owners = (addresses.len() == 12).then(|| lab.answerers("client", &addresses).unwrap())?;
         let owns = |node: &String| owners.values().filter(|owners| **owners == BTreeSet::from([node.clone()])).count();
-        beside(lab, &idle).iter().all(|node| owns(node) == 6).then_some(())
+        let shares: Vec<usize> = beside(lab, &idle).iter().map(owns).collect();
+        (shares.iter().sum::<usize>() == 12).then_some(shares)
     };
-    lab.wait_for("the two others own six addresses each", owned).unwrap();
+    lab.wait_for_members().unwrap();
+    lab.wait_for("the two others own all addresses", shares).unwrap();
+
+    // When a node joins, the others level what they have claimed before. That moves connections, and is to happen now.
+    lab.restart(&idle).unwrap();
+    lab.wait_for("they own six addresses each", |lab| (shares(lab)? == [6, 6]).then_some(())).unwrap();
     lab.endpoints_off(&idle).unwrap();
 
     let probe =

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use super::collision::surviving_direction;
 use super::connection::Direction;
-use super::fsm::surviving_direction;
 use super::testing::*;
-use super::{CloseMode, Config, DownReason, GracefulRestart, Input, Message, Mode, Output, State};
-use crate::wire::{Capability, Open, PerFamily};
+use super::{CloseMode, Config, ConnectionId, DownReason, GracefulRestart, Input, Message, Mode, Output, State};
+use crate::wire::{Capability, Notification, Open, PerFamily};
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 
@@ -35,12 +35,12 @@ fn the_connection_of_the_higher_identifier_stays_whichever_open_comes_first() {
             let outgoing = harness.connect();
             let (incoming, _) = harness.accept();
             let (first, second) = if incoming_first { (incoming, outgoing) } else { (outgoing, incoming) };
-            let outputs = harness.receive(first, open(&speaker(2)));
-            assert_eq!(closed(&outputs), [], "no collision before both are known");
-            let outputs = harness.receive(second, open(&speaker(2)));
+            let mut outputs = harness.receive(first, open(&speaker(2)));
+            outputs.extend(harness.receive(second, open(&speaker(2))));
             let (winner, loser) = if own == 3 { (outgoing, incoming) } else { (incoming, outgoing) };
             assert_eq!(closed(&outputs), [loser], "own {own}, incoming first {incoming_first}");
             assert_eq!(notifications(&outputs), [(6, 7)]);
+            assert!(!outputs.contains(&Output::Send { connection: loser, message: Message::Keepalive }));
             assert_eq!(harness.peer.summary().counters.collisions, 1);
             assert_eq!(harness.state(), State::OpenConfirm);
             let outputs = harness.receive(winner, Message::Keepalive);
@@ -51,11 +51,59 @@ fn the_connection_of_the_higher_identifier_stays_whichever_open_comes_first() {
 }
 
 #[test]
+fn a_connection_whose_open_has_long_had_no_answer_loses() {
+    let mut harness = Harness::new(speaker_both(3));
+    let unanswered = harness.connect();
+    harness.advance(S(5));
+    let (incoming, _) = harness.accept();
+    assert_eq!(closed(&harness.receive(incoming, open(&speaker(2)))), [unanswered]);
+    assert_eq!(harness.state(), State::OpenConfirm);
+}
+
+/// A speaker that has sent its KEEPALIVE on one connection, and has then received an OPEN on one that would win the collision.
+fn confirming() -> (Harness, ConnectionId, ConnectionId) {
+    let mut harness = Harness::new(speaker_both(1));
+    let confirmed = harness.connect();
+    harness.receive(confirmed, open(&speaker(2)));
+
+    let (waiting, outputs) = harness.accept();
+    assert_eq!(outputs, []);
+    assert_eq!(harness.receive(waiting, open(&speaker(2))), []);
+    (harness, confirmed, waiting)
+}
+
+#[test]
+fn a_connection_in_open_confirm_becomes_the_session_if_the_peer_confirms_it() {
+    let (mut harness, confirmed, waiting) = confirming();
+    assert_eq!(closed(&harness.receive(confirmed, Message::Keepalive)), [waiting]);
+    assert_eq!(harness.peer.established().map(|(id, _)| id), Some(confirmed));
+    assert_eq!(harness.peer.summary().counters.collisions, 1);
+}
+
+#[test]
+fn the_waiting_connection_becomes_the_session_if_the_peer_closes_the_other_or_is_silent_there() {
+    for is_silent in [false, true] {
+        let (mut harness, confirmed, waiting) = confirming();
+        let outputs = if is_silent {
+            harness.advance(speaker(1).hold_time)
+        } else {
+            harness.receive(confirmed, Message::Notification(Notification::cease_with(7, "")))
+        };
+        assert_eq!(closed(&outputs), [confirmed]);
+        assert!(matches!(messages(&outputs)[..], [.., Message::Open(_), Message::Keepalive]), "{outputs:?}");
+
+        harness.receive(waiting, Message::Keepalive);
+        assert_eq!(harness.peer.established().map(|(id, _)| id), Some(waiting));
+    }
+}
+
+#[test]
 fn an_established_session_survives_a_collision_without_sending_another_open() {
     let (mut harness, up) = Harness::established(speaker_both(1), &speaker(2));
     let (second, outputs) = harness.accept();
     assert_eq!(outputs, [], "the peer has to send its OPEN first");
     let outputs = harness.receive(second, open(&speaker(2)));
+    assert!(matches!(messages(&outputs)[..], [Message::Notification(_)]), "{outputs:?}");
     assert_eq!(notifications(&outputs), [(6, 7)]);
     assert_eq!(closed(&outputs), [second]);
     assert_eq!(harness.peer.established().map(|(id, _)| id), Some(up));
@@ -113,7 +161,7 @@ fn this_side_does_not_connect_while_the_peer_has_just_connected() {
 fn a_connection_lost_to_a_collision_is_no_failure() {
     let mut harness = Harness::new(speaker_both(3));
     let outgoing = harness.connect();
-    let notification = crate::wire::Notification::cease_with(7, "");
+    let notification = Notification::cease_with(7, "");
     let outputs = harness.receive(outgoing, Message::Notification(notification));
     assert_eq!(logged(&outputs), []);
     let summary = harness.peer.summary();

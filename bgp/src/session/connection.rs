@@ -41,6 +41,8 @@ pub(super) enum Phase {
     Connecting,
     /// TCP is established; the OPEN of this speaker is delayed (DelayOpen).
     Delayed { endpoints: Endpoints },
+    /// TCP is established; the OPEN of this speaker waits while the other connection is in OpenConfirm. `received`: the OPEN of the peer.
+    Waiting { endpoints: Endpoints, received: Option<Open> },
     /// The OPEN of this speaker is sent.
     OpenSent { endpoints: Endpoints, sent: Arc<Open> },
     /// The OPEN of the peer is accepted, and a KEEPALIVE sent.
@@ -71,7 +73,7 @@ impl Connection {
     pub(super) fn state(&self) -> State {
         match &self.phase {
             Phase::Connecting => State::Connect,
-            Phase::Delayed { .. } => State::Active,
+            Phase::Delayed { .. } | Phase::Waiting { .. } => State::Active,
             Phase::OpenSent { .. } => State::OpenSent,
             Phase::OpenConfirm { .. } => State::OpenConfirm,
             Phase::Established { .. } => State::Established,
@@ -82,7 +84,7 @@ impl Connection {
     pub(super) fn session(&self) -> Option<&Arc<Session>> {
         match &self.phase {
             Phase::OpenConfirm { session } | Phase::Established { session, .. } => Some(session),
-            Phase::Connecting | Phase::Delayed { .. } | Phase::OpenSent { .. } => None,
+            Phase::Connecting | Phase::Delayed { .. } | Phase::Waiting { .. } | Phase::OpenSent { .. } => None,
         }
     }
 

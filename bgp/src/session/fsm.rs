@@ -48,7 +48,7 @@ impl Peer {
         connection.hold_timer = Some(now + timers::OPEN_HOLD);
         self.connections.push(connection);
         if delay.is_none() {
-            self.send_open(now, id, endpoints);
+            self.open_or_wait(now, id, endpoints);
         }
     }
 
@@ -105,7 +105,7 @@ impl Peer {
         let sent = self.find(id).and_then(|connection| match &connection.phase {
             Phase::OpenSent { sent, .. } => Some(CapabilitySet::of(sent)),
             Phase::OpenConfirm { session } => Some(CapabilitySet::of(&session.sent)),
-            Phase::Connecting | Phase::Delayed { .. } | Phase::Established { .. } => None,
+            Phase::Connecting | Phase::Delayed { .. } | Phase::Waiting { .. } | Phase::Established { .. } => None,
         });
         let refused = sent.filter(|_| notification.code == code::OPEN);
         self.capabilities = refused.map_or(CapabilitySet::All, |set| set.after(notification.subcode, &self.config));
@@ -113,10 +113,17 @@ impl Peer {
     }
 
     /// BGPOpen, also while the DelayOpenTimer runs (events 19 and 20).
-    fn receive_open(&mut self, now: Instant, id: ConnectionId, received: Open) {
+    pub(super) fn receive_open(&mut self, now: Instant, id: ConnectionId, received: Open) {
+        if self.loses_to_session(now, id, &received) {
+            return self.close_colliding(id);
+        }
         let Some(connection) = self.find(id) else { return };
         if let Phase::Delayed { endpoints } = connection.phase {
-            self.send_open(now, id, endpoints);
+            self.open_or_wait(now, id, endpoints);
+        }
+        if let Some(Connection { phase: Phase::Waiting { received: kept @ None, .. }, .. }) = self.find(id) {
+            *kept = Some(received);
+            return;
         }
         let Some(Connection { phase: Phase::OpenSent { endpoints, sent }, .. }) = self.find(id) else {
             return self.refuse_unexpected(now, id, message_type::OPEN);
@@ -149,7 +156,7 @@ impl Peer {
         connection.restart_hold_timer(now);
         let others: Vec<_> = self.connections.iter().map(|other| other.id).filter(|other| *other != id).collect();
         for other in others {
-            self.close(other, Some(Notification::cease(cease::COLLISION)), CloseMode::Flush);
+            self.close_colliding(other);
         }
         self.restarting_until = None;
         self.summary.established += 1;
@@ -205,29 +212,6 @@ impl Peer {
         self.end(now, id, DownReason::Sent(notification.clone()), Some(notification));
     }
 
-    // --- Connection collision ---
-
-    /// Closes one of two connections once the OPEN of the peer has arrived on both (RFC 4271 section 6.8). Returns whether this one
-    /// stays.
-    fn resolve_collision(&mut self, now: Instant, id: ConnectionId, session: &Session) -> bool {
-        let colliding = |connection: &&Connection| connection.id != id && connection.session().is_some();
-        let Some(other) = self.connections.iter().find(colliding) else { return true };
-        let (other_id, other_direction) = (other.id, other.direction);
-        let stays = if let Phase::Established { session: established, since } = &other.phase {
-            if replaces(established, session, now.saturating_duration_since(*since)) {
-                self.end(now, other_id, DownReason::Replaced, None);
-                return true;
-            }
-            false
-        } else {
-            surviving_direction(&session.sent, &session.received) != other_direction
-        };
-        self.summary.counters.collisions += 1;
-        let closed = if stays { other_id } else { id };
-        self.close(closed, Some(Notification::cease(cease::COLLISION)), CloseMode::Flush);
-        stays
-    }
-
     // --- Timers ---
 
     pub(super) fn handle_connection_deadline(&mut self, now: Instant, id: ConnectionId) {
@@ -257,12 +241,12 @@ impl Peer {
             Phase::Delayed { .. } if beside_another => {
                 self.close(id, Some(Notification::cease(cease::COLLISION)), CloseMode::Flush);
             }
-            Phase::Delayed { endpoints } => self.send_open(now, id, endpoints),
+            Phase::Delayed { endpoints } => self.open_or_wait(now, id, endpoints),
             Phase::Connecting => {
                 let error = format!("no answer in {} s", timers::CONNECT.as_secs());
                 self.end(now, id, DownReason::ConnectFailed(error), None);
             }
-            Phase::OpenSent { .. } | Phase::OpenConfirm { .. } | Phase::Established { .. } => {}
+            Phase::Waiting { .. } | Phase::OpenSent { .. } | Phase::OpenConfirm { .. } | Phase::Established { .. } => {}
         }
     }
 
@@ -329,21 +313,6 @@ impl Peer {
             self.start_connect_retry_timer(now);
         }
     }
-}
-
-/// Direction of the connection that survives a collision: the one opened by the speaker with the higher BGP Identifier (RFC 4271 section
-/// 6.8) or, if these are equal, the higher AS number (RFC 6286 section 2.3).
-pub(super) fn surviving_direction(local: &Open, peer: &Open) -> Direction {
-    if (local.router_id, local.asn) > (peer.router_id, peer.asn) { Direction::Outgoing } else { Direction::Incoming }
-}
-
-/// Whether a new connection of the peer replaces the established session: the peer has restarted, and its end of the old connection
-/// is gone (RFC 4724 section 4.2).
-///
-/// Deviation: a session younger than 30 s stays unless the peer sets the R bit. RFC 4724 would end it for any OPEN, and so for a second
-/// connection that was opened at the same time.
-fn replaces(established: &Session, new: &Session, age: Duration) -> bool {
-    established.retains_routes() && (new.peer_restarted || age >= timers::SETTLED)
 }
 
 #[cfg(test)]

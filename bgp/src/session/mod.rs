@@ -18,6 +18,7 @@
 
 mod admin;
 mod change;
+mod collision;
 #[cfg(test)]
 mod collision_tests;
 mod config;

@@ -117,7 +117,7 @@ impl Session {
             retention,
             notification_restart: local.graceful.is_some_and(|local| local.notification)
                 && peer.graceful.is_some_and(|peer| peer.notification),
-            peer_restarted: peer.graceful.is_some_and(|peer| peer.restarting),
+            peer_restarted: has_restarted(&received),
             keeps_stale: PerFamily::from_fn(|family| {
                 let forwards = peer.forwarding(family) == Some(true)
                     || peer.long_lived(family).is_some_and(|long_lived| long_lived.forwarding);
@@ -151,6 +151,11 @@ impl Session {
             notification_restart: self.notification_restart,
         }
     }
+}
+
+/// Whether an OPEN has the R bit (RFC 4724 section 3).
+pub(super) fn has_restarted(open: &Open) -> bool {
+    Capabilities::of(open).graceful.is_some_and(|graceful| graceful.restarting)
 }
 
 // === impl Capabilities ===

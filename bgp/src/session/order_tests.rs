@@ -7,11 +7,13 @@ use std::time::Duration;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 
+use super::connection::Direction;
 use super::testing::*;
 use super::{
     BfdFailure, Config, ConnectionId, GracefulRestart, Input, Message, Mode, Output, Peer, RemoteAs, Retry, State, Stop,
 };
 use crate::rib::PeerFailure;
+use crate::wire::notification::cease;
 use crate::wire::{Capability, Family, Notification, PerFamily, RefreshKind, RouteRefresh};
 
 /// An event. Connections are chosen by a number.
@@ -107,6 +109,8 @@ struct Model {
     open: BTreeSet<ConnectionId>,
     /// Whether an OPEN was sent on a connection.
     sent_open: BTreeMap<ConnectionId, bool>,
+    /// The last connection on which a KEEPALIVE was sent, while the peer may have a session there.
+    confirmed: Option<ConnectionId>,
     up: Option<ConnectionId>,
     failure: Option<PeerFailure>,
     state: State,
@@ -121,6 +125,7 @@ impl Model {
             connecting: BTreeSet::new(),
             open: BTreeSet::new(),
             sent_open: BTreeMap::new(),
+            confirmed: None,
             up: None,
             failure: None,
             state: State::Idle,
@@ -159,6 +164,10 @@ impl Model {
                 let connection = self.peer.next_connection();
                 self.known.push(connection);
                 self.open.insert(connection);
+                // A peer that connects again has given up its earlier connection.
+                let mut incoming =
+                    self.peer.connections.iter().filter(|earlier| earlier.direction == Direction::Incoming);
+                self.confirmed.take_if(|confirmed| incoming.any(|earlier| earlier.id == *confirmed));
                 Input::Accepted { connection, endpoints: endpoints() }
             }
             Op::Open(which, kind) => Input::Message { connection: self.which(which)?, message: open(kind) },
@@ -244,9 +253,16 @@ impl Model {
                 let sent_open = self.sent_open.entry(connection).or_default();
                 match message {
                     Message::Open(_) => assert!(!std::mem::replace(sent_open, true), "OPEN twice"),
-                    Message::Keepalive => assert!(*sent_open),
+                    Message::Keepalive => {
+                        assert!(*sent_open);
+                        let before = self.confirmed.replace(connection);
+                        assert!(before.is_none_or(|before| before == connection || !self.open.contains(&before)));
+                    }
                     Message::RouteRefresh(_) => assert_eq!(self.up, Some(connection)),
-                    Message::Notification(_) => {}
+                    Message::Notification(notification) => {
+                        let is_collision = notification == Notification::cease(cease::COLLISION);
+                        assert!(!is_collision || self.confirmed != Some(connection), "that ends graceful restart");
+                    }
                 }
             }
             Output::Close { connection, .. } => {

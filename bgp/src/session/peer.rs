@@ -102,7 +102,7 @@ impl Peer {
             Input::Configure(config) => self.configure(now, config),
             Input::Connected { connection, endpoints } => {
                 if self.find(connection).is_some_and(|connection| !connection.is_connected()) {
-                    self.send_open(now, connection, endpoints);
+                    self.open_or_wait(now, connection, endpoints);
                 }
             }
             Input::ConnectFailed { connection, error } => {
@@ -281,8 +281,9 @@ impl Peer {
         }
     }
 
-    /// After each event: pauses where no connection is open, and reports a new state.
+    /// After each event: resumes a waiting connection, pauses where no connection is open, and reports a new state.
     fn update_state(&mut self, now: Instant) {
+        self.resume_waiting(now);
         if !self.may_connect() {
             self.connect_retry_timer = None;
         } else if self.connect_retry_timer.is_none() {

@@ -101,6 +101,13 @@ pub(crate) const FEATURES: &[Feature] = &[
         graceful_restart::restart,
     ),
     row(
+        "gr-collision",
+        "Graceful restart of ferrolb while both connect: the router keeps the route",
+        8,
+        graceful_restart::cannot_collide,
+        graceful_restart::collisions,
+    ),
+    row(
         "gr-helper",
         "Graceful restart of the router: ferrolb keeps its route",
         8,

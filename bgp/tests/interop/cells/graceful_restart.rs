@@ -1,13 +1,16 @@
 //! Routes outlive a restart: graceful restart (RFC 4724, RFC 8538) and its long-lived form (RFC 9494).
 
+use std::fmt::Write as _;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use ferrolb_bgp::driver::PeerConfig;
 use ferrolb_bgp::rib::Route;
-use ferrolb_bgp::session::{LongLived, State};
+use ferrolb_bgp::session::{LongLived, Mode, Retry, State};
 
 use super::NO_RIB;
-use crate::daemon::{Kind, Router};
-use crate::net::{Cable, THEIRS, eventually};
+use crate::daemon::{Daemon, Kind, Router, Side};
+use crate::net::{Cable, Namespace, OURS, THEIRS, eventually};
 use crate::speaker::{OUR_ROUTE, Speaker, THEIR_ROUTE, restarting, set, with};
 
 pub(super) fn cannot_help(kind: Kind) -> Option<&'static str> {
@@ -18,6 +21,90 @@ pub(super) fn restart(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let router = Router { graceful_restart: true, ..Router::default() }.start(kind, &cable);
     let speaker = Speaker::start(&cable, restarting(60), set(&[OUR_ROUTE], &Route::default()));
+    let config = crash(speaker, &router)?;
+    let speaker = Speaker::start_as(&cable, config, set(&[OUR_ROUTE], &Route::default()), true);
+    returns_without_loss(&speaker, &router)
+}
+
+pub(super) fn cannot_collide(kind: Kind) -> Option<&'static str> {
+    match kind {
+        Kind::Frr => Some("FRR 8.4 sometimes closes the connection that has won the collision, and drops the route"),
+        Kind::Gobgp => Some("GoBGP does not connect while it has a connection"),
+        Kind::Bird | Kind::Exabgp | Kind::Openbgpd => super::establish::cannot_collide(kind),
+    }
+}
+
+/// Restarts with a BGP Identifier below the router's, and with one above it.
+pub(super) fn collisions(kind: Kind) -> Result<(), String> {
+    collide(kind, Ipv4Addr::new(192, 0, 2, 1), Opener::Router, Opener::Speaker)?;
+    collide(kind, Ipv4Addr::new(192, 0, 2, 3), Opener::Speaker, Opener::Router)
+}
+
+/// Restarts while both sides connect. Packet loss lets each side read first from the connection that loses the collision.
+fn collide(kind: Kind, router_id: Ipv4Addr, winner: Opener, loser: Opener) -> Result<(), String> {
+    let cable = Cable::new();
+    let router = Router { graceful_restart: true, side: Side::Both, ..Router::default() }.start(kind, &cable);
+    let config = with(restarting(60), |session| {
+        session.mode = Mode::Both;
+        session.router_id = router_id;
+        // A route that is lost stays away for long enough to be missed.
+        session.connect_retry = Retry { first: Duration::from_secs(1), max: Duration::from_secs(1) };
+    });
+    let config = crash(Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default())), &router)?;
+
+    drop_messages(&cable.a(), &[winner]);
+    drop_messages(&cable.b(), &[winner, loser]);
+    let speaker = Speaker::start_as(&cable, config, set(&[OUR_ROUTE], &Route::default()), true);
+    speaker.wait("the first OPEN arrives", |peer| peer.session.counters.opens_received > 0)?;
+
+    drop_messages(&cable.a(), &[]);
+    speaker.wait("the connections collide", |peer| {
+        peer.session.counters.opens_received > 1 || peer.session.counters.collisions > 0
+    })?;
+
+    drop_messages(&cable.b(), &[winner]);
+    eventually("the router receives the messages of the loser", || !has_unsent_messages(&cable, loser))?;
+
+    drop_messages(&cable.b(), &[]);
+    returns_without_loss(&speaker, &router)
+}
+
+/// Side that has opened a connection.
+#[derive(Debug, Clone, Copy)]
+enum Opener {
+    Speaker,
+    Router,
+}
+
+/// Makes one end drop the messages that arrive on these connections, and on no other. TCP sends them again.
+fn drop_messages(end: &Namespace, connections: &[Opener]) {
+    let mut rules = String::new();
+    for opener in connections {
+        let listener = match opener {
+            Opener::Speaker => THEIRS,
+            Opener::Router => OURS,
+        };
+        writeln!(rules, "ip saddr {listener} tcp sport 179 tcp flags & psh != 0 drop").expect("text");
+        writeln!(rules, "ip daddr {listener} tcp dport 179 tcp flags & psh != 0 drop").expect("text");
+    }
+
+    let table =
+        format!("flush ruleset; table ip loss {{ chain input {{ type filter hook input priority 0;\n{rules}}}; }}");
+    assert!(end.command("nft").arg(table).status().expect("nft").success());
+}
+
+/// Whether the speaker's kernel has data on a connection that the router has not acknowledged.
+fn has_unsent_messages(cable: &Cable, opener: Opener) -> bool {
+    let port = match opener {
+        Opener::Speaker => "dport = 179",
+        Opener::Router => "sport = 179",
+    };
+    let output = cable.a().command("ss").args(["-Htn", port]).output().expect("ss");
+    String::from_utf8_lossy(&output.stdout).lines().any(|socket| socket.split_whitespace().nth(2) != Some("0"))
+}
+
+/// Ends a speaker once the router has its route, and checks that the router keeps the route. Returns the speaker's configuration.
+fn crash(speaker: Speaker, router: &Daemon) -> Result<PeerConfig, String> {
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;
     eventually("the router will help", || {
@@ -32,7 +119,10 @@ pub(super) fn restart(kind: Kind) -> Result<(), String> {
     if router.route(OUR_ROUTE).is_empty() {
         return Err("the route was given up".to_owned());
     }
-    let speaker = Speaker::start_as(&cable, config, set(&[OUR_ROUTE], &Route::default()), true);
+    Ok(config)
+}
+
+fn returns_without_loss(speaker: &Speaker, router: &Daemon) -> Result<(), String> {
     let mut lost = false;
     speaker.wait("it is up again", |peer| {
         lost |= router.route(OUR_ROUTE).is_empty();

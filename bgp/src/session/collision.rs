@@ -1,0 +1,115 @@
+//! Connection collisions (RFC 4271 section 6.8).
+//!
+//! A connection on which this speaker has sent a KEEPALIVE may be Established at the peer already. A NOTIFICATION there ends graceful
+//! restart, and the peer drops this speaker's routes. So a collision is resolved before the first KEEPALIVE, and no OPEN is sent beside a
+//! connection in OpenConfirm.
+
+use std::time::{Duration, Instant};
+
+use super::connection::{Connection, Direction, Phase};
+use super::negotiate::has_restarted;
+use super::tcp::ConnectionId;
+use super::{CloseMode, DownReason, Endpoints, Peer, Session, State, timers};
+use crate::wire::notification::cease;
+use crate::wire::{Notification, Open};
+
+// === impl Peer ===
+
+impl Peer {
+    /// Sends the OPEN, unless the other connection awaits the peer's KEEPALIVE.
+    ///
+    /// Deviation: RFC 4271 sends it regardless, and may then close the connection in OpenConfirm. Here the peer decides: it confirms that
+    /// connection or closes it.
+    pub(super) fn open_or_wait(&mut self, now: Instant, id: ConnectionId, endpoints: Endpoints) {
+        if !self.awaits_confirmation() {
+            return self.send_open(now, id, endpoints);
+        }
+
+        let Some(connection) = self.find(id) else { return };
+        connection.phase = Phase::Waiting { endpoints, received: None };
+        connection.open_timer = None;
+        connection.hold_timer = Some(now + timers::OPEN_HOLD);
+    }
+
+    /// Lets a waiting connection go on once the other one has ended.
+    pub(super) fn resume_waiting(&mut self, now: Instant) {
+        if self.awaits_confirmation() {
+            return;
+        }
+
+        // A session closes the other connection, so one that still waits is alone.
+        let Some(connection) = self.connections.first_mut() else { return };
+        let Phase::Waiting { endpoints, received } = &mut connection.phase else { return };
+        let id = connection.id;
+        let endpoints = *endpoints;
+        let received = received.take();
+
+        self.send_open(now, id, endpoints);
+        if let Some(open) = received {
+            self.receive_open(now, id, open);
+        }
+    }
+
+    /// Whether an OPEN on this connection loses against the session on the other one.
+    ///
+    /// Such an OPEN gets no OPEN in return: the peer might read that before the KEEPALIVE, and close the other connection.
+    pub(super) fn loses_to_session(&self, now: Instant, id: ConnectionId, received: &Open) -> bool {
+        let Some(other) = self.connections.iter().find(|connection| connection.id != id) else { return false };
+        let Phase::Established { session, since } = &other.phase else { return false };
+        !replaces(session, received, now.saturating_duration_since(*since))
+    }
+
+    /// Closes one of two connections when a valid OPEN has arrived on this one, which does not
+    /// [lose to a session](Self::loses_to_session). Returns whether this one stays.
+    ///
+    /// A connection in OpenSent counts too, as RFC 4271 allows and as in FRR (`bgp_collision_detect`): it leads to the same peer.
+    pub(super) fn resolve_collision(&mut self, now: Instant, id: ConnectionId, session: &Session) -> bool {
+        let Some(this) = self.connections.iter().find(|connection| connection.id == id) else { return false };
+        let Some(other) = self.connections.iter().find(|connection| connection.id != id) else { return true };
+        let other_id = other.id;
+        if other.is_established() {
+            self.end(now, other_id, DownReason::Replaced, None);
+            return true;
+        }
+        if other.state() != State::OpenSent {
+            return true;
+        }
+
+        let stays =
+            surviving_direction(&session.sent, &session.received) == this.direction || is_abandoned(other, this);
+        self.close_colliding(if stays { other_id } else { id });
+        stays
+    }
+
+    /// Closes the connection that has lost a collision.
+    pub(super) fn close_colliding(&mut self, id: ConnectionId) {
+        let closed = self.close(id, Some(Notification::cease(cease::COLLISION)), CloseMode::Flush);
+        if closed.is_some_and(|connection| connection.is_connected()) {
+            self.summary.counters.collisions += 1;
+        }
+    }
+
+    fn awaits_confirmation(&self) -> bool {
+        self.connections.iter().any(|connection| connection.state() == State::OpenConfirm)
+    }
+}
+
+/// Direction of the connection that survives a collision: the one opened by the speaker with the higher BGP Identifier (RFC 4271 section
+/// 6.8) or, if these are equal, the higher AS number (RFC 6286 section 2.3).
+pub(super) fn surviving_direction(local: &Open, peer: &Open) -> Direction {
+    if (local.router_id, local.asn) > (peer.router_id, peer.asn) { Direction::Outgoing } else { Direction::Incoming }
+}
+
+/// Whether the peer has left an OPEN unanswered since long before the `answered` connection began.
+fn is_abandoned(unanswered: &Connection, answered: &Connection) -> bool {
+    unanswered.since + timers::COLLISION_AVOIDANCE <= answered.since
+}
+
+/// Whether a new connection of the peer replaces the established session: the peer has restarted, and its end of the old connection
+/// is gone (RFC 4724 section 4.2).
+///
+/// Deviation: a session younger than 30 s stays unless the peer sets the R bit. RFC 4724 would end it for any OPEN, and so for a second
+/// connection that was opened at the same time.
+fn replaces(established: &Session, new: &Open, age: Duration) -> bool {
+    established.retains_routes() && (has_restarted(new) || age >= timers::SETTLED)
+}

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use ferrolb_lab::cluster::Cluster;
 
 use super::fixture::{Calico, object};
-use super::rewrites::RouteMonitor;
+use super::rewrites::{RouteMonitor, rewrites};
 use super::router::ROUTER;
 use crate::common::say;
 
@@ -115,9 +115,13 @@ impl Calico {
         let results: Vec<_> = pings.into_iter().map(|(path, ping)| (path, ping.finish().unwrap())).collect();
         let sent: u32 = results.iter().map(|(_, packets)| packets.sent).sum();
         let lost: u32 = results.iter().map(|(_, packets)| packets.lost).sum();
-        let rewrites: u32 = monitors.into_iter().map(|monitor| monitor.rewrites(&pods)).sum();
+        let changes: Vec<_> = monitors.into_iter().map(RouteMonitor::finish).collect();
+        let rewrites: u32 = changes.iter().map(|changes| rewrites(changes, &pods)).sum();
         say(&format!("{what}: {sent} pings, {lost} lost, {rewrites} routes rewritten by BIRD"));
         outcome.unwrap_or_else(|panic| resume_unwind(panic));
-        assert!(results.iter().all(|(_, packets)| packets.sent > 0) && lost <= rewrites, "{what}: {results:?}");
+
+        let all_sent = results.iter().all(|(_, packets)| packets.sent > 0);
+        let changes = changes.join("--\n");
+        assert!(all_sent && lost <= rewrites, "{what}: {results:?}\nchanges of the routes of {nodes:?}:\n{changes}");
     }
 }

@@ -195,9 +195,15 @@ impl Supervisor {
         let _one_at_a_time = self.one_fault.lock().await;
         let host = self.node(node)?;
         let before = self.active.lock().interface(node).to_owned();
-        self.runner.ip_batch(node, &format!("link set {before} down\nlink set {before} name {interface}\n")).await?;
-        self.active.lock().interfaces.insert(node.to_owned(), interface.to_owned());
+        let script = format!("link set {before} down\nlink set {before} name {interface}\n");
+        let renamed = self.runner.ip_batch(node, &script).await;
+        if renamed.is_ok() {
+            self.active.lock().interfaces.insert(node.to_owned(), interface.to_owned());
+        }
+
+        // The link is down after a refused name too.
         self.set_up(host).await?;
+        renamed?;
         self.events.fault(format!("{before} of {node} is called {interface} now")).await;
         Ok(())
     }

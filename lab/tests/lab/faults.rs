@@ -82,6 +82,13 @@ const KERNEL_STATE: [(&str, &str); 9] = [
 ];
 
 #[test]
+fn a_node_keeps_its_link_if_the_new_name_is_taken() {
+    let Some(lab) = lab_of(Family::Ipv4, 2) else { return };
+    lab.rename("node-1", "lo").unwrap_err();
+    run(&lab, "client", &["ping", "-c", "1", "-w", "30", "10.10.0.11"]).unwrap();
+}
+
+#[test]
 fn a_crashed_node_boots_with_a_fresh_kernel_and_its_own_interface() {
     let Some(lab) = lab_of(Family::Dual, 2) else { return };
     let shell = |script: &str| run(&lab, "node-1", &["sh", "-c", script]).unwrap();

@@ -35,6 +35,7 @@ const DEFAULT_NAME: &str = "lab";
 #[command(name = "lab", version, max_term_width = 120)]
 struct Cli {
     /// Name of the lab; labs with different names can run at the same time. Default: `lab`, and `cluster` for a cluster.
+    /// Chaos runs, demos and benchmarks name their own labs.
     #[arg(long, global = true, env = "FERROLB_LAB", value_parser = lab_name)]
     name: Option<String>,
     #[command(subcommand)]

@@ -203,7 +203,12 @@ impl Supervisor {
 
         // The link is down after a refused name too.
         self.set_up(host).await?;
-        renamed?;
+        if let Err(error) = renamed {
+            let expected = "a name must be free on the node, and have at most 15 characters";
+            return Err(Error::Refused {
+                reason: format!("cannot rename {before} of {node} to {interface} ({expected}): {error}"),
+            });
+        }
         self.events.fault(format!("{before} of {node} is called {interface} now")).await;
         Ok(())
     }

@@ -84,7 +84,8 @@ const KERNEL_STATE: [(&str, &str); 9] = [
 #[test]
 fn a_node_keeps_its_link_if_the_new_name_is_taken() {
     let Some(lab) = lab_of(Family::Ipv4, 2) else { return };
-    lab.rename("node-1", "lo").unwrap_err();
+    let error = lab.rename("node-1", "lo").unwrap_err().to_string();
+    assert!(error.contains("cannot rename eth0 of node-1 to lo"), "{error}");
     run(&lab, "client", &["ping", "-c", "1", "-w", "30", "10.10.0.11"]).unwrap();
 }
 

@@ -63,7 +63,7 @@ fn collide(kind: Kind, router_id: Ipv4Addr, winner: Opener, loser: Opener) -> Re
     })?;
 
     drop_messages(&cable.b(), &[winner]);
-    eventually("the router receives the messages of the loser", || !has_unsent_messages(&cable, loser))?;
+    eventually("the router receives the messages of the loser", || !has_unacknowledged(&cable, loser))?;
 
     drop_messages(&cable.b(), &[]);
     returns_without_loss(&speaker, &router)
@@ -94,7 +94,7 @@ fn drop_messages(end: &Namespace, connections: &[Opener]) {
 }
 
 /// Whether the speaker's kernel has data on a connection that the router has not acknowledged.
-fn has_unsent_messages(cable: &Cable, opener: Opener) -> bool {
+fn has_unacknowledged(cable: &Cable, opener: Opener) -> bool {
     let port = match opener {
         Opener::Speaker => "dport = 179",
         Opener::Router => "sport = 179",

@@ -7,6 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::truncate;
+use crate::impairment::{Impairment, ImpairmentCause, Scope};
 use crate::ring_facts::RingFacts;
 use crate::tlv;
 
@@ -31,6 +32,10 @@ const RING: u8 = 6;
 
 /// Tag of the subnets: one item, also for none. Each is a byte for the IP version, the prefix length, and the octets that this covers.
 const SUBNETS: u8 = 7;
+
+/// Tag of the impairments: one item, also for none. Each is an item itself, whose tag is the cause: a byte of flags, with bit 0 for
+/// "confirmed", then a prefix as in [`SUBNETS`], or a zero byte for all addresses.
+const IMPAIRMENTS: u8 = 8;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +82,9 @@ pub struct Facts {
     /// The subnets of the interfaces; `None`: the node's version does not say, or it has more than [`Facts::MAX_SUBNETS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnets: Option<BTreeSet<IpNet>>,
+    /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not know this fact.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub impairments: Option<BTreeSet<Impairment>>,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -108,6 +116,9 @@ impl Facts {
     /// Maximum number of subnets in the facts of a node.
     pub const MAX_SUBNETS: usize = 16;
 
+    /// Maximum number of impairments in the facts of a node; the first ones by cause and scope are kept.
+    pub const MAX_IMPAIRMENTS: usize = 16;
+
     /// Longest version in bytes.
     pub const MAX_VERSION_LEN: usize = 64;
 
@@ -122,6 +133,7 @@ impl Facts {
         self.established = first_by_name(self.established, Self::MAX_PEERS, Self::MAX_PEER_LEN);
         self.ring = self.ring.map(RingFacts::bounded);
         self.subnets = self.subnets.filter(|subnets| subnets.len() <= Self::MAX_SUBNETS);
+        self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
         self.version.truncate(truncate(&self.version, Self::MAX_VERSION_LEN).len());
         self
     }
@@ -150,6 +162,9 @@ impl Facts {
         if let Some(subnets) = &self.subnets {
             tlv::write(&mut out, SUBNETS, &encode_subnets(subnets));
         }
+        if let Some(impairments) = &self.impairments {
+            tlv::write(&mut out, IMPAIRMENTS, &encode_impairments(impairments));
+        }
         if !self.version.is_empty() {
             tlv::write(&mut out, VERSION, self.version.as_bytes());
         }
@@ -176,6 +191,7 @@ impl Facts {
                 MESH if item.first() == Some(&2) => facts.mesh = MeshState::Off,
                 RING => facts.ring = Some(RingFacts::decode(item)),
                 SUBNETS => facts.subnets = decode_subnets(item),
+                IMPAIRMENTS => facts.impairments = Some(tlv::items(item).filter_map(decode_impairment).collect()),
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -185,36 +201,63 @@ impl Facts {
 }
 
 fn encode_subnets(subnets: &BTreeSet<IpNet>) -> Vec<u8> {
-    let mut out = Vec::new();
-    for subnet in subnets {
-        let (version, octets) = match subnet.network() {
-            IpAddr::V4(address) => (4, address.octets().to_vec()),
-            IpAddr::V6(address) => (6, address.octets().to_vec()),
-        };
-        out.extend([version, subnet.prefix_len()]);
-        out.extend(octets.iter().take(subnet.prefix_len().div_ceil(8).into()));
-    }
-    out
+    subnets.iter().flat_map(encode_prefix).collect()
 }
 
 /// `None`: the item is invalid. A part of the subnets would be a wrong fact.
 fn decode_subnets(mut item: &[u8]) -> Option<BTreeSet<IpNet>> {
     let mut subnets = BTreeSet::new();
     while !item.is_empty() {
-        let (&[version, len], rest) = item.split_first_chunk()?;
-        let (prefix, rest) = rest.split_at_checked(len.div_ceil(8).into())?;
-        let mut octets = [0; 16];
-        octets.get_mut(..prefix.len())?.copy_from_slice(prefix);
-
-        let address = match version {
-            4 => IpAddr::from(*octets.first_chunk::<4>()?),
-            6 => IpAddr::from(octets),
-            _ => return None,
-        };
-        subnets.insert(IpNet::new(address, len).ok()?.trunc());
+        let (subnet, rest) = decode_prefix(item)?;
+        subnets.insert(subnet);
         item = rest;
     }
     Some(subnets)
+}
+
+fn encode_impairments(impairments: &BTreeSet<Impairment>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for impairment in impairments {
+        let mut value = vec![u8::from(impairment.is_confirmed)];
+        match &impairment.scope {
+            Scope::All => value.push(0),
+            Scope::Prefix(prefix) => value.extend(encode_prefix(prefix)),
+        }
+        tlv::write(&mut out, impairment.cause.0, &value);
+    }
+    out
+}
+
+/// `None`: the item is invalid, or has a kind of scope that this version does not know.
+fn decode_impairment((cause, value): (u8, &[u8])) -> Option<Impairment> {
+    let (flags, scope) = value.split_first()?;
+    let scope = if *scope.first()? == 0 { Scope::All } else { Scope::Prefix(decode_prefix(scope)?.0) };
+    Some(Impairment { cause: ImpairmentCause(cause), scope, is_confirmed: flags & 1 != 0 })
+}
+
+fn encode_prefix(prefix: &IpNet) -> Vec<u8> {
+    let (version, octets) = match prefix.network() {
+        IpAddr::V4(address) => (4, address.octets().to_vec()),
+        IpAddr::V6(address) => (6, address.octets().to_vec()),
+    };
+    let mut out = vec![version, prefix.prefix_len()];
+    out.extend(octets.iter().take(prefix.prefix_len().div_ceil(8).into()));
+    out
+}
+
+/// The prefix at the start of `bytes`, and the bytes that follow.
+fn decode_prefix(bytes: &[u8]) -> Option<(IpNet, &[u8])> {
+    let (&[version, len], rest) = bytes.split_first_chunk()?;
+    let (prefix, rest) = rest.split_at_checked(len.div_ceil(8).into())?;
+    let mut octets = [0; 16];
+    octets.get_mut(..prefix.len())?.copy_from_slice(prefix);
+
+    let address = match version {
+        4 => IpAddr::from(*octets.first_chunk::<4>()?),
+        6 => IpAddr::from(octets),
+        _ => return None,
+    };
+    Some((IpNet::new(address, len).ok()?.trunc(), rest))
 }
 
 /// The first `max` entries whose names have 1 to `max_len` bytes.
@@ -241,8 +284,23 @@ mod tests {
             mesh: MeshState::Off,
             ring: Some(RingFacts::default()),
             subnets: Some(BTreeSet::new()),
+            impairments: Some(BTreeSet::new()),
             version: "0.1.0".to_owned(),
         }
+    }
+
+    /// An impairment; for all addresses if the length is too large for a prefix.
+    fn impairment((cause, address, len, is_confirmed): (u8, IpAddr, u8, bool)) -> Impairment {
+        let scope = IpNet::new(address, len).map_or(Scope::All, |prefix| Scope::Prefix(prefix.trunc()));
+        Impairment { cause: ImpairmentCause(cause), scope, is_confirmed }
+    }
+
+    #[test]
+    fn an_impairment_of_a_later_version_counts_unless_its_scope_is_unknown() {
+        let unknown_scope = [2, 0, 3, 1, 9, 0];
+        let unknown_cause_flags_and_end = [200, 0, 5, 0xff, 4, 8, 10, 77];
+        let bytes = [[8, 0, 14].as_slice(), &unknown_scope, &unknown_cause_flags_and_end].concat();
+        assert_eq!(Facts::decode(&bytes).impairments, Some([impairment((200, [10, 0, 0, 0].into(), 8, true))].into()));
     }
 
     #[test]
@@ -280,13 +338,14 @@ mod tests {
                 ranges: vec![(ipv6, ipv6); 100],
             }),
             subnets: Some((0..16_u8).map(|number| IpNet::new_assert([number; 16].into(), 127).trunc()).collect()),
+            impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),
             version: "v".repeat(100),
         };
         let bounded = facts.bounded();
         assert_eq!(bounded.interfaces.len(), Facts::MAX_INTERFACES);
         assert_eq!(bounded.established.len(), Facts::MAX_PEERS);
         assert_eq!(bounded.version.len(), Facts::MAX_VERSION_LEN);
-        assert!(bounded.encode().len() <= MAX_LEN - 400, "later versions need room too");
+        assert!(bounded.encode().len() <= MAX_LEN - 40, "later versions need room too");
         assert_eq!(Facts::decode(&bounded.encode()), bounded);
     }
 
@@ -325,6 +384,18 @@ mod tests {
             if let Some(subnets) = decode_subnets(&item) {
                 prop_assert_eq!(decode_subnets(&encode_subnets(&subnets)), Some(subnets));
             }
+        }
+
+        #[test]
+        fn impairments_are_read_as_they_were_written(all in prop::collection::vec(any::<(u8, IpAddr, u8, bool)>(), 0..24)) {
+            let facts = Facts { impairments: Some(all.into_iter().map(impairment).collect()), ..facts() };
+            prop_assert_eq!(Facts::decode(&facts.encode()), facts.bounded());
+        }
+
+        #[test]
+        fn fuzz_any_impairment_is_written_as_it_was_read(cause: u8, value in prop::collection::vec(prop_oneof![0..7_u8, any::<u8>()], 0..24)) {
+            let facts = Facts { impairments: Some(decode_impairment((cause, &value)).into_iter().collect()), ..facts() };
+            prop_assert_eq!(Facts::decode(&facts.encode()), facts);
         }
 
         #[test]

@@ -53,6 +53,7 @@ async fn nodes_join_claim_and_leave() {
         mesh: ferrolb_gossip::MeshState::Down,
         ring: None,
         subnets: None,
+        impairments: None,
         version: "0.1.0".to_owned(),
     };
     a.send(Input::Publish(facts.clone())).await.unwrap();

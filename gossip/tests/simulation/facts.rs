@@ -29,6 +29,7 @@ fn the_largest_facts_arrive_whole_at_20_percent_loss() {
         mesh: ferrolb_gossip::MeshState::Down,
         ring: None,
         subnets: None,
+        impairments: None,
         version: "v".repeat(64),
     };
     for seed in 0..10 {

@@ -1,7 +1,7 @@
 //! The address of the API server. A speaker with `--source control-plane=ADDRESS` announces it, without any API server or objects.
 //!
 //! ```text
-//! /readyz ──> Health ──> the fact `draining` ──┐
+//! /readyz ──> Health ──> an impairment ────────┐
 //! discovery through the address ──> gossip ────┴─> the election ──> ARP and NDP, a local route, resets of old connections
 //! ```
 
@@ -14,6 +14,7 @@ use std::sync::LazyLock;
 
 use ferrolb_config::addresses::parse_ip;
 use ferrolb_fib::links::Links;
+use ferrolb_gossip::{Impairment, ImpairmentCause, Scope};
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,9 @@ pub const KEY_FILE: &str = "/etc/kubernetes/ferrolb/gossip.key";
 /// The user of an address that a Service has too, with the remedy.
 pub(crate) const CONFLICTING_HOST: &str =
     "the speaker of an API server (remove the address from its pool, or request another one)";
+/// The impairment of a node whose API server is not ready.
+pub(crate) const NOT_READY: Impairment =
+    Impairment { cause: ImpairmentCause::API_SERVER_NOT_READY, scope: Scope::All, is_confirmed: true };
 /// The name under which logs, metrics and commands show the address.
 pub(crate) static NAME: LazyLock<ObjectKey> = LazyLock::new(|| ObjectKey::new("kube-system", "kube-apiserver"));
 
@@ -51,8 +55,11 @@ pub struct ControlPlane {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalState {
-    /// The node's API server is ready.
+    /// The node's API server has passed its last check.
     pub is_ready: bool,
+    /// The node's API server does not listen or is shutting down, so waiting for another check is useless.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopped: bool,
     /// A member has been seen to serve the address. Until then, another program such as kube-vip may have it.
     pub is_served: bool,
 }

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 
 use super::hand_over::HAND_OVER_WITHIN;
 use super::time::Time;
-use crate::plan::{Cause, NodePlan, Snapshot, Strategy};
+use crate::plan::{Cause, Demotion, NodePlan, Snapshot, Strategy};
 
 /// Number of moves that a speaker keeps.
 pub const MAX_MOVES: usize = 1_000;
@@ -26,6 +26,8 @@ pub enum MoveCause {
     Crash,
     /// The previous owner is cordoned or tainted.
     Drain,
+    /// A check fails on the previous owner.
+    Impaired,
     /// The speaker of the previous owner left.
     Update,
     /// Both nodes claimed the address, because gossip between them was interrupted.
@@ -90,6 +92,7 @@ impl MoveCause {
         match self {
             Self::Crash => "crash",
             Self::Drain => "drain",
+            Self::Impaired => "impaired",
             Self::Update => "update",
             Self::Conflict => "conflict",
             Self::Preference => "preference",
@@ -104,6 +107,7 @@ impl MoveCause {
         match self {
             Self::Crash => "which failed",
             Self::Drain => "which is draining",
+            Self::Impaired => "which is impaired",
             Self::Update => "whose speaker was stopped",
             Self::Conflict => "which claimed the address too",
             Self::Preference => "which is less preferred",
@@ -288,15 +292,15 @@ fn cause(snapshot: &Snapshot, plan: &NodePlan, vip: IpAddr, from: &NodeName, boo
         return MoveCause::Conflict;
     }
 
-    let is_draining = snapshot.node(from).is_some_and(|node| node.drained)
-        || view.facts.get(from).is_some_and(|facts| facts.draining);
     let is_released = view.claims.get(&vip).is_some_and(|held| held.claim.released);
     match plan.preemptions.get(&vip).map(|preemption| preemption.cause) {
         Some(Cause::Preference(_)) => MoveCause::Preference,
         Some(Cause::Balance) => MoveCause::Balance,
-        // A control plane node drains while its API server is not ready.
-        None if is_draining && options.control_plane.is_none() => MoveCause::Drain,
-        None if is_released && plan.owners.get(&vip) == Some(from) => MoveCause::Balance,
-        None => MoveCause::Ineligible,
+        None => match plan.demotions.get(&vip) {
+            Some(Demotion::Draining) => MoveCause::Drain,
+            Some(Demotion::Impaired(_)) => MoveCause::Impaired,
+            None if is_released && plan.owners.get(&vip) == Some(from) => MoveCause::Balance,
+            Some(_) | None => MoveCause::Ineligible,
+        },
     }
 }

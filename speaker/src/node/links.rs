@@ -6,17 +6,20 @@ use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
-use ferrolb_gossip::NodeName;
+use ferrolb_gossip::{Impairment, ImpairmentCause, NodeName, Scope};
 use ferrolb_l2::driver::ObservedState as Layer2Status;
 use ferrolb_l2::{Interface, MacAddr, SysctlKind};
-use ferrolb_source::NodeNetwork;
-use ipnet::IpNet;
+use ferrolb_source::{Family, NodeNetwork};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
-use crate::control_plane::{CONFLICTING_HOST, LocalState};
+use crate::control_plane::{CONFLICTING_HOST, LocalState, NOT_READY};
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
+
+/// The device of kube-proxy's IPVS mode.
+const IPVS_DEVICE: &str = "kube-ipvs0";
 
 /// The observed state of the links of this node.
 #[derive(Debug)]
@@ -33,7 +36,8 @@ pub struct LocalLinks {
     /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
     felix_rules: Option<bool>,
     dead_nodes: BTreeSet<NodeName>,
-    control_plane: Option<LocalState>,
+    forwarding_off: BTreeSet<Family>,
+    pub(super) control_plane: Option<LocalState>,
     control_plane_addresses: Vec<IpAddr>,
     layer2: Arc<Layer2Status>,
     /// Whether the thread of ARP and NDP hangs.
@@ -58,6 +62,7 @@ impl Default for LocalLinks {
             other_sockets: BTreeSet::new(),
             felix_rules: None,
             dead_nodes: BTreeSet::new(),
+            forwarding_off: BTreeSet::new(),
             control_plane: None,
             control_plane_addresses: Vec::new(),
             layer2: Arc::default(),
@@ -81,6 +86,7 @@ impl LocalLinks {
             Observation::OtherSockets(_) => {}
             Observation::FelixRules(seen) => self.felix_rules = Some(*seen),
             Observation::Unreachable(nodes) => self.dead_nodes.clone_from(nodes),
+            Observation::ForwardingOff(families) => self.forwarding_off.clone_from(families),
             Observation::ControlPlane(state) => self.control_plane = Some(*state),
             Observation::ControlPlaneAddresses(addresses) => self.control_plane_addresses.clone_from(addresses),
             Observation::Layer2(status) => self.layer2 = Arc::clone(status),
@@ -126,7 +132,35 @@ impl LocalLinks {
             missing_tunnels: self.missing_tunnels(),
             control_plane: self.control_plane,
             control_plane_addresses: self.control_plane_addresses(),
+            failed_checks: Some(self.failed_checks()),
+            local_addresses: self.local_addresses(),
         }
+    }
+
+    /// The observations that may impair this node.
+    fn failed_checks(&self) -> BTreeSet<Impairment> {
+        let mut failed = BTreeSet::new();
+        if let Some(state) = self.control_plane.filter(|state| !state.is_ready) {
+            failed.insert(Impairment { is_confirmed: state.is_stopped, ..NOT_READY });
+        }
+
+        for family in &self.forwarding_off {
+            let scope = match family {
+                Family::V4 => Scope::Prefix(Ipv4Net::default().into()),
+                Family::V6 => Scope::Prefix(Ipv6Net::default().into()),
+            };
+            failed.insert(Impairment { cause: ImpairmentCause::FORWARDING_OFF, scope, is_confirmed: false });
+        }
+        failed
+    }
+
+    fn local_addresses(&self) -> BTreeSet<IpAddr> {
+        // IPVS has the addresses of all Services on its device, but the replies of pods are forwarded.
+        let links = self.links.iter().filter(|link| link.name != IPVS_DEVICE);
+        let addresses = links.flat_map(|link| &link.addresses).map(IpNet::addr);
+        addresses
+            .filter(|address| self.forwarding_off.contains(&Family::of(*address)) && !is_link_local(*address))
+            .collect()
     }
 
     fn missing_tunnels(&self) -> BTreeSet<String> {

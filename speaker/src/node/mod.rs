@@ -4,6 +4,7 @@
 mod checkpoint;
 mod disputes;
 mod hand_over;
+mod hold_down;
 mod interfaces;
 mod journal;
 mod kernel;
@@ -30,9 +31,11 @@ use ferrolb_gossip::{self as gossip, BgpFamilies, Departure, Facts, NodeName, Ri
 use ferrolb_l2::Interface;
 use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
 
+use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::plan::{
-    Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, awaits_felix, l2_peers, replan,
+    Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, appears_draining, awaits_felix, l2_peers,
+    replan,
 };
 pub use checkpoint::Checkpoint;
 pub use hand_over::Phase;
@@ -189,8 +192,12 @@ impl Node {
     }
 
     fn of(snapshot: Snapshot) -> Self {
+        let mut links = LocalLinks::default();
+        // An API server is not ready before its first check.
+        links.control_plane = snapshot.options.control_plane.as_ref().map(|_| LocalState::default());
+
         Self {
-            links: LocalLinks::default(),
+            links,
             sessions: Sessions::new(snapshot.me.as_str()),
             kernel: KernelRoutes::default(),
             mesh: Mesh::default(),
@@ -450,10 +457,13 @@ impl Node {
     }
 
     fn decide(&mut self, now: Time) {
-        self.publish();
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));
-        self.decided = Some(now);
+        timers.hold_down.update(now, &self.snapshot);
         self.snapshot.timers = timers.state(now);
+        self.decided = Some(now);
+        self.publish();
+
+        let timers = self.timers.get_or_insert_with(|| Timers::new(now));
         let mut next = replan(&self.snapshot, &mut self.ranks);
         // Gossip takes a new boot stamp after a stall in which the others have declared this node down.
         let boot = self.snapshot.view.me.boot;
@@ -529,7 +539,10 @@ impl Node {
         let facts = Facts {
             interfaces,
             // Speakers of every version rank a draining node last for layer 2.
-            draining: self.snapshot.is_drained() || awaits_felix(&self.snapshot),
+            draining: self.snapshot.is_drained()
+                || awaits_felix(&self.snapshot)
+                || appears_draining(&self.snapshot, &self.snapshot.me),
+            impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
             established: self.established.clone(),
             mesh: self.mesh_state(),
             ring: self.ring.clone(),

@@ -14,7 +14,7 @@ use ferrolb_fib::routes::{Gateway, OtherRoute};
 use ferrolb_gossip::{Departure, NodeName, RingFacts, View};
 use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::ObservedState as Layer2Status;
-use ferrolb_source::KernelSetting;
+use ferrolb_source::{Family, KernelSetting};
 
 use super::journal::JournalEntry;
 use super::reports::{Report, SessionStatuses};
@@ -38,6 +38,8 @@ pub enum Observation {
     FelixRules(bool),
     /// Kernel settings that prevent or misdirect traffic.
     KernelSettings(Vec<KernelSetting>),
+    /// The families in which the kernel does not forward packets, whether or not it has to.
+    ForwardingOff(BTreeSet<Family>),
     /// The status of ARP and NDP.
     Layer2(Arc<Layer2Status>),
     /// Whether the thread of ARP and NDP hangs.
@@ -187,6 +189,7 @@ impl Node {
             Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
+            | Observation::ForwardingOff(_)
             | Observation::Layer2Hangs(_)
             | Observation::Bgp(_)
             | Observation::Bfd(_)

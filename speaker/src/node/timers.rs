@@ -11,6 +11,7 @@ use ferrolb_source::ObjectKey;
 use serde::{Deserialize, Serialize};
 
 use super::disputes::Disputes;
+use super::hold_down::HoldDown;
 use super::recent_claims::RecentClaims;
 use super::subnets::FormerSubnets;
 use super::time::Time;
@@ -92,6 +93,8 @@ pub struct Timers {
     recent_claims: RecentClaims,
     #[serde(default, skip_serializing_if = "FormerSubnets::is_empty")]
     pub(super) subnets: FormerSubnets,
+    #[serde(default, skip_serializing_if = "HoldDown::is_empty")]
+    pub(super) hold_down: HoldDown,
     /// See [`TimerState::expected_members`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expected_members: Option<usize>,
@@ -115,6 +118,7 @@ impl Timers {
             disputes: Disputes::default(),
             recent_claims: RecentClaims::default(),
             subnets: FormerSubnets::default(),
+            hold_down: HoldDown::default(),
             expected_members: None,
         }
     }
@@ -170,6 +174,7 @@ impl Timers {
             rebalance_due: self.rebalance_due() <= now,
             handing_over: self.hand_overs.iter().map(|(vip, hand_over)| (*vip, hand_over.to.clone())).collect(),
             joins: self.joins,
+            impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
             disputed: self.disputes.waiting(now),
@@ -202,6 +207,7 @@ impl Timers {
         let later = later.chain(self.rebalancing.then(|| self.rebalance_due()));
         let later = later.chain(self.recent_claims.deadline(self.membership_changed));
         let later = later.chain(self.withdrawals.values().copied()).chain(self.disputes.deadlines());
+        let later = later.chain(self.hold_down.deadlines());
         let pending = vacancies.chain(hand_overs).chain(self.rejoin_deadline).chain(self.subnets.deadlines());
         pending.chain(later.filter(|at| *at > now)).min()
     }

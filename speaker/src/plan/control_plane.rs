@@ -4,9 +4,11 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use ferrolb_config::Interfaces;
+use ferrolb_gossip::NodeName;
 
-use super::eligibility::{Eligibility, Priority};
-use super::subnets::MemberSubnets;
+use super::eligibility::Eligibility;
+use super::priority::{Priority, Scopes, priority};
+use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Candidate, Reason, Snapshot};
 use crate::control_plane::NAME;
 
@@ -15,16 +17,18 @@ pub(super) fn candidate(snapshot: &Snapshot) -> Option<Candidate<'_>> {
     let addresses = &snapshot.options.control_plane.as_ref()?.addresses;
     let allowed = interfaces(snapshot);
     let subnets = MemberSubnets::new(snapshot).of_service(addresses, &[]);
+    let scopes = Scopes::of_members(snapshot).containing(addresses);
 
     let mut verdicts = Vec::new();
     for name in snapshot.view.members.keys() {
         // The interfaces of other nodes may have other names.
         let needed = if *name == snapshot.me { &allowed } else { &Interfaces::All };
         let verdict = if snapshot.can_announce_on(name, needed) {
-            let flapping = snapshot.view.flapping.contains(name);
             // A ready API server counts for more than the second address family.
             let preference = Reverse(subnets.missing_at(&snapshot.view, name).next().is_none().into());
-            Ok(Priority { preference, draining: !snapshot.has_ready_api_server(name), flapping, ..Priority::default() })
+            let priority = priority(snapshot, name, &ServiceSubnets::default(), &scopes);
+            // The fact `draining` only repeats the impairment here.
+            priority.map(|priority| Priority { preference, draining: false, ..priority })
         } else {
             Err(Reason::NoUsableInterface { allowed: needed.clone() })
         };
@@ -40,10 +44,17 @@ pub(super) fn interfaces(snapshot: &Snapshot) -> Interfaces {
     name.map_or(Interfaces::All, |name| Interfaces::Named(Arc::new([name].into())))
 }
 
+/// Whether a member of the control plane is impaired in its present role. Release 0.3.0 knows that only as the fact `draining`.
+pub(crate) fn appears_draining(snapshot: &Snapshot, name: &NodeName) -> bool {
+    let Some(control_plane) = &snapshot.options.control_plane else { return false };
+    let is_owner = snapshot.view.owner(control_plane.first()) == Some(name);
+    snapshot.impairments(name).iter().any(|impairment| impairment.is_confirmed || !is_owner)
+}
+
 /// Whether this partition has to be silent. If only gossip is cut, its answers to ARP would keep the ready nodes from taking over.
 fn minority(snapshot: &Snapshot) -> Option<Reason> {
     let members = &snapshot.view.members;
     let of = snapshot.timers.expected_members;
-    let can_serve = members.keys().any(|name| snapshot.has_ready_api_server(name));
+    let can_serve = members.keys().any(|name| !appears_draining(snapshot, name));
     (!can_serve && members.len() * 2 <= of).then_some(Reason::Minority { seen: members.len(), of })
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use ferrolb_gossip::{NodeName, rank};
 use serde::{Deserialize, Serialize};
 
-use super::eligibility::{EligibleNodes, Tier};
+use super::eligibility::EligibleNodes;
+use super::priority::Demotion;
 use super::succession::{Ranks, Succession};
 use super::{Snapshot, Strategy};
 
@@ -22,6 +23,8 @@ pub(super) struct Election {
     /// Without an owner: a live node that announces the address until another node claims it. It holds a claim that it should give up, or
     /// has released the address for balance.
     pub(super) outgoing: Option<NodeName>,
+    /// The reason why the outgoing node yields to this node, if both are eligible.
+    pub(super) demotion: Option<Demotion>,
     /// Without an owner: the first nodes that may claim, the expected one first.
     pub(super) successors: Vec<NodeName>,
     /// Without an owner: all nodes that may claim, in order of name.
@@ -76,10 +79,10 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
     let mut vacant = Vec::new();
     for (vip, eligible) in addresses {
         let claimant = snapshot.view.owner(*vip);
-        // A node that is draining or outside the subnet keeps what no better one can take.
+        // A node that is impaired, draining or outside the subnet keeps what no better one can take.
         let incumbent = claimant.filter(|claimant| {
-            let Some(tier) = eligible.get(*claimant).map(|own| own.tier()) else { return false };
-            tier == Tier::default() || succession.candidates(eligible, Some(tier)).all.is_empty()
+            let Some(own) = eligible.get(*claimant) else { return false };
+            own.demotion().is_none() || succession.candidates(eligible, Some(*own)).all.is_empty()
         });
         if let Some(owner) = incumbent {
             succession.add(owner);
@@ -89,7 +92,8 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
         }
     }
     for (vip, eligible, claimant) in vacant {
-        let to_beat = claimant.and_then(|claimant| eligible.get(claimant)).map(|own| own.tier());
+        let to_beat = claimant.and_then(|claimant| eligible.get(claimant)).copied();
+        let demotion = to_beat.zip(eligible.get(&snapshot.me)).and_then(|(owner, me)| owner.yields_to(*me));
         let candidates = succession.candidates(eligible, to_beat);
         let nodes = candidates.best().map_or(0, |best| candidates.of(best).len());
         let released = snapshot.view.claims.get(&vip).map(|held| &held.claim).filter(|claim| claim.released);
@@ -105,7 +109,7 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
         });
         let outgoing = claimant.or(releasing.map(|claim| &claim.owner)).cloned();
         let candidates = Arc::clone(&candidates.all);
-        elected.push((vip, Election { outgoing, successors, candidates, ..Election::default() }));
+        elected.push((vip, Election { outgoing, demotion, successors, candidates, ..Election::default() }));
     }
     // Collected at once: sorted insertion would leave the nodes of the map half empty.
     let mut elected = elected.into_iter().collect();
@@ -124,7 +128,9 @@ fn prefer(addresses: &Eligible, succession: &mut Succession<'_>, elected: &mut B
         let Some(priority) = entry.owner.as_ref().and_then(|owner| eligible.get(owner)) else { continue };
         let candidates = succession.candidates(eligible, None);
         let Some(best) = candidates.best() else { continue };
-        if best.preference < priority.preference && !best.draining && !best.flapping {
+        // A lasting impairment of all nodes may be harmless, and must not turn preferences off.
+        let is_held_down = best.held_down.is_some() && priority.impaired.is_none();
+        if best.preference < priority.preference && !is_held_down && !best.draining && !best.flapping {
             let bound = succession.bound(candidates.of(best).len());
             let to = succession.successors(*vip, &candidates, bound, 0).into_iter().next();
             let cause = Cause::Preference(best.preference.0);

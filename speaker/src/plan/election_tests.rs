@@ -1,6 +1,6 @@
 use std::cmp::Reverse;
 
-use super::super::eligibility::Priority;
+use super::super::priority::Priority;
 use super::*;
 
 fn eligible(names: &[&str]) -> EligibleNodes {

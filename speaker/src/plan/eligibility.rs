@@ -9,26 +9,9 @@ use ferrolb_config::{Config, Interfaces, L2Advertisement, PartitionPolicy, Pool,
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
+use super::priority::{Priority, Scopes, priority};
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
-
-/// The priority of an eligible node in elections; the smallest wins. Among nodes of equal priority rank and load decide.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Priority {
-    /// Number of the Service's addresses that are outside the node's subnets, and inside those of another member.
-    pub(super) outside: u8,
-    /// The node is draining. Always false under [`Strategy::Metallb`].
-    pub(super) draining: bool,
-    /// The node was declared down repeatedly in the last minutes. Always false under [`Strategy::Metallb`].
-    pub(super) flapping: bool,
-    /// All endpoints on the node are terminating, with `externalTrafficPolicy: Local`. Always false under [`Strategy::Metallb`].
-    pub(super) terminating: bool,
-    /// The sum of the weights of all preferences for the node.
-    pub(super) preference: Reverse<i32>,
-}
-
-/// The part of a [`Priority`] for which an owner hands over at once: `outside` and `draining`.
-pub(super) type Tier = (u8, bool);
 
 /// The nodes that may announce, with their priorities.
 pub(super) type EligibleNodes = BTreeMap<NodeName, Priority>;
@@ -60,14 +43,6 @@ pub(super) struct NodeVerdicts {
     selected: Arc<VerdictsByNode>,
     /// The selected members that have endpoints, with `externalTrafficPolicy: Local`.
     local: VerdictsByNode,
-}
-
-// === impl Priority ===
-
-impl Priority {
-    pub(super) const fn tier(self) -> Tier {
-        (self.outside, self.draining)
-    }
 }
 
 // === impl NodeVerdicts ===
@@ -134,6 +109,7 @@ pub(super) struct EligibilityCache<'a> {
     snapshot: &'a Snapshot,
     config: &'a Config,
     subnets: MemberSubnets,
+    scopes: Scopes,
     /// The first layer of all [`NodeVerdicts`]; `None`: no Service has needed it yet.
     members: Option<Arc<VerdictsByNode>>,
     cache: BTreeMap<CacheKey<'a>, Arc<Eligibility>>,
@@ -149,13 +125,15 @@ struct CacheKey<'a> {
     /// The nodes with endpoints, and whether each has a ready one; `None`: `externalTrafficPolicy` is Cluster, so any node qualifies.
     local: Option<BTreeMap<&'a str, bool>>,
     subnets: ServiceSubnets,
+    scopes: Scopes,
 }
 
 // === impl EligibilityCache ===
 
 impl<'a> EligibilityCache<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
-        Self { snapshot, config, subnets: MemberSubnets::new(snapshot), members: None, cache: BTreeMap::new() }
+        let scopes = Scopes::for_services(snapshot);
+        Self { snapshot, config, subnets: MemberSubnets::new(snapshot), scopes, members: None, cache: BTreeMap::new() }
     }
 
     pub(super) fn assess(&mut self, key: &ObjectKey, service: &Service) -> Arc<Eligibility> {
@@ -181,7 +159,9 @@ impl<'a> EligibilityCache<'a> {
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
-        self.eligibility(&advertisements, CacheKey { advertisements: about_nodes.collect(), policy, local, subnets })
+        let scopes = self.scopes.containing(&service.ingress);
+        let key = CacheKey { advertisements: about_nodes.collect(), policy, local, subnets, scopes };
+        self.eligibility(&advertisements, key)
     }
 
     fn eligibility(&mut self, advertisements: &[&L2Advertisement], key: CacheKey<'a>) -> Arc<Eligibility> {
@@ -206,12 +186,12 @@ impl<'a> EligibilityCache<'a> {
         let snapshot = self.snapshot;
         let members = self.members.get_or_insert_with(|| {
             let names = snapshot.view.members.keys();
-            Arc::new(names.map(|name| (name.clone(), priority(snapshot, name, &[], key))).collect())
+            Arc::new(names.map(|name| (name.clone(), verdict(snapshot, name, &[], key))).collect())
         });
 
         let mut selected = Vec::new();
         for (name, unselected) in members.iter() {
-            let verdict = priority(snapshot, name, advertisements, key);
+            let verdict = verdict(snapshot, name, advertisements, key);
             if verdict != *unselected {
                 selected.push((name.clone(), verdict));
             }
@@ -238,7 +218,7 @@ impl<'a> EligibilityCache<'a> {
         let mut eligibility = without_endpoints.clone();
         for name in local.keys() {
             if let Some((name, _)) = without_endpoints.nodes.selected.get_key_value(*name) {
-                eligibility.nodes.local.insert(name.clone(), priority(self.snapshot, name, advertisements, key));
+                eligibility.nodes.local.insert(name.clone(), verdict(self.snapshot, name, advertisements, key));
             }
         }
         eligibility.eligible = eligible(&eligibility.nodes.local);
@@ -252,19 +232,14 @@ fn eligible(verdicts: &VerdictsByNode) -> Arc<EligibleNodes> {
 }
 
 /// The priority of a node for a Service, or what prevents the node from announcing it.
-fn priority(
+fn verdict(
     snapshot: &Snapshot,
     name: &NodeName,
     advertisements: &[&L2Advertisement],
     key: &CacheKey<'_>,
 ) -> Result<Priority, Reason> {
+    let priority = priority(snapshot, name, &key.subnets, &key.scopes)?;
     let node = snapshot.node(name).ok_or(Reason::NodeUnknown)?;
-    if node.network_unavailable {
-        return Err(Reason::NodeNetworkUnavailable);
-    }
-    if snapshot.is_excluded(node) {
-        return Err(Reason::NodeLabeledExcludeBalancers);
-    }
     let covering: Vec<_> = advertisements.iter().filter(|ad| ad.covers_node(&node.labels)).collect();
     if covering.is_empty() {
         return Err(Reason::NodeNotSelected);
@@ -280,13 +255,10 @@ fn priority(
     if !snapshot.can_announce_on(name, &allowed) {
         return Err(Reason::NoUsableInterface { allowed });
     }
-    let balanced = snapshot.options.strategy == Strategy::Balanced;
     Ok(Priority {
-        outside: key.subnets.missing_at(&snapshot.view, name).count().try_into().unwrap_or(u8::MAX),
-        draining: balanced && snapshot.is_draining(name, node),
-        flapping: balanced && snapshot.view.flapping.contains(name),
-        terminating: balanced && !ready,
+        terminating: !ready && snapshot.options.strategy == Strategy::Balanced,
         preference: Reverse(covering.iter().map(|ad| ad.weight(&node.labels)).sum()),
+        ..priority
     })
 }
 

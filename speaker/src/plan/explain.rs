@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bgp::{self, BgpExplanation};
 use super::eligibility::{Eligibility, EligibilityCache};
-use super::{Cause, NodePlan, Preemption, Reason, Snapshot, Strategy, control_plane, plan};
+use super::{Cause, Demotion, NodePlan, Preemption, Reason, Snapshot, Strategy, control_plane, plan};
 
 /// The role of one node in announcing a Service by L2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,17 +113,6 @@ pub fn explain_control_plane(snapshot: &Snapshot) -> Option<Explanation> {
     let service = candidate.key.to_string();
     let mut explanation = Explanation { service, addresses: candidate.addresses.to_vec(), ..Explanation::default() };
     explanation.summary = over_l2(snapshot, &plan(snapshot), candidate.key, &candidate.eligibility, &mut explanation);
-
-    for NodeVerdict { node, reason, .. } in explanation.nodes.iter_mut().filter(|verdict| verdict.eligible) {
-        if !snapshot.has_ready_api_server(&node.as_str().into()) {
-            let role = if explanation.owner.as_ref() == Some(node) {
-                "announces it"
-            } else {
-                "stands by with the lowest priority"
-            };
-            *reason = format!("{role}; its API server is not ready");
-        }
-    }
     Some(explanation)
 }
 
@@ -180,18 +169,32 @@ fn over_l2(
 }
 
 fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owner: Option<&NodeName>) -> NodeVerdict {
-    let missing: Vec<String> =
-        eligibility.subnets.missing_at(&snapshot.view, node).map(|net| net.to_string()).collect();
     let reason = match eligibility.nodes.get(node) {
         None => Reason::NotAMember.to_string(),
         Some(Err(reason)) => reason.to_string(),
-        Some(Ok(_)) if owner == Some(node) => "announces it".to_owned(),
-        Some(Ok(_)) if !missing.is_empty() => format!("stands by: has no address in {}", missing.join(" or ")),
-        Some(Ok(priority)) if priority.flapping => {
-            "stands by with lower priority: it was declared down repeatedly".to_owned()
-        }
-        Some(Ok(priority)) if priority.draining => "stands by with the lowest priority: it is draining".to_owned(),
-        Some(Ok(_)) => "stands by".to_owned(),
+        Some(Ok(priority)) if owner == Some(node) => match priority.impaired {
+            Some(cause) => format!("announces it; {cause}"),
+            None => "announces it".to_owned(),
+        },
+        Some(Ok(priority)) => standby(snapshot, node, eligibility, priority.demotion()),
     };
     NodeVerdict { node: node.to_string(), eligible: eligibility.blocker(node).is_none(), reason }
+}
+
+/// The role of an eligible node that is not the owner.
+fn standby(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, demotion: Option<Demotion>) -> String {
+    let cause = match demotion {
+        None => return "stands by".to_owned(),
+        Some(Demotion::OutsideSubnet) => {
+            let missing = eligibility.subnets.missing_at(&snapshot.view, node);
+            let missing: Vec<String> = missing.map(|subnet| subnet.to_string()).collect();
+            return format!("stands by: has no address in {}", missing.join(" or "));
+        }
+        Some(Demotion::Impaired(cause)) => &cause.to_string(),
+        Some(Demotion::HeldDown(cause)) => &format!("it has recently reported that {cause}"),
+        Some(Demotion::Draining) => "it is draining",
+        Some(Demotion::Flapping) => "it was declared down repeatedly",
+        Some(Demotion::Terminating) => "its endpoints are terminating",
+    };
+    format!("stands by with lower priority: {cause}")
 }

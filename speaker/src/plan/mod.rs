@@ -18,6 +18,7 @@ mod lookup;
 mod other_daemon;
 mod packet_rules;
 mod pod_networks;
+mod priority;
 mod reason;
 mod router;
 mod session;
@@ -46,11 +47,13 @@ pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,
 };
+pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
+pub use priority::Demotion;
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
@@ -121,6 +124,8 @@ pub struct NodePlan {
     pub expected: Vec<Announcement>,
     /// The addresses to claim now, in order.
     pub claims: Vec<IpAddr>,
+    /// The addresses among `claims` whose owner is still eligible, with the reason why that node yields.
+    pub demotions: BTreeMap<IpAddr, Demotion>,
     /// The addresses to release: no Service has them any more, this node has lost its interfaces, or they move for balance.
     pub releases: Vec<IpAddr>,
     /// Addresses without an owner, and the first nodes that may claim them, best first.
@@ -355,7 +360,7 @@ impl NodePlan {
 
     /// Adds what this node claims and releases after an election.
     fn claim(&mut self, snapshot: &Snapshot, vip: IpAddr, group: &Group<'_>, election: &Election) {
-        let Election { owner, outgoing, successors, candidates, preemption } = election;
+        let Election { owner, outgoing, demotion, successors, candidates, preemption } = election;
         let me = Some(&snapshot.me);
         if outgoing.as_ref() == me && group.lacks_interface(&snapshot.me) {
             self.releases.push(vip);
@@ -365,6 +370,7 @@ impl NodePlan {
             let disputed = outgoing.is_some() && snapshot.timers.disputed.contains(&vip);
             if may_claim && successors.first() == me && !disputed {
                 self.claims.push(vip);
+                self.demotions.extend(demotion.map(|demotion| (vip, demotion)));
             }
             self.vacant.insert(vip, successors.clone());
             self.candidates.insert(vip, Arc::clone(candidates));

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use ferrolb_config::{Conflict, Interfaces};
-use ferrolb_gossip::NodeName;
+use ferrolb_gossip::{ImpairmentCause, NodeName};
 use ipnet::IpNet;
 use serde::{Serialize, Serializer};
 
-use super::NetworkKind;
+use super::{DrainPhase, NetworkKind};
 
 /// A route that covers the address of a Service, and that no BGPAdvertisement causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,6 +120,8 @@ pub enum Reason {
     Draining,
     /// BGP: this node is draining, and has withdrawn the address.
     Drained,
+    /// BGP: this node is impaired, and leaves the address to other nodes as a draining node does.
+    Impaired(ImpairmentCause, DrainPhase),
     /// BGP: this node advertises a route that covers the address, without a BGPAdvertisement.
     Covered(Box<CoveringRoute>),
     /// BGP: the address is in a service range, but no peer receives a route to it from this node.
@@ -149,6 +151,7 @@ impl Reason {
                 | Self::Eligible
                 | Self::StandingIn
                 | Self::Draining
+                | Self::Impaired(_, DrainPhase::GracefulShutdown)
                 | Self::Covered(_)
         )
     }
@@ -201,8 +204,8 @@ impl Reason {
             Self::NoEligibleNode => "noEligibleNode",
             Self::Eligible => "eligible",
             Self::StandingIn => "standingIn",
-            Self::Draining => "draining",
-            Self::Drained => "drained",
+            Self::Draining | Self::Impaired(_, DrainPhase::GracefulShutdown) => "draining",
+            Self::Drained | Self::Impaired(_, DrainPhase::Withdrawn) => "drained",
             Self::NotOnThisNode => "notOwner",
         };
         (code, String::new())
@@ -272,6 +275,12 @@ impl fmt::Display for Reason {
             }
             Self::Drained => {
                 f.write_str("this node is draining and has withdrawn the address, which other nodes announce")
+            }
+            Self::Impaired(cause, DrainPhase::GracefulShutdown) => {
+                write!(f, "this node announces with GRACEFUL_SHUTDOWN until routers use other nodes, because {cause}")
+            }
+            Self::Impaired(cause, DrainPhase::Withdrawn) => {
+                write!(f, "this node has withdrawn the address, which other nodes announce, because {cause}")
             }
             Self::Covered(route) => write!(f, "this node advertises {route}, which covers the address"),
             Self::NotCovered => f.write_str(

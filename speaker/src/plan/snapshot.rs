@@ -6,13 +6,13 @@ use std::sync::{Arc, LazyLock};
 
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
-use ferrolb_gossip::{Identity, NodeName, View};
+use ferrolb_gossip::{Identity, Impairment, NodeName, View};
 use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::Strategy;
-use crate::control_plane::{ControlPlane, LocalState};
+use crate::control_plane::{ControlPlane, LocalState, NOT_READY};
 
 /// The flags that decisions depend on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +110,13 @@ pub struct LinkState {
     /// The addresses that the speaker of an API server announces, on this node or on its links.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub control_plane_addresses: BTreeSet<IpAddr>,
+    /// The checks that fail at this moment, before the hold-down; confirmed ones need no time to tell. `None`: the links are not known yet,
+    /// or the record is of a release up to 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_checks: Option<BTreeSet<Impairment>>,
+    /// The addresses that the node serves itself, in the families in which it does not forward.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub local_addresses: BTreeSet<IpAddr>,
 }
 
 /// A socket of another process on a BGP port.
@@ -210,6 +217,8 @@ pub struct TimerState {
     pub withdrawn: BTreeSet<ObjectKey>,
     /// With [`Options::control_plane`]: the highest number of members so far, without those that have left on purpose.
     pub expected_members: usize,
+    /// The impairments of this node.
+    pub impairments: BTreeSet<Impairment>,
 }
 
 impl Snapshot {
@@ -239,17 +248,31 @@ impl Snapshot {
 
     /// Whether a member of the control plane has a ready API server.
     pub(crate) fn has_ready_api_server(&self, name: &NodeName) -> bool {
-        if *name == self.me {
-            return self.control_plane().is_ready;
-        }
-        self.view.facts.get(name).is_some_and(|facts| !facts.draining)
+        !self.impairments(name).contains(&NOT_READY)
     }
 
-    /// Whether the Node object marks this node as drained, or the API server behind its address is not ready.
-    pub(crate) fn is_drained(&self) -> bool {
-        if self.options.control_plane.is_some() {
-            return !self.control_plane().is_ready;
+    /// The impairments of a member, whether or not they count in elections.
+    pub fn impairments(&self, name: &NodeName) -> &BTreeSet<Impairment> {
+        static NONE: BTreeSet<Impairment> = BTreeSet::new();
+        static UNREADY: LazyLock<BTreeSet<Impairment>> = LazyLock::new(|| [NOT_READY].into());
+
+        let (known, is_ready) = match self.view.facts.get(name) {
+            _ if *name == self.me => {
+                (self.links.failed_checks.as_ref().map(|_| &self.timers.impairments), self.control_plane().is_ready)
+            }
+            Some(facts) => (facts.impairments.as_ref(), !facts.draining),
+            None => (None, false),
+        };
+        match known {
+            Some(impairments) => impairments,
+            // The speaker has not checked yet, or it or its record is of release 0.3.0.
+            None if self.options.control_plane.is_some() && !is_ready => &UNREADY,
+            None => &NONE,
         }
+    }
+
+    /// Whether the Node object marks this node as drained.
+    pub(crate) fn is_drained(&self) -> bool {
         self.cluster.nodes.get(self.me.as_str()).is_some_and(|node| node.drained)
     }
 

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use ferrolb_gossip::{NodeName, ranks};
 
-use super::eligibility::{EligibleNodes, Priority, Tier};
+use super::eligibility::EligibleNodes;
+use super::priority::Priority;
 
 /// A node may own this many times the mean number of addresses, in percent, before others are preferred.
 const LOAD_BOUND_PERCENT: usize = 110;
@@ -48,8 +49,8 @@ pub(super) struct Succession<'a> {
     /// Number of all addresses.
     addresses: usize,
     load: BTreeMap<NodeName, usize>,
-    /// Cache of candidates, keyed by the pointer to the eligible nodes (which most addresses share) and by the tier to beat.
-    candidates: BTreeMap<(usize, Option<Tier>), Arc<Candidates>>,
+    /// Cache of candidates, keyed by the pointer to the eligible nodes (which most addresses share) and by the priority to beat.
+    candidates: BTreeMap<(usize, Option<Priority>), Arc<Candidates>>,
 }
 
 // === impl Ranks ===
@@ -87,10 +88,10 @@ fn ranked(vip: IpAddr, nodes: &[NodeName], limit: usize) -> Vec<NodeName> {
 // === impl Candidates ===
 
 impl Candidates {
-    fn new(eligible: &EligibleNodes, to_beat: Option<Tier>) -> Self {
+    fn new(eligible: &EligibleNodes, to_beat: Option<Priority>) -> Self {
         let mut by_priority: BTreeMap<Priority, Vec<NodeName>> = BTreeMap::new();
         for (node, priority) in
-            eligible.iter().filter(|(_, priority)| to_beat.is_none_or(|tier| priority.tier() < tier))
+            eligible.iter().filter(|(_, priority)| to_beat.is_none_or(|owner| owner.yields_to(**priority).is_some()))
         {
             by_priority.entry(*priority).or_default().push(node.clone());
         }
@@ -118,8 +119,8 @@ impl<'a> Succession<'a> {
         Self { ranks, addresses, load: BTreeMap::new(), candidates: BTreeMap::new() }
     }
 
-    /// The candidates among the eligible nodes of an address; `to_beat`: only those of a better tier.
-    pub(super) fn candidates(&mut self, eligible: &Arc<EligibleNodes>, to_beat: Option<Tier>) -> Arc<Candidates> {
+    /// The candidates among the eligible nodes of an address; `to_beat`: only those to which an owner of this priority yields.
+    pub(super) fn candidates(&mut self, eligible: &Arc<EligibleNodes>, to_beat: Option<Priority>) -> Arc<Candidates> {
         let new = || Arc::new(Candidates::new(eligible, to_beat));
         Arc::clone(self.candidates.entry((Arc::as_ptr(eligible).addr(), to_beat)).or_insert_with(new))
     }

@@ -36,7 +36,7 @@ pub fn unannounced_addresses(
     established: &BTreeMap<String, BgpFamilies>,
 ) -> Vec<UnannouncedAddress> {
     let Some(config) = &snapshot.config else { return Vec::new() };
-    let mut other_nodes = OtherNodes::new(snapshot, config, |_, _| true);
+    let mut other_nodes = OtherNodes::new(snapshot, config);
     let mut eligibility = EligibilityCache::new(snapshot, config);
 
     let mut found = Vec::new();

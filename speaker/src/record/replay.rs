@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use ferrolb_gossip::Scope;
 use ferrolb_source::{ObjectKey, Protocol};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -302,14 +303,21 @@ impl Comparison {
         match input {
             RecordedInput::Cluster(delta) => delta.summary(&self.baseline.cluster),
             RecordedInput::View(delta) => delta.summary(&self.baseline.view),
-            RecordedInput::Links(LinkState { interfaces, gossip_address_gone, .. }) => {
+            RecordedInput::Links(LinkState { interfaces, gossip_address_gone, failed_checks, .. }) => {
                 let names = match interfaces {
                     None => "not known".to_owned(),
                     Some(names) if names.is_empty() => "none".to_owned(),
                     Some(names) => names.iter().map(String::as_str).collect::<Vec<_>>().join(", "),
                 };
                 let gone = if *gossip_address_gone { "; its gossip address is gone" } else { "" };
-                vec![format!("interfaces that can announce: {names}{gone}")]
+                let mut lines = vec![format!("interfaces that can announce: {names}{gone}")];
+                for failure in failed_checks.iter().flatten() {
+                    lines.push(match failure.scope {
+                        Scope::All => failure.cause.to_string(),
+                        Scope::Prefix(prefix) => format!("{} for {prefix}", failure.cause),
+                    });
+                }
+                lines
             }
             RecordedInput::AddressSeen { vip, mac } => {
                 let mac: Vec<String> = mac.iter().map(|octet| format!("{octet:02x}")).collect();

@@ -14,6 +14,7 @@ mod eligibility;
 mod explain;
 mod faults;
 mod felix;
+mod impairments;
 mod journal;
 mod mesh;
 mod moves;

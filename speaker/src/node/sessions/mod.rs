@@ -203,6 +203,7 @@ impl Sessions {
             | Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
+            | Observation::ForwardingOff(_)
             | Observation::KernelSettings(_)
             | Observation::Layer2(_)
             | Observation::Layer2Hangs(_)

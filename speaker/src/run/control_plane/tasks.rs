@@ -63,7 +63,7 @@ impl Tasks {
         loop {
             let check = readyz.check().await;
             let before = health.clone();
-            health.handle(now(), check, *self.announces.borrow());
+            health.handle(now(), check);
             self.findings.send_modify(|findings| findings.health = health.clone());
 
             if health.is_ready && !before.is_ready {

@@ -1,20 +1,22 @@
 //! The Services that this node advertises by BGPAdvertisements, and reasons for the others.
 //!
 //! There is no election: every eligible node advertises, and routers spread traffic over all of them (ECMP). So membership and gossip
-//! matter in only two cases: a draining node withdraws the routes that other nodes advertise too, and with `fallbackToAllNodes` a node
-//! advertises as a fallback for nodes whose routes reach no router.
+//! matter in only two cases: a draining or impaired node withdraws the routes that better nodes advertise too, and with
+//! `fallbackToAllNodes` a node advertises as a fallback for nodes whose routes reach no router.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ferrolb_config::{BgpAdvertisement, Config};
-use ferrolb_source::{Endpoint, Family, Node, ObjectKey, Service, TrafficPolicy};
+use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, usable};
 use super::other_nodes::OtherNodes;
 use crate::control_plane::CONFLICTING_HOST;
+use crate::plan::priority::{Priority, Scopes, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
-use crate::plan::{DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity, awaits_felix};
+use crate::plan::subnets::ServiceSubnets;
+use crate::plan::{Demotion, DrainPhase, Reason, Snapshot, UndefinedCommunity, awaits_felix};
 
 /// Evaluates one Service after the other, and adds their origins to a router.
 #[derive(Debug)]
@@ -24,8 +26,9 @@ pub(super) struct Advertiser<'a, 'r> {
     config: &'a Config,
     /// Reason why this node advertises no Service at all.
     excluded: Option<Reason>,
-    /// The nodes that can replace this one; `None`: it is not draining.
-    replacements: Option<OtherNodes<'a>>,
+    scopes: Scopes,
+    /// Cache of [`replacements`], by the scopes of a Service.
+    replacements: BTreeMap<Scopes, Option<(Demotion, OtherNodes<'a>)>>,
     /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
     fallback_for: Option<OtherNodes<'a>>,
     /// The advertisements on this node, by pool. Pools that are advertised from other nodes only have none.
@@ -50,12 +53,11 @@ impl<'a, 'r> Advertiser<'a, 'r> {
                 }
             }
         }
-        let draining = me.is_some_and(|me| me.drained) && snapshot.options.strategy == Strategy::Balanced;
-        let replacements = || OtherNodes::new(snapshot, config, |name, node| !snapshot.is_draining(name, node));
         Self {
-            excluded: exclusion(snapshot, me),
-            replacements: draining.then(replacements),
-            fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config, |_, _| true)),
+            excluded: exclusion(snapshot),
+            scopes: Scopes::for_services(snapshot),
+            replacements: BTreeMap::new(),
+            fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config)),
             router,
             snapshot,
             config,
@@ -86,15 +88,17 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         if blocker.is_some() && !is_fallback {
             return blocker;
         }
-        let phase = self.drain(&pool.name, &advertisements, key, service);
-        if phase == Some(DrainPhase::Withdrawn) {
-            return Some(Reason::Drained);
+
+        let drain = self.drain(&pool.name, &advertisements, key, service);
+        if !matches!(drain, Some((_, DrainPhase::Withdrawn))) {
+            self.advertise(key, service, advertisements, drain.is_some());
         }
-        self.advertise(key, service, advertisements, phase.is_some());
-        Some(match (phase, is_fallback) {
-            (Some(_), _) => Reason::Draining,
-            (None, true) => Reason::StandingIn,
-            (None, false) => Reason::Eligible,
+        Some(match drain {
+            Some((Demotion::Impaired(cause), phase)) => Reason::Impaired(cause, phase),
+            Some((_, DrainPhase::GracefulShutdown)) => Reason::Draining,
+            Some((_, DrainPhase::Withdrawn)) => Reason::Drained,
+            None if is_fallback => Reason::StandingIn,
+            None => Reason::Eligible,
         })
     }
 
@@ -114,15 +118,18 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         self.router.services.push(RoutedService { key, addresses: &service.ingress, advertisements });
     }
 
-    /// The drain phase of a Service; `None`: this node is not draining, or no other node advertises the Service in the same families.
+    /// The cause and phase of draining a Service; `None`: no better node advertises the Service in the same families.
     fn drain(
         &mut self,
         pool: &'a str,
         advertisements: &Advertisements,
         key: &ObjectKey,
         service: &Service,
-    ) -> Option<DrainPhase> {
-        let others = self.replacements.as_mut()?;
+    ) -> Option<(Demotion, DrainPhase)> {
+        let cached = self.replacements.entry(self.scopes.containing(&service.ingress));
+        let (demotion, others) =
+            cached.or_insert_with_key(|scopes| replacements(self.snapshot, self.config, scopes)).as_mut()?;
+
         let mut carried = AddressFamilies::default();
         for neighbor in self.router.neighbors().filter(|neighbor| neighbor.exports.has_any(advertisements)) {
             carried = carried.union(AddressFamilies::of_session(&neighbor.peer));
@@ -134,7 +141,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         let due = self.snapshot.timers.withdrawn.contains(key);
         let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
         self.draining.insert(key.clone(), phase);
-        Some(phase)
+        Some((*demotion, phase))
     }
 
     /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.
@@ -206,6 +213,16 @@ impl<'a, 'r> Advertiser<'a, 'r> {
     }
 }
 
+/// The reason why this node yields the Services in some scopes, and the nodes to which it does; `None`: no node can be better.
+fn replacements<'a>(snapshot: &'a Snapshot, config: &'a Config, scopes: &Scopes) -> Option<(Demotion, OtherNodes<'a>)> {
+    let mut own = priority(snapshot, &snapshot.me, &ServiceSubnets::default(), scopes).ok()?;
+    // After an uncordon, the routes do not wait for this node's own fact to come back from gossip.
+    own.draining &= snapshot.is_drained();
+
+    let demotion = own.yields_to(Priority::default())?;
+    Some((demotion, OtherNodes::with_priority(snapshot, config, scopes, |other| own.yields_to(other).is_some())))
+}
+
 /// Whether this node may advertise as a fallback for other nodes (`fallbackToAllNodes`).
 fn may_be_fallback(snapshot: &Snapshot, config: &Config) -> bool {
     let enabled = config.bgp_advertisements.iter().any(|ad| ad.options.fallback_to_all_nodes);
@@ -215,19 +232,15 @@ fn may_be_fallback(snapshot: &Snapshot, config: &Config) -> bool {
 }
 
 /// Reason why a node advertises no Service at all.
-fn exclusion(snapshot: &Snapshot, me: Option<&Node>) -> Option<Reason> {
+fn exclusion(snapshot: &Snapshot) -> Option<Reason> {
     // A running speaker is always a member of its own view, but `ferrolb plan` also plans for nodes that are down.
     if !snapshot.view.members.contains_key(&snapshot.me) {
         return Some(Reason::NotAMember);
     }
-    let Some(me) = me else { return Some(Reason::NodeUnknown) };
-    if me.network_unavailable {
-        return Some(Reason::NodeNetworkUnavailable);
+    match priority(snapshot, &snapshot.me, &ServiceSubnets::default(), &Scopes::default()) {
+        Ok(_) | Err(Reason::NodeLabeledExcludeBalancers) if awaits_felix(snapshot) => Some(Reason::WaitingForFelix),
+        verdict => verdict.err(),
     }
-    if awaits_felix(snapshot) {
-        return Some(Reason::WaitingForFelix);
-    }
-    snapshot.is_excluded(me).then_some(Reason::NodeLabeledExcludeBalancers)
 }
 
 /// Reason why none of the advertisements of a pool on this node can be used for a Service.

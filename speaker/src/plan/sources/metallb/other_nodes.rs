@@ -10,7 +10,9 @@ use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, usable};
 use crate::plan::Snapshot;
+use crate::plan::priority::{Priority, Scopes, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
+use crate::plan::subnets::ServiceSubnets;
 
 /// The other live nodes that may advertise, with their advertised address families.
 #[derive(Debug)]
@@ -52,17 +54,25 @@ pub(in crate::plan) fn any_member_may_advertise(
 // === impl OtherNodes ===
 
 impl<'a> OtherNodes<'a> {
-    /// The eligible nodes for which `counts` holds.
-    pub(in crate::plan) fn new(
+    /// The eligible nodes.
+    pub(in crate::plan) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
+        Self::with_priority(snapshot, config, &Scopes::default(), |_| true)
+    }
+
+    /// The eligible nodes for whose priority in these scopes `counts` holds.
+    pub(super) fn with_priority(
         snapshot: &'a Snapshot,
         config: &'a Config,
-        counts: impl Fn(&NodeName, &Node) -> bool,
+        scopes: &Scopes,
+        counts: impl Fn(Priority) -> bool,
     ) -> Self {
-        let members = snapshot.view.members.keys().filter(|name| **name != snapshot.me);
-        let nodes = members.filter_map(|name| Some((name, snapshot.node(name)?)));
-        let eligible =
-            nodes.filter(|(name, node)| !node.network_unavailable && !snapshot.is_excluded(node) && counts(name, node));
-        Self { snapshot, config, nodes: eligible.collect(), cache: BTreeMap::new() }
+        let mut nodes = Vec::new();
+        for name in snapshot.view.members.keys().filter(|name| **name != snapshot.me) {
+            if priority(snapshot, name, &ServiceSubnets::default(), scopes).is_ok_and(&counts) {
+                nodes.extend(snapshot.node(name).map(|node| (name, node)));
+            }
+        }
+        Self { snapshot, config, nodes, cache: BTreeMap::new() }
     }
 
     /// The address families in which routers receive a Service of a pool from these nodes. With

@@ -1,0 +1,129 @@
+//! The hold-down, which turns the failed checks of this node into its impairments.
+//!
+//! ```text
+//! the check fails    ├───────────────┤
+//! held down          ├───────────────────────────┤    the node ranks lower as a successor
+//! confirmed                ├─────────┤                the node hands over to one that is not held down
+//! ```
+//!
+//! The margins on both sides keep a fault of all nodes from moving anything. The second grows with each relapse, which slows down a fault
+//! that follows an address from node to node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ferrolb_gossip::{Impairment, ImpairmentCause};
+use serde::{Deserialize, Serialize};
+
+use super::time::Time;
+use crate::plan::Snapshot;
+
+/// Time for which a check fails until the impairment is confirmed.
+const CONFIRM_AFTER: Duration = Duration::from_secs(5);
+/// Time for which a check passes until the impairment ends; doubles with each confirmed relapse.
+const INITIAL_HOLD: Duration = Duration::from_secs(10);
+const MAX_HOLD: Duration = Duration::from_secs(600);
+/// The same time for an API server. It does not grow: an upgrade restarts the servers in turn, and each needs a successor.
+const API_SERVER_HOLD: Duration = Duration::from_secs(3);
+/// Time from the end of an impairment after which a failure is no relapse.
+const FORGET_AFTER: Duration = Duration::from_secs(600);
+
+/// The checks that fail, or have failed lately.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct HoldDown(Vec<CheckHistory>);
+
+/// The state of one check in one scope.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CheckHistory {
+    impairment: Impairment,
+    fails: bool,
+    /// Time at which the impairment is confirmed if the check fails, and at which it ends otherwise.
+    deadline: Time,
+    /// Number of confirmed failures that have ended.
+    recoveries: u32,
+}
+
+// === impl HoldDown ===
+
+impl HoldDown {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Follows the failed checks of a snapshot.
+    pub(super) fn update(&mut self, now: Time, snapshot: &Snapshot) {
+        let mut failures: Vec<Impairment> = snapshot.links.failed_checks.iter().flatten().copied().collect();
+        failures.retain(|failure| harms_clients(snapshot, failure));
+
+        self.0.retain(|check| check.fails || now < check.deadline + FORGET_AFTER);
+        for failure in &failures {
+            if !self.0.iter().any(|check| check.is_of(failure)) {
+                // A speaker that starts has no clients to keep, and should attract none.
+                let deadline = if snapshot.is_ready() { now + CONFIRM_AFTER } else { now };
+                self.0.push(CheckHistory { impairment: *failure, fails: true, deadline, recoveries: 0 });
+            }
+        }
+
+        for check in &mut self.0 {
+            match failures.iter().find(|failure| check.is_of(failure)) {
+                Some(failure) => check.fail(now, failure.is_confirmed),
+                None => check.pass(now),
+            }
+        }
+    }
+
+    pub(super) fn impairments(&self, now: Time) -> BTreeSet<Impairment> {
+        self.0.iter().filter(|check| check.fails || now < check.deadline).map(|check| check.impairment).collect()
+    }
+
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = Time> {
+        self.0.iter().map(|check| check.deadline)
+    }
+}
+
+/// Whether a failed check matters on this node. Forwarding does not in a family without Services, nor on a plain host, which has their
+/// addresses on an interface and serves them itself.
+fn harms_clients(snapshot: &Snapshot, failure: &Impairment) -> bool {
+    if failure.cause != ImpairmentCause::FORWARDING_OFF {
+        return true;
+    }
+
+    let class = snapshot.options.class.as_deref();
+    let services = snapshot.cluster.services.values().filter(|service| service.is_ours(class));
+    let addresses = services.flat_map(|service| &service.ingress);
+    let mut addresses = addresses.filter(|address| failure.scope.contains(**address)).peekable();
+    addresses.peek().is_some() && !addresses.any(|address| snapshot.links.local_addresses.contains(address))
+}
+
+// === impl CheckHistory ===
+
+impl CheckHistory {
+    fn is_of(&self, failure: &Impairment) -> bool {
+        self.impairment.cause == failure.cause && self.impairment.scope == failure.scope
+    }
+
+    fn fail(&mut self, now: Time, is_certain: bool) {
+        if !self.fails {
+            self.fails = true;
+            self.deadline = now + CONFIRM_AFTER;
+        }
+        self.impairment.is_confirmed |= is_certain || self.deadline <= now;
+    }
+
+    fn pass(&mut self, now: Time) {
+        if !self.fails {
+            return;
+        }
+
+        let hold = if self.impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
+            API_SERVER_HOLD
+        } else {
+            INITIAL_HOLD.saturating_mul(2_u32.saturating_pow(self.recoveries)).min(MAX_HOLD)
+        };
+        self.fails = false;
+        self.deadline = now + hold;
+        self.recoveries = self.recoveries.saturating_add(self.impairment.is_confirmed.into());
+        self.impairment.is_confirmed = false;
+    }
+}

@@ -1,0 +1,225 @@
+//! Tests of impairments: how they rank a node, and how long they last. The nodes are ranked node-b, node-a, node-c.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ferrolb_fib::links::{Change, Link};
+use ferrolb_gossip::{self as gossip, BgpFamilies, Facts, Impairment, ImpairmentCause, Scope};
+use ferrolb_source::{Cluster, Family};
+use ferrolb_speaker::control_plane::{ControlPlane, LocalState};
+use ferrolb_speaker::node::{Input, Observation, Output};
+use ferrolb_speaker::plan::{Demotion, LinkState, explain};
+use ferrolb_speaker::{Node, Strategy};
+use proptest::prelude::*;
+
+use crate::bgp::{self, TOR};
+use crate::world::{VIP, World, claimed, name, start, take_outputs, vip, web};
+
+const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
+const CONFIRMED: Impairment =
+    Impairment { cause: ImpairmentCause::FORWARDING_OFF, scope: Scope::All, is_confirmed: true };
+const HELD_DOWN: Impairment = Impairment { is_confirmed: false, ..CONFIRMED };
+
+fn facts<'a>(world: &'a mut World, node: &str) -> &'a mut Facts {
+    Arc::make_mut(world.view.facts.entry(name(node)).or_default())
+}
+
+/// Gives each node its impairment, as `me` knows them.
+fn impair(world: &mut World, me: &str, impairments: [Option<Impairment>; 3]) {
+    for (node, impairment) in NODES.into_iter().zip(impairments) {
+        let facts = facts(world, node);
+        facts.interfaces.insert("eth0".to_owned(), [2; 6]);
+        facts.established.insert("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: true });
+        facts.impairments = Some(impairment.into_iter().collect());
+    }
+    world.links.failed_checks = Some([].into());
+    world.timers.impairments = facts(world, me).impairments.clone().unwrap();
+}
+
+fn owned_by_impaired_node(impairment: Impairment) -> World {
+    let mut world = World::new();
+    world.claim("node-b", 1);
+    impair(&mut world, "node-c", [Some(HELD_DOWN), Some(impairment), None]);
+    world
+}
+
+fn control_plane() -> World {
+    let mut world = World::new();
+    world.cluster = Cluster::default();
+    world.options.control_plane = Some(ControlPlane::parse(VIP).unwrap());
+    impair(&mut world, "node-a", [None; 3]);
+    world
+}
+
+/// Passes an observation to a node. Returns whether its impairment is confirmed; `None`: it has none.
+fn observe(node: &mut Node, now: Instant, observation: Observation) -> Option<bool> {
+    node.observe(now, observation);
+    while let Some(output) = node.poll() {
+        if let Output::Handle(input) = output {
+            node.handle(now, input);
+        }
+    }
+    if node.next_deadline().is_some_and(|due| due <= now) {
+        node.handle_deadline(now);
+    }
+    node.snapshot().impairments(&node.snapshot().me).first().map(|impairment| impairment.is_confirmed)
+}
+
+/// The state after each check, one a second. Checks: `+` passed, `-` failed, `x` stopped. States: `h` held down, `C` confirmed.
+fn states(mut world: World, checks: &str) -> String {
+    world.claim("node-b", 1);
+    let mut now = start();
+    let (mut node, _) = world.machine("node-a", now);
+
+    let mut states = String::new();
+    for check in checks.chars() {
+        let observation = if world.options.control_plane.is_some() {
+            Observation::ControlPlane(LocalState { is_ready: check == '+', is_stopped: check == 'x', is_served: true })
+        } else {
+            Observation::ForwardingOff((check != '+').then_some(Family::V4).into_iter().collect())
+        };
+        states.push(match observe(&mut node, now, observation) {
+            Some(true) => 'C',
+            Some(false) => 'h',
+            None => '.',
+        });
+        now += Duration::from_secs(1);
+    }
+    states
+}
+
+#[test]
+fn an_impaired_owner_yields_to_a_healthy_node_even_if_that_is_drained_or_the_cause_unknown() {
+    for cause in [ImpairmentCause::FORWARDING_OFF, ImpairmentCause(200)] {
+        let mut world = owned_by_impaired_node(Impairment { cause, ..CONFIRMED });
+        world.node("node-c", |node| node.drained = true);
+        assert_eq!(world.plan("node-c").demotions, [(vip(), Demotion::Impaired(cause))].into());
+
+        world.claim("node-c", 2);
+        assert!(world.plan("node-c").vacant.is_empty());
+        let explanation = explain(&world.snapshot("node-c"), &web()).unwrap();
+        assert_eq!(explanation.nodes[1].reason, format!("stands by with lower priority: {cause}"));
+    }
+}
+
+#[test]
+fn nothing_moves_where_an_impairment_does_not_count_or_no_node_is_better() {
+    let cases: [fn(&mut World); 5] = [
+        |world| *world = owned_by_impaired_node(HELD_DOWN),
+        |world| {
+            *world = owned_by_impaired_node(Impairment { scope: Scope::Prefix("::/0".parse().unwrap()), ..CONFIRMED })
+        },
+        |world| world.timers.impairments = [HELD_DOWN].into(),
+        |world| facts(world, "node-a").impairments = None,
+        |world| world.options.strategy = Strategy::Metallb,
+    ];
+    for (number, change) in cases.into_iter().enumerate() {
+        let mut world = owned_by_impaired_node(CONFIRMED);
+        change(&mut world);
+        let plan = world.plan("node-c");
+        assert!(plan.vacant.is_empty() && plan.owners[&vip()] == name("node-b"), "case {number}");
+    }
+}
+
+#[test]
+fn an_impaired_node_drains_its_routes_and_says_why() {
+    let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+    impair(&mut world, "node-a", [Some(CONFIRMED), Some(HELD_DOWN), Some(CONFIRMED)]);
+    assert_eq!(bgp::code(&world, "node-a"), "eligible");
+
+    impair(&mut world, "node-a", [Some(CONFIRMED), None, None]);
+    assert_eq!(bgp::code(&world, "node-a"), "draining");
+
+    world.timers.withdrawn.insert(web());
+    let plan = world.plan("node-a");
+    assert_eq!(plan.bgp.advertised().count(), 0);
+    assert!(plan.verdicts[0].reason.to_string().ends_with("because its IP forwarding is off"));
+}
+
+#[test]
+fn an_impairment_is_confirmed_late_and_ends_late() {
+    assert_eq!(states(control_plane(), "+--++++-------++++x-++++"), ".hhhhh.hhhhhCChhh.CChhh.");
+
+    let outage = format!("------{}", "+".repeat(21));
+    assert_eq!(states(World::new(), &outage.repeat(2)), "hhhhhChhhhhhhhhh...........hhhhhChhhhhhhhhhhhhhhhhhhh.");
+
+    let mut starting = World::new();
+    starting.view.ready = false;
+    assert_eq!(states(starting, "-"), "C");
+}
+
+#[test]
+fn forwarding_impairs_only_a_node_that_has_to_forward() {
+    let cases = [("kube-ipvs0", Family::V4, true), ("kube-ipvs0", Family::V6, false), ("lo", Family::V4, false)];
+    let now = start();
+    for (link, family, is_impaired) in cases {
+        let (mut node, _) = World::new().machine("node-a", now);
+        let changes = [Change::Link(Link::ethernet(1, link)), Change::Address { index: 1, address: vip().into() }];
+        observe(&mut node, now, Observation::Links(Arc::new(changes.into_iter().collect())));
+        let state = observe(&mut node, now, Observation::ForwardingOff([family].into()));
+        assert_eq!(state.is_some(), is_impaired, "{link}, {family}");
+    }
+
+    let (mut node, _) = control_plane().machine("node-a", now);
+    observe(&mut node, now, Observation::ControlPlane(LocalState { is_ready: true, ..LocalState::default() }));
+    assert_eq!(observe(&mut node, now, Observation::ForwardingOff([Family::V4].into())), None);
+}
+
+#[test]
+fn the_facts_and_records_of_release_0_3_tell_whether_an_api_server_is_ready() {
+    let mut world = control_plane();
+    world.claim("node-b", 1);
+    facts(&mut world, "node-b").impairments = None;
+    facts(&mut world, "node-b").draining = true;
+    let now = start();
+    let (mut node, outputs) = world.machine("node-a", now);
+    assert!(claimed(&outputs).is_empty());
+
+    let recorded = r#"{"interfaces":["eth0"],"cutOff":false,"controlPlane":{"isReady":true,"isServed":true}}"#;
+    node.handle(now, Input::Links(serde_json::from_str(recorded).unwrap()));
+    assert_eq!(claimed(&take_outputs(&mut node)), [vip()]);
+}
+
+#[test]
+fn release_0_3_sees_an_unready_standby_as_draining_sooner_than_an_unready_owner() {
+    for (owner, is_confirmed, draining) in [("node-b", false, true), ("node-a", false, false), ("node-a", true, true)] {
+        let mut world = control_plane();
+        world.claim(owner, 1);
+        let now = start();
+        let (mut node, _) = world.machine("node-a", now);
+
+        let failure = Impairment { cause: ImpairmentCause::API_SERVER_NOT_READY, scope: Scope::All, is_confirmed };
+        let interfaces = Some(["eth0".to_owned()].into());
+        node.handle(now, Input::Links(LinkState { interfaces, failed_checks: Some([failure].into()), ..world.links }));
+        let Some(Output::Gossip(gossip::Input::Publish(facts))) = node.poll() else { panic!("no facts") };
+        assert_eq!((facts.draining, facts.impairments), (draining, Some([failure].into())));
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_failure_of_all_nodes_is_never_confirmed_on_one_while_another_is_healthy(outages in "([+]{1,12}-{1,9}){1,5}", skew in 0..=4_usize) {
+        for world in [control_plane, World::new] {
+            // The other node sees the same, up to two seconds sooner or later.
+            let one = states(world(), &format!("++{outages}"));
+            let other = states(world(), &format!("{}{outages}", "+".repeat(skew)));
+            prop_assert!(!one.chars().zip(other.chars()).any(|pair| pair == ('C', '.')));
+        }
+    }
+
+    #[test]
+    fn the_last_path_is_never_withdrawn(states: [Option<bool>; 3], drained: [bool; 3]) {
+        let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+        for (node, drained) in NODES.into_iter().zip(drained) {
+            world.node(node, |node| node.drained = drained);
+        }
+
+        let impairments = states.map(|state| state.map(|is_confirmed| Impairment { is_confirmed, ..CONFIRMED }));
+        let mut codes = Vec::new();
+        for node in NODES {
+            impair(&mut world, node, impairments);
+            codes.push(bgp::code(&world, node));
+        }
+        prop_assert!(codes.contains(&"eligible"));
+    }
+}

@@ -73,14 +73,19 @@ fn root(parents: &BTreeMap<IpAddr, IpAddr>, address: IpAddr) -> IpAddr {
 // === impl Group ===
 
 impl Group<'_> {
-    /// The nodes that are eligible for every announceable Service of the group; if there are none, those of the first such Service.
+    /// The nodes that are eligible for every announceable Service of the group, each with its worst priority; if there are none, those of
+    /// the first such Service.
     pub(super) fn eligible(&self) -> Arc<EligibleNodes> {
         let lists = self.0.iter().map(|candidate| &candidate.eligibility.eligible);
         let mut lists = lists.filter(|list| !list.is_empty());
         let Some(first) = lists.next() else { return Arc::default() };
         let mut common = Arc::clone(first);
         for list in lists.filter(|list| !Arc::ptr_eq(first, list)) {
-            Arc::make_mut(&mut common).retain(|node, _| list.contains_key(node));
+            Arc::make_mut(&mut common).retain(|node, priority| {
+                let Some(other) = list.get(node) else { return false };
+                *priority = priority.worst(*other);
+                true
+            });
         }
         if common.is_empty() { Arc::clone(first) } else { common }
     }

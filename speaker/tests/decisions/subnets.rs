@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ferrolb_gossip::Facts;
 use ferrolb_speaker::plan::{Strategy, explain};
 
+use crate::bgp::{configured, resource};
 use crate::world::{World, endpoints, name, vip, web};
 
 fn set_subnet(world: &mut World, node: &str, subnet: Option<&str>) {
@@ -67,4 +68,23 @@ fn the_last_possible_owner_stays_and_says_why_no_node_inside_announces() {
             && sentence.contains("node-c has one, but may not"),
         "{sentence}"
     );
+}
+
+#[test]
+fn a_shared_address_goes_to_a_node_in_the_subnets_of_all_its_services_whatever_their_names() {
+    for dual_stack in ["before-web", "web-and-after"] {
+        let mut world = World::new();
+        let pool = resource("IPAddressPool", "default", "addresses: [10.0.0.0/24, 'fd00::/120']");
+        world.cluster.resources.pools = vec![pool];
+        let mut world = configured(world);
+        world.serve(dual_stack, "10.0.0.1}, {ip: 'fd00::1'");
+
+        for node in ["node-a", "node-b", "node-c"] {
+            set_subnet(&mut world, node, Some("10.0.0.0/24"));
+        }
+        let facts = Arc::make_mut(world.view.facts.get_mut("node-c").unwrap());
+        facts.subnets.as_mut().unwrap().insert("fd00::/64".parse().unwrap());
+
+        assert_eq!(world.plan("node-a").vacant[&vip()][0], name("node-c"), "{dual_stack}");
+    }
 }

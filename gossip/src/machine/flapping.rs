@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::Gossip;
 use super::timers::Task;
-use crate::identity::NodeName;
+use crate::identity::{Identity, NodeName};
 
 /// A node is flapping once it has been declared down this many times within [`WINDOW`].
 const FLAP_THRESHOLD: usize = 3;
@@ -26,6 +26,8 @@ const MAX_NODES: usize = 1_024;
 #[derive(Debug, Default)]
 pub(super) struct FlapDetector {
     downs: BTreeMap<NodeName, VecDeque<Instant>>,
+    /// The boot stamp with which each of these nodes first went down.
+    first_boots: BTreeMap<NodeName, u64>,
     flapping: BTreeSet<NodeName>,
 }
 
@@ -59,6 +61,7 @@ impl FlapDetector {
     fn update(&mut self, now: Instant) -> bool {
         let within = |first: Instant, last: Instant| last.saturating_duration_since(first) < WINDOW;
         self.downs.retain(|_, downs| downs.back().is_some_and(|last| within(*last, now)));
+        self.first_boots.retain(|node, _| self.downs.contains_key(node));
         let is_flapping = |downs: &VecDeque<Instant>| match (downs.iter().nth_back(FLAP_THRESHOLD - 1), downs.back()) {
             (Some(first), Some(last)) => within(*first, *last),
             _ => false,
@@ -80,12 +83,35 @@ impl FlapDetector {
 
 impl Gossip {
     /// Counts that a member was declared down.
-    pub(super) fn count_down(&mut self, now: Instant, node: &NodeName) {
-        self.flaps.count(now, node);
+    pub(super) fn count_down(&mut self, now: Instant, member: &Identity) {
+        self.flaps.count(now, &member.name);
+        self.flaps.first_boots.entry(member.name.clone()).or_insert(member.boot);
         if self.flaps.update(now) {
             self.view_changed = true;
             self.schedule(now, WINDOW, Task::CheckFlapping);
         }
+    }
+
+    /// Counts that this node was cut off, and so declared down by the larger part of the cluster.
+    pub(super) fn count_own_down(&mut self, now: Instant) {
+        let me = self.me.clone();
+        self.count_down(now, &me);
+    }
+
+    /// The flapping nodes. If this node is one, it has lost the members that kept their boot stamps by its own fault.
+    ///
+    /// The others stay listed. After outages of the whole network they count themselves too, and nodes that each expect the other to claim
+    /// an address would delay its failover.
+    pub(super) fn flapping_nodes(&self) -> BTreeSet<NodeName> {
+        let mut nodes = self.flaps.flapping().clone();
+        if nodes.contains(&self.me.name) {
+            for (name, member) in &self.members {
+                if self.flaps.first_boots.get(name) == Some(&member.boot) {
+                    nodes.remove(name);
+                }
+            }
+        }
+        nodes
     }
 
     /// Discards the last down event of a member that turns out to have left on purpose.

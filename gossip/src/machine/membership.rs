@@ -173,6 +173,9 @@ impl Gossip {
                 || member_up && self.partition.is_returning(now)
                 || rejoined && !self.readiness.is_ready()
             {
+                if self.partition.is_cut_off(now) {
+                    self.count_own_down(now);
+                }
                 // The larger part of the cluster is back, or this node was declared down during a stall: others own its
                 // addresses. A renewed identity would still have the boot stamp under which this node's claims are
                 // valid: no member may see it.
@@ -209,7 +212,7 @@ impl Gossip {
                 self.counters.members_down += 1;
                 // Claims lost before the winner went down are irrelevant to a conflict after its return.
                 self.lost_claims.retain(|lost| lost.winner != member.name);
-                self.count_down(now, &member.name);
+                self.count_down(now, &member);
                 if !self.members.contains_key(&member.name) {
                     self.facts.node_lost(now, &member.name, member.boot);
                 }

@@ -317,7 +317,7 @@ impl Gossip {
             facts: self.member_facts(),
             lost: self.facts.lost(),
             departures: self.contacts.departures().clone(),
-            flapping: self.flaps.flapping().clone(),
+            flapping: self.flapping_nodes(),
             ready: self.readiness.is_ready(),
             confirmed: self.confirmed,
             version: self.view.version.wrapping_add(1),

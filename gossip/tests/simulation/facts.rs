@@ -152,6 +152,23 @@ fn a_node_that_goes_down_three_times_is_flapping_for_ten_minutes() {
 }
 
 #[test]
+fn a_node_that_is_cut_off_three_times_calls_itself_flapping_and_no_other() {
+    for seed in 0..10 {
+        let mut sim = Sim::cluster(seed, 4);
+        for _ in 0..3 {
+            assert!(sim.view(Node(2)).flapping.is_empty(), "seed {seed}");
+            sim.split([2]);
+            sim.run_for(secs(5));
+            sim.heal();
+            sim.run_for(secs(5));
+        }
+        for node in sim.nodes() {
+            assert_eq!(sim.view(node).flapping, [Node(2).name()].into(), "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn a_node_that_leaves_again_and_again_is_not_flapping() {
     let mut sim = Sim::cluster(9, 4);
     for _ in 0..4 {

@@ -42,7 +42,7 @@ pub(crate) enum Invariant {
     AtMostOne,
     /// In a connected group, some node answers for every address that one of its nodes may announce.
     AtLeastOne,
-    /// Only eligible nodes answer for an address, unless there are none.
+    /// Only eligible nodes that are neither drained nor impaired answer for an address, unless there are none.
     OnlyEligible,
     /// An address stays with its owner unless a fault or a change concerns the owner. No other node answers for it, not even
     /// one that joins again.
@@ -176,6 +176,11 @@ impl Checker {
         self.gapless.clear();
         self.silent.clear();
         self.extend_deadline(simulation, time.min(STALL_TOLERANCE).saturating_add(self.limits.detection));
+    }
+
+    /// Gives the cluster time to converge after a hold-down that begins now.
+    pub(crate) fn holds_down(&mut self, simulation: &Simulation, time: Duration) {
+        self.extend_deadline(simulation, time.saturating_add(self.limits.detection));
     }
 
     /// Selects the addresses that must be handed over without a gap: those that another ready node may announce.
@@ -372,23 +377,28 @@ impl Checker {
         let running = simulation.running();
         let working = simulation.working();
         for group in simulation.network.segments(&running) {
+            let mut ready = &group & &working;
+            ready.retain(|node| simulation.has_address(*node) && simulation.view(*node).is_some_and(|view| view.ready));
+            // A minority of the control plane is silent on purpose unless it has a ready API server.
+            let is_minority = simulation.kubernetes.control_plane.is_some()
+                && ((&ready - simulation.network.port_blocked()).len() * 2 <= simulation.kubernetes.nodes().len());
+            let served = simulation.kubernetes.served_by(&ready);
+
             for (address, eligible) in simulation.kubernetes.addresses() {
                 let answering: BTreeSet<Node> = simulation.answering(address).intersection(&group).copied().collect();
-                let able: BTreeSet<Node> = eligible
-                    .iter()
-                    .copied()
-                    .filter(|node| group.contains(node) && working.contains(node))
-                    .filter(|node| {
-                        simulation.has_address(*node) && simulation.view(*node).is_some_and(|view| view.ready)
-                    })
-                    .collect();
+                let able = &eligible & &ready;
+                if answering.is_empty() && able.is_empty() && served.contains(&address) && !is_minority {
+                    let what = format!("{address} has lost its last owner, since all are drained or impaired");
+                    return Err(violation(simulation, Invariant::AtLeastOne, what));
+                }
+
                 let tied_since = self.ties.get(&address).filter(|_| self.may_tie(simulation));
                 if tied_since.is_none_or(|since| simulation.now().saturating_duration_since(*since) > TIE) {
                     check(simulation, address, &answering, &able)?;
                 }
             }
         }
-        let missing = simulation.kubernetes.routed_by(&simulation.connected());
+        let missing = simulation.kubernetes.served_by(&simulation.connected());
         if let Some(address) = missing.difference(&simulation.routed()).next() {
             return Err(violation(simulation, Invariant::Routed, format!("the router has no route to {address}")));
         }

@@ -17,6 +17,7 @@ use rand::{RngExt, SeedableRng};
 
 use self::idle_gossip::GossipClock;
 use super::bgp::Bgp;
+use super::kubernetes::Defect;
 use super::log::Log;
 use super::machine::{Machine, links};
 use super::process::{Process, ThreadOutput};
@@ -94,6 +95,8 @@ pub(crate) struct Simulation {
     starts: u32,
     /// Byte of which the gossip key of a node consists, if it is not 0.
     keys: BTreeMap<Node, u8>,
+    /// The defects of machines, which outlast a reboot.
+    defects: BTreeMap<Node, Defect>,
     changes: Vec<Change>,
 }
 
@@ -134,6 +137,7 @@ impl Simulation {
             events: 0,
             starts: 0,
             keys: BTreeMap::new(),
+            defects: BTreeMap::new(),
             changes: Vec::new(),
         }
     }
@@ -196,12 +200,15 @@ impl Simulation {
 
         let machine = &self.machines[&node];
         let labelled_nodes_only = self.kubernetes.distribution.as_ref().is_some_and(|objects| objects.is_migrating());
-        let options = Options { labelled_nodes_only, ..Options::default() };
+        let control_plane = self.kubernetes.control_plane.clone();
+        let options = Options { labelled_nodes_only, control_plane, ..Options::default() };
         let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
             .with_address(self.kubernetes.gossip_address(node))
             .with_uptime(Some(machine.uptime(self.now)));
         let bgp = Bgp::new(seed, machine.had_session);
-        self.processes.insert(node, Process::new(start_number, gossip, state, node.mac(), bgp, routers));
+        let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);
+        process.check(self.defects.get(&node).copied());
+        self.processes.insert(node, process);
         if !self.network.has_address(node) {
             self.set_address(node, false);
         }
@@ -239,6 +246,16 @@ impl Simulation {
         }
         if let Some(process) = self.processes.get_mut(&node) {
             process.set_address(present);
+            self.wake_task(node);
+        }
+    }
+
+    /// Gives a machine a defect, or repairs it.
+    pub(crate) fn set_defect(&mut self, node: Node, defect: Option<Defect>) {
+        self.defects.remove(&node);
+        self.defects.extend(defect.map(|defect| (node, defect)));
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.check(defect);
             self.wake_task(node);
         }
     }

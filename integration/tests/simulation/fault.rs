@@ -7,6 +7,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use super::kubernetes::Defect;
 use super::{Node, Simulation};
 
 /// A fault, or its repair.
@@ -48,6 +49,8 @@ pub(crate) enum Fault {
     RouterLost(Node),
     /// The endpoints of Services with `externalTrafficPolicy: Local` come to the node (`true`) or go from it.
     Endpoints(Node, bool),
+    /// A check of the node fails, or passes again.
+    Check(Node, Option<Defect>),
 }
 
 // === impl Fault ===
@@ -60,6 +63,7 @@ impl Fault {
         let several = working.len() >= 2;
         let whole = simulation.network.is_whole();
         let all = simulation.kubernetes.nodes().clone();
+        let has_objects = simulation.kubernetes.control_plane.is_none();
         let rng = simulation.rng();
         match rng.random_range(0..100_u32) {
             0..18 => several.then_some(Self::Crash(node)),
@@ -77,6 +81,7 @@ impl Fault {
             }
             78..81 => (whole && several).then_some(Self::Mute(node)),
             81..84 => (whole && several).then_some(Self::Deaf(node)),
+            84..90 | 96.. if !has_objects => None,
             84..87 => Some(Self::Exclude(node, true)),
             87..90 => Some(if rng.random_bool(0.7) { Self::Drain(node, true) } else { Self::RouterLost(node) }),
             90..92 => (whole && several).then_some(Self::Port(node, true)),
@@ -87,7 +92,7 @@ impl Fault {
 }
 
 /// Draws a node, more often an owner of addresses than another one.
-fn victim(simulation: &mut Simulation, working: &BTreeSet<Node>) -> Option<Node> {
+pub(crate) fn victim(simulation: &mut Simulation, working: &BTreeSet<Node>) -> Option<Node> {
     let owners: BTreeSet<Node> =
         working.iter().copied().filter(|node| !simulation.answered_by(*node).is_empty()).collect();
     let rng = simulation.rng();
@@ -132,6 +137,8 @@ impl fmt::Display for Fault {
             Self::AddressGone(node, time) => write!(f, "{node} is without its address for {} ms", time.as_millis()),
             Self::AddressBack(node) => write!(f, "{node} has its address again"),
             Self::Key(node, _) => write!(f, "{node} gets another key"),
+            Self::Check(node, Some(defect)) => write!(f, "{node} has the defect {defect:?}"),
+            Self::Check(node, None) => write!(f, "{node} passes its checks again"),
             Self::Heal => f.write_str("the network is whole again"),
             Self::Exclude(node, true) => write!(f, "{node} gets the exclude label"),
             Self::Exclude(node, false) => write!(f, "{node} loses the exclude label"),

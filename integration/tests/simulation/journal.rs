@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ferrolb_source::Family;
 use ferrolb_speaker::node::{JournalEntry, MoveCause};
 
+use super::kubernetes::Defect;
+use super::limits::CONFIRM_AFTER;
 use super::log::Log;
 use super::recovery::{answered, pass, rest, some_owner, until};
 use super::{KubernetesState, Node, Simulation};
@@ -62,12 +65,17 @@ fn the_gap_of_a_crash_is_a_close_upper_bound_also_for_a_successor_without_recent
 
 #[test]
 fn a_planned_move_has_its_cause_and_no_gap() {
-    for (seed, cause) in (0..15).zip([MoveCause::Update, MoveCause::Drain, MoveCause::Ineligible].into_iter().cycle()) {
+    let causes = [MoveCause::Update, MoveCause::Drain, MoveCause::Ineligible, MoveCause::Impaired];
+    for (seed, cause) in (0..16).zip(causes.into_iter().cycle()) {
         let (mut simulation, owner) = cluster(seed, 4).unwrap();
         let count = simulation.answered_by(owner).len();
         let moves = moves_of(&mut simulation, |simulation| {
             if cause == MoveCause::Update {
                 return simulation.leave(owner);
+            }
+            if cause == MoveCause::Impaired {
+                simulation.set_defect(owner, Some(Defect::ForwardingOff(Family::V4)));
+                return pass(simulation, CONFIRM_AFTER);
             }
             simulation.kubernetes.drain(owner, cause == MoveCause::Drain);
             simulation.kubernetes.exclude(owner, cause == MoveCause::Ineligible);

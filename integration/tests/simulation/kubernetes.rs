@@ -9,6 +9,7 @@ use ferrolb_api::{EXCLUDE_LABEL, labels};
 use ferrolb_bgp::wire;
 use ferrolb_config::{Labels, Origin, PartitionPolicy, Resource, Resources};
 use ferrolb_source::{Cluster, Endpoint, Family, Node as KubernetesNode, ObjectKey, Service, TrafficPolicy};
+use ferrolb_speaker::control_plane::ControlPlane;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde::de::DeserializeOwned;
@@ -38,6 +39,14 @@ pub(crate) struct RouterOptions {
     pub(crate) strict: bool,
 }
 
+/// The reason why a check fails on a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Defect {
+    ForwardingOff(Family),
+    ApiServerUnready,
+    ApiServerStopped,
+}
+
 /// The resources of the simulated cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KubernetesState {
@@ -52,6 +61,10 @@ pub(crate) struct KubernetesState {
     pub(crate) distribution: Option<Arc<Distribution>>,
     /// The nodes that have a second address, in the subnet of the pool.
     pub(crate) in_pool_subnet: BTreeSet<Node>,
+    /// `None`: the speakers announce Services. Otherwise they see no objects, and the only Service stands for the API server.
+    pub(crate) control_plane: Option<ControlPlane>,
+    /// The nodes that are expected to hand over because of a defect.
+    pub(crate) impaired: BTreeMap<Node, Defect>,
 }
 
 /// A Service of type LoadBalancer.
@@ -102,6 +115,13 @@ impl KubernetesState {
         kubernetes
     }
 
+    /// The nodes of a control plane, with one address for their API servers.
+    pub(crate) fn of_control_plane(rng: &mut StdRng, nodes: u8) -> Self {
+        let kubernetes = Self::plain(rng, nodes, 1);
+        let addresses = kubernetes.addresses().map(|(address, _)| address).collect();
+        Self { control_plane: Some(ControlPlane { addresses, interface: None }), ..kubernetes }
+    }
+
     /// Sets the pool's partition policy to quorum: only a part of the cluster that sees most of the nodes announces.
     #[must_use]
     pub(crate) fn with_quorum(self) -> Self {
@@ -150,10 +170,20 @@ impl KubernetesState {
     }
 
     fn eligible(&self, service: &LoadBalancer) -> BTreeSet<Node> {
-        self.able(service).filter(|node| !self.drained.contains(node)).collect()
+        self.able(service).filter(|node| !self.drained.contains(node) && !self.is_impaired(*node, service)).collect()
     }
 
-    /// The nodes that may announce a Service, drained ones too.
+    fn is_impaired(&self, node: Node, service: &LoadBalancer) -> bool {
+        match self.impaired.get(&node) {
+            Some(Defect::ForwardingOff(family)) => {
+                service.addresses.iter().any(|address| Family::of(*address) == *family)
+            }
+            Some(Defect::ApiServerUnready | Defect::ApiServerStopped) => true,
+            None => false,
+        }
+    }
+
+    /// The nodes that may announce a Service, drained and impaired ones too.
     fn able(&self, service: &LoadBalancer) -> impl Iterator<Item = Node> {
         let may = |node: &Node| match service.policy {
             TrafficPolicy::Cluster => !service.endpoints.is_empty(),
@@ -162,8 +192,8 @@ impl KubernetesState {
         self.nodes.iter().copied().filter(move |node| !self.excluded.contains(node) && may(node))
     }
 
-    /// Every address that the router has to reach while these nodes have a session with it.
-    pub(crate) fn routed_by(&self, nodes: &BTreeSet<Node>) -> BTreeSet<IpAddr> {
+    /// Every address that one of these nodes has to announce, if no other does.
+    pub(crate) fn served_by(&self, nodes: &BTreeSet<Node>) -> BTreeSet<IpAddr> {
         let reachable = self.services.values().filter(|service| self.able(service).any(|node| nodes.contains(&node)));
         reachable.flat_map(|service| service.addresses.iter().copied()).collect()
     }
@@ -207,6 +237,9 @@ impl KubernetesState {
     /// All objects, as a source delivers them.
     pub(crate) fn cluster(&self) -> Arc<Cluster> {
         let mut cluster = Cluster { namespace: NAMESPACE.to_owned(), ..Cluster::default() };
+        if self.control_plane.is_some() {
+            return Arc::new(cluster);
+        }
         for node in &self.nodes {
             let excluded = self.excluded.contains(node).then(|| (EXCLUDE_LABEL.to_owned(), String::new()));
             let object = KubernetesNode {

@@ -15,6 +15,15 @@ pub(crate) const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 /// A node without contact to others is ready after this time.
 pub(crate) const READY_ALONE: Duration = Duration::from_secs(3);
 
+/// An owner hands over after a check has failed for this time.
+pub(crate) const CONFIRM_AFTER: Duration = Duration::from_secs(5);
+
+/// A node takes addresses again after its API server has been ready for this time.
+pub(crate) const API_SERVER_HOLD: Duration = Duration::from_secs(3);
+
+/// A node takes addresses again after it has forwarded for this time.
+pub(crate) const FORWARDING_HOLD: Duration = Duration::from_secs(10);
+
 /// Bounds that every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {

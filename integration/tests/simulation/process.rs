@@ -17,12 +17,13 @@ use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
 use ferrolb_l2::{self as l2, AddressClaim, Announcer, InterfaceCounters, MacAddr};
 use ferrolb_source::Cluster;
 use ferrolb_speaker::LearnedRoutes;
+use ferrolb_speaker::control_plane::LocalState;
 use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
 use ferrolb_speaker::plan::{Announcement, l2_peers};
 
 use super::bgp::Bgp;
 use super::distribution::{Distribution, Values};
-use super::kubernetes::{KubernetesState, is_router};
+use super::kubernetes::{Defect, KubernetesState, is_router};
 use super::limits::STALL_TOLERANCE;
 use super::machine::{INTERFACE, INTERFACE_NAME, Machine};
 use super::probes::Probes;
@@ -62,6 +63,8 @@ pub(crate) struct Process {
     has_address: bool,
     /// Whether the task has not seen the newest state of the links.
     links_changed: bool,
+    /// The newest result of the checks, while the task has not seen it.
+    checks: Option<Observation>,
     bgp: Bgp,
     routers: Routers,
     /// Events of BGP's sockets, while the process has not seen them.
@@ -116,6 +119,7 @@ impl Process {
             decided: false,
             has_address: true,
             links_changed: true,
+            checks: None,
             bgp,
             routers,
             socket_events: VecDeque::new(),
@@ -187,6 +191,18 @@ impl Process {
     /// The gossip address goes or comes back.
     pub(crate) const fn set_address(&mut self, present: bool) {
         (self.has_address, self.links_changed) = (present, true);
+    }
+
+    /// The checks find a defect, or none.
+    pub(crate) fn check(&mut self, defect: Option<Defect>) {
+        self.checks = Some(if self.node.snapshot().options.control_plane.is_some() {
+            let is_stopped = defect == Some(Defect::ApiServerStopped);
+            Observation::ControlPlane(LocalState { is_ready: defect.is_none(), is_stopped, is_served: true })
+        } else if let Some(Defect::ForwardingOff(family)) = defect {
+            Observation::ForwardingOff([family].into())
+        } else {
+            Observation::ForwardingOff(BTreeSet::new())
+        });
     }
 
     /// The state machine of the node.
@@ -396,6 +412,9 @@ impl Process {
         }
         if std::mem::take(&mut self.links_changed) {
             self.observe_machine(now, machine, &mut commands);
+        }
+        if let Some(checks) = self.checks.take() {
+            self.observe(now, checks, &mut commands);
         }
         if std::mem::take(&mut self.stalls.1) {
             let stalled = ObservedState { stalled: true, stalls: self.stalls.0, ..layer2() };

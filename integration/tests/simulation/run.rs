@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::KeyRing;
+use ferrolb_source::Family;
 use rand::RngExt;
 
 use super::checker::{Checker, Disturbance, Invariant, Violation};
-use super::fault::{Fault, ms};
-use super::limits::STALL_TOLERANCE;
+use super::fault::{Fault, ms, victim};
+use super::kubernetes::Defect;
+use super::limits::{API_SERVER_HOLD, CONFIRM_AFTER, FORWARDING_HOLD, STALL_TOLERANCE};
 use super::log::{Line, Log};
 use super::{KubernetesState, Node, Simulation};
 
@@ -20,6 +22,12 @@ const STABLE_FOR: Duration = Duration::from_millis(300);
 
 /// Interval of the checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// One seed in so many runs the speakers of a control plane.
+const CONTROL_PLANE_EVERY: u64 = 5;
+
+/// Times at which the nodes notice a common fault, in milliseconds.
+const SKEW_MS: std::ops::Range<u64> = 0..2_000;
 
 /// Result of a run.
 #[derive(Debug)]
@@ -53,6 +61,10 @@ struct Run {
 /// Runs a seed; `log`: whether a log is kept.
 pub(crate) fn run(seed: u64, log: bool) -> Report {
     let mut simulation = Simulation::new(seed, Log::new(log), |rng| {
+        if seed.is_multiple_of(CONTROL_PLANE_EVERY) {
+            let nodes = rng.random_range(2..=5);
+            return KubernetesState::of_control_plane(rng, nodes);
+        }
         let nodes = rng.random_range(2..=9);
         let services = rng.random_range(1..=8);
         KubernetesState::random(rng, nodes, services)
@@ -64,7 +76,8 @@ pub(crate) fn run(seed: u64, log: bool) -> Report {
         _ => 0.2,
     };
     let cluster = format!(
-        "{} nodes, {} addresses, {} % loss",
+        "{}{} nodes, {} addresses, {} % loss",
+        if simulation.kubernetes.control_plane.is_some() { "control plane, " } else { "" },
         simulation.kubernetes.nodes().len(),
         simulation.kubernetes.addresses().count(),
         simulation.network.loss * 100.0
@@ -99,11 +112,86 @@ impl Run {
         if self.simulation.rng().random_bool(0.01) {
             self.replace_keys()?;
         }
+
+        // Hold-downs take long, so a run with impairments has fewer other faults.
+        let share = if self.simulation.kubernetes.control_plane.is_some() { 0.7 } else { 0.2 };
+        if self.simulation.rng().random_bool(share) {
+            return self.impair();
+        }
         for _ in 0..self.simulation.rng().random_range(2..=3_u32) {
             self.inject_faults()?;
             self.repair()?;
         }
         Ok(())
+    }
+
+    /// Draws a defect, and gives it to some nodes or to all.
+    fn impair(&mut self) -> Result<(), Violation> {
+        let is_usual = self.simulation.rng().random_bool(0.7);
+        let (defect, hold) = match (&self.simulation.kubernetes.control_plane, is_usual) {
+            (Some(_), true) => (Defect::ApiServerUnready, API_SERVER_HOLD),
+            (Some(_), false) => (Defect::ApiServerStopped, API_SERVER_HOLD),
+            (None, true) => (Defect::ForwardingOff(Family::V4), FORWARDING_HOLD),
+            (None, false) => (Defect::ForwardingOff(Family::V6), FORWARDING_HOLD),
+        };
+
+        // Until then, the start of the nodes would excuse any move.
+        self.advance(self.checker.convergence_deadline())?;
+        self.converge()?;
+
+        if defect != Defect::ApiServerStopped && self.simulation.rng().random_bool(0.3) {
+            self.impair_all(defect, hold)
+        } else {
+            self.impair_some(defect, hold)
+        }
+    }
+
+    /// Lets all nodes fail and recover, each at a time of its own. The checker permits no move.
+    fn impair_all(&mut self, defect: Defect, hold: Duration) -> Result<(), Violation> {
+        let lasts = CONFIRM_AFTER + ms(self.simulation.rng(), 0..4_000);
+        for node in self.simulation.kubernetes.nodes().clone() {
+            let begin = ms(self.simulation.rng(), SKEW_MS);
+            let end = lasts + ms(self.simulation.rng(), SKEW_MS);
+            self.plan(begin, Fault::Check(node, Some(defect)));
+            self.plan(end, Fault::Check(node, None));
+        }
+        self.converge()?;
+        self.advance(self.after(hold))
+    }
+
+    /// Lets some nodes fail, which keep their addresses until that is confirmed. Other faults follow before the nodes recover.
+    fn impair_some(&mut self, defect: Defect, hold: Duration) -> Result<(), Violation> {
+        let working = self.simulation.working();
+        let mut nodes = working.clone();
+        nodes.retain(|_| self.simulation.rng().random_bool(0.3));
+        nodes.extend(victim(&mut self.simulation, &working));
+
+        for node in &nodes {
+            self.inject(Fault::Check(*node, Some(defect)))?;
+        }
+        if defect != Defect::ApiServerStopped {
+            self.advance(self.after(CONFIRM_AFTER))?;
+        }
+        for node in &nodes {
+            self.simulation.kubernetes.impaired.insert(*node, defect);
+            let addresses = self.simulation.kubernetes.addresses().filter(|(_, eligible)| !eligible.contains(node));
+            self.checker.touch_for(&self.simulation, *node, &addresses.map(|(address, _)| address).collect());
+        }
+        self.converge()?;
+
+        // Sometimes the routes are withdrawn by the next fault.
+        if self.simulation.rng().random_bool(0.3) {
+            self.advance(self.after(Duration::from_secs(10)))?;
+        }
+        self.inject_faults()?;
+        self.repair()?;
+
+        self.checker.holds_down(&self.simulation, hold);
+        self.simulation.kubernetes.impaired.clear();
+        for node in nodes {
+            self.inject(Fault::Check(node, None))?;
+        }
+        self.converge()
     }
 
     /// Replaces the gossip key of all nodes in one step, as it happens when a Secret is replaced: each kubelet takes its time. Nothing else
@@ -192,16 +280,7 @@ impl Run {
                 self.crash(*node);
                 self.plan(*down, Fault::Start(*node));
             }
-            Fault::Start(node) => {
-                if !self.simulation.network.is_whole() {
-                    // It may connect others that did not reach each other.
-                    self.reunite();
-                }
-                self.checker.touch(&self.simulation, *node, Disturbance::Broken);
-                self.checker.returns(&self.simulation);
-                self.simulation.start_process(*node, 0);
-                self.checker.readiness(&self.simulation, *node);
-            }
+            Fault::Start(node) => self.start(*node),
             Fault::Pause(node, time) => {
                 // A refutation that has to make a detour may come too late.
                 if *time >= STALL_TOLERANCE || !self.simulation.network.is_whole() {
@@ -251,7 +330,8 @@ impl Run {
                 kubernetes.exclude(*node, *excluded);
             }),
             Fault::Drain(node, drained) => self.mark(*node, *drained, |kubernetes| kubernetes.drain(*node, *drained)),
-            Fault::RouterLost(node) => self.simulation.lose_router(*node),
+            Fault::RouterLost(node) => self.lose_router(*node),
+            Fault::Check(node, defect) => self.simulation.set_defect(*node, *defect),
             Fault::Endpoints(node, present) => {
                 let concerned = self.simulation.kubernetes.endpoints(*node, *present);
                 if *present {
@@ -265,6 +345,30 @@ impl Run {
         self.faults.push(fault);
         let changes = self.simulation.changes();
         self.checker.observe(&self.simulation, &changes)
+    }
+
+    /// Starts the process of a node.
+    fn start(&mut self, node: Node) {
+        if !self.simulation.network.is_whole() {
+            // It may connect others that did not reach each other.
+            self.reunite();
+        }
+        self.checker.touch(&self.simulation, node, Disturbance::Broken);
+        self.checker.returns(&self.simulation);
+        self.simulation.start_process(node, 0);
+        if self.simulation.kubernetes.control_plane.is_some() {
+            self.checker.holds_down(&self.simulation, API_SERVER_HOLD);
+        }
+        self.checker.readiness(&self.simulation, node);
+    }
+
+    /// Takes the router from a node for a while.
+    fn lose_router(&mut self, node: Node) {
+        // A node that has withdrawn its routes has to learn that they are needed again.
+        if !self.simulation.kubernetes.impaired.is_empty() {
+            self.checker.returns(&self.simulation);
+        }
+        self.simulation.lose_router(node);
     }
 
     /// Kills a process without a leave message. A node that was just starting may be alone now.

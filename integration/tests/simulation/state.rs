@@ -68,7 +68,8 @@ impl Simulation {
             if has_session(process) {
                 return process.routers().has_failed(self.now());
             }
-            self.now().saturating_duration_since(process.routers().reachable_from()) > ESTABLISHED_WITHIN
+            self.kubernetes.control_plane.is_none()
+                && self.now().saturating_duration_since(process.routers().reachable_from()) > ESTABLISHED_WITHIN
         };
         self.working().into_iter().filter(wrong).collect()
     }

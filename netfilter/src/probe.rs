@@ -1,13 +1,16 @@
 //! Probes, which show whether packets can be passed to another node. They need no speaker there.
 //!
-//! A probe has two packets. The *segment* resembles a client's packet that is passed on: TCP without a handshake, untracked, of full size,
+//! A probe begins with an echo request, whose reply shows whether the receiver has rules. It ends there if not: a node without rules would
+//! forward the next packet to its router.
+//!
+//! The *segment* resembles a client's packet that is passed on: TCP without a handshake, untracked, of full size,
 //! with addresses that no node has. The receiver's rules return it like one. So it meets the same firewalls, filters and MTUs, both ways.
 //!
-//! The *echo request* follows, and fetches the result: the rules of both nodes write the [`Answer`] into its sequence number.
+//! A second echo request follows, and fetches the result: the rules of both nodes write the [`Answer`] into its sequence number.
 //!
 //! ```text
 //! TCP header 20 | sender's address 4 or 16 | receiver's address 4 or 16 | zeros
-//! echo header 8 | "flbr" 4 | instance 2 | tunnel 1 | zero 1 | token 8
+//! echo header 8 | "flbr" 4 | instance 2 | tunnel 1 | first 1 | token 8
 //! ```
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -36,6 +39,8 @@ pub struct Probe {
     pub instance: u16,
     /// Whether the probe is sent through the tunnel.
     pub in_tunnel: bool,
+    /// Whether the echo request is the one before the segment.
+    pub is_first: bool,
     /// A number that other hosts cannot guess.
     pub token: u64,
 }
@@ -70,7 +75,7 @@ impl Probe {
         let kind = [echo_request(family), 0];
         let mut rest = [self.instance.to_be_bytes(), [0, 0]].concat();
         rest.extend(signature(self.instance));
-        rest.extend([u8::from(self.in_tunnel), 0]);
+        rest.extend([u8::from(self.in_tunnel), u8::from(self.is_first)]);
         rest.extend(self.token.to_be_bytes());
 
         // The kernel replaces the checksum of ICMPv6.
@@ -82,11 +87,12 @@ impl Probe {
     pub fn of_reply(family: Family, message: &[u8]) -> Option<(Self, Answer)> {
         let (&[kind, _, _, _, _, _, 0, answer], payload) = message.split_first_chunk()? else { return None };
         let (&instance, rest) = payload.strip_prefix(&MAGIC)?.split_first_chunk()?;
-        let (&[in_tunnel, _], rest) = rest.split_first_chunk()?;
+        let (&[in_tunnel, is_first], rest) = rest.split_first_chunk()?;
         let token = u64::from_be_bytes(*rest.first_chunk()?);
 
         let answer = [Answer::OneWay, Answer::TwoWay, Answer::Lost].into_iter().find(|known| *known as u8 == answer)?;
-        let probe = Self { instance: u16::from_be_bytes(instance), in_tunnel: in_tunnel != 0, token };
+        let probe =
+            Self { instance: u16::from_be_bytes(instance), in_tunnel: in_tunnel != 0, is_first: is_first != 0, token };
         (kind == echo_reply(family)).then_some((probe, answer))
     }
 }
@@ -128,9 +134,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn only_a_reply_that_rules_have_marked_is_an_answer(source: IpAddr, instance: u16, in_tunnel: bool, token: u64) {
+        fn only_a_reply_that_rules_have_marked_is_an_answer(source: IpAddr, instance: u16, in_tunnel: bool, is_first: bool, token: u64) {
             let family = Family::of(source);
-            let probe = Probe { instance, in_tunnel, token };
+            let probe = Probe { instance, in_tunnel, is_first, token };
             let mut message = probe.request(family);
             prop_assert_eq!(Probe::of_reply(family, &message), None);
 
@@ -153,7 +159,7 @@ mod tests {
 
         for _ in (0_u64..).take_while(|done| *done < 1_000 || began.elapsed().as_secs() < seconds) {
             let (len, changes) = mutations.new_tree(&mut runner).unwrap().current();
-            let mut message = Probe { instance: 1, in_tunnel: false, token: 2 }.request(Family::Ipv4);
+            let mut message = Probe { instance: 1, in_tunnel: false, is_first: false, token: 2 }.request(Family::Ipv4);
             for (position, octet) in [(0, 0), (7, 1)].into_iter().chain(changes) {
                 message[position] = octet;
             }

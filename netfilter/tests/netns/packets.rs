@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ferrolb_netfilter::control_plane::ack;
 use ferrolb_netfilter::driver::{Nftables, ProbeSocket};
-use ferrolb_netfilter::probe::{Answer, Probe};
+use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
 use ferrolb_netfilter::statement::{Statement, octets};
 use ferrolb_netfilter::table::Family;
@@ -25,7 +25,6 @@ const ADDRESSES: [[&str; 4]; 2] =
 const PORT: u16 = 443;
 const MTU: u16 = 1_500;
 const RST: u8 = 0x04;
-const PROBE: Probe = Probe { instance: 0, in_tunnel: false, token: 1 };
 
 /// Three namespaces on one link. The thread ends up in the node's.
 struct Network {
@@ -261,15 +260,15 @@ async fn only_a_kernel_with_rules_answers_a_probe_and_says_whether_it_knows_the_
     let Some(mut network) = Network::new(Duplication::Dup) else { return };
     let unknown = Rules { senders: [].into(), ..rules(2, 1) };
     for [_, node, member, _] in ADDRESSES {
-        let socket = ProbeSocket::open(Family::of(ip(node))).unwrap();
+        let mut socket = ProbeSocket::open(0, "").unwrap();
 
         network.member.write(BTreeMap::new()).unwrap();
-        ProbeSocket::send(Probe { token: 0, ..PROBE }, ip(node), ip(member), None, MTU).unwrap();
+        socket.send(ip(node), on_link(member), MTU).unwrap();
         sh(&format!("ping -c 1 -w 60 {member}"));
 
         for (rules, expected) in [(&unknown, Answer::OneWay), (&rules(2, 1), Answer::TwoWay)] {
             network.member.write(rules.tables(Duplication::Dup, None)).unwrap();
-            assert_eq!(answer(&socket, node, member).await, expected);
+            assert_eq!(answer(&mut socket, node, member).await, expected);
         }
     }
     assert_eq!(network.crossings(), 0);
@@ -296,24 +295,31 @@ async fn a_probe_is_lost_where_the_packets_of_clients_would_be() {
             setns(&network.here, CloneFlags::CLONE_NEWNET).unwrap();
 
             for [_, node, member, _] in ADDRESSES {
-                let socket = ProbeSocket::open(Family::of(ip(node))).unwrap();
-                assert_eq!(answer(&socket, node, member).await, Answer::Lost, "{member}, {is_at_member}: {obstacle}");
+                let mut socket = ProbeSocket::open(0, "").unwrap();
+                assert_eq!(
+                    answer(&mut socket, node, member).await,
+                    Answer::Lost,
+                    "{member}, {is_at_member}: {obstacle}"
+                );
             }
         }
     }
 }
 
 /// The best answer to 20 probes. A speaker sends as many, since an echo request can overtake its segment.
-async fn answer(socket: &ProbeSocket, node: &str, member: &str) -> Answer {
+async fn answer(socket: &mut ProbeSocket, node: &str, member: &str) -> Answer {
+    let mut last = None;
     for _ in 0..20 {
-        ProbeSocket::send(PROBE, ip(node), ip(member), None, MTU).ok();
-        let (from, probe, answer) = tokio::time::timeout(DEADLINE, socket.receive()).await.unwrap().unwrap();
-        assert_eq!((from, probe), (ip(member), PROBE));
+        socket.send(ip(node), on_link(member), MTU).unwrap();
+        // After a stall of this thread, the probe has expired.
+        let Ok((from, answer)) = tokio::time::timeout(DEADLINE, socket.receive()).await else { continue };
+        assert_eq!(from, on_link(member));
+        last = Some(answer);
         if answer != Answer::Lost {
             return answer;
         }
     }
-    Answer::Lost
+    last.unwrap()
 }
 
 #[tokio::test]

@@ -255,3 +255,28 @@ fn a_strict_firewall_does_no_harm_and_deleted_tables_come_back() {
     scene.drain(&owner);
     scene.all_work("a move");
 }
+
+#[test]
+fn a_node_without_rules_gets_no_probe_that_it_would_pass_to_its_router() {
+    let Some(Scene { lab, .. }) = &Scene::new(2, &[]) else { return };
+    lab.stop("node-2").unwrap();
+    shell(lab, "node-2", "nft 'delete table ip ferrolb-rings; delete table ip6 ferrolb-rings'");
+
+    // 0x666c6272 is the start of a probe's payload.
+    let counters = "nft 'table inet seen { counter segments {}; counter requests {}
+        chain c { type filter hook prerouting priority -500
+            ip saddr 192.0.0.8 counter name segments; ip6 saddr 100::1 counter name segments
+            meta l4proto { icmp, icmpv6 } @th,64,32 0x666c6272 counter name requests
+        }; }'";
+    let packets = |host: &str, counter: &str| -> u32 {
+        let text = shell(lab, host, &format!("nft list counter inet seen {counter}"));
+        text.split_whitespace().skip_while(|word| *word != "packets").nth(1).unwrap().parse().unwrap()
+    };
+    // The first wait outlasts a probe that began while the node had rules.
+    for (host, more) in [("node-2", 6), ("gateway", 20)] {
+        shell(lab, host, counters);
+        let enough = packets("node-2", "requests") + more;
+        lab.wait_for("the node is probed", |_| (packets("node-2", "requests") >= enough).then_some(())).unwrap();
+    }
+    assert_eq!(packets("gateway", "segments"), 0);
+}

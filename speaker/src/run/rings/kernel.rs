@@ -1,8 +1,6 @@
 //! The tables, the tunnel and the probe sockets of rings.
 
 use std::collections::BTreeMap;
-use std::future::pending;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,7 +9,7 @@ use ferrolb_fib::driver::TunnelWriter;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::tunnel::Tunnel;
 use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication};
-use ferrolb_netfilter::probe::{Answer, Probe};
+use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TunnelDevice};
 use ferrolb_netfilter::table::Family;
 
@@ -28,10 +26,7 @@ pub(super) struct Kernel {
     /// The last desired state, and the index of its tunnel device.
     desired: Option<(Arc<Rules>, Option<Tunnel>)>,
     index: Option<u32>,
-    probe: Probe,
-    ipv4: ProbeSocket,
-    /// `None`: the kernel has no IPv6.
-    ipv6: Option<ProbeSocket>,
+    probes: ProbeSocket,
     /// The last value of the tables' counters.
     packets: u64,
 }
@@ -58,12 +53,10 @@ impl Kernel {
             duplication: duplication().ok_or(Obstacle::NoDuplication)?,
             nftables,
             tunnel: TunnelWriter::new(&device),
+            probes: ProbeSocket::open(instance, &device).map_err(failed("open a socket for probes"))?,
             device,
             desired: None,
             index: None,
-            probe: Probe { instance, in_tunnel: false, token: RandomState::new().hash_one(instance) },
-            ipv4: ProbeSocket::open(Family::Ipv4).map_err(failed("open a socket for probes"))?,
-            ipv6: ProbeSocket::open(Family::Ipv6).ok(),
         })
     }
 
@@ -125,10 +118,9 @@ impl Kernel {
             .map_err(failed("write its nftables tables"))
     }
 
-    pub(super) fn send_probe(&self, source: IpAddr, NextHop { address, in_tunnel }: NextHop, mtu: u16) {
-        let device = in_tunnel.then_some(self.device.as_str());
-        if let Err(error) = ProbeSocket::send(Probe { in_tunnel, ..self.probe }, source, address, device, mtu) {
-            tracing::debug!(%address, %error, "a probe could not be sent");
+    pub(super) fn send_probe(&mut self, source: IpAddr, next_hop: NextHop, mtu: u16) {
+        if let Err(error) = self.probes.send(source, next_hop, mtu) {
+            tracing::debug!(address = %next_hop.address, %error, "a probe could not be sent");
         }
     }
 
@@ -142,20 +134,8 @@ impl Kernel {
     /// The next event. May be cancelled.
     pub(super) async fn event(&mut self) -> Event {
         tokio::select! {
-            event = answer(Some(&self.ipv4), self.probe) => event,
-            event = answer(self.ipv6.as_ref(), self.probe) => event,
+            (next_hop, answer) = self.probes.receive() => Event::Answer(next_hop, answer),
             () = self.nftables.changed() => Event::TableChanged,
-        }
-    }
-}
-
-async fn answer(socket: Option<&ProbeSocket>, own: Probe) -> Event {
-    let Some(socket) = socket else { return pending().await };
-    loop {
-        if let Ok((address, probe, answer)) = socket.receive().await
-            && probe.token == own.token
-        {
-            return Event::Answer(NextHop { address, in_tunnel: probe.in_tunnel }, answer);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The members of each address's ring.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -79,8 +79,8 @@ pub(super) fn of_addresses(spec: &Spec, peers: &Peers, former: &Owners) -> BTree
     for (_, address, node) in &former.0 {
         owners.entry(*address).or_default().push(node);
     }
-    let holders: Vec<_> = peers.0.iter().filter(|(_, peer)| !peer.facts.ranges.is_empty()).collect();
-    let mut unknown: Vec<_> = peers.0.iter().filter(|(_, peer)| !peer.has_complete_facts()).collect();
+    let holders: Vec<_> = peers.by_name.iter().filter(|(_, peer)| !peer.facts.ranges.is_empty()).collect();
+    let mut unknown: Vec<_> = peers.by_name.iter().filter(|(_, peer)| !peer.has_complete_facts()).collect();
     // After its own start a node doubts the facts of all others. Those without a speaker are the likelier ones.
     unknown.sort_by_key(|(_, peer)| peer.has_speaker());
 
@@ -101,6 +101,19 @@ pub(super) fn of_addresses(spec: &Spec, peers: &Peers, former: &Owners) -> BTree
     members
 }
 
+/// The owners and holders in the rings of the addresses that this node announces; at most [`MAX_MEMBERS`].
+pub(super) fn in_use<'a>(spec: &Spec, members: &'a BTreeMap<IpAddr, Arc<Members>>) -> BTreeSet<&'a NodeName> {
+    let mut names = BTreeSet::new();
+    for members in spec.announced.iter().filter_map(|address| members.get(address)) {
+        for member in &members.nodes {
+            if !members.is_too_large && member.role != Role::Unknown && names.len() < MAX_MEMBERS {
+                names.insert(&member.node);
+            }
+        }
+    }
+    names
+}
+
 /// Each candidate once, with its strongest role, until there are too many. Unknown nodes only fill free places.
 fn select<'a>(
     spec: &Spec,
@@ -115,7 +128,7 @@ fn select<'a>(
             break;
         }
 
-        let reach = peers.0.get(node).map_or(Reach::NoRules, |peer| peer.reach(family));
+        let reach = peers.by_name.get(node).map_or(Reach::NoRules, |peer| peer.reach(family));
         let is_usable = matches!(reach, Reach::TwoWay(_) | Reach::OneWay(_));
         // A live node that cannot be used is listed, so that the reason can be shown.
         let is_listed = is_usable || (role != Role::Unknown && spec.view.members.contains_key(node));

@@ -110,7 +110,7 @@ impl Rings {
     /// The rings of a speaker that starts. `has_inherited`: the kernel has the rules of an earlier process.
     pub fn new(now: Instant, spec: Spec, has_inherited: bool) -> Self {
         let mut rings = Self {
-            peers: Peers::default(),
+            peers: Peers::new(now),
             owners: Owners::default(),
             holdings: Holdings::new(now, &spec),
             spec: spec.clone(),
@@ -192,6 +192,7 @@ impl Rings {
 
     fn unsettle(&mut self) {
         self.settles_at = self.now + SETTLES_IN;
+        self.peers.shorten_turn(self.now);
         self.is_dirty = true;
     }
 
@@ -228,6 +229,8 @@ impl Rings {
 
     fn decide(&mut self) {
         let members = members::of_addresses(&self.spec, &self.peers, &self.owners);
+        self.peers.set_in_use(self.now, &members::in_use(&self.spec, &members));
+
         if !self.has_inherited || self.is_ready_for(FIRST_PROBES) {
             let kernel = (Arc::new(self.rules(&members)), self.peers.tunnel(&self.spec));
             if self.kernel.as_ref() != Some(&kernel) {

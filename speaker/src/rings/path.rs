@@ -11,7 +11,9 @@ const RETRY: Duration = Duration::from_millis(50);
 const ATTEMPTS: u8 = 20;
 /// The same for a node that gossip has just declared down.
 const ATTEMPTS_WHEN_LOST: u8 = 4;
-/// Interval of probes to a node with a speaker, whose failure gossip detects. Also the longest interval of unanswered probes.
+/// Number of unanswered probes after which no quick change is expected: half a minute of silence.
+const ATTEMPTS_UNTIL_STABLE: u32 = 100;
+/// Least interval of probes to a node with a speaker, whose failure gossip detects. Also the longest interval of unanswered probes.
 const WITH_SPEAKER: Duration = Duration::from_secs(30);
 /// Interval of probes to a node without a speaker.
 const WITHOUT_SPEAKER: Duration = Duration::from_millis(500);
@@ -29,11 +31,13 @@ pub(super) struct Path {
     /// Number of probes since the last satisfying answer.
     unanswered: u32,
     pub(super) next_probe: Instant,
+    /// Whether the next probe is expected to end like the last one.
+    pub(super) is_stable: bool,
 }
 
 impl Path {
     pub(super) const fn new(now: Instant, next_hop: NextHop) -> Self {
-        Self { next_hop, two_way: 0, one_way: 0, lost: 0, unanswered: 0, next_probe: now }
+        Self { next_hop, two_way: 0, one_way: 0, lost: 0, unanswered: 0, next_probe: now, is_stable: false }
     }
 
     /// The best answer that still counts.
@@ -49,6 +53,7 @@ impl Path {
     /// Probes at once, and at short intervals.
     pub(super) const fn restart(&mut self, now: Instant) {
         self.unanswered = 0;
+        self.is_stable = false;
         self.next_probe = now;
     }
 
@@ -66,6 +71,7 @@ impl Path {
 
         let rounds = self.unanswered / u32::from(ATTEMPTS);
         self.unanswered = self.unanswered.saturating_add(1);
+        self.is_stable = self.unanswered >= ATTEMPTS_UNTIL_STABLE;
         self.next_probe = now + RETRY.saturating_mul(2_u32.saturating_pow(rounds)).min(WITH_SPEAKER);
     }
 
@@ -86,6 +92,7 @@ impl Path {
             self.two_way = 0;
         }
         self.unanswered = 0;
+        self.is_stable = true;
         self.next_probe = now + if has_speaker { WITH_SPEAKER } else { WITHOUT_SPEAKER };
     }
 }

@@ -1,4 +1,7 @@
 //! The other nodes that have the rules of rings, or may have them.
+//!
+//! Each peer is probed when it joins, so that a move need not wait for an answer. Afterwards only the peers in use and those without a
+//! speaker are probed regularly. All others take turns, so the cost at rest does not depend on their number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,6 +21,10 @@ use super::spec::{LocalNode, Spec};
 const FACTS_WITHIN: Duration = Duration::from_secs(20);
 /// Time for which a Node that gossip does not know is probed in vain.
 const UNKNOWN_NODE_PROBES: Duration = Duration::from_secs(5);
+/// Time between the probes of two peers that take turns.
+const TURN: Duration = Duration::from_secs(5);
+/// The same after a change, since firewalls tend to change on all nodes at once.
+const TURN_AFTER_CHANGE: Duration = Duration::from_secs(1);
 
 /// Whether packets can be passed to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,9 +45,12 @@ pub enum Reach {
     NoRules,
 }
 
-/// All peers by name.
-#[derive(Debug, Default)]
-pub(super) struct Peers(pub(super) BTreeMap<NodeName, Peer>);
+/// All peers.
+#[derive(Debug)]
+pub(super) struct Peers {
+    pub(super) by_name: BTreeMap<NodeName, Peer>,
+    next_turn: Instant,
+}
 
 /// Another node.
 #[derive(Debug)]
@@ -49,6 +59,8 @@ pub(super) struct Peer {
     pub(super) facts: RingFacts,
     presence: Presence,
     paths: Vec<Path>,
+    /// Whether the peer is in the ring of an address that this node announces.
+    is_in_use: bool,
 }
 
 /// The state of a peer's speaker.
@@ -63,6 +75,10 @@ enum Presence {
 // === impl Peers ===
 
 impl Peers {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { by_name: BTreeMap::new(), next_turn: now }
+    }
+
     /// Adds all Nodes. One whose speaker stopped before this one started may still have rules and connections.
     pub(super) fn add_nodes(&mut self, now: Instant, spec: &Spec) {
         for (name, internal_ips) in spec.nodes.iter().filter(|(name, _)| **name != spec.view.me.name) {
@@ -71,7 +87,7 @@ impl Peers {
                 addresses.extend(internal_ips.iter().find(|address| address.is_ipv4() == own.is_ipv4()));
             }
             let facts = RingFacts { addresses, tunnel_port: spec.local.tunnel_port, ..RingFacts::default() };
-            self.0.entry(name.clone()).or_insert_with(|| Peer::new(now, facts));
+            self.by_name.entry(name.clone()).or_insert_with(|| Peer::new(now, facts));
         }
     }
 
@@ -79,13 +95,13 @@ impl Peers {
     pub(super) fn follow(&mut self, now: Instant, Spec { view, local, .. }: &Spec) {
         for (name, facts) in view.facts.iter().filter(|(name, _)| **name != view.me.name) {
             if let Some(facts) = &facts.ring {
-                self.0.entry(name.clone()).or_insert_with(|| Peer::new(now, facts.clone()));
+                self.by_name.entry(name.clone()).or_insert_with(|| Peer::new(now, facts.clone()));
             } else {
-                self.0.remove(name);
+                self.by_name.remove(name);
             }
         }
 
-        for (name, peer) in &mut self.0 {
+        for (name, peer) in &mut self.by_name {
             let facts = view.facts.get(name).and_then(|facts| facts.ring.as_ref());
             match view.members.get(name).zip(facts.filter(|facts| !facts.addresses.is_empty())) {
                 Some((identity, facts)) => peer.set_member(now, identity, facts),
@@ -95,8 +111,24 @@ impl Peers {
         }
     }
 
+    /// Sets the peers in use. The last answer of a new one may be old, so it is probed at once.
+    pub(super) fn set_in_use(&mut self, now: Instant, names: &BTreeSet<&NodeName>) {
+        for (name, peer) in &mut self.by_name {
+            let is_in_use = names.contains(name);
+            if is_in_use && peer.takes_turns() {
+                peer.probe(now);
+            }
+            peer.is_in_use = is_in_use;
+        }
+    }
+
+    /// Brings the next turn forward, after a change.
+    pub(super) fn shorten_turn(&mut self, now: Instant) {
+        self.next_turn = self.next_turn.min(now + TURN_AFTER_CHANGE);
+    }
+
     pub(super) fn probe_all(&mut self, now: Instant) {
-        for peer in self.0.values_mut() {
+        for peer in self.by_name.values_mut() {
             peer.probe(now);
         }
     }
@@ -104,7 +136,7 @@ impl Peers {
     /// Handles the answer to a probe. Returns whether anything has changed.
     pub(super) fn answered(&mut self, now: Instant, next_hop: NextHop, answer: Answer) -> bool {
         let mut is_changed = false;
-        for peer in self.0.values_mut() {
+        for peer in self.by_name.values_mut() {
             let has_speaker = peer.has_speaker();
             let Some(path) = peer.paths.iter_mut().find(|path| path.next_hop == next_hop) else { continue };
             let before = path.answer();
@@ -120,15 +152,28 @@ impl Peers {
 
     /// Handles deadlines, and adds the probes to send to `due`. Returns whether anything has changed.
     pub(super) fn expire(&mut self, now: Instant, due: &mut Vec<NextHop>) -> bool {
-        let count = self.0.len();
-        self.0.retain(|_, peer| !matches!(peer.presence, Presence::Absent(until) if until <= now));
-        let mut is_changed = self.0.len() < count;
+        let count = self.by_name.len();
+        self.by_name.retain(|_, peer| !matches!(peer.presence, Presence::Absent(until) if until <= now));
+        let mut is_changed = self.by_name.len() < count;
 
-        for peer in self.0.values_mut() {
+        let turn = self.next_in_turn().filter(|(at, _)| *at <= now).map(|(_, name)| name.clone());
+        if turn.is_some() {
+            self.next_turn = now + TURN;
+        }
+
+        for (name, peer) in &mut self.by_name {
             if let Presence::Member(_, until) = &mut peer.presence {
                 is_changed |= until.take_if(|until| *until <= now).is_some();
             }
-            for path in peer.paths.iter_mut().filter(|path| path.next_probe <= now) {
+
+            let takes_turns = peer.takes_turns();
+            for path in &mut peer.paths {
+                let is_due =
+                    if takes_turns && path.is_stable { turn.as_ref() == Some(name) } else { path.next_probe <= now };
+                if !is_due {
+                    continue;
+                }
+
                 let before = path.answer();
                 path.sent(now);
                 is_changed |= path.answer() != before;
@@ -139,24 +184,35 @@ impl Peers {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let probes = self.0.values().flat_map(|peer| &peer.paths).map(|path| path.next_probe);
-        let presence = self.0.values().filter_map(|peer| match peer.presence {
+        let probes = self.by_name.values().flat_map(|peer| {
+            peer.paths.iter().filter(|path| !(peer.takes_turns() && path.is_stable)).map(|path| path.next_probe)
+        });
+        let presence = self.by_name.values().filter_map(|peer| match peer.presence {
             Presence::Member(_, until) => until,
             Presence::Absent(until) => Some(until),
         });
-        probes.chain(presence).min()
+        probes.chain(presence).chain(self.next_in_turn().map(|(at, _)| at)).min()
+    }
+
+    /// The time of the next turn, and the peer that has waited longest for one.
+    fn next_in_turn(&self) -> Option<(Instant, &NodeName)> {
+        let waiting = self.by_name.iter().filter(|(_, peer)| peer.takes_turns()).flat_map(|(name, peer)| {
+            peer.paths.iter().filter(|path| path.is_stable).map(move |path| (path.next_probe, name))
+        });
+        let (due, name) = waiting.min()?;
+        Some((due.max(self.next_turn), name))
     }
 
     /// Whether a node is away. It may be behind a partition with connections, whose packets come before the news of its return.
     pub(super) fn lack_a_node(&self, spec: &Spec) -> bool {
-        self.0.values().any(|peer| !peer.has_speaker())
+        self.by_name.values().any(|peer| !peer.has_speaker())
             || spec.nodes.keys().any(|name| !spec.view.members.contains_key(name))
     }
 
     /// The ways back to the peers, by the hardware addresses that their packets come from.
     pub(super) fn senders(&self, spec: &Spec) -> BTreeSet<([u8; 6], NextHop)> {
         let mut senders = BTreeSet::new();
-        for (name, peer) in &self.0 {
+        for (name, peer) in &self.by_name {
             for &address in &peer.facts.addresses {
                 if let Some(mac) = peer.facts.mac.filter(|_| spec.local.is_on_link(address)) {
                     senders.insert((mac, NextHop { address, in_tunnel: false }));
@@ -173,7 +229,7 @@ impl Peers {
     pub(super) fn tunnel(&self, Spec { view, local, .. }: &Spec) -> Option<Tunnel> {
         let address = SocketAddr::new(*local.addresses.first()?, local.tunnel_port?);
         let mut neighbors = BTreeSet::new();
-        for (name, peer) in &self.0 {
+        for (name, peer) in &self.by_name {
             let Some(remote) = peer.remote(local) else { continue };
             for path in &peer.paths {
                 neighbors.insert(Neighbor { address: path.next_hop.address, mac: tunnel_mac(name), remote });
@@ -185,7 +241,7 @@ impl Peers {
     /// The peers with a speaker that cannot be used in one of their address families.
     pub(super) fn unusable(&self, local: &LocalNode) -> BTreeMap<NodeName, Reach> {
         let mut unusable = BTreeMap::new();
-        for (name, peer) in self.0.iter().filter(|(_, peer)| peer.has_speaker()) {
+        for (name, peer) in self.by_name.iter().filter(|(_, peer)| peer.has_speaker()) {
             let common = peer.facts.addresses.iter().filter(|address| local.address_like(**address).is_some());
             let worst = common.map(|address| peer.reach(Family::of(*address))).max();
             if !matches!(worst, Some(Reach::TwoWay(_))) {
@@ -200,7 +256,12 @@ impl Peers {
 
 impl Peer {
     fn new(now: Instant, facts: RingFacts) -> Self {
-        Self { facts, presence: Presence::Absent(now + UNKNOWN_NODE_PROBES), paths: Vec::new() }
+        Self { facts, presence: Presence::Absent(now + UNKNOWN_NODE_PROBES), paths: Vec::new(), is_in_use: false }
+    }
+
+    /// Whether the probes of stable paths wait for the peer's turn.
+    const fn takes_turns(&self) -> bool {
+        self.has_speaker() && !self.is_in_use
     }
 
     pub(super) const fn has_speaker(&self) -> bool {

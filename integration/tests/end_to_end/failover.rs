@@ -1,7 +1,10 @@
 //! Owners crash, leave, stop and come back.
 
+use ferrolb_lab::{Family, Lab, Options};
+
 use crate::common::{
-    WEB, beside, client_is_served, ferrolb, kill_process, lab, nodes, settled_owner, target, wait_for_members,
+    WEB, beside, client_is_served, ferrolb, kill_process, lab, lab_with, nodes, settled_owner, shell, target,
+    wait_for_members,
 };
 
 #[test]
@@ -103,4 +106,45 @@ fn the_last_node_left_serves_alone() {
     }
     wait_for_members(&lab, last, 3);
     assert_eq!(settled_owner(&lab, vip), *last);
+}
+
+#[test]
+fn a_crash_is_reported_behind_a_firewall_that_closes_the_kubelets_port() {
+    for family in [Family::Ipv4, Family::Ipv6] {
+        a_crash_is_reported(family, "tcp dport { 179, 10250 } drop");
+    }
+}
+
+#[test]
+fn a_crash_is_reported_behind_a_firewall_that_drops_pings() {
+    a_crash_is_reported(Family::Ipv4, "icmp type echo-request drop");
+}
+
+fn a_crash_is_reported(family: Family, rule: &str) {
+    let speaker_flags = ["--fail-endpoints", "--log-level=debug"].map(String::from).into();
+    let profile = Some("relaxed".to_owned());
+    let Some((lab, _)) = lab_with(Options { nodes: 2, family, speaker_flags, profile, ..Options::default() }) else {
+        return;
+    };
+    let answers = |lab: &Lab| {
+        let log = lab.logs("speaker-node-1").unwrap().unwrap();
+        log.lines().filter(|line| line.contains("probed") && line.contains("Answered")).count()
+    };
+
+    // The new speaker has never seen the node without its firewall.
+    lab.stop("node-1").unwrap();
+    shell(
+        &lab,
+        "node-2",
+        &format!("nft 'table inet closed {{ chain c {{ type filter hook input priority 0; {rule}; }}; }}'"),
+    );
+    let before = answers(&lab);
+    lab.start("node-1").unwrap();
+    lab.wait_for("the member answers a probe", |lab| (answers(lab) > before).then_some(())).unwrap();
+
+    lab.kill("node-2").unwrap();
+    let is_reported = |lab: &Lab| {
+        ferrolb(lab, "node-1", &["explain", WEB]).ok().filter(|text| text.contains("does not answer either"))
+    };
+    lab.wait_for("the crash is reported", is_reported).unwrap();
 }

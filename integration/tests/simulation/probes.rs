@@ -7,10 +7,7 @@ use ferrolb_gossip::{NodeName, View};
 use ferrolb_speaker::reachability::{Probe, ProbeResult, Prober};
 
 use super::Node;
-
-/// Connections per probe, and the time from one to the next.
-const ATTEMPTS: u32 = 3;
-const TIMEOUT: Duration = Duration::from_millis(100);
+use crate::network::KUBELET_PORT;
 
 /// Time that an answer takes.
 const ROUND_TRIP: Duration = Duration::from_micros(600);
@@ -26,8 +23,8 @@ pub(crate) struct Probes {
 
 struct RunningProbe {
     probe: Probe,
-    attempts: u32,
-    /// Time at which the next connection is answered or not.
+    is_lost: bool,
+    /// Time at which the answer arrives, or at which the wait for a lost one ends.
     due: Instant,
 }
 
@@ -44,18 +41,18 @@ impl Probes {
         for mut running in std::mem::take(&mut self.running) {
             if running.due > now {
                 self.running.push(running);
-            } else if running.attempts == ATTEMPTS {
+            } else if running.is_lost {
                 self.prober.result(now, &running.probe, ProbeResult::Silent);
             } else if running.is_answered(answering) {
                 self.prober.result(now, &running.probe, ProbeResult::Answered);
             } else {
-                running.attempts += 1;
-                running.due = now + TIMEOUT;
+                running.is_lost = true;
+                running.due = now + running.probe.timeout();
                 self.running.push(running);
             }
         }
         while let Some(probe) = self.prober.poll(now) {
-            self.running.push(RunningProbe { probe, attempts: 0, due: now + ROUND_TRIP });
+            self.running.push(RunningProbe { probe, is_lost: false, due: now + ROUND_TRIP });
         }
 
         let unreachable: BTreeSet<NodeName> = self.prober.unreachable().into_keys().collect();
@@ -85,11 +82,10 @@ impl Probes {
 // === impl RunningProbe ===
 
 impl RunningProbe {
-    /// Whether the next attempt is answered. The first one tries one port only.
+    /// Whether the probe is answered. A simulated firewall that closes the kubelet's port drops pings too.
     fn is_answered(&self, answering: &BTreeSet<(Node, u16)>) -> bool {
         let Some(node) = Node::at(self.probe.address.ip()) else { return false };
         let ports = self.probe.tcp_ports().iter().copied().chain(self.probe.udp_port());
-        let tried = if self.attempts == 0 { 1 } else { usize::MAX };
-        ports.take(tried).any(|port| answering.contains(&(node, port)))
+        ports.chain([KUBELET_PORT]).any(|port| answering.contains(&(node, port)))
     }
 }

@@ -1,9 +1,13 @@
-//! Finds nodes whose machine is down, and not only their speaker: for `--fail-endpoints`.
+//! The verdict on the machine of each other node. Uses no clock and no sockets.
 //!
-//! A member that has left gossip has no speaker. A TCP connection to one of its ports shows whether its machine is down too: a running
-//! kernel accepts or refuses it at once, with or without a listener. A timeout counts only for a node that answered while it was a member;
-//! for other nodes a firewall may be dropping the connection. A firewall may also have changed since, so the ports of the speaker itself
-//! are tried too, which it has used until it left, and a ping.
+//! Gossip knows only whether a speaker runs. When a member is gone, probes show whether its kernel still answers. Silence means death only
+//! if the node answered while it was a member, since a firewall may drop all probes. So each member is checked when it joins, and
+//! afterwards in turn with the others, at a rate that does not depend on their number.
+//!
+//! A node that is cut off cannot tell that from the death of all others. Whatever acts on a verdict needs its own guard against that case.
+
+mod check;
+mod members;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,171 +15,185 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
 
-/// The kubelet's port, which firewalls are the most likely to allow. Nothing is sent, and no listener is needed.
-const KUBELET_PORT: u16 = 10250;
-/// Interval of probes to a member, which show whether it answers at all.
-const MEMBER_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval of probes to a node that has left gossip.
+use self::check::Checks;
+pub use self::check::{Probe, ProbeResult};
+use self::members::Members;
+
+/// Interval of checks of a node that has left gossip, and of changes to [`Unreachable::checked`].
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval of probes to an unreachable node: the routes to its pods return with the first answer.
-const SILENT_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of checks of a dead node: the routes to its pods return with the first answer. Also longer than that of the rings' probes.
+const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node that has left gossip is probed; by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of concurrent probes; each takes up to nine sockets.
-const MAX_CONCURRENT: usize = 16;
 
-/// The result of a probe.
+/// The verdict on another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProbeResult {
-    /// The kernel accepted or refused: the machine is up.
-    Answered,
-    /// No answer in time, or the neighbours report the host as unreachable.
-    Silent,
-    /// The probe could not be sent.
-    Failed,
+pub enum MachineState {
+    /// The node's speaker is a member of gossip.
+    Member,
+    /// The speaker is gone, and the kernel answers.
+    WithoutSpeaker,
+    /// The speaker is gone, and the kernel has stopped answering.
+    Dead(Unreachable),
+    /// The node is no member, and nothing more is known: it is silent as it was before, its first check has not ended, or it has been
+    /// gone for over a minute.
+    Unverifiable,
 }
 
-/// A node that does not answer.
+/// The silence of a dead node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unreachable {
     /// The address that is silent: the one that the node had in gossip.
     pub address: IpAddr,
-    /// Time of the first silent probe.
+    /// End of the first silent check.
     pub since: Instant,
-    /// Time of a recent silent probe. It changes every 5 s, since each change is written to the API server.
+    /// End of a recent silent check. It changes every 5 s, since each change is written to the API server.
     pub checked: Instant,
 }
 
-/// Schedules probes and evaluates their results. Uses no clock and no sockets.
-#[derive(Debug, Default)]
+/// The state machine that schedules probes and evaluates their results.
+#[derive(Debug, Clone, Default)]
 pub struct Prober {
-    nodes: BTreeMap<NodeName, Target>,
-    running: usize,
+    members: Members,
+    former: BTreeMap<NodeName, FormerMember>,
+    checks: Checks,
 }
 
-/// A node that is or was a member.
-#[derive(Debug)]
-struct Target {
+/// A node that has left gossip.
+#[derive(Debug, Clone)]
+struct FormerMember {
     address: SocketAddr,
-    /// Whether the last probe as a member was answered.
+    /// Whether the node answered as a member. Later answers promise nothing: they may be ICMP errors, whose rate Linux limits.
     answers: bool,
-    /// Time at which the node left gossip.
-    gone: Option<Instant>,
-    unreachable: Option<Unreachable>,
-    /// Time of the next probe; `None`: one is running.
-    next: Option<Instant>,
-    /// Incremented when the node leaves or joins, so that results of earlier probes are ignored.
-    generation: u32,
-}
-
-/// A node to probe.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Probe {
-    /// Name of the node.
-    pub node: NodeName,
-    /// Its gossip address.
-    pub address: SocketAddr,
-    is_gone: bool,
-    generation: u32,
-}
-
-// === impl Probe ===
-
-impl Probe {
-    /// The TCP ports to connect to. An answer from any of them counts.
-    pub const fn tcp_ports(&self) -> &'static [u16] {
-        if self.is_gone { &[KUBELET_PORT, ferrolb_bgp::driver::PORT] } else { &[KUBELET_PORT] }
-    }
-
-    /// The UDP port to send an empty datagram to, which a kernel without a speaker refuses by ICMP; `None`: a speaker runs.
-    pub const fn udp_port(&self) -> Option<u16> {
-        if self.is_gone { Some(self.address.port()) } else { None }
-    }
+    state: MachineState,
+    /// `None`: a check is running.
+    next_check: Option<Instant>,
+    forget_at: Instant,
 }
 
 // === impl Prober ===
 
 impl Prober {
-    /// Updates the targets from the members of gossip.
+    /// Follows the members of gossip.
     pub fn members(&mut self, now: Instant, view: &View) {
-        for (name, identity) in view.members.iter().filter(|(name, _)| **name != view.me.name) {
-            let address = identity.addr;
-            match self.nodes.get_mut(name) {
-                Some(node) if node.gone.is_none() && node.address == address => {}
-                known => {
-                    let generation = known.map_or(0, |node| node.generation.wrapping_add(1));
-                    let new =
-                        Target { address, answers: false, gone: None, unreachable: None, next: Some(now), generation };
-                    self.nodes.insert(name.clone(), new);
-                }
-            }
+        let others = view.members.iter().filter(|(name, _)| **name != view.me.name);
+        // Most views differ only in claims and facts.
+        if others.clone().map(|(name, identity)| (name, identity.addr)).eq(self.members.addresses()) {
+            return;
         }
-        let left =
-            self.nodes.iter_mut().filter(|(name, node)| node.gone.is_none() && !view.members.contains_key(*name));
-        for (_, node) in left {
-            node.gone = Some(now);
-            node.next = Some(now);
-            node.generation = node.generation.wrapping_add(1);
+
+        for (name, member) in self.members.remove_missing(view) {
+            self.checks.cancel(&name);
+            let former = FormerMember {
+                address: member.address,
+                answers: member.answers,
+                state: MachineState::Unverifiable,
+                next_check: Some(now),
+                forget_at: now + FORGET_AFTER,
+            };
+            self.former.insert(name, former);
+        }
+
+        for (name, identity) in others {
+            let address = identity.addr;
+            if !self.members.contains(name.as_str()) {
+                // The restart of a speaker changes no firewall.
+                let answers = self.former.remove(name).is_some_and(|node| node.answers && node.address == address);
+                self.checks.cancel(name);
+                self.members.add(now, name, address, answers);
+            }
         }
     }
 
-    /// The next due probe; nodes that have left come first. Pass its result to [`result`](Self::result).
-    pub fn poll(&mut self, now: Instant) -> Option<Probe> {
-        self.nodes.retain(|_, node| node.gone.is_none_or(|gone| now.duration_since(gone) < FORGET_AFTER));
-        if self.running >= MAX_CONCURRENT {
-            return None;
+    /// Notes that an address has just answered a probe of the rings.
+    ///
+    /// That proves life. It does not prove that this machine's probes are answered, since it may have taken the tunnel.
+    pub fn ring_answered(&mut self, now: Instant, address: IpAddr) {
+        for (name, node) in self.former.iter_mut().filter(|(_, node)| node.address.ip() == address) {
+            self.checks.cancel(name);
+            node.state = MachineState::WithoutSpeaker;
+            node.next_check = Some(now + SHORT_INTERVAL);
         }
-        let due = self.nodes.iter_mut().filter(|(_, node)| node.next.is_some_and(|next| next <= now));
-        let (name, node) = due.min_by_key(|(_, node)| node.gone.is_none())?;
-        node.next = None;
-        self.running += 1;
-        Some(Probe {
-            node: name.clone(),
-            address: node.address,
-            is_gone: node.gone.is_some(),
-            generation: node.generation,
-        })
+    }
+
+    /// The next probe to send. The result of each must be passed to [`result`](Self::result).
+    pub fn poll(&mut self, now: Instant) -> Option<Probe> {
+        self.former.retain(|_, node| now < node.forget_at);
+
+        // Nodes that are known to be dead must not delay the verdict on another.
+        let due = self.former.iter_mut().filter(|(_, node)| node.next_check.is_some_and(|at| at <= now));
+        if self.checks.has_room()
+            && let Some((name, node)) = due.min_by_key(|(_, node)| (node.silence().is_some(), node.next_check))
+        {
+            node.next_check = None;
+            self.checks.start(now, name.clone(), node.address, false);
+        } else if let Some((name, address)) = self.members.take_due(now) {
+            self.checks.start(now, name, address, true);
+        }
+
+        self.checks.poll(now)
     }
 
     /// Handles the result of a probe.
     pub fn result(&mut self, now: Instant, probe: &Probe, result: ProbeResult) {
-        self.running = self.running.saturating_sub(1);
-        let Some(node) = self.nodes.get_mut(&probe.node).filter(|node| node.generation == probe.generation) else {
-            return;
-        };
-        if node.gone.is_none() {
-            node.answers = result == ProbeResult::Answered;
-            node.next = Some(now + MEMBER_INTERVAL);
-            return;
-        }
-        node.next = Some(now + GONE_INTERVAL);
-        match result {
-            ProbeResult::Silent if node.answers => {
-                node.next = Some(now + SILENT_INTERVAL);
-                let unreachable = node.unreachable.get_or_insert(Unreachable {
-                    address: node.address.ip(),
-                    since: now,
-                    checked: now,
-                });
-                if now >= unreachable.checked + GONE_INTERVAL {
-                    unreachable.checked = now;
-                }
-            }
-            ProbeResult::Silent | ProbeResult::Failed => {}
-            ProbeResult::Answered => node.unreachable = None,
+        let Some(result) = self.checks.result(probe, result) else { return };
+        match self.former.get_mut(&probe.node) {
+            Some(node) => node.checked(now, result),
+            None => self.members.checked(now, &probe.node, result),
         }
     }
 
     /// Time at which to call [`poll`](Self::poll) again if nothing happens before; `None`: never.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let due = self.nodes.values().filter_map(|node| node.next);
-        let due = due.filter(|_| self.running < MAX_CONCURRENT);
-        due.chain(self.nodes.values().filter_map(|node| Some(node.gone? + FORGET_AFTER))).min()
+        let has_room = self.checks.has_room();
+        let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
+        let ends = self.former.values().map(|node| node.forget_at);
+        due.chain(ends).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
     }
 
-    /// The nodes that are gone and do not answer.
+    /// The verdict on another node.
+    pub fn state(&self, node: &str) -> MachineState {
+        if self.members.contains(node) {
+            return MachineState::Member;
+        }
+        self.former.get(node).map_or(MachineState::Unverifiable, |node| node.state)
+    }
+
+    /// The dead nodes.
     pub fn unreachable(&self) -> BTreeMap<NodeName, Unreachable> {
-        self.nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.unreachable?))).collect()
+        self.former.iter().filter_map(|(name, node)| Some((name.clone(), node.silence()?))).collect()
+    }
+
+    /// The members that have answered no probe for half a minute or more. After a crash they would be unverifiable.
+    pub fn silent_members(&self) -> impl Iterator<Item = &NodeName> {
+        self.members.silent()
+    }
+}
+
+// === impl FormerMember ===
+
+impl FormerMember {
+    const fn silence(&self) -> Option<Unreachable> {
+        if let MachineState::Dead(silence) = self.state { Some(silence) } else { None }
+    }
+
+    fn checked(&mut self, now: Instant, result: ProbeResult) {
+        let mut interval = GONE_INTERVAL;
+        match result {
+            ProbeResult::Answered => self.state = MachineState::WithoutSpeaker,
+            ProbeResult::Silent if self.answers => {
+                let first = Unreachable { address: self.address.ip(), since: now, checked: now };
+                let mut silence = self.silence().unwrap_or(first);
+                if silence.checked + GONE_INTERVAL <= now {
+                    silence.checked = now;
+                }
+                self.state = MachineState::Dead(silence);
+                interval = SHORT_INTERVAL;
+            }
+            ProbeResult::Silent => self.state = MachineState::Unverifiable,
+            ProbeResult::Failed => interval = SHORT_INTERVAL,
+        }
+        self.next_check = Some(now + interval);
     }
 }
 

@@ -1,150 +1,330 @@
-//! A node is unreachable when it is gone and silent, and has answered before.
+//! Verdicts and the cost of probes, in virtual time.
+
+use std::collections::BTreeSet;
 
 use ferrolb_gossip::Identity;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 
+use super::ProbeResult::{Answered, Failed, Silent};
 use super::*;
 
-fn identity(name: &str, host: u8) -> Identity {
-    Identity { name: name.into(), addr: ([192, 0, 2, host], 7946).into(), boot: 1, rejoins: 0 }
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+/// Time from gossip's verdict to that on the machine.
+const VERDICT: Duration = Duration::from_millis(300);
+
+/// A prober on node 0, and its driver.
+struct Scene {
+    prober: Prober,
+    view: View,
+    now: Instant,
+    round_trip: Duration,
+    pending: Vec<(Instant, Probe, ProbeResult)>,
 }
 
-fn view(others: &[&str]) -> View {
-    let mut view = View::new(identity("me", 1));
-    view.members.extend(others.iter().map(|name| (NodeName::from(*name), identity(name, name.as_bytes()[0]))));
-    view
+fn identity(node: u16) -> Identity {
+    let [high, low] = node.to_be_bytes();
+    Identity::new(node.to_string().as_str(), ([10, 0, high, low], 7946).into(), 1)
 }
 
-#[expect(clippy::disallowed_methods, reason = "any moment will do")]
-fn start() -> Instant {
-    Instant::now()
-}
-
-/// Probes every due node with the same result; returns their names.
-fn probe_all(prober: &mut Prober, now: Instant, result: ProbeResult) -> Vec<String> {
-    let probes: Vec<Probe> = std::iter::from_fn(|| prober.poll(now)).collect();
-    for probe in &probes {
-        prober.result(now, probe, result);
-    }
-    probes.iter().map(|probe| probe.node.to_string()).collect()
-}
-
-fn unreachable(prober: &Prober) -> Vec<String> {
-    prober.unreachable().keys().map(ToString::to_string).collect()
-}
-
-/// A prober whose node `a` has answered and is gone.
-fn gone(now: Instant) -> Prober {
-    let mut prober = Prober::default();
-    prober.members(now, &view(&["a", "b"]));
-    assert_eq!(probe_all(&mut prober, now, ProbeResult::Answered), ["a", "b"]);
-    prober.members(now, &view(&["b"]));
-    prober
-}
-
-#[test]
-fn a_node_that_is_gone_and_silent_is_unreachable_until_kubernetes_has_noticed() {
-    let begin = start();
-    let mut prober = gone(begin);
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
-    assert_eq!(prober.next_deadline(), Some(begin), "probed at once");
-    let mut now = begin;
-    while now < begin + FORGET_AFTER {
-        assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
-        let checked = begin + GONE_INTERVAL * u32::try_from((now - begin).as_secs() / GONE_INTERVAL.as_secs()).unwrap();
-        assert_eq!(
-            prober.unreachable()["a"],
-            Unreachable { address: identity("a", b'a').addr.ip(), since: begin, checked }
-        );
-        assert_eq!(prober.next_deadline(), Some(now + SILENT_INTERVAL));
-        now += SILENT_INTERVAL;
-    }
-    assert_eq!(
-        probe_all(&mut prober, now, ProbeResult::Answered),
-        ["b"],
-        "members are probed again, forgotten nodes are not"
-    );
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
-}
-
-#[test]
-fn a_node_whose_speaker_alone_is_gone_is_reachable_until_its_machine_is_down_too() {
-    let now = start();
-    let mut prober = gone(now);
-    probe_all(&mut prober, now, ProbeResult::Answered);
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
-    let later = now + GONE_INTERVAL;
-    probe_all(&mut prober, later, ProbeResult::Silent);
-    assert_eq!(
-        prober.unreachable()["a"],
-        Unreachable { address: identity("a", b'a').addr.ip(), since: later, checked: later }
-    );
-    probe_all(&mut prober, later + GONE_INTERVAL, ProbeResult::Answered);
-    assert_eq!(unreachable(&prober), [] as [&str; 0], "it has come back");
-}
-
-#[test]
-fn silence_of_a_node_that_has_never_answered_does_not_count() {
-    for before in [ProbeResult::Silent, ProbeResult::Failed] {
-        let now = start();
+impl Scene {
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    fn new(nodes: u16) -> Self {
+        let now = Instant::now();
+        let mut view = View::new(identity(0));
+        view.members.extend((1..nodes).map(|node| (identity(node).name, identity(node))));
         let mut prober = Prober::default();
-        prober.members(now, &view(&["a"]));
-        probe_all(&mut prober, now, before);
-        prober.members(now, &view(&[]));
-        assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
-        assert_eq!(unreachable(&prober), [] as [&str; 0], "{before:?}");
+        prober.members(now, &view);
+        Self { prober, view, now, round_trip: Duration::ZERO, pending: Vec::new() }
+    }
+
+    /// Two nodes, of which node 1 has answered and is gone.
+    fn after_departure() -> Self {
+        let mut scene = Self::new(2);
+        scene.run(SECOND, Answered);
+        scene.leave(1);
+        scene
+    }
+
+    fn join(&mut self, identity: Identity) {
+        self.view.members.insert(identity.name.clone(), identity);
+        self.prober.members(self.now, &self.view);
+    }
+
+    fn leave(&mut self, node: u16) {
+        self.view.members.remove(&identity(node).name);
+        self.prober.members(self.now, &self.view);
+    }
+
+    fn run(&mut self, time: Duration, result: ProbeResult) -> Vec<Probe> {
+        self.run_with(time, |_| result)
+    }
+
+    /// Lets time pass, and returns the probes that were sent.
+    fn run_with(&mut self, time: Duration, mut network: impl FnMut(&Probe) -> ProbeResult) -> Vec<Probe> {
+        let end = self.now + time;
+        let mut sent = Vec::new();
+        loop {
+            let next = self.pending.iter().map(|(at, ..)| *at).chain(self.prober.next_deadline()).min();
+            let Some(next) = next.filter(|at| *at <= end) else { break };
+            self.now = self.now.max(next);
+
+            for (_, probe, result) in self.pending.extract_if(.., |(at, ..)| *at <= self.now) {
+                self.prober.result(self.now, &probe, result);
+            }
+            while let Some(probe) = self.prober.poll(self.now) {
+                let (delay, result) = match network(&probe) {
+                    Answered if self.round_trip < probe.timeout() => (self.round_trip, Answered),
+                    Answered | Silent => (probe.timeout(), Silent),
+                    Failed => (Duration::ZERO, Failed),
+                };
+                self.pending.push((self.now + delay, probe.clone(), result));
+                sent.push(probe);
+            }
+            assert!(self.prober.next_deadline().is_none_or(|at| at > self.now), "what was due is done");
+        }
+        self.now = end;
+        sent
+    }
+
+    fn is_dead(&self, node: u16) -> bool {
+        self.prober.unreachable().contains_key(&identity(node).name)
     }
 }
 
 #[test]
-fn a_node_that_is_gone_is_also_probed_on_the_ports_of_its_speaker() {
-    let now = start();
-    let mut prober = Prober::default();
-    prober.members(now, &view(&["a"]));
-    let member = prober.poll(now).unwrap();
-    assert_eq!((member.tcp_ports(), member.udp_port()), (&[10250][..], None));
-
-    prober.members(now, &view(&[]));
-    let gone = prober.poll(now).unwrap();
-    assert_eq!((gone.tcp_ports(), gone.udp_port()), (&[10250, 179][..], Some(7946)));
+fn a_probe_between_a_crash_and_the_verdict_of_gossip_does_not_hide_the_crash() {
+    for seconds in 1..130 {
+        let mut scene = Scene::new(2);
+        scene.run(SECOND * seconds, Answered);
+        scene.run(SECOND * 20, Silent);
+        scene.leave(1);
+        scene.run(VERDICT, Silent);
+        assert!(scene.is_dead(1), "a crash after {seconds} s");
+    }
 }
 
 #[test]
-fn a_probe_that_cannot_be_sent_changes_nothing() {
-    let now = start();
-    let mut prober = gone(now);
-    probe_all(&mut prober, now, ProbeResult::Failed);
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
-    probe_all(&mut prober, now + GONE_INTERVAL, ProbeResult::Silent);
-    assert_eq!(unreachable(&prober), ["a"]);
-    probe_all(&mut prober, now + GONE_INTERVAL * 2, ProbeResult::Failed);
-    assert_eq!(prober.unreachable()["a"].checked, now + GONE_INTERVAL, "no new result");
+fn a_restart_of_the_speaker_does_not_hide_a_crash_right_after_it() {
+    let mut scene = Scene::after_departure();
+    scene.join(identity(1));
+    scene.leave(1);
+    scene.run(VERDICT, Silent);
+    assert!(scene.is_dead(1));
 }
 
 #[test]
-fn a_node_that_returns_is_reachable_at_once_and_earlier_results_do_not_count() {
-    let now = start();
-    let mut prober = gone(now);
-    let before = prober.poll(now).unwrap();
-    prober.members(now, &view(&["a", "b"]));
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
-    prober.result(now, &before, ProbeResult::Answered);
-    // It goes again before its first probe as a member.
-    prober.members(now, &view(&["b"]));
-    assert_eq!(probe_all(&mut prober, now, ProbeResult::Silent), ["a"]);
-    assert_eq!(unreachable(&prober), [] as [&str; 0]);
+fn any_single_lost_probe_changes_no_verdict() {
+    for lost in 0..8 {
+        let mut numbers = 0..;
+        let mut network = |_: &Probe| if numbers.next() == Some(lost) { Silent } else { Answered };
+        let mut scene = Scene::new(2);
+        scene.run_with(SECOND, &mut network);
+        scene.leave(1);
+        for _ in 0..100 {
+            scene.run_with(VERDICT, &mut network);
+            assert!(!scene.is_dead(1), "probe {lost}");
+        }
+
+        scene.run(GONE_INTERVAL + VERDICT, Silent);
+        assert!(scene.is_dead(1), "probe {lost}");
+    }
 }
 
 #[test]
-fn nodes_that_are_gone_are_probed_first_and_few_at_a_time() {
-    let now = start();
-    let mut prober = gone(now);
-    let many: Vec<String> = (0..40).map(|number| format!("b{number}")).collect();
-    prober.members(now, &view(&many.iter().map(String::as_str).collect::<Vec<_>>()));
-    let probes: Vec<Probe> = std::iter::from_fn(|| prober.poll(now)).collect();
-    assert_eq!(probes.len(), MAX_CONCURRENT);
-    assert!(probes[..2].iter().all(|probe| ["a", "b"].contains(&probe.node.as_ref())), "{probes:?}");
-    assert!(prober.next_deadline().is_some_and(|deadline| deadline > now), "the others wait for these");
-    prober.result(now, &probes[0], ProbeResult::Silent);
-    assert_eq!(prober.next_deadline(), Some(now));
-    assert!(prober.poll(now).is_some());
+fn a_silent_node_is_dead_until_it_answers_or_returns_or_kubernetes_has_noticed() {
+    let mut scene = Scene::after_departure();
+    assert_eq!(scene.prober.state("1"), MachineState::Unverifiable);
+    let since = scene.now + VERDICT;
+    scene.run(GONE_INTERVAL, Silent);
+    let silence = Unreachable { address: identity(1).addr.ip(), since, checked: since };
+    assert_eq!(scene.prober.state("1"), MachineState::Dead(silence));
+    scene.run(SECOND, Silent);
+    assert!(scene.prober.unreachable()["1"].checked >= since + GONE_INTERVAL);
+
+    scene.run(SECOND, Answered);
+    assert_eq!(scene.prober.state("1"), MachineState::WithoutSpeaker);
+    scene.run(SECOND * 10, Silent);
+    scene.join(identity(1));
+    assert_eq!(scene.prober.state("1"), MachineState::Member);
+
+    scene.leave(1);
+    scene.run(SECOND * 59, Silent);
+    assert!(scene.is_dead(1));
+    scene.run(SECOND, Silent);
+    assert_eq!((scene.prober.state("1"), scene.prober.next_deadline()), (MachineState::Unverifiable, None));
+}
+
+#[test]
+fn a_member_that_answers_nothing_is_listed_and_never_dead() {
+    for at_first in [Answered, Silent, Failed] {
+        let mut scene = Scene::new(2);
+        scene.run(SECOND * 20, at_first);
+        assert_eq!(scene.prober.silent_members().count(), 0);
+        scene.run(MINUTE * 2, Silent);
+        assert_eq!(scene.prober.silent_members().count(), 1);
+
+        scene.leave(1);
+        scene.run(SECOND, Answered);
+        scene.run(SECOND * 10, Silent);
+        assert_eq!(scene.prober.state("1"), MachineState::Unverifiable);
+    }
+}
+
+#[test]
+fn answers_at_a_former_address_do_not_count() {
+    let mut scene = Scene::after_departure();
+    scene.join(Identity { addr: identity(9).addr, ..identity(1) });
+    scene.leave(1);
+    scene.run(SECOND, Silent);
+    assert_eq!(scene.prober.state("1"), MachineState::Unverifiable);
+}
+
+#[test]
+fn a_slow_answer_counts() {
+    let mut scene = Scene::after_departure();
+    scene.round_trip = Duration::from_millis(290);
+    scene.run(SECOND, Answered);
+    assert_eq!(scene.prober.state("1"), MachineState::WithoutSpeaker);
+}
+
+#[test]
+fn a_node_that_cannot_send_calls_no_other_dead() {
+    let mut scene = Scene::after_departure();
+    scene.run_with(SECOND * 10, |probe| if probe.tcp_ports().is_empty() { Silent } else { Failed });
+    assert_eq!(scene.prober.state("1"), MachineState::Unverifiable);
+}
+
+#[test]
+fn a_node_lives_for_as_long_as_it_answers_the_rings() {
+    let mut scene = Scene::after_departure();
+    scene.run(VERDICT / 2, Silent);
+    for _ in 0..20 {
+        scene.prober.ring_answered(scene.now, identity(1).addr.ip());
+        assert_eq!(scene.run(SECOND / 2, Silent), []);
+        assert_eq!(scene.prober.state("1"), MachineState::WithoutSpeaker);
+    }
+
+    scene.run(SECOND, Silent);
+    assert!(scene.is_dead(1));
+}
+
+#[test]
+fn ports_are_tried_only_after_a_ping_and_those_of_the_speaker_only_when_it_is_gone() {
+    let ports = |probes: Vec<Probe>| probes.iter().map(|it| (it.tcp_ports(), it.udp_port())).collect::<Vec<_>>();
+    let ping = (&[][..], None);
+    let kubelet = (&[10250][..], None);
+    let all = (&[10250, 179][..], Some(7946));
+    assert_eq!(ports(Scene::new(2).run(VERDICT, Answered)), [ping]);
+    assert_eq!(ports(Scene::new(2).run(VERDICT, Silent)), [ping, kubelet, kubelet]);
+    assert_eq!(ports(Scene::after_departure().run(VERDICT, Silent)), [ping, all, all]);
+}
+
+#[test]
+fn many_former_members_are_checked_a_few_at_a_time() {
+    let mut scene = Scene::new(161);
+    scene.run(SECOND * 10, Answered);
+    for node in 1..=160 {
+        scene.leave(node);
+    }
+    for round in 1..=10 {
+        scene.run(VERDICT, Silent);
+        assert_eq!(scene.prober.unreachable().len(), 16 * round);
+    }
+}
+
+#[test]
+fn the_cost_at_rest_does_not_grow_with_the_cluster_and_any_crash_is_seen_in_time() {
+    for seed in 0..5 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        for nodes in [10, 80, 1_000] {
+            for (loss, most_probes, most_targets) in [(0.0, 12, 12), (0.1, 24, 14), (1.0, 36, 13)] {
+                let context = format!("seed {seed}, {nodes} nodes, loss {loss}");
+                let victim = rng.random_range(1..nodes);
+                let mut network = |_: &Probe| if rng.random_bool(loss) { Silent } else { Answered };
+                let mut scene = Scene::new(nodes);
+                scene.run_with(MINUTE * 3, &mut network);
+                for _ in 0..10 {
+                    let probes = scene.run_with(MINUTE, &mut network);
+                    let targets: BTreeSet<_> = probes.iter().map(|probe| &probe.node).collect();
+                    assert!(probes.len() <= most_probes && targets.len() <= most_targets, "{context}: {probes:?}");
+                }
+
+                scene.leave(victim);
+                scene.run(VERDICT, Silent);
+                assert_eq!(scene.is_dead(victim), loss < 1.0, "{context}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_change_of_all_firewalls_is_noticed_sooner_than_in_turn() {
+    let mut scene = Scene::new(80);
+    scene.run(MINUTE * 10, Answered);
+    scene.run(MINUTE * 2, Silent);
+    assert_eq!(scene.prober.silent_members().count(), 79);
+    scene.run(MINUTE * 2, Answered);
+    assert_eq!(scene.prober.silent_members().count(), 0);
+}
+
+/// `SEED` chooses another run, and `FUZZ_SECONDS=60` runs for that time.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "how long to run")]
+fn fuzzed_inputs_make_no_node_dead_without_evidence_and_leave_none_unchecked() {
+    let first: u64 = std::env::var("SEED").map_or(0, |seed| seed.parse().unwrap());
+    let seconds = std::env::var("FUZZ_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
+    let began = Instant::now();
+
+    let seeds = (first..).take_while(|seed| seed - first < 200 || began.elapsed().as_secs() < seconds);
+    assert!(seeds.map(fuzz).sum::<usize>() > 0, "no node was ever dead");
+}
+
+/// Runs random inputs, among them stalls and repeated results. Returns how often a node was seen dead.
+fn fuzz(seed: u64) -> usize {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut scene = Scene::new(5);
+    let mut results: Vec<(Probe, ProbeResult)> = Vec::new();
+    // For each node, the number of results at its last sign of life.
+    let mut alive_at = BTreeMap::new();
+    let mut deaths = 0;
+    for _ in 0..300 {
+        let node = rng.random_range(1..5);
+        match rng.random_range(0..12) {
+            0 => scene.join(Identity { addr: identity(rng.random_range(node..node + 2)).addr, ..identity(node) }),
+            1 => scene.leave(node),
+            2 => scene.prober.ring_answered(scene.now, identity(node).addr.ip()),
+            3 => scene.now += SECOND * rng.random_range(0..20),
+            4 => scene.round_trip = Duration::from_millis(rng.random_range(0..350)),
+            5 | 6 if !results.is_empty() => {
+                let (probe, result) = &results[rng.random_range(results.len().saturating_sub(9)..results.len())];
+                scene.prober.result(scene.now, probe, *result);
+            }
+            _ => {
+                scene.run_with(Duration::from_millis(1 << rng.random_range(4..13)), |probe| {
+                    let result = [Answered, Failed, Silent, Silent, Silent][rng.random_range(0..5)];
+                    results.push((probe.clone(), result));
+                    result
+                });
+            }
+        }
+
+        for name in scene.view.members.keys().filter(|name| **name != scene.view.me.name) {
+            assert_eq!(scene.prober.state(name.as_str()), MachineState::Member, "seed {seed}");
+            alive_at.insert(name.clone(), results.len());
+        }
+        for (name, silence) in scene.prober.unreachable() {
+            let is_its = |probe: &Probe| probe.node == name && probe.address.ip() == silence.address;
+            let (before, after) = results.split_at(alive_at[&name]);
+            assert!(before.iter().any(|(it, result)| is_its(it) && it.is_member && *result == Answered), "seed {seed}");
+            assert!(after.iter().filter(|(it, result)| is_its(it) && *result != Failed).count() >= 3, "seed {seed}");
+            deaths += 1;
+        }
+    }
+
+    scene.run(MINUTE * 3, Silent);
+    assert_eq!(scene.prober.silent_members().count(), scene.view.members.len() - 1, "seed {seed}");
+    assert!(scene.prober.former.is_empty(), "seed {seed}");
+    deaths
 }

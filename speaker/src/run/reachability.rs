@@ -14,19 +14,15 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::{TcpSocket, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{now, sleep_until};
-use crate::reachability::{ProbeResult, Prober, Unreachable};
+use crate::reachability::{Probe, ProbeResult, Prober, Unreachable};
 
-/// Connections per probe, since a packet may be lost.
-const ATTEMPTS: u32 = 3;
-/// Time between two connections, and after the last: longer than a round trip in a cluster.
-const TIMEOUT: Duration = Duration::from_millis(100);
 /// Time until a report that could not be written is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -60,7 +56,7 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
     view.mark_changed();
     loop {
         while let Some(next) = prober.poll(now()) {
-            probes.spawn(async move { (probe(next.address.ip(), next.tcp_ports(), next.udp_port()).await, next) });
+            probes.spawn(async move { (probe(&next).await, next) });
         }
         let deadline = prober.next_deadline();
         tokio::select! {
@@ -85,37 +81,41 @@ async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<
     }
 }
 
-/// Whether a machine answers on any of the ports, or, with `udp_port`, to a ping. All but the first are tried only if that is silent: a router or another BGP daemon may
-/// log a connection to its port.
-async fn probe(ip: IpAddr, tcp_ports: &[u16], udp_port: Option<u16>) -> ProbeResult {
+/// Sends a probe, and waits for the first answer or for its timeout.
+pub(super) async fn probe(probe: &Probe) -> ProbeResult {
+    let ip = probe.address.ip();
+    let is_member = probe.is_member;
     let mut pending = JoinSet::new();
-    let mut result = ProbeResult::Silent;
-    for attempt in 0..ATTEMPTS {
-        let ports = if attempt == 0 { 1 } else { tcp_ports.len() };
-        for port in tcp_ports.iter().take(ports) {
-            pending.spawn(connect(SocketAddr::new(ip, *port)));
-        }
-        if let Some(port) = udp_port.filter(|_| attempt > 0) {
-            pending.spawn(send_datagram(SocketAddr::new(ip, port)));
-            // Linux limits the rate of its errors, and the datagrams of gossip use that up. It does not limit echo replies.
-            pending.spawn(async move { echo(ip).await.map_err(|_unknown| ErrorKind::TimedOut.into()) });
-        }
+    // Where this node may not ping, the ports decide.
+    pending.spawn(async move { echo(ip, is_member).await.map_err(|_unknown| ErrorKind::TimedOut.into()) });
+    for port in probe.tcp_ports() {
+        pending.spawn(send_syn(SocketAddr::new(ip, *port)));
+    }
+    if let Some(port) = probe.udp_port() {
+        pending.spawn(send_datagram(SocketAddr::new(ip, port)));
+    }
 
-        // A firewall may reject one port as if the host were unreachable, so only an answer ends the wait.
-        let deadline = now() + TIMEOUT;
-        while let Ok(Some(Ok(outcome))) = tokio::time::timeout_at(deadline.into(), pending.join_next()).await {
-            match outcome.map_or_else(|error| classify_error(error.kind()), |()| ProbeResult::Answered) {
-                ProbeResult::Answered => return ProbeResult::Answered,
-                ProbeResult::Failed => result = ProbeResult::Failed,
-                ProbeResult::Silent => {}
-            }
+    // A firewall may reject one port as if the host were unreachable, so only an answer ends the wait.
+    let deadline = now() + probe.timeout();
+    let mut result = ProbeResult::Silent;
+    while let Ok(Some(Ok(outcome))) = tokio::time::timeout_at(deadline.into(), pending.join_next()).await {
+        match outcome.map_or_else(|error| classify_error(error.kind()), |()| ProbeResult::Answered) {
+            ProbeResult::Answered => return ProbeResult::Answered,
+            ProbeResult::Failed => result = ProbeResult::Failed,
+            ProbeResult::Silent => {}
         }
     }
     result
 }
 
-async fn connect(address: SocketAddr) -> io::Result<()> {
-    TcpStream::connect(address).await.map(drop)
+/// Waits for the answer to a SYN, and resets the connection before a listener can accept and log it.
+async fn send_syn(address: SocketAddr) -> io::Result<()> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
+    // Linux then delays the last ACK of the handshake by 200 ms (`tcp_rcv_synsent_state_process` in net/ipv4/tcp_input.c).
+    socket.set_tcp_quickack(false)?;
+    // Closing then sends a reset (`__tcp_close` in net/ipv4/tcp.c).
+    socket.set_linger(Some(Duration::ZERO))?;
+    TcpSocket::from_std_stream(socket.into()).connect(address).await.map(drop)
 }
 
 /// Sends an empty datagram, and waits for the error that an ICMP message causes (`udp(7)`, "Error handling").
@@ -129,8 +129,10 @@ async fn send_datagram(address: SocketAddr) -> io::Result<()> {
     Err(socket.take_error()?.unwrap_or_else(|| ErrorKind::TimedOut.into()))
 }
 
-/// Sends an ICMP echo request (RFC 792, RFC 4443 section 4.1), and waits for any ICMP message from the address. Needs `CAP_NET_RAW`.
-async fn echo(ip: IpAddr) -> io::Result<()> {
+/// Sends an ICMP echo request (RFC 792, RFC 4443 section 4.1), and waits for an ICMP message from the address. Needs `CAP_NET_RAW`.
+///
+/// Any message proves life, but only a reply shows that pings are answered: a member sends echo requests of its own.
+async fn echo(ip: IpAddr, needs_reply: bool) -> io::Result<()> {
     // Identifier and sequence number are 0. The kernel fills in the checksum of ICMPv6.
     let (domain, protocol, request) = match ip {
         IpAddr::V4(_) => (Domain::IPV4, Protocol::ICMPV4, [8, 0, 0xf7, 0xff, 0, 0, 0, 0]),
@@ -144,7 +146,15 @@ async fn echo(ip: IpAddr) -> io::Result<()> {
 
     let socket = UdpSocket::from_std(socket)?;
     socket.send(&request).await?;
-    socket.recv(&mut [0]).await.map(drop)
+    loop {
+        // Only a raw socket of IPv4 delivers the IP header (`raw(7)`, RFC 3542 section 3). Replies have no options.
+        let mut packet = [0; 21];
+        socket.recv(&mut packet).await?;
+        let is_reply = if ip.is_ipv4() { matches!(packet, [0x45, .., 0]) } else { matches!(packet, [129, ..]) };
+        if is_reply || !needs_reply {
+            return Ok(());
+        }
+    }
 }
 
 fn classify_error(error: ErrorKind) -> ProbeResult {
@@ -203,10 +213,26 @@ mod tests {
 
     #[tokio::test]
     async fn a_living_kernel_answers_without_a_listener() {
-        let ip = IpAddr::from([127, 0, 0, 1]);
-        assert_eq!(probe(ip, &[1], None).await, ProbeResult::Answered);
-        let refused = send_datagram(SocketAddr::new(ip, 1)).await.unwrap_err();
-        assert_eq!(classify_error(refused.kind()), ProbeResult::Answered);
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        for outcome in [send_syn(address).await, send_datagram(address).await] {
+            assert_eq!(classify_error(outcome.unwrap_err().kind()), ProbeResult::Answered);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_listener_answers_and_gets_no_connection() {
+        // A stall of this thread lets the handshake end, so one of several attempts has to do.
+        for _ in 0..20 {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().unwrap();
+            send_syn(address).await.unwrap();
+
+            let client = std::net::TcpStream::connect(address).unwrap();
+            if listener.accept().unwrap().1 == client.local_addr().unwrap() {
+                return;
+            }
+        }
+        panic!("every probe was accepted");
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) const RETURN: u16 = 0x06;
 const IPPROTO_RAW: i32 = 255;
 /// Time after an echo request for which its reply shows that a node has rules.
 const REPLY_WITHIN: Duration = Duration::from_secs(1);
+/// Time for which an unanswered probe is remembered, at least.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The sender of an installation's probes and the receiver of their answers, in both families.
 #[derive(Debug)]
@@ -41,7 +43,7 @@ pub struct ProbeSocket {
 struct WaitingSegment {
     source: IpAddr,
     mtu: u16,
-    until: Instant,
+    since: Instant,
 }
 
 // === impl ProbeSocket ===
@@ -69,12 +71,11 @@ impl ProbeSocket {
     /// The node lacks the source address, the device or a route, or its firewall drops the packet.
     pub fn send(&mut self, source: IpAddr, next_hop: NextHop, mtu: u16) -> io::Result<()> {
         let now = Instant::now();
-        let until = now + REPLY_WITHIN;
         if self.next_cleanup <= now {
-            self.waiting.retain(|_, segment| now < segment.until);
-            self.next_cleanup = until;
+            self.waiting.retain(|_, segment| now < segment.since + CLEANUP_INTERVAL);
+            self.next_cleanup = now + CLEANUP_INTERVAL;
         }
-        self.waiting.insert(next_hop, WaitingSegment { source, mtu, until });
+        self.waiting.insert(next_hop, WaitingSegment { source, mtu, since: now });
 
         let probe = Probe { instance: self.instance, in_tunnel: next_hop.in_tunnel, is_first: true, token: self.token };
         self.send_request(probe, source, next_hop)
@@ -95,9 +96,11 @@ impl ProbeSocket {
                 return (next_hop, answer);
             }
 
-            if let Some(segment) = self.waiting.remove(&next_hop)
-                && Instant::now() < segment.until
-            {
+            let Some(segment) = self.waiting.remove(&next_hop) else { continue };
+            if segment.since.elapsed() > REPLY_WITHIN {
+                // A stall of this thread must not make the node look silent.
+                self.send(segment.source, next_hop, segment.mtu).ok();
+            } else {
                 // A packet that this node's firewall refuses counts as lost: the answer, or its absence, shows which one it was.
                 let probe = Probe { instance: self.instance, is_first: false, ..probe };
                 self.send_segment(probe, &segment, next_hop).ok();

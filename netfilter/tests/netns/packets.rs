@@ -306,20 +306,29 @@ async fn a_probe_is_lost_where_the_packets_of_clients_would_be() {
     }
 }
 
+#[tokio::test]
+async fn a_probe_is_answered_although_its_first_reply_is_read_late() {
+    let Some(_network) = Network::new(Duplication::Dup) else { return };
+    let [_, node, member, _] = ADDRESSES[0];
+    let mut socket = ProbeSocket::open(0, "").unwrap();
+    socket.send(ip(node), on_link(member), MTU).unwrap();
+
+    // The stall itself, and no wait for an event.
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    assert_eq!(tokio::time::timeout(DEADLINE, socket.receive()).await.unwrap().0, on_link(member));
+}
+
 /// The best answer to 20 probes. A speaker sends as many, since an echo request can overtake its segment.
 async fn answer(socket: &mut ProbeSocket, node: &str, member: &str) -> Answer {
-    let mut last = None;
     for _ in 0..20 {
         socket.send(ip(node), on_link(member), MTU).unwrap();
-        // After a stall of this thread, the probe has expired.
-        let Ok((from, answer)) = tokio::time::timeout(DEADLINE, socket.receive()).await else { continue };
+        let (from, answer) = tokio::time::timeout(DEADLINE, socket.receive()).await.unwrap();
         assert_eq!(from, on_link(member));
-        last = Some(answer);
         if answer != Answer::Lost {
             return answer;
         }
     }
-    last.unwrap()
+    Answer::Lost
 }
 
 #[tokio::test]

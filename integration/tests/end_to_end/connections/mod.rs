@@ -5,8 +5,9 @@ mod obstacles;
 mod tunnel;
 
 use std::net::{IpAddr, SocketAddr};
+use std::process::Stdio;
 
-use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting};
+use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
 use serde_json::Value;
 
 use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, target};
@@ -279,4 +280,31 @@ fn a_node_without_rules_gets_no_probe_that_it_would_pass_to_its_router() {
         lab.wait_for("the node is probed", |_| (packets("node-2", "requests") >= enough).then_some(())).unwrap();
     }
     assert_eq!(packets("gateway", "segments"), 0);
+}
+
+#[test]
+fn connections_survive_moves_to_and_from_a_speaker_of_0_3_0() {
+    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip(releases::NOT_AT_HAND) };
+    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let script = format!(
+        "exec {} --source dir=/run/lab/source --node-name node-2 --keep-connections --cluster-id lab --gossip-profile relaxed \
+         --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/node-2.sock",
+        releases::speaker(released.as_ref(), "0.3.0", folder.path()).unwrap().display()
+    );
+    scene.lab.stop("node-2").unwrap();
+    shell(&scene.lab, "node-2", "nft 'delete table ip ferrolb-rings; delete table ip6 ferrolb-rings'");
+    scene.wait_for("node-1", "has no ring", |connections| connections["ring"].as_array().unwrap().is_empty());
+    let mut speaker =
+        scene.lab.command("node-2", &["sh", "-c", &script]).unwrap().stderr(Stdio::null()).spawn().unwrap();
+    scene.rings_are_whole();
+
+    for _ in 0..2 {
+        let owner = scene.open(&Traffic::TCP);
+        scene.drain(&owner);
+        scene.all_work("a move");
+        scene.lab.undrain(&owner).unwrap();
+    }
+    speaker.kill().unwrap();
+    speaker.wait().unwrap();
 }

@@ -12,7 +12,6 @@ mod local_route;
 mod netlink;
 mod notifications;
 mod other_routes;
-mod return_path;
 mod route_filter;
 mod route_message;
 mod sockets;
@@ -30,7 +29,6 @@ pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
-pub use self::return_path::{has_return_routes, write_return_routes};
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
 

@@ -55,9 +55,12 @@ impl Fib {
     /// Numbers of the routes by state.
     pub fn counts(&self) -> RouteCounts {
         let stale = self.stale.len();
-        let refused =
-            self.refused.keys().filter(|prefix| matches!(self.state(prefix), Installation::Refused(_))).count();
+        let refused = self.refused().count();
         RouteCounts { installed: self.routes.saturating_sub(stale).saturating_sub(refused), stale, refused }
+    }
+
+    pub(crate) fn refused(&self) -> impl Iterator<Item = &IpNet> {
+        self.refused.keys().filter(|prefix| matches!(self.state(prefix), Installation::Refused(_)))
     }
 
     pub(crate) fn state(&self, prefix: &IpNet) -> Installation {

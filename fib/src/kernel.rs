@@ -20,7 +20,7 @@ pub trait Kernel {
     fn notifications(&mut self) -> io::Result<Vec<Notification>>;
 
     /// Changes routes of a table, in order. Returns the changes that the kernel refuses, with its error numbers.
-    fn write(&mut self, table: u8, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>>;
+    fn write(&mut self, table: u32, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>>;
 
     /// Lists routes.
     fn dump(&mut self, selection: &Selection) -> io::Result<Dump>;
@@ -41,7 +41,7 @@ pub enum Request {
     /// [`Kernel::write`].
     Write {
         /// Number of the table.
-        table: u8,
+        table: u32,
         /// Protocol number of the routes.
         protocol: u8,
         /// The changes.
@@ -83,13 +83,31 @@ pub enum Change {
     Remove(IpNet, u32),
 }
 
-/// A policy rule that looks up packets from an interface in [`LOOP_TABLE`] before the main table.
+/// A policy rule, which looks up packets in a table before the main table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rule {
     /// The family of the packets.
     pub family: Family,
-    /// Name of the interface.
-    pub interface: String,
+    /// The packets.
+    pub selector: Selector,
+    /// Number of the table.
+    pub table: u32,
+}
+
+/// The packets of a [`Rule`]. Each kind has its [priority](crate::numbers).
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Selector {
+    /// `iif`, for loop prevention.
+    Input(String),
+    /// `oif`, for the tunnel.
+    Output(String),
+    /// `fwmark`, for the return path.
+    Mark {
+        /// The mark.
+        value: u32,
+        /// The bits that count.
+        mask: u32,
+    },
 }
 
 /// A change of a rule.
@@ -120,7 +138,7 @@ pub enum Notification {
 #[derive(Debug, Clone)]
 pub struct Selection {
     /// Number of the table.
-    pub table: u8,
+    pub table: u32,
     /// Protocol number.
     pub protocol: u8,
     /// Also the routes of other programs into the pod networks of this plan.

@@ -28,6 +28,7 @@ pub mod links;
 pub mod memory;
 pub mod numbers;
 pub mod plan;
+mod policy;
 pub mod reconciler;
 pub mod return_path;
 pub mod routes;

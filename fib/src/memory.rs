@@ -9,12 +9,11 @@ use ipnet::IpNet;
 
 use crate::kernel::{Change, Dump, Kernel, Notification, Rule, RuleChange, Selection};
 use crate::links::{Link, Links};
-use crate::routes::{EXISTS, Family, Hop, MAIN_TABLE, NOT_THERE, Route, RouteEntry, RouteKind, Target};
+use crate::routes::{EXISTS, Family, Hop, MAIN_TABLE, NO_SUCH_RULE, NOT_THERE, Route, RouteEntry, RouteKind, Target};
 
 /// Protocol number of the routes to connected networks.
 const CONNECTED: u8 = 2;
-/// `ENOENT`, `ENETDOWN` and `ENETUNREACH`.
-const NO_SUCH_RULE: i32 = 2;
+/// `ENETDOWN` and `ENETUNREACH`.
 const LINK_IS_DOWN: i32 = 100;
 const NOT_ON_LINK: i32 = 101;
 /// Notifications that wait; further ones are lost.
@@ -27,7 +26,7 @@ pub struct MemoryKernel {
     pub faults: Faults,
     links: Arc<Links>,
     /// The routes of each table and prefix, by metric.
-    routes: BTreeMap<(u8, IpNet), Vec<RouteEntry>>,
+    routes: BTreeMap<(u32, IpNet), Vec<RouteEntry>>,
     rules: BTreeSet<Rule>,
     notifications: Vec<Notification>,
     /// Notifications were lost since they were last taken.
@@ -192,7 +191,7 @@ impl MemoryKernel {
     }
 
     /// Makes a change, or returns the error number.
-    fn change(&mut self, table: u8, protocol: u8, change: &Change) -> Result<(), i32> {
+    fn change(&mut self, table: u32, protocol: u8, change: &Change) -> Result<(), i32> {
         self.writes += 1;
         if let Some(error) = self.faults.refusal {
             return Err(error);
@@ -253,7 +252,7 @@ impl Kernel for MemoryKernel {
         Ok(notifications)
     }
 
-    fn write(&mut self, table: u8, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>> {
+    fn write(&mut self, table: u32, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>> {
         let outcome = self.call();
         let done = if outcome.is_ok() { changes.len() } else { changes.len() / 2 };
         let mut refused = Vec::new();
@@ -339,13 +338,16 @@ fn connected_routes(link: &Link) -> Vec<RouteEntry> {
     routes
 }
 
-fn entry(table: u8, protocol: u8, prefix: IpNet, route: &Route) -> RouteEntry {
+fn entry(table: u32, protocol: u8, prefix: IpNet, route: &Route) -> RouteEntry {
     let kind = match route.target {
-        Target::Unicast(_) => RouteKind::Unicast,
+        Target::Unicast(_) | Target::Link(_) => RouteKind::Unicast,
         Target::Blackhole => RouteKind::Blackhole,
         Target::Unreachable => RouteKind::Unreachable,
     };
     let mut hops = Vec::new();
+    if let Target::Link(interface) = route.target {
+        hops.push(Hop { interface, gateway: None, weight: 1, on_link: false });
+    }
     for hop in route.next_hops() {
         hops.push(Hop {
             interface: hop.interface,

@@ -2,8 +2,8 @@
 
 /// Priority of the rules of the return path. Rules of network plugins that lead pods' packets elsewhere follow from 99.
 pub const RETURN_PATH_RULE: u32 = 90;
-/// The table of a gateway of the return path is this number plus its place in the list, from 1.
-pub const RETURN_PATH_TABLES: u32 = 17_900;
+/// The tables of its gateways, in the order of their list.
+pub const RETURN_PATH_TABLES: std::ops::RangeInclusive<u32> = 17_901..=17_915;
 
 /// Priority of the rule for packets that name the tunnel's device.
 pub const TUNNEL_RULE: u32 = 1789;
@@ -13,4 +13,4 @@ pub const TUNNEL_TABLES: u32 = 179_000_000;
 /// Priority of the rules of [`LoopPrevention`](crate::plan::LoopPrevention): just before that of the main table.
 pub const LOOP_RULE: u32 = 32_765;
 /// Number of their table.
-pub const LOOP_TABLE: u8 = 179;
+pub const LOOP_TABLE: u32 = 179;

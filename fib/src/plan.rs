@@ -15,7 +15,7 @@ pub const ROUTE_METRIC: u32 = 1790;
 pub const IPIP_INTERFACE: &str = "tunl0";
 
 /// Metric that the kernel gives an IPv6 route without one (Linux `IP6_RT_PRIO_USER`).
-const DEFAULT_IPV6_METRIC: u32 = 1024;
+pub(crate) const DEFAULT_IPV6_METRIC: u32 = 1024;
 
 /// What the kernel should hold besides the routes that BGP learns, and how those are installed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,49 +32,8 @@ pub struct KernelPlan {
     pub loop_prevention: Option<LoopPrevention>,
     /// Whether the routes that BIRD has left become this program's.
     pub take_over_from_bird: bool,
-    /// The destinations whose connections survive a move. They count with any [`Owner`].
-    pub kept_connections: Destinations,
-    /// The network of this node's pods; `None`: another program provides it.
-    pub pod_network: Option<PodNetwork>,
-    /// Whether the values turn that network off. Otherwise the one of an earlier process stays.
-    pub pod_network_disabled: bool,
     /// The gateways of replies; `None`: no values mention them.
     pub return_path: Option<ReturnPath>,
-    /// The addresses that answer ping.
-    pub ping: Ping,
-}
-
-/// The addresses of Services that a node answers ping for.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ping {
-    /// The addresses.
-    pub addresses: Arc<BTreeSet<IpAddr>>,
-    /// Addresses of the node. The first of each family answers in their place.
-    pub node_addresses: Vec<IpAddr>,
-}
-
-/// What the pods of a node need besides routes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PodNetwork {
-    /// The usable podCIDRs of the node.
-    pub networks: Vec<IpNet>,
-    /// The InternalIPs of the node.
-    pub node_addresses: Vec<IpAddr>,
-    /// MTU of the pods; `None`: that of the links with those addresses.
-    pub mtu: Option<u16>,
-    /// The destinations that see the addresses of pods; `None`: all do.
-    pub unmasqueraded: Option<Vec<IpNet>>,
-    /// Whether the container runtime is containerd.
-    pub has_containerd: bool,
-}
-
-/// Addresses and ports of Services.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Destinations {
-    /// The addresses, with all their TCP ports.
-    pub addresses: BTreeSet<IpAddr>,
-    /// The UDP ports.
-    pub udp_ports: BTreeSet<(IpAddr, u16)>,
 }
 
 /// A plan, and whether BGP has learned all that there is.
@@ -212,6 +171,15 @@ impl KernelPlan {
         // Pod networks do not overlap, so only the one before the prefix can contain it.
         let (network, route) = self.static_routes.range(..=*prefix).next_back()?;
         (matches!(route, StaticRoute::Node(_)) && network.contains(prefix)).then_some(*network)
+    }
+
+    /// Whether a prefix lies in a pod network, a block or a pool.
+    pub(crate) fn has_pods_in(&self, prefix: &IpNet) -> bool {
+        let mut pools = self.install_rules.iter().flat_map(|rules| &rules.pools);
+        self.static_routes.contains_key(prefix)
+            || self.expected_routes.contains(prefix)
+            || self.pod_network_of(prefix).is_some()
+            || pools.any(|(pool, _)| pool.contains(prefix))
     }
 
     /// Whether a static route leads to the pods of another node.

@@ -8,10 +8,10 @@
 //! Each kind of kernel state is a `Part`. An input only marks what is to be done, and [`poll`](Reconciler::poll) picks the most urgent
 //! of that, a slice at a time. Each output is answered before the next input or `poll`; [`step`](Reconciler::step) does so.
 
-mod loop_prevention;
 mod main_table;
 mod next_hops;
 mod pacer;
+mod policy_routing;
 mod report;
 mod selection;
 mod transfer;
@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 
 use ipnet::IpNet;
 
-use self::loop_prevention::LoopTable;
 use self::main_table::MainTable;
+use self::policy_routing::PolicyRouting;
 pub use self::report::{Failure, Report};
 use self::transfer::Transfer;
 use crate::Fib;
@@ -33,6 +33,7 @@ use crate::kernel::{Answer, Kernel, Notification, Request};
 use crate::links::Links;
 use crate::plan::{Desired, KernelPlan, Owner};
 use crate::routes::{BIRD, BgpRoute, MAIN_TABLE, PROTOCOL};
+use crate::tunnel::TunnelRoutes;
 
 /// Routes that are handled between two checks for other work.
 const SLICE: usize = 1000;
@@ -52,6 +53,8 @@ pub enum Input {
     Desired(Desired),
     /// The links of this node. Nothing is done before they are known.
     Links(Arc<Links>),
+    /// The rules and routes of the tunnel. Until this input, they are left alone.
+    Tunnel(TunnelRoutes),
     /// The RIB has changed routes.
     RibChanged,
     /// There is another RIB, which has not been told anything yet.
@@ -117,8 +120,7 @@ pub struct Reconciler {
     transfer: Option<Transfer>,
     /// Time until which BIRD's new routes are taken over too.
     takes_over_until: Option<Instant>,
-    /// `None` while the kernel is left alone.
-    loop_table: Option<LoopTable>,
+    policy_routing: PolicyRouting,
     /// `None` unless this program installs routes.
     main_table: Option<MainTable>,
     /// Position in [`parts`](Self::parts) of the one that has made the last output.
@@ -156,6 +158,10 @@ impl Reconciler {
                 self.links = links;
                 self.configure(now);
             }
+            (Input::Tunnel(tunnel), _) => {
+                self.policy_routing.tunnel = Some(tunnel);
+                self.policy_routing.configure(now, &self.desired, &self.links);
+            }
             (Input::Notified(notification), _) => self.notified(now, notification),
             (Input::Answer(answer), _) => {
                 self.failing = false;
@@ -186,9 +192,8 @@ impl Reconciler {
         if self.retry_at.is_some() {
             return self.retry_at;
         }
-        let loop_table = self.loop_table.as_ref().and_then(Part::next_deadline);
         let main_table = self.main_table.as_ref().and_then(Part::next_deadline);
-        loop_table.into_iter().chain(main_table).min()
+        self.policy_routing.next_deadline().into_iter().chain(main_table).min()
     }
 
     /// The next output to carry out.
@@ -243,8 +248,8 @@ impl Reconciler {
     }
 
     /// Whether [`step`](Self::step) reads notifications.
-    pub const fn awaits_notifications(&self) -> bool {
-        self.main_table.is_some() && self.retry_at.is_none()
+    pub fn awaits_notifications(&self) -> bool {
+        (self.main_table.is_some() || self.policy_routing.is_active()) && self.retry_at.is_none()
     }
 
     /// What works and what does not; `None`: the reconciler has not looked yet. It is another `Arc` only if it differs.
@@ -259,7 +264,7 @@ impl Reconciler {
 
     /// The parts, the most urgent first.
     fn parts(&mut self) -> [Option<&mut dyn Part>; 3] {
-        [as_part(&mut self.transfer), as_part(&mut self.loop_table), as_part(&mut self.main_table)]
+        [as_part(&mut self.transfer), Some(&mut self.policy_routing), as_part(&mut self.main_table)]
     }
 
     fn change_owner(&mut self, now: Instant, plan: &KernelPlan) {
@@ -271,7 +276,6 @@ impl Reconciler {
             Owner::Ferrolb if takes_over => Some(Transfer::new(BIRD, Some(PROTOCOL))),
             Owner::Ferrolb | Owner::Unknown => None,
         };
-        self.loop_table = (plan.owner != Owner::Unknown).then(LoopTable::default);
         self.main_table = (plan.owner == Owner::Ferrolb).then(|| MainTable::new(now, plan));
     }
 
@@ -318,19 +322,13 @@ impl Reconciler {
     fn update_report(&mut self) {
         self.unreported_since = None;
         self.report_is_due = false;
-        let report = match &self.main_table {
+        let mut report = match &self.main_table {
             Some(table) => table.report(),
             None => Report { plan: Arc::clone(&self.desired.plan), ..Report::default() },
         };
+        report.refused_tables.clone_from(&self.policy_routing.refused);
 
-        let before = self.report.as_deref();
-        if report.counts.refused > before.map_or(0, |before| before.counts.refused) {
-            tracing::warn!(
-                routes = report.counts.refused,
-                "the kernel rejects routes; run `ferrolb bgp fib` for the reasons"
-            );
-        }
-        if before != Some(&report) {
+        if self.report.as_deref() != Some(&report) {
             self.report = Some(Arc::new(report));
         }
     }

@@ -50,7 +50,7 @@ impl ReturnPath {
                 interface: link.name.clone(),
                 subnets: link.subnets().filter(|subnet| has_family(subnet.addr())).map(|net| net.trunc()).collect(),
                 mark: place.wrapping_shl(self.mask.trailing_zeros()),
-                table: RETURN_PATH_TABLES + place,
+                table: RETURN_PATH_TABLES.start() + place - 1,
             };
 
             if routes.iter().any(|other| other.index == link.index && has_family(other.gateway)) {

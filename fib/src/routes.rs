@@ -12,8 +12,10 @@ pub const PROTOCOL: u8 = 179;
 /// Protocol number of BIRD's routes, which this program takes over where it replaces BIRD.
 pub const BIRD: u8 = 12;
 /// Number of the main table.
-pub const MAIN_TABLE: u8 = 254;
+pub const MAIN_TABLE: u32 = 254;
 
+/// `ENOENT`: there is no such rule.
+pub(crate) const NO_SUCH_RULE: i32 = 2;
 /// `ESRCH`: there is no such route.
 pub(crate) const NOT_THERE: i32 = 3;
 /// `EEXIST`: the table has a route with the same prefix and metric.
@@ -30,7 +32,7 @@ pub struct Gateway {
     pub mac: Option<[u8; 6]>,
 }
 
-/// A route of the kernel's main table, without its prefix.
+/// A route of the kernel, without its prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Route {
     /// Metric: of several routes to a prefix the kernel uses the one with the lowest.
@@ -44,6 +46,8 @@ pub struct Route {
 pub enum Target {
     /// Packets go to one of the next hops, which are sorted; never empty.
     Unicast(Vec<NextHop>),
+    /// The destinations are on the link with this index. Only tables of policy rules have such routes.
+    Link(u32),
     /// Packets are dropped silently.
     Blackhole,
     /// Packets are refused (ICMP: host unreachable).
@@ -81,7 +85,7 @@ pub struct NextHop {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteEntry {
     /// Number of the table.
-    pub table: u8,
+    pub table: u32,
     /// Protocol number: names the program that made the route.
     pub protocol: u8,
     /// The prefix.
@@ -194,7 +198,7 @@ impl Route {
     pub fn next_hops(&self) -> &[NextHop] {
         match &self.target {
             Target::Unicast(next_hops) => next_hops,
-            Target::Blackhole | Target::Unreachable => &[],
+            Target::Link(_) | Target::Blackhole | Target::Unreachable => &[],
         }
     }
 }
@@ -215,6 +219,12 @@ impl RouteEntry {
             RouteKind::Unreachable => Target::Unreachable,
             RouteKind::Other(_) => return None,
             RouteKind::Unicast => {
+                if let [Hop { interface, gateway: None, .. }] = self.hops[..]
+                    && self.table != MAIN_TABLE
+                {
+                    return Some(Route { metric: self.metric, target: Target::Link(interface) });
+                }
+
                 let mut next_hops = Vec::with_capacity(self.hops.len());
                 for &Hop { interface, gateway, weight, on_link } in &self.hops {
                     next_hops.push(NextHop { gateway: gateway?, interface, weight, on_link });

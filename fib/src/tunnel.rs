@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::routes::Family;
+
 /// The desired state of the device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tunnel {
@@ -25,4 +27,15 @@ pub struct Neighbor {
     pub mac: [u8; 6],
     /// The remote end.
     pub remote: IpAddr,
+}
+
+/// The policy rules and default routes for packets that name the device.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TunnelRoutes {
+    /// Name of the device.
+    pub device: String,
+    /// The UDP port.
+    pub port: u16,
+    /// The families of the packets; empty: the rules are removed.
+    pub families: BTreeSet<Family>,
 }

@@ -19,7 +19,7 @@ pub enum Change<'a> {
     /// `add rule`, at the end of a chain.
     AddRule(&'a str, &'a [Statement]),
     /// `add set`, without the elements.
-    AddSet(&'a str, &'a Set),
+    AddSet(&'static str, &'a Set),
     /// `flush set`.
     FlushSet(&'a str),
     /// `add element`.
@@ -64,6 +64,16 @@ pub fn difference<'a>(before: Option<&'a Table>, after: &'a Table) -> Vec<Change
     changes
 }
 
+/// The changes that give the elements of a table's leases new timeouts.
+pub fn renewal(table: &Table) -> Vec<Change<'_>> {
+    let mut changes = Vec::new();
+    for (name, set) in table.sets.iter().filter(|(_, set)| matches!(set.kind, SetKind::Lease(_))) {
+        changes.push(Change::FlushSet(name));
+        change_elements(&mut changes, name, None, set);
+    }
+    changes
+}
+
 /// Whether two tables agree in what the kernel cannot change: the types of sets, and the hooks of chains.
 fn has_same_definitions(before: &Table, after: &Table) -> bool {
     let definition = |(name, set): (&&'static str, &Set)| (*name, set.key, set.kind);
@@ -77,7 +87,7 @@ fn change_elements<'a>(changes: &mut Vec<Change<'a>>, name: &'a str, mut before:
             return;
         }
         // Deleting an element that has expired would fail.
-        if known.generation != after.generation || matches!(after.kind, SetKind::Timeout(_)) {
+        if known.generation != after.generation || matches!(after.kind, SetKind::Timeout(_) | SetKind::Lease(_)) {
             changes.push(Change::FlushSet(name));
             before = None;
         }

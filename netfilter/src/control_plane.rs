@@ -57,8 +57,6 @@ pub struct Rules {
     pub api_server_port: u16,
     /// The conntrack zone of translated connections.
     pub zone: u16,
-    /// A number whose change renews the [`LEASE`].
-    pub renewals: u64,
 }
 
 impl Rules {
@@ -145,7 +143,7 @@ impl Rules {
     }
 
     fn with_address(&self) -> Table {
-        let announced = Set { generation: self.renewals, ..self.address_set() };
+        let announced = Set { kind: SetKind::Lease(LEASE), ..self.address_set() };
         Table { sets: [("announced", announced)].into(), ..Table::default() }
     }
 

@@ -5,6 +5,7 @@
 //! | [`Table`](table::Table), [`Set`](table::Set), [`Chain`](table::Chain) | what the kernel should hold; each feature has its own table | `nft(8)` |
 //! | [`Statement`](statement::Statement) | one match or action of a rule | `nft(8)` |
 //! | [`Change`](change::Change) | one step of the transaction that turns a table into another | `nf_tables.h` |
+//! | [`Reconciler`](reconciler::Reconciler) | the state machine that writes, repairs, renews and removes all tables | |
 //! | [`Rules`](ring::Rules), [`Ring`](ring::Ring) | the table that keeps connections when an address moves; the nodes that may have a connection | GitHub's GLB, "second chance" |
 //! | [`Probe`](probe::Probe) | a TCP segment and an ICMP echo request that test the way to another node | RFC 792, RFC 4443 |
 //! | [`control_plane`], [`masquerade`] | the tables that deliver the API server's address, and that hide pods behind their node | |
@@ -22,6 +23,7 @@ pub mod masquerade;
 pub mod numbers;
 pub mod ping;
 pub mod probe;
+pub mod reconciler;
 pub mod return_path;
 pub mod ring;
 mod segment;

@@ -36,13 +36,11 @@ pub struct Reply {
     pub message: Vec<u8>,
 }
 
-/// The tables that translate echo requests for `addresses` to the node's first address of their family. A change of `renewals` renews the
-/// [`LEASE`].
+/// The tables that translate echo requests for `addresses` to the node's first address of their family.
 pub fn tables(
     addresses: &BTreeSet<IpAddr>,
     node_addresses: &[IpAddr],
     translation: Translation,
-    renewals: u64,
 ) -> BTreeMap<Family, Table> {
     let mut tables = BTreeMap::new();
     for family in Family::ALL {
@@ -54,9 +52,9 @@ pub fn tables(
         }
 
         // One element expires in place of thousands of addresses.
-        let lease = Set::new(&[Protocol], SetKind::Timeout(LEASE), [vec![family.icmp()]]);
+        let lease = Set::new(&[Protocol], SetKind::Lease(LEASE), [vec![family.icmp()]]);
         let mut table = rules(family, node, translation);
-        table.sets = [("addresses", set), ("lease", Set { generation: renewals, ..lease })].into();
+        table.sets = [("addresses", set), ("lease", lease)].into();
         tables.insert(family, table);
     }
     tables

@@ -22,6 +22,8 @@ use std::time::Duration;
 pub use self::table::PASSED_CHAIN;
 pub(crate) use self::table::is_passed_on;
 
+/// Name of the table.
+pub const TABLE: &str = "ferrolb-rings";
 /// Largest number of members of a ring, this node included.
 pub const MAX_MEMBERS: usize = 16;
 /// Packets that a node passes on or returns in a second, in each address family. More are dropped.
@@ -62,8 +64,6 @@ pub struct Rules {
     pub senders: BTreeSet<([u8; 6], NextHop)>,
     /// Names of the interfaces at which packets of clients and other nodes arrive.
     pub uplinks: BTreeSet<String>,
-    /// A number whose change renews the [`LEASE`].
-    pub renewals: u64,
     /// Time for which the packets of a connection that no member has are dropped, before one causes a reset. A ring that lacks a member for
     /// a moment then costs a retransmission.
     pub reset_delay: Duration,

@@ -17,6 +17,9 @@ pub enum Family {
     Arp,
 }
 
+/// The tables that have one name, by family.
+pub type Tables = BTreeMap<Family, Table>;
+
 /// The content of a table.
 ///
 /// Hosts list their ruleset, save it, and load it at the next boot, before most interfaces exist. So a table refers to no interface by index,
@@ -51,6 +54,8 @@ pub enum SetKind {
     VerdictMap,
     /// The elements expire after this time.
     Timeout(Duration),
+    /// The same, but the reconciler renews them while it runs.
+    Lease(Duration),
     /// Rules add elements, at most this number.
     Dynamic(u32),
 }

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 
 use ferrolb_fib::links::{Link, Links};
-use ferrolb_fib::plan::PodNetwork;
 use ipnet::IpNet;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
+
+use crate::plan::PodNetwork;
 
 /// Name of the file.
 pub(crate) const FILE: &str = "99-ferrolb.conflist";

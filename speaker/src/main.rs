@@ -53,8 +53,7 @@ fn code(error: &RunError) -> u8 {
         | RunError::Renumbered { .. }
         | RunError::L2(_)
         | RunError::Record(_)
-        | RunError::Rings(_)
-        | RunError::Routes(_)
+        | RunError::Thread(_)
         | RunError::Metrics(_)
         | RunError::Runtime(_)
         | RunError::Bgp(_)

@@ -9,10 +9,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::plan::{Destinations, KernelPlan};
 use ferrolb_gossip::{Facts, Identity, LostMember, NodeName, RingFacts, View};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{MAX_MEMBERS, Rules};
+use ferrolb_speaker::plan::Destinations;
 use ferrolb_speaker::rings::{Input, LocalNode, Output, RESET_DELAY, Rings, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
@@ -121,7 +121,7 @@ impl World {
         Spec {
             view: Arc::new(view),
             nodes: self.machines.keys().map(|node| (name(*node), vec![address(*node)])).collect(),
-            kernel: Arc::new(KernelPlan { kept_connections, ..KernelPlan::default() }),
+            kept_connections: Arc::new(kept_connections),
             owners: self.owner.iter().map(|owner| (OWNED, name(*owner))).collect(),
             routed: announced.get(&ROUTED).into_iter().copied().collect(),
             announced,
@@ -179,7 +179,7 @@ impl World {
         loop {
             let deadline = |(node, machine): (&u8, &Machine)| {
                 let Speaker::Running(rings, _) = &machine.speaker else { return None };
-                Some((machine.next_view.into_iter().fold(rings.next_deadline(), Instant::min), *node))
+                Some((machine.next_view.into_iter().chain(rings.next_deadline()).min()?, *node))
             };
             let Some((at, node)) = self.machines.iter().filter_map(deadline).min().filter(|(at, _)| *at <= end) else {
                 break;
@@ -377,7 +377,7 @@ impl Fleet {
             view.members.insert(name.clone(), Identity::new(name.clone(), (in_network(1, node), 7946).into(), 1));
             view.facts.insert(name.clone(), Arc::new(Facts { ring, ..Facts::default() }));
             spec.owners.insert(in_network(2, node), name);
-            Arc::make_mut(&mut spec.kernel).kept_connections.addresses.insert(in_network(2, node));
+            Arc::make_mut(&mut spec.kept_connections).addresses.insert(in_network(2, node));
         }
         Self { rings: Rings::new(world.now, spec, false), rules: Arc::default(), now: world.now, rng: world.rng }
     }
@@ -399,7 +399,7 @@ impl Fleet {
                 }
             }
 
-            self.now = self.rings.next_deadline().clamp(self.now, end);
+            self.now = self.rings.next_deadline().unwrap_or(end).clamp(self.now, end);
             if self.now == end {
                 return targets;
             }

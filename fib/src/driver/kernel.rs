@@ -18,8 +18,8 @@ use super::netlink::{BATCH, Netlink};
 use super::notifications::Notifications;
 use super::route_message::{entry, family, message, route_address};
 use crate::Fib;
-use crate::kernel::{Change, Dump, Kernel, LOOP_TABLE, Notification, Rule, RuleChange, Selection};
-use crate::numbers::LOOP_RULE;
+use crate::kernel::{Change, Dump, Kernel, Notification, Rule, RuleChange, Selection, Selector};
+use crate::numbers::{LOOP_RULE, RETURN_PATH_RULE, TUNNEL_RULE};
 use crate::routes::{Family, MAIN_TABLE, PROTOCOL, RouteEntry, RouteKind};
 
 const FAMILIES: [(Family, AddressFamily); 2] = [(Family::V4, AddressFamily::Inet), (Family::V6, AddressFamily::Inet6)];
@@ -110,7 +110,7 @@ impl Kernel for NetlinkKernel {
         Ok(notifications)
     }
 
-    fn write(&mut self, table: u8, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>> {
+    fn write(&mut self, table: u32, protocol: u8, changes: &[Change]) -> io::Result<Vec<(Change, i32)>> {
         let mut refused = Vec::new();
         for batch in changes.chunks(BATCH) {
             let requests = batch.iter().map(|change| route_request(table, protocol, change));
@@ -129,7 +129,7 @@ impl Kernel for NetlinkKernel {
             if selection.others.is_none() {
                 request.header.protocol = selection.protocol.into();
             }
-            request.attributes.push(RouteAttribute::Table(selection.table.into()));
+            request.attributes.push(RouteAttribute::Table(selection.table));
 
             let complete = self.ask(|netlink| {
                 netlink.dump(RouteNetlinkMessage::GetRoute(request), |message| {
@@ -191,7 +191,7 @@ impl Kernel for NetlinkKernel {
 }
 
 /// The request for a change, and its flags.
-fn route_request(table: u8, protocol: u8, change: &Change) -> (RouteNetlinkMessage, u16) {
+fn route_request(table: u32, protocol: u8, change: &Change) -> (RouteNetlinkMessage, u16) {
     let of = (table, protocol.into());
     let (prefix, route, flag) = match change {
         Change::Add(prefix, route) => (prefix, route, NLM_F_EXCL),
@@ -209,28 +209,43 @@ fn rule_message(rule: &Rule) -> RuleMessage {
         Family::V6 => AddressFamily::Inet6,
     };
     let mut message = RuleMessage::default();
-    message.header = RuleHeader { family, table: LOOP_TABLE, action: RuleAction::ToTable, ..RuleHeader::default() };
-    message.attributes = vec![
-        RuleAttribute::Priority(LOOP_RULE),
-        RuleAttribute::Protocol(PROTOCOL.into()),
-        RuleAttribute::Iifname(rule.interface.clone()),
-    ];
+    message.header = RuleHeader { family, action: RuleAction::ToTable, ..RuleHeader::default() };
+
+    let protocol = RuleAttribute::Protocol(PROTOCOL.into());
+    message.attributes = match rule.selector.clone() {
+        Selector::Input(name) => vec![RuleAttribute::Priority(LOOP_RULE), RuleAttribute::Iifname(name), protocol],
+        // No release gives this rule a protocol. The device's name identifies it.
+        Selector::Output(name) => vec![RuleAttribute::Priority(TUNNEL_RULE), RuleAttribute::Oifname(name)],
+        Selector::Mark { value, mask } => {
+            vec![
+                RuleAttribute::Priority(RETURN_PATH_RULE),
+                RuleAttribute::FwMark(value),
+                RuleAttribute::FwMask(mask),
+                protocol,
+            ]
+        }
+    };
+    message.attributes.push(RuleAttribute::Table(rule.table));
     message
 }
 
 /// The rule of a message, if it is one of this program.
 fn own_rule(family: Family, message: &RuleMessage) -> Option<Rule> {
-    if message.header.table != LOOP_TABLE || !message.attributes.contains(&RuleAttribute::Priority(LOOP_RULE)) {
-        return None;
-    }
-
-    let mut interface = None;
+    let mut selector = None;
+    let mut table = None;
+    let mut value = 0;
     for attribute in &message.attributes {
         match attribute {
-            RuleAttribute::Protocol(protocol) if u8::from(*protocol) != PROTOCOL => return None,
-            RuleAttribute::Iifname(name) => interface = Some(name.clone()),
+            RuleAttribute::Table(number) => table = Some(*number),
+            RuleAttribute::Iifname(name) => selector = Some(Selector::Input(name.clone())),
+            RuleAttribute::Oifname(name) => selector = Some(Selector::Output(name.clone())),
+            // The mark precedes its mask (Linux `fib_nl_fill_rule`).
+            RuleAttribute::FwMark(mark) => value = *mark,
+            RuleAttribute::FwMask(mask) => selector = Some(Selector::Mark { value, mask: *mask }),
             _ => {}
         }
     }
-    Some(Rule { family, interface: interface? })
+
+    let rule = Rule { family, selector: selector?, table: table? };
+    rule_message(&rule).attributes.iter().all(|attribute| message.attributes.contains(attribute)).then_some(rule)
 }

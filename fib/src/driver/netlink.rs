@@ -27,8 +27,6 @@ const SOCKET_BUFFER: usize = 1 << 20;
 /// Longest datagram of the kernel: that of a dump.
 pub(super) const DATAGRAM: usize = 1 << 16;
 
-pub(super) const FAMILIES: [AddressFamily; 2] = [AddressFamily::Inet, AddressFamily::Inet6];
-
 /// `ENOENT`, `EOPNOTSUPP`, `EAFNOSUPPORT`: the kernel has no such table yet, no policy routing, or no IPv6.
 const NOTHING_TO_DUMP: [i32; 3] = [2, 95, 97];
 

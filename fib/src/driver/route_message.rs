@@ -10,14 +10,14 @@ use ipnet::IpNet;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::route::{
     RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopFlags,
-    RouteProtocol, RouteType, RouteVia,
+    RouteProtocol, RouteScope, RouteType, RouteVia,
 };
 
-use crate::routes::{Hop, NextHop, RouteEntry, RouteKind, Target};
+use crate::routes::{Hop, MAIN_TABLE, NextHop, RouteEntry, RouteKind, Target};
 
 /// The message about a route; `None`: one that is to be removed, wherever it leads.
 pub(super) fn message(
-    (table, protocol): (u8, RouteProtocol),
+    (table, protocol): (u32, RouteProtocol),
     prefix: IpNet,
     metric: u32,
     target: Option<&Target>,
@@ -26,17 +26,29 @@ pub(super) fn message(
     message.header = RouteHeader {
         address_family: family(prefix.addr()),
         destination_prefix_length: prefix.prefix_len(),
-        table,
         protocol,
+        scope: match target {
+            Some(Target::Link(_)) => RouteScope::Link,
+            // This matches any scope (Linux `fib_table_delete`).
+            None if table != MAIN_TABLE => RouteScope::NoWhere,
+            _ => RouteScope::Universe,
+        },
         kind: match target {
             None => RouteType::Unspec,
-            Some(Target::Unicast(_)) => RouteType::Unicast,
+            Some(Target::Unicast(_) | Target::Link(_)) => RouteType::Unicast,
             Some(Target::Blackhole) => RouteType::BlackHole,
             Some(Target::Unreachable) => RouteType::Unreachable,
         },
         ..RouteHeader::default()
     };
     let attributes = &mut message.attributes;
+    match u8::try_from(table) {
+        Ok(table) => message.header.table = table,
+        Err(_) => attributes.push(RouteAttribute::Table(table)),
+    }
+    if let Some(Target::Link(interface)) = target {
+        attributes.push(RouteAttribute::Oif(*interface));
+    }
     attributes.push(RouteAttribute::Destination(route_address(prefix.addr())));
     attributes.push(RouteAttribute::Priority(metric));
     if let Some(Target::Unicast(next_hops)) = target {
@@ -85,7 +97,14 @@ fn gateway(prefix: IpNet, next_hop: &NextHop) -> RouteAttribute {
 
 /// The route that a message is about.
 pub(super) fn entry(message: &RouteMessage) -> Option<RouteEntry> {
-    let RouteHeader { table, protocol, kind, .. } = message.header;
+    let RouteHeader { protocol, kind, .. } = message.header;
+    let mut table = message.header.table.into();
+    for attribute in &message.attributes {
+        if let RouteAttribute::Table(number) = attribute {
+            table = *number;
+        }
+    }
+
     let kind = match kind {
         RouteType::Unicast => RouteKind::Unicast,
         RouteType::BlackHole => RouteKind::Blackhole,

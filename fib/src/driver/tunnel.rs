@@ -10,13 +10,10 @@ use rtnetlink::packet_route::link::{
     AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoVxlan, LinkAttribute, LinkInfo, LinkMessage,
 };
 use rtnetlink::packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
-use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType};
-use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::{AddressMessageBuilder, LinkUnspec, LinkVxlan};
 
-use super::netlink::{FAMILIES, Netlink, family_of};
-use crate::numbers::{TUNNEL_RULE, TUNNEL_TABLES};
+use super::netlink::{Netlink, family_of};
 use crate::tunnel::{Neighbor, Tunnel};
 
 const VNI: u32 = 179;
@@ -66,7 +63,7 @@ impl TunnelWriter {
         Ok(netlink.link(&self.name)?.ok_or(io::ErrorKind::NotFound)?.header.index)
     }
 
-    /// Brings the device up, with its routes and neighbours.
+    /// Brings the device up, with its neighbours.
     ///
     /// # Errors
     /// The kernel refuses, as when the port is in use.
@@ -86,16 +83,6 @@ impl TunnelWriter {
         address.header.scope = AddressScope::Host;
         netlink.create(RouteNetlinkMessage::NewAddress(address))?;
 
-        let table = TUNNEL_TABLES + u32::from(tunnel.local.port());
-        for family in FAMILIES {
-            if tunnel.neighbors.iter().any(|neighbor| family_of(neighbor.address) == family) {
-                let mut rule = self.rule(family);
-                rule.attributes.push(RuleAttribute::Table(table));
-                netlink.create(RouteNetlinkMessage::NewRoute(default_route(family, table, index)))?;
-                netlink.create(RouteNetlinkMessage::NewRule(rule))?;
-            }
-        }
-
         for entry in self.neighbors.difference(&tunnel.neighbors).flat_map(|neighbor| entries(index, neighbor)) {
             // It may have gone with an earlier device.
             netlink.request(RouteNetlinkMessage::DelNeighbour(entry), 0).ok();
@@ -107,28 +94,16 @@ impl TunnelWriter {
         Ok(())
     }
 
-    /// Removes the device with all that belongs to it, if it exists.
+    /// Removes the device, if it exists.
     ///
     /// # Errors
     /// The process lacks `CAP_NET_ADMIN`.
     pub fn remove(&self) -> io::Result<()> {
         let mut netlink = Netlink::open()?;
-        for family in FAMILIES {
-            // The kernel may lack the rule or the family.
-            netlink.request(RouteNetlinkMessage::DelRule(self.rule(family)), 0).ok();
-        }
         let Some(link) = netlink.link(&self.name)?.filter(|link| has_options(link, [&InfoVxlan::Id(VNI)])) else {
             return Ok(());
         };
         netlink.request(RouteNetlinkMessage::DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
-    }
-
-    fn rule(&self, family: AddressFamily) -> RuleMessage {
-        let mut rule = RuleMessage::default();
-        rule.header.family = family;
-        rule.header.action = RuleAction::ToTable;
-        rule.attributes = vec![RuleAttribute::Priority(TUNNEL_RULE), RuleAttribute::Oifname(self.name.clone())];
-        rule
     }
 }
 
@@ -142,16 +117,6 @@ fn has_options<const N: usize>(link: &LinkMessage, desired: [&InfoVxlan; N]) -> 
         }
     }
     false
-}
-
-fn default_route(family: AddressFamily, table: u32, index: u32) -> RouteMessage {
-    let mut route = RouteMessage::default();
-    route.header.address_family = family;
-    route.header.protocol = RouteProtocol::Static;
-    route.header.scope = RouteScope::Link;
-    route.header.kind = RouteType::Unicast;
-    route.attributes = vec![RouteAttribute::Table(table), RouteAttribute::Oif(index)];
-    route
 }
 
 /// The entries of a neighbour: its hardware address, and the remote end of that in the forwarding database.

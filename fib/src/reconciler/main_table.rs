@@ -159,7 +159,14 @@ impl MainTable {
             };
             failures.extend(failure.map(|failure| (*prefix, failure)));
         }
-        Report { plan: Arc::clone(&self.plan), counts: self.fib.counts(), inherited: self.repair.inherited, failures }
+        Report {
+            plan: Arc::clone(&self.plan),
+            counts: self.fib.counts(),
+            inherited: self.repair.inherited,
+            failures,
+            refused_to_pods: self.fib.refused().filter(|prefix| self.plan.has_pods_in(prefix)).count(),
+            refused_tables: BTreeMap::new(),
+        }
     }
 
     /// The reason why a static route does not work.

@@ -22,6 +22,10 @@ pub struct Report {
     pub inherited: bool,
     /// The prefixes of the static and expected routes that do not work.
     pub failures: BTreeMap<IpNet, Failure>,
+    /// Number of the refused routes that lead to pods.
+    pub refused_to_pods: usize,
+    /// The tables of policy routing for which the kernel refuses a route or a rule, with its error numbers.
+    pub refused_tables: BTreeMap<u32, i32>,
 }
 
 /// Reason why packets to the prefix of a static route do not go where they should.

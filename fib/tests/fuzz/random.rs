@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use ferrolb_fib::kernel::LOOP_TABLE;
 use ferrolb_fib::memory::{DumpFault, Faults};
+use ferrolb_fib::numbers::RETURN_PATH_TABLES;
 use ferrolb_fib::plan::{KernelPlan, LoopPrevention, NodeAddress, Owner, ROUTE_METRIC, StaticRoute};
+use ferrolb_fib::return_path::ReturnPath;
 use ferrolb_fib::routes::{Hop, Installation, PROTOCOL, RouteEntry};
 use ipnet::IpNet;
 use rand::rngs::StdRng;
@@ -60,6 +62,12 @@ fn any_plan(rng: &mut StdRng) -> KernelPlan {
         let networks = vec![net(pick(rng, &["10.96.0.0/12", "fd00:96::/112"]))];
         let addresses = vec![address(pick(rng, &["10.0.1.1", "10.0.2.1"]))];
         plan.loop_prevention = Some(LoopPrevention { addresses, networks });
+    }
+    if owner == Owner::Ferrolb && rng.random() {
+        let gateway = |_| (address(pick(rng, &["10.0.1.2", "10.0.1.3", "10.0.2.2", "fd00:1::2", "10.9.9.2"])), None);
+        let mut gateways: Vec<_> = (0..3).map(gateway).collect();
+        gateways.truncate(rng.random_range(0..4));
+        plan.return_path = Some(ReturnPath { gateways, mask: pick(rng, &[0xf0, 0xf00]), pools: Vec::new() });
     }
     plan
 }
@@ -147,16 +155,26 @@ fn check_at_rest(host: &mut Host) {
     let plan = Arc::clone(&host.desired.plan);
     let own = host.routes_of(PROTOCOL);
     let guarded = host.kernel.routes().filter(|route| route.table == LOOP_TABLE).count();
+    let guard_rules = host.kernel.rules().iter().filter(|rule| rule.table == LOOP_TABLE).count();
     match plan.owner {
         Owner::Unknown | Owner::Bird => return,
-        Owner::Nobody => return assert_eq!((own, guarded, host.kernel.rules().len()), (Vec::new(), 0, 0)),
+        Owner::Nobody => return assert_eq!((own, guarded, guard_rules), (Vec::new(), 0, 0)),
         Owner::Ferrolb => {}
     }
 
     let links = Arc::clone(host.kernel.links());
     let has_address = |own| links.iter().any(|link| link.addresses.iter().any(|other| other.addr() == own));
     let guards = usize::from(plan.loop_prevention.as_ref().is_some_and(|it| has_address(it.addresses[0])));
-    assert_eq!((guarded, host.kernel.rules().len()), (guards, guards));
+    assert_eq!((guarded, guard_rules), (guards, guards));
+
+    if let Some(path) = &plan.return_path {
+        let desired: Vec<_> = path.routes(&links).0.iter().map(|route| (route.table, route.gateway)).collect();
+        let routes = host.kernel.routes().filter(|route| RETURN_PATH_TABLES.contains(&route.table));
+        let found: Vec<_> = routes.filter_map(|route| Some((route.table, route.hops[0].gateway?))).collect();
+        assert_eq!(host.kernel.rules().len() - guards, desired.len());
+        // A removal is made once, so a route that its dump has skipped may stay, without a rule.
+        assert!(found == desired || desired.is_empty(), "{found:?} is not {desired:?}");
+    }
 
     let installed = host.reconciler.fib().unwrap().iter().filter(|(_, _, state)| *state == Installation::Installed);
     for (prefix, route, _) in installed {

@@ -56,7 +56,7 @@ fn a_table_for_ping_that_the_kernel_rejects_is_a_fault_until_it_is_written() {
     owner.stdin.as_ref().unwrap().write_all(b"add table ip ferrolb-ping { flags owner; }\n").unwrap();
     lab.wait_for("nft owns the table", |lab| table(lab).find("flags owner")).unwrap();
     lab.start("node-1").unwrap();
-    status_names(&lab, "node-1", &["kernelSetting", "Services do not answer ping"]);
+    status_names(&lab, "node-1", &["kernelSetting", "rejects the nftables table ferrolb-ping"]);
 
     owner.wait().unwrap();
     status_names(&lab, "node-1", &["No faults."]);

@@ -109,7 +109,9 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
     let (flags, detail) = match set.kind {
         SetKind::Plain => return SetMessage { attributes },
         SetKind::VerdictMap => (SetFlags::Map, SetAttribute::DataType(NFT_DATA_VERDICT)),
-        SetKind::Timeout(time) => (SetFlags::Timeout, SetAttribute::Timeout(expressions::milliseconds(time))),
+        SetKind::Timeout(time) | SetKind::Lease(time) => {
+            (SetFlags::Timeout, SetAttribute::Timeout(expressions::milliseconds(time)))
+        }
         SetKind::Dynamic(size) => {
             (SetFlags::Timeout | SetFlags::Eval, SetAttribute::Description(vec![SetDescription::Size(size)]))
         }

@@ -1,10 +1,10 @@
-//! The tables of one name in the kernel.
+//! The [`Kernel`] of Linux.
 
-use std::collections::BTreeMap;
+use std::ffi::CStr;
 use std::io::{self, ErrorKind};
 use std::os::fd::AsFd as _;
 
-use netlink_packet_core::{NetlinkBuffer, Nla as _, NlasIterator};
+use netlink_packet_core::{NetlinkBuffer, Nla as _};
 use netlink_packet_netfilter::nftables::{
     ExpressionAttribute, Expressions, ListAttribute, NfTablesMessage, RuleAttribute, RuleMessage,
 };
@@ -14,151 +14,130 @@ use tokio::net::UdpSocket;
 
 use super::messages;
 use super::netlink::{self, Batch, Netlink};
-use crate::change::{REMOVAL, difference};
-use crate::table::{Family, Table};
+use crate::change::Change;
+use crate::reconciler::{Kernel, Notification};
+use crate::table::Family;
 
-const FAMILIES: [Family; 3] = [Family::Ipv4, Family::Ipv6, Family::Arp];
 const NFNLGRP_NFTABLES: u32 = 7;
 const NFTA_COUNTER_PACKETS: u16 = 2;
-/// Length of `struct nfgenmsg`, which precedes the attributes.
-const NETFILTER_HEADER: usize = 4;
+/// Position of the first attribute's value: after `struct nfgenmsg` and `struct nlattr`.
+const FIRST_VALUE: usize = 8;
 
-/// The writer of a table in each family. The tables outlive it.
-#[derive(Debug)]
+/// The nftables of the network namespace of the calling thread. Sockets are opened when they are needed.
+#[derive(Debug, Default)]
 pub struct Nftables {
-    name: String,
+    /// `None` before the first transaction.
+    writer: Option<Writer>,
+}
+
+#[derive(Debug)]
+struct Writer {
     netlink: Netlink,
     notifications: Socket,
     /// The same socket, as a type that tokio can wait for.
     readiness: UdpSocket,
-    /// What the kernel has; `None`: unknown.
-    tables: Option<BTreeMap<Family, Table>>,
-    /// Whether notifications were lost since the last check.
+    /// Whether notifications were lost since the socket was last empty.
     has_overflowed: bool,
 }
 
 // === impl Nftables ===
 
 impl Nftables {
-    /// Opens the sockets, within a runtime of tokio.
-    ///
-    /// # Errors
-    /// The process lacks `CAP_NET_ADMIN`, or the kernel has no netlink for netfilter.
-    pub fn open(name: &str) -> io::Result<Self> {
-        let notifications = Netlink::open()?.socket;
-        notifications.add_membership(NFNLGRP_NFTABLES)?;
-        Ok(Self {
-            name: name.to_owned(),
-            netlink: Netlink::open()?,
-            readiness: UdpSocket::from_std(notifications.as_fd().try_clone_to_owned()?.into())?,
-            notifications,
-            tables: None,
-            has_overflowed: false,
-        })
-    }
-
-    /// Gives the kernel these tables in one transaction, and removes those of other families.
-    ///
-    /// # Errors
-    /// The kernel refuses the tables, and keeps what it had.
-    pub fn write(&mut self, tables: BTreeMap<Family, Table>) -> io::Result<()> {
-        // A difference fails if another program has just changed a table.
-        let before = self.tables.take();
-        if before.is_none_or(|before| before != tables && self.commit(&before, &tables).is_err()) {
-            self.commit(&BTreeMap::new(), &tables)?;
-        }
-        self.tables = Some(tables);
-        Ok(())
-    }
-
-    fn commit(&self, before: &BTreeMap<Family, Table>, after: &BTreeMap<Family, Table>) -> io::Result<()> {
-        let mut batch = Batch::new();
-        for family in FAMILIES {
-            let changes = match after.get(&family) {
-                Some(table) => difference(before.get(&family), table),
-                // A kernel without IPv6 refuses even the removal.
-                None if self.exists(family)? => REMOVAL.into(),
-                None => continue,
-            };
-            for change in &changes {
-                messages::append(&mut batch, family, &self.name, change);
-            }
-        }
-        self.netlink.commit(batch)
-    }
-
-    /// Whether the kernel has rules in the table of a family.
-    ///
-    /// # Errors
-    /// The kernel has no nftables.
-    pub fn exists(&self, family: Family) -> io::Result<bool> {
-        Ok(!self.rules(&[family], None)?.is_empty())
+    /// Whether the kernel has rules in a table with this name.
+    pub fn exists(&self, name: &str) -> bool {
+        Family::ALL.into_iter().any(|family| self.rules(family, name, None).is_ok_and(|rules| !rules.is_empty()))
     }
 
     /// The sum of the packet counters in a chain, over both families.
     ///
     /// # Errors
     /// The rules cannot be read.
-    pub fn packets(&self, chain: &str) -> io::Result<u64> {
+    pub fn packets(&self, name: &str, chain: &str) -> io::Result<u64> {
         let mut sum: u64 = 0;
-        for attribute in self.rules(&Family::ALL, Some(chain))?.into_iter().flat_map(|rule| rule.attributes) {
-            if let RuleAttribute::Expressions(expressions) = attribute {
-                sum = expressions.iter().filter_map(counted_packets).fold(sum, u64::wrapping_add);
+        for family in Family::ALL {
+            for attribute in self.rules(family, name, Some(chain))?.into_iter().flat_map(|rule| rule.attributes) {
+                if let RuleAttribute::Expressions(expressions) = attribute {
+                    sum = expressions.iter().filter_map(counted_packets).fold(sum, u64::wrapping_add);
+                }
             }
         }
         Ok(sum)
     }
 
-    /// Waits until another program has changed a table. The next [`write`](Self::write) then replaces all. May be cancelled.
-    pub async fn changed(&mut self) {
-        loop {
-            if self.readiness.readable().await.is_err() {
-                return std::future::pending().await;
-            }
-            let is_changed = match self.readiness.try_io(Interest::READABLE, || netlink::datagram(&self.notifications))
-            {
-                Ok(datagram) => netlink::messages(&datagram).any(|message| self.is_foreign_change(message)),
-                // Large transactions of kube-proxy overflow the socket all the time, so that alone is no reason to write.
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    std::mem::take(&mut self.has_overflowed) && !self.has_all_rules()
+    /// Waits for changes of other programs; for ever before the first transaction. May be cancelled.
+    pub async fn notifications(&mut self) -> Vec<Notification> {
+        while let Some(writer) = &mut self.writer
+            && writer.readiness.readable().await.is_ok()
+        {
+            match writer.readiness.try_io(Interest::READABLE, || netlink::datagram(&writer.notifications)) {
+                Ok(datagram) => {
+                    let mut names: Vec<_> =
+                        netlink::messages(&datagram).filter_map(|message| writer.changed_table(message)).collect();
+                    names.dedup();
+                    return names.into_iter().map(|name| Notification::Table(name.to_owned())).collect();
                 }
-                Err(_) => {
-                    self.has_overflowed = true;
-                    false
-                }
-            };
-            if is_changed && self.tables.take().is_some() {
-                return;
+                Err(error) if error.kind() != ErrorKind::WouldBlock => writer.has_overflowed = true,
+                Err(_) if std::mem::take(&mut writer.has_overflowed) => return vec![Notification::Overrun],
+                Err(_) => {}
             }
         }
+        std::future::pending().await
     }
 
-    /// Whether a notification is about one of the tables, and not caused by this writer. The first attribute names the table.
-    fn is_foreign_change(&self, message: &[u8]) -> bool {
-        let message = NetlinkBuffer::new(message);
-        let attributes = message.payload().get(NETFILTER_HEADER..).unwrap_or_default();
-        let Some(Ok(table)) = NlasIterator::new(attributes).next() else { return false };
-        message.port_number() != self.netlink.port && table.value().strip_suffix(&[0]) == Some(self.name.as_bytes())
-    }
+    fn rules(&self, family: Family, name: &str, chain: Option<&str>) -> io::Result<Vec<RuleMessage>> {
+        let netlink = match &self.writer {
+            Some(writer) => &writer.netlink,
+            None => &Netlink::open()?,
+        };
 
-    fn has_all_rules(&self) -> bool {
-        let chains = self.tables.iter().flat_map(BTreeMap::values).flat_map(|table| table.chains.values());
-        let written: usize = chains.map(|chain| chain.rules.len()).sum();
-        self.rules(&FAMILIES, None).is_ok_and(|rules| rules.len() == written)
-    }
-
-    fn rules(&self, families: &[Family], chain: Option<&str>) -> io::Result<Vec<RuleMessage>> {
         let mut rules = Vec::new();
-        for &family in families {
-            for object in
-                self.netlink.list(family.into(), NfTablesMessage::GetRule(messages::rules(&self.name, chain)))?
-            {
-                if let NfTablesMessage::NewRule(rule) = object {
-                    rules.push(rule);
-                }
+        for object in netlink.list(family.into(), NfTablesMessage::GetRule(messages::rules(name, chain)))? {
+            if let NfTablesMessage::NewRule(rule) = object {
+                rules.push(rule);
             }
         }
         Ok(rules)
+    }
+}
+
+/// A transaction needs a runtime of tokio.
+impl Kernel for Nftables {
+    fn commit(&mut self, name: &str, changes: &[(Family, Change<'_>)]) -> io::Result<()> {
+        let writer = match &mut self.writer {
+            Some(writer) => writer,
+            None => self.writer.insert(Writer::open()?),
+        };
+
+        let mut batch = Batch::new();
+        for (family, change) in changes {
+            messages::append(&mut batch, *family, name, change);
+        }
+        writer.netlink.commit(batch)
+    }
+
+    fn rule_count(&mut self, family: Family, name: &str) -> io::Result<usize> {
+        Ok(self.rules(family, name, None)?.len())
+    }
+}
+
+// === impl Writer ===
+
+impl Writer {
+    fn open() -> io::Result<Self> {
+        let notifications = Netlink::open()?.socket;
+        notifications.add_membership(NFNLGRP_NFTABLES)?;
+        let readiness = UdpSocket::from_std(notifications.as_fd().try_clone_to_owned()?.into())?;
+        Ok(Self { netlink: Netlink::open()?, notifications, readiness, has_overflowed: false })
+    }
+
+    /// The table of a notification, which its first attribute names; `None`: this writer has caused it.
+    fn changed_table<'a>(&self, message: &'a [u8]) -> Option<&'a str> {
+        let message = NetlinkBuffer::new(message);
+        if message.port_number() == self.netlink.port {
+            return None;
+        }
+        let name = message.payload().get(FIRST_VALUE..)?;
+        CStr::from_bytes_until_nul(name).ok()?.to_str().ok()
     }
 }
 

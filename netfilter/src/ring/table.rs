@@ -120,8 +120,8 @@ impl Builder<'_> {
         }
         let uplinks = self.rules.uplinks.iter().chain(self.tunnel.map(|tunnel| &tunnel.name));
         let uplinks = uplinks.map(|name| interface(name));
-        let uplinks = Set::new(&[InputInterface], SetKind::Timeout(LEASE), uplinks);
-        self.table.sets.insert("uplinks", Set { generation: self.rules.renewals, ..uplinks });
+        let uplinks = Set::new(&[InputInterface], SetKind::Lease(LEASE), uplinks);
+        self.table.sets.insert("uplinks", uplinks);
         self.table.sets.insert("udp-ports", udp_ports);
         self.address_set("addresses", self.rules.rings.keys());
     }

@@ -16,7 +16,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_netfilter::driver::{Connection, Conntrack, Nftables, dropping_forward_chains};
+use ferrolb_netfilter::driver::{Connection, Conntrack, dropping_forward_chains};
 use ferrolb_netfilter::ring::{Duplication, NextHop, Ring, Rules, TunnelDevice};
 use ferrolb_netfilter::statement::{Statement, Verdict};
 use ferrolb_netfilter::table::{Family, Table};
@@ -28,11 +28,14 @@ use proptest::test_runner::TestRunner;
 
 mod packets;
 mod text;
+mod writer;
+
+use writer::Writer;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Moves this thread into a new network namespace, and opens the writer of the table `t` there.
-fn enter() -> Option<Nftables> {
+fn enter() -> Option<Writer> {
     if !namespaces::are_permitted() {
         return None;
     }
@@ -42,7 +45,7 @@ fn enter() -> Option<Nftables> {
         return None;
     }
     sh("ip link set lo up");
-    Some(Nftables::open("t").unwrap())
+    Some(Writer::new("t"))
 }
 
 #[track_caller]
@@ -107,11 +110,11 @@ async fn random_differences_give_the_same_table_as_a_new_one_and_do_not_replace_
     let first = handle();
     let mut runner = TestRunner::deterministic();
     for _ in 0..30 {
-        let (rings, renewals, delay_generation) = strategy.new_tree(&mut runner).unwrap().current();
-        let reset_delay = Duration::from_secs(renewals + 1);
-        let rules = Rules { rings, renewals, reset_delay, delay_generation, ..rules() };
+        let (rings, delay, delay_generation) = strategy.new_tree(&mut runner).unwrap().current();
+        let reset_delay = Duration::from_secs(delay + 1);
+        let rules = Rules { rings, reset_delay, delay_generation, ..rules() };
         nftables.write(tables(&rules)).unwrap();
-        Nftables::open("new").unwrap().write(tables(&rules)).unwrap();
+        Writer::new("new").write(tables(&rules)).unwrap();
         assert_eq!(listed("ip t"), listed("ip new"), "{rules:?}");
     }
     assert_eq!(handle(), first);
@@ -126,7 +129,7 @@ async fn a_refused_transaction_changes_no_table() {
     let mut wrong = tables(&Rules { rings: BTreeMap::new(), ..rules() });
     let chain = wrong.get_mut(&Family::Ipv6).unwrap().chains.get_mut("stray").unwrap();
     chain.rules.push(vec![Statement::Verdict(Verdict::Goto("nowhere".to_owned()))]);
-    assert_eq!(nftables.write(wrong).unwrap_err().kind(), std::io::ErrorKind::NotFound);
+    assert_eq!(nftables.write(wrong).unwrap_err(), std::io::ErrorKind::NotFound);
     assert_eq!([listed("ip t"), listed("ip6 t")], before);
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_netfilter::control_plane::ack;
-use ferrolb_netfilter::driver::{Nftables, ProbeSocket};
+use ferrolb_netfilter::driver::ProbeSocket;
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
 use ferrolb_netfilter::statement::{Statement, octets};
@@ -28,8 +28,8 @@ const RST: u8 = 0x04;
 
 /// Three namespaces on one link. The thread ends up in the node's.
 struct Network {
-    node: Nftables,
-    member: Nftables,
+    node: crate::Writer,
+    member: crate::Writer,
     client: File,
     at_member: File,
     here: File,

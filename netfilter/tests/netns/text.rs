@@ -21,7 +21,6 @@ fn control_plane(translation: Translation) -> BTreeMap<Family, Table> {
         own_ports: [Port::Tcp(6443)].into(),
         api_server_port: 6443,
         zone: 7947,
-        renewals: 0,
     };
     let ipv6 = control_plane::Rules { address: ip("2001:db8::5"), node: ip("2001:db8::11"), ..ipv4.clone() };
     BTreeMap::from([
@@ -42,7 +41,7 @@ fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Tab
         ("ring", tables(&rules())),
         ("control_plane", control_plane(translation)),
         ("masquerade", masquerade::tables(&networks[..2], &networks)),
-        ("ping", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")], translation, 0)),
+        ("ping", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")], translation)),
         ("return_path", return_path::tables(&gateways.concat(), 0xf0, &pools)),
     ]
 }

@@ -16,14 +16,15 @@ impl OwnDaemonSet {
         Self { api: Api::namespaced(client.clone(), namespace), name: name.to_owned() }
     }
 
-    /// Whether the DaemonSet exists and has an annotation; `None`: the API server does not say. A refusal counts as `false`, since an
-    /// uninstallation deletes the service account and its rights too.
-    pub async fn has_annotation(&self, key: &str) -> Option<bool> {
-        match self.api.get_metadata(&self.name).await {
-            Ok(object) if object.metadata.deletion_timestamp.is_some() => Some(false),
-            Ok(object) => Some(object.metadata.annotations.is_some_and(|annotations| annotations.contains_key(key))),
-            Err(kube::Error::Api(status)) if [401, 403, 404].contains(&status.code) => Some(false),
-            Err(_) => None,
-        }
+    /// Those of the `keys` that the DaemonSet does not have as annotations; `None`: the API server does not say. A refusal counts as a
+    /// deletion, since an uninstallation deletes the service account and its rights too.
+    pub async fn missing_annotations<'a>(&self, keys: &[&'a str]) -> Option<Vec<&'a str>> {
+        let annotations = match self.api.get_metadata(&self.name).await {
+            Ok(object) if object.metadata.deletion_timestamp.is_some() => return Some(keys.to_vec()),
+            Ok(object) => object.metadata.annotations.unwrap_or_default(),
+            Err(kube::Error::Api(status)) if [401, 403, 404].contains(&status.code) => return Some(keys.to_vec()),
+            Err(_) => return None,
+        };
+        Some(keys.iter().copied().filter(|key| !annotations.contains_key(*key)).collect())
     }
 }

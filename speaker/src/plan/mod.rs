@@ -52,6 +52,8 @@ pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
+pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, table_name};
+pub use packet_rules::{Destinations, Ping, PodNetwork, PodNetworkPlan, TablePlan};
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use priority::Demotion;
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
@@ -153,8 +155,14 @@ pub struct NodePlan {
     pub reflectors: Option<BTreeSet<String>>,
     /// The pod networks of all Nodes; empty where routes are not distributed.
     pub pod_networks: Arc<PodNetworks>,
-    /// What the kernel should hold.
+    /// The routes and policy rules that the kernel should hold.
     pub kernel: Arc<KernelPlan>,
+    /// The nftables tables.
+    pub tables: Arc<TablePlan>,
+    /// The destinations whose connections survive a move.
+    pub kept_connections: Arc<Destinations>,
+    /// The network of this node's pods.
+    pub pod_network: PodNetworkPlan,
 }
 
 /// The unit of the election: addresses, and the nodes that may announce them.
@@ -242,11 +250,12 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     plan.watched = Arc::new(watched.into_iter().collect());
     plan.reflectors = sources::reflectors(snapshot, config);
     plan.kernel = Arc::new(KernelPlan {
-        kept_connections: kept_connections(&snapshot.options, &snapshot.cluster),
         return_path: snapshot.config.as_deref().and_then(packet_rules::return_path),
-        ping: packet_rules::ping(snapshot, &plan),
         ..sources::kernel_plan(snapshot, config, &plan.pod_networks)
     });
+    plan.tables = Arc::new(TablePlan::new(snapshot, &plan));
+    plan.kept_connections = Arc::new(kept_connections(&snapshot.options, &snapshot.cluster));
+    plan.pod_network = packet_rules::pod_network(snapshot, config, &plan.pod_networks);
     plan
 }
 
@@ -316,8 +325,7 @@ impl NodePlan {
 
     /// The plan of a node without a configuration.
     pub(crate) fn without_config(options: &Options, cluster: &Cluster) -> Self {
-        let kernel = KernelPlan { kept_connections: kept_connections(options, cluster), ..KernelPlan::default() };
-        Self { kernel: Arc::new(kernel), ..Self::default() }
+        Self { kept_connections: Arc::new(kept_connections(options, cluster)), ..Self::default() }
     }
 
     /// The announcements for ARP and NDP.

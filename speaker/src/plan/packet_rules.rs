@@ -1,17 +1,127 @@
-//! The packet rules for Services: kept connections, the return path and ping.
+//! The packet rules of a node: kept connections, the return path, ping, and the pod network.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_config::Config;
-use ferrolb_fib::plan::{Destinations, Ping};
+use ferrolb_fib::links::Links;
 use ferrolb_fib::return_path::ReturnPath;
 use ferrolb_netfilter::numbers::RETURN_PATH_MASK;
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::table::{Tables, Translation};
+use ferrolb_netfilter::{ping, return_path};
 use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
 use super::NodePlan;
+use super::pod_networks::PodNetworks;
 use super::snapshot::{Options, Snapshot};
+
+/// The gossip port whose tables and device have no number of their own.
+pub(crate) const DEFAULT_INSTANCE: u16 = 7946;
+/// The features whose rules stay until an uninstallation. The chart gives the DaemonSet an annotation with each name.
+pub(crate) const KEEP_CONNECTIONS: &str = "ferrolb.io/keep-connections";
+pub(crate) const RETURN_PATH: &str = "ferrolb.io/return-path";
+
+/// The tables that follow from the plan and the links alone. Their thread builds the rules, so that no takeover waits for that.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TablePlan {
+    /// The addresses that answer ping.
+    pub ping: Ping,
+    /// The gateways of replies; `None`: no values mention them.
+    pub return_path: Option<ReturnPath>,
+}
+
+/// The addresses of Services that a node answers ping for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ping {
+    /// The addresses.
+    pub addresses: Arc<BTreeSet<IpAddr>>,
+    /// Addresses of the node. The first of each family answers in their place.
+    pub node_addresses: Vec<IpAddr>,
+}
+
+/// The desired state of `routeDistribution.podNetwork`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PodNetworkPlan {
+    /// No values say so. Everything stays as it is.
+    #[default]
+    Unknown,
+    /// The values turn it off.
+    Absent,
+    /// This program provides it.
+    Present(PodNetwork),
+}
+
+/// What the pods of a node need besides routes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PodNetwork {
+    /// The usable podCIDRs of the node.
+    pub networks: Vec<IpNet>,
+    /// The InternalIPs of the node.
+    pub node_addresses: Vec<IpAddr>,
+    /// MTU of the pods; `None`: that of the links with those addresses.
+    pub mtu: Option<u16>,
+    /// The destinations that see the addresses of pods; `None`: all do.
+    pub unmasqueraded: Option<Vec<IpNet>>,
+    /// Whether the container runtime is containerd.
+    pub has_containerd: bool,
+}
+
+/// Addresses and ports of Services.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Destinations {
+    /// The addresses, with all their TCP ports.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The UDP ports.
+    pub udp_ports: BTreeSet<(IpAddr, u16)>,
+}
+
+impl TablePlan {
+    pub(super) fn new(snapshot: &Snapshot, plan: &NodePlan) -> Self {
+        Self { ping: ping(snapshot, plan), return_path: plan.kernel.return_path.clone() }
+    }
+
+    /// The tables of the installation with this gossip port. `translation` asks the kernel, and is called only if a table needs it.
+    pub fn tables(&self, instance: u16, links: &Links, translation: impl Fn() -> Translation) -> Vec<Desired> {
+        vec![
+            Desired {
+                name: table_name(ping::TABLE, instance),
+                lifetime: Lifetime::Process,
+                tables: Some(Arc::new(ping_tables(&self.ping, links, translation))),
+            },
+            Desired {
+                name: return_path::TABLE.to_owned(),
+                lifetime: Lifetime::Installation(RETURN_PATH),
+                tables: self.return_path.as_ref().map(|path| Arc::new(return_path_tables(path, links))),
+            },
+        ]
+    }
+}
+
+/// The name of a table for the installation with this gossip port.
+pub(crate) fn table_name(table: &str, instance: u16) -> String {
+    if instance == DEFAULT_INSTANCE { table.to_owned() } else { format!("{table}-{instance}") }
+}
+
+fn ping_tables(plan: &Ping, links: &Links, translation: impl Fn() -> Translation) -> Tables {
+    let local: BTreeSet<IpAddr> = links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
+    // The kernel answers for an address on an interface, as on plain hosts and with IPVS.
+    let addresses = &*plan.addresses - &local;
+    if addresses.is_empty() {
+        return Tables::new();
+    }
+
+    let own: Vec<IpAddr> = plan.node_addresses.iter().copied().filter(|address| local.contains(address)).collect();
+    ping::tables(&addresses, &own, translation())
+}
+
+fn return_path_tables(path: &ReturnPath, links: &Links) -> Tables {
+    let (routes, _) = path.routes(links);
+    let gateways: Vec<_> = routes.iter().map(|route| (route.gateway, route.interface.as_str(), route.mark)).collect();
+    return_path::tables(&gateways, path.mask, &path.pools)
+}
 
 /// The destinations whose connections survive a move. They do not depend on the configuration: a node that announces nothing may have some.
 pub(super) fn kept_connections(options: &Options, cluster: &Cluster) -> Destinations {
@@ -47,7 +157,7 @@ pub(super) fn return_path(config: &Config) -> Option<ReturnPath> {
 
 /// The addresses that this node announces or stands by for. A running ping whose first packet came before the rule would never be answered,
 /// since conntrack keeps it untranslated.
-pub(super) fn ping(snapshot: &Snapshot, plan: &NodePlan) -> Ping {
+fn ping(snapshot: &Snapshot, plan: &NodePlan) -> Ping {
     if !snapshot.options.ping {
         return Ping::default();
     }
@@ -62,4 +172,24 @@ pub(super) fn ping(snapshot: &Snapshot, plan: &NodePlan) -> Ping {
     let mut node_addresses = snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default();
     node_addresses.extend(snapshot.links.networks.iter().map(IpNet::addr));
     Ping { addresses, node_addresses }
+}
+
+pub(super) fn pod_network(snapshot: &Snapshot, config: &Config, pods: &PodNetworks) -> PodNetworkPlan {
+    if config.calico.is_some() {
+        return PodNetworkPlan::Unknown;
+    }
+    let distribution = config.route_distribution.as_ref();
+    let Some(spec) = distribution.and_then(|distribution| distribution.pod_network.as_ref()) else {
+        let is_off = distribution.map_or(config.routes_disabled, |distribution| distribution.pod_network_disabled);
+        return if is_off { PodNetworkPlan::Absent } else { PodNetworkPlan::Unknown };
+    };
+
+    let exceptions = pods.all().flat_map(|(_, node)| &node.networks).chain(&spec.masquerade_exceptions);
+    PodNetworkPlan::Present(PodNetwork {
+        networks: pods.own().to_vec(),
+        node_addresses: snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default(),
+        mtu: spec.mtu,
+        has_containerd: snapshot.node(&snapshot.me).is_some_and(|node| node.has_containerd),
+        unmasqueraded: spec.masquerade.then(|| exceptions.copied().collect()),
+    })
 }

@@ -40,7 +40,7 @@ enum Reading {
 impl Holdings {
     pub(super) fn new(now: Instant, spec: &Spec) -> Self {
         let unknown = |address: &IpAddr| (*address, Holding { since: now, was_announced: false, connections: None });
-        let former = spec.kernel.kept_connections.addresses.iter().map(unknown).collect();
+        let former = spec.kept_connections.addresses.iter().map(unknown).collect();
         Self { former, reading: Reading::NotBefore(now) }
     }
 
@@ -48,7 +48,7 @@ impl Holdings {
         for address in before.announced.difference(&after.announced) {
             self.former.insert(*address, Holding { since: now, was_announced: true, connections: None });
         }
-        let addresses = &after.kernel.kept_connections.addresses;
+        let addresses = &after.kept_connections.addresses;
         self.former.retain(|address, _| addresses.contains(address) && !after.announced.contains(address));
     }
 

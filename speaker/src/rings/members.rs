@@ -86,7 +86,7 @@ pub(super) fn of_addresses(spec: &Spec, peers: &Peers, former: &Owners) -> BTree
 
     let mut shared: BTreeMap<Vec<Member>, Arc<Members>> = BTreeMap::new();
     let mut members = BTreeMap::new();
-    for &address in &spec.kernel.kept_connections.addresses {
+    for &address in &spec.kept_connections.addresses {
         let owners = spec.owners.get(&address).into_iter().chain(owners.remove(&address).unwrap_or_default());
         let holders = holders.iter().filter(|(_, peer)| peer.facts.covers(address));
         let candidates = owners

@@ -33,8 +33,6 @@ use self::peers::Peers;
 pub use self::peers::{Reach, tunnel_mac};
 pub use self::spec::{LocalNode, Spec};
 
-/// Interval in which the lease of the rules is renewed.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// The delay of a reset. TCP retransmits after about 0.2, 0.6 and 1.4 s, so the third retransmission after a crash is reset.
 pub const RESET_DELAY: Duration = Duration::from_millis(700);
 /// The delay of a reset until gossip has been ready for this time: routers may send packets before the other nodes are known.
@@ -94,8 +92,6 @@ pub struct Rings {
     ready_since: Option<Instant>,
     /// Time from which resets are no longer delayed.
     settles_at: Instant,
-    renewals: u64,
-    next_renewal: Instant,
     /// Time of the last input or deadline.
     now: Instant,
     /// Whether rules and status have to be computed again.
@@ -117,8 +113,6 @@ impl Rings {
             has_inherited,
             ready_since: None,
             settles_at: now + SETTLES_IN,
-            renewals: 0,
-            next_renewal: now + RENEWAL_INTERVAL,
             now,
             is_dirty: true,
             kernel: None,
@@ -150,11 +144,6 @@ impl Rings {
     /// Handles the expiry of [`Rings::next_deadline`].
     pub fn handle_deadline(&mut self, now: Instant) {
         self.advance(now);
-        if self.next_renewal <= now {
-            self.renewals += 1;
-            self.next_renewal = now + RENEWAL_INTERVAL;
-            self.is_dirty = true;
-        }
         if self.holdings.start_reading(now) {
             self.outputs.push_back(Output::ReadConntrack);
         }
@@ -171,10 +160,10 @@ impl Rings {
     }
 
     /// Time at which to call [`Rings::handle_deadline`].
-    pub fn next_deadline(&self) -> Instant {
-        let others =
+    pub fn next_deadline(&self) -> Option<Instant> {
+        let deadlines =
             [self.next_phase(), self.peers.next_deadline(), self.owners.next_deadline(), self.holdings.next_deadline()];
-        others.into_iter().flatten().fold(self.next_renewal, Instant::min)
+        deadlines.into_iter().flatten().min()
     }
 
     /// The next output. Rules come before the probes that need them.
@@ -255,10 +244,9 @@ impl Rings {
             instance: self.spec.instance(),
             local_addresses: self.spec.local.addresses.clone(),
             rings: members.iter().map(|(address, members)| (*address, Arc::clone(&members.ring))).collect(),
-            udp_ports: self.spec.kernel.kept_connections.udp_ports.clone(),
+            udp_ports: self.spec.kept_connections.udp_ports.clone(),
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
-            renewals: self.renewals,
             reset_delay: if self.is_ready_for(START_DELAY) { RESET_DELAY } else { START_DELAY },
             is_settled: self.is_ready_for(START_DELAY)
                 && self.settles_at <= self.now

@@ -5,14 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_fib::links::{Exclusion, Links, announcing};
-use ferrolb_fib::plan::KernelPlan;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, Protocol};
 use ipnet::IpNet;
 
-use crate::plan::NodePlan;
+use crate::plan::{Destinations, NodePlan};
 
 /// MTU of the tunnel on a node without an uplink.
 const ETHERNET_MTU: u32 = 1500;
@@ -24,8 +23,8 @@ pub struct Spec {
     pub view: Arc<View>,
     /// The InternalIPs of all Nodes.
     pub nodes: BTreeMap<NodeName, Vec<IpAddr>>,
-    /// The plan with the addresses and ports of the Services.
-    pub kernel: Arc<KernelPlan>,
+    /// The destinations whose connections are kept.
+    pub kept_connections: Arc<Destinations>,
     /// The node that announces each address in layer 2.
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// The addresses that this node announces, by any protocol.
@@ -81,7 +80,7 @@ impl Spec {
         local_clients.extend(cluster.nodes.get(view.me.name.as_str()).iter().flat_map(|node| &node.pod_cidrs));
         Self {
             nodes: cluster.nodes.iter().map(|(name, node)| (name.as_str().into(), node.internal_ips.clone())).collect(),
-            kernel: Arc::clone(&plan.kernel),
+            kept_connections: Arc::clone(&plan.kept_connections),
             routers: view.facts.get(&view.me.name).map_or(0, |facts| facts.established.len()),
             view,
             owners,
@@ -99,7 +98,7 @@ impl Spec {
 
     /// Whether a connection depends on a ring. Those of the node's own pods never pass another node.
     pub fn counts(&self, connection: &Connection) -> bool {
-        let kept = &self.kernel.kept_connections;
+        let kept = &self.kept_connections;
         let is_kept = match connection.udp_port {
             Some(port) => kept.udp_ports.contains(&(connection.destination, port)),
             None => kept.addresses.contains(&connection.destination),

@@ -204,9 +204,9 @@ pub enum RunError {
     /// Access to metrics cannot be restricted.
     #[error(transparent)]
     Guard(#[from] SecureServingError),
-    /// The thread of the rings cannot be created.
-    #[error("cannot start the thread that keeps connections")]
-    Rings(#[source] std::io::Error),
+    /// A thread that changes the kernel cannot be created.
+    #[error("cannot start a thread")]
+    Thread(#[source] std::io::Error),
     /// The node has no gossip address.
     #[error(
         "no gossip address: there is no Node object {0:?} with an InternalIP; set --ml-bindaddr to an address of this node that other \
@@ -247,9 +247,6 @@ pub enum RunError {
     /// The BGP thread cannot be spawned.
     #[error(transparent)]
     Bgp(ferrolb_bgp::driver::SpawnError),
-    /// The thread that installs routes cannot be spawned.
-    #[error("routes cannot be installed")]
-    Routes(#[source] std::io::Error),
     /// A task has exited unexpectedly, which is a bug; a restart helps.
     #[error("{0} has ended unexpectedly")]
     Ended(&'static str),

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::now;
+use super::clock::now;
 use super::speaker::Speaker;
 use crate::admin::{Bgp, BgpPeer, KernelRoute};
 

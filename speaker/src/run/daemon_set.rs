@@ -5,8 +5,9 @@ use std::time::Duration;
 use ferrolb_source::kubernetes::OwnDaemonSet;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-pub(super) const KEEP_CONNECTIONS: &str = "ferrolb.io/keep-connections";
-pub(super) const RETURN_PATH: &str = "ferrolb.io/return-path";
+use crate::plan::{KEEP_CONNECTIONS, RETURN_PATH};
+
+const FEATURES: [&str; 2] = [KEEP_CONNECTIONS, RETURN_PATH];
 /// Timeout for the API server's answer at shutdown, and again for the removal of the rules.
 pub(super) const END_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval in which the DaemonSet is read until it has an annotation.
@@ -24,21 +25,19 @@ impl DaemonSet {
         Self { first_reading: AbortOnDropHandle::new(tasks.spawn(annotated(object.clone()))), object }
     }
 
-    /// Whether the DaemonSet is certainly gone, or lacks an annotation.
-    pub(super) async fn lacks(&self, annotation: &str) -> bool {
-        self.first_reading.is_finished()
-            && tokio::time::timeout(END_TIMEOUT, self.object.has_annotation(annotation)).await == Ok(Some(false))
+    /// The features that no later speaker will have: the DaemonSet is certainly gone, or lacks their annotations.
+    pub(super) async fn uninstalled(&self) -> Vec<&'static str> {
+        if !self.first_reading.is_finished() {
+            return Vec::new();
+        }
+        let missing = tokio::time::timeout(END_TIMEOUT, self.object.missing_annotations(&FEATURES)).await;
+        missing.ok().flatten().unwrap_or_default()
     }
 }
 
 async fn annotated(object: OwnDaemonSet) {
     let mut has_warned = false;
-    loop {
-        for annotation in [KEEP_CONNECTIONS, RETURN_PATH] {
-            if object.has_annotation(annotation).await == Some(true) {
-                return;
-            }
-        }
+    while object.missing_annotations(&FEATURES).await.is_none_or(|missing| missing == FEATURES) {
         if !std::mem::replace(&mut has_warned, true) {
             tracing::warn!(
                 "the speaker cannot get its DaemonSet, or the DaemonSet has neither the annotation {KEEP_CONNECTIONS} nor {RETURN_PATH}; an \

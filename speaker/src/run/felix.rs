@@ -12,8 +12,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::args::SpeakerArgs;
+use super::clock::now;
 use super::speaker::Speaker;
-use super::{SpeakerArgs, now};
 use crate::node::Observation;
 use crate::plan::awaits_felix;
 

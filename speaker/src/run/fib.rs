@@ -14,7 +14,6 @@ use ipnet::IpNet;
 use serde::{Serialize, Serializer};
 
 use super::bgp::received_row;
-use super::routes::Routes;
 use super::speaker::Speaker;
 use crate::admin::{KernelNextHop, KernelRoute, RouteExplanation, RoutePath};
 use crate::node::{Cause, PodsAt};
@@ -38,6 +37,7 @@ impl MainTable {
         let (kind, next_hops) = match &route.target {
             Target::Blackhole => ("blackhole", &[][..]),
             Target::Unreachable => ("unreachable", &[][..]),
+            Target::Link(_) => ("unicast", &[][..]),
             Target::Unicast(next_hops) => ("unicast", &next_hops[..]),
         };
         let state = match (state, self.others.competing_with(&prefix, route.metric)) {
@@ -68,13 +68,9 @@ impl Serialize for MainTable {
 impl Speaker {
     /// Reads the kernel's main table. A speaker that installs no routes finds those that an earlier one has left.
     pub(super) fn main_table(&self) -> impl Future<Output = io::Result<MainTable>> + Send + use<> {
-        let (installed, links) = (self.routes.as_ref().map(Routes::fib), Arc::clone(&self.links.borrow()));
+        let (installed, links) = (self.routes.fib(), Arc::clone(&self.links.borrow()));
         async move {
-            let installed = match installed {
-                Some(installed) => installed.await,
-                None => None,
-            };
-            let own = match installed {
+            let own = match installed.await {
                 Some(own) => own,
                 None => tokio::task::spawn_blocking(|| read_fib(PROTOCOL)).await??,
             };

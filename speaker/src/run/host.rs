@@ -1,44 +1,13 @@
-//! What the threads that write packet rules share.
+//! What the threads that change the host share.
 
-use std::collections::BTreeMap;
 use std::io;
 
-use ferrolb_netfilter::driver::Nftables;
-use ferrolb_netfilter::table::{Family, Table};
 use rustix::thread::{CapabilitySet, capabilities};
 
-/// The gossip port whose tables and device have no number of their own.
-pub(super) const DEFAULT_INSTANCE: u16 = 7946;
-
-/// The tables of one name. No socket is open before the first write.
-pub(super) struct LazyTables {
-    name: String,
-    nftables: Option<Nftables>,
-}
-
-impl LazyTables {
-    pub(super) fn new(name: &str) -> Self {
-        Self { name: name.to_owned(), nftables: None }
-    }
-
-    pub(super) fn write(&mut self, tables: BTreeMap<Family, Table>) -> io::Result<()> {
-        match &mut self.nftables {
-            Some(nftables) => nftables.write(tables),
-            None => self.nftables.insert(Nftables::open(&self.name)?).write(tables),
-        }
-    }
-
-    /// Waits until another program has changed a table. May be cancelled.
-    pub(super) async fn changed(&mut self) {
-        let Some(nftables) = &mut self.nftables else { return std::future::pending().await };
-        nftables.changed().await;
-        tracing::warn!("another program has changed the table {}; restoring it", self.name);
-    }
-}
-
-/// The name of a table for the installation with this gossip port.
-pub(super) fn table_name(table: &str, instance: u16) -> String {
-    if instance == DEFAULT_INSTANCE { table.to_owned() } else { format!("{table}-{instance}") }
+/// Runs a future on a thread of its own.
+pub(super) fn spawn_thread(name: &str, run: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    std::thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(run)).map(drop)
 }
 
 pub(super) fn has_net_admin() -> bool {

@@ -1,23 +1,26 @@
 //! Finds what an earlier speaker has left on the node, and no values mention. It stays, but would be missing after a reboot.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
-use ferrolb_fib::driver::{has_return_routes, read_fib};
-use ferrolb_fib::plan::{KernelPlan, Owner};
+use ferrolb_fib::driver::{NetlinkKernel, read_fib};
+use ferrolb_fib::kernel::Kernel as _;
+use ferrolb_fib::numbers::RETURN_PATH_TABLES;
+use ferrolb_fib::plan::Owner;
+use ferrolb_fib::return_path::ReturnPath;
 use ferrolb_fib::routes::PROTOCOL;
 use ferrolb_netfilter::driver::Nftables;
 use ferrolb_netfilter::masquerade;
-use ferrolb_netfilter::table::Family;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::SpeakerArgs;
+use super::args::SpeakerArgs;
 use super::host::has_net_admin;
 use crate::admin::{Fault, FaultCode};
+use crate::plan::{NodePlan, PodNetworkPlan};
 
 /// Interval in which the kernel is read again while it has leftovers.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -32,7 +35,9 @@ pub(super) enum Feature {
 
 /// A handle of the task that looks for leftovers.
 pub(super) struct Leftovers {
-    maintained: watch::Sender<BTreeSet<Feature>>,
+    /// The features of the plan, each with its socket unless another speaker has that.
+    maintained: BTreeMap<Feature, Option<UnixDatagram>>,
+    changes: watch::Sender<()>,
     found: watch::Receiver<Vec<Feature>>,
 }
 
@@ -54,15 +59,15 @@ impl Feature {
     }
 
     /// Whether any speaker on this node maintains the feature.
-    pub(super) fn is_maintained(self) -> bool {
+    fn is_maintained(self) -> bool {
         self.socket().and_then(|address| UnixDatagram::unbound()?.connect_addr(&address)).is_ok()
     }
 
-    fn is_in_plan(self, plan: &KernelPlan) -> bool {
+    fn is_in_plan(self, plan: &NodePlan) -> bool {
         match self {
-            Self::Routes => matches!(plan.owner, Owner::Ferrolb | Owner::Bird),
-            Self::PodNetwork => plan.pod_network.is_some(),
-            Self::ReturnPath => plan.return_path.as_ref().is_some_and(|path| !path.gateways.is_empty()),
+            Self::Routes => matches!(plan.kernel.owner, Owner::Ferrolb | Owner::Bird),
+            Self::PodNetwork => matches!(plan.pod_network, PodNetworkPlan::Present(_)),
+            Self::ReturnPath => plan.kernel.return_path.as_ref().is_some_and(|path| !path.gateways.is_empty()),
         }
     }
 
@@ -70,11 +75,11 @@ impl Feature {
         match self {
             Self::Routes => Ok(read_fib(PROTOCOL)?.iter().next().is_some()),
             // The chart mounts the folder of the CNI file only with the value.
-            Self::PodNetwork => {
-                let tables = Nftables::open(masquerade::TABLE)?;
-                Ok(Family::ALL.into_iter().any(|family| tables.exists(family).unwrap_or_default()))
+            Self::PodNetwork => Ok(Nftables::default().exists(masquerade::TABLE)),
+            Self::ReturnPath => {
+                let rules = NetlinkKernel::default().dump_rules()?.unwrap_or_default();
+                Ok(rules.iter().any(|rule| RETURN_PATH_TABLES.contains(&rule.table)))
             }
-            Self::ReturnPath => has_return_routes(),
         }
     }
 }
@@ -82,27 +87,44 @@ impl Feature {
 impl Leftovers {
     /// Starts the task, which ends with its handle.
     pub(super) fn follow(tasks: &TaskTracker) -> Self {
-        let (maintained, maintained_rx) = watch::channel(BTreeSet::new());
+        let changes = watch::Sender::new(());
         let (found_tx, found) = watch::channel(Vec::new());
-        tasks.spawn(run(maintained_rx, found_tx));
-        Self { maintained, found }
+        tasks.spawn(run(changes.subscribe(), found_tx));
+        Self { maintained: BTreeMap::new(), changes, found }
     }
 
-    pub(super) fn set(&self, plan: &KernelPlan) {
-        let features = Feature::ALL.into_iter().filter(|feature| feature.is_in_plan(plan)).collect();
-        self.maintained.send_if_modified(|before| std::mem::replace(before, features) != *before);
+    pub(super) fn set(&mut self, plan: &NodePlan) {
+        for feature in Feature::ALL {
+            if feature.is_in_plan(plan) == self.maintained.contains_key(&feature) {
+                continue;
+            }
+            if self.maintained.remove(&feature).is_none() {
+                self.maintained.insert(feature, feature.socket().and_then(|name| UnixDatagram::bind_addr(&name)).ok());
+            }
+            self.changes.send_replace(());
+        }
+    }
+
+    pub(super) fn is_of_other_speaker(&self, feature: Feature) -> bool {
+        !self.maintained.contains_key(&feature) && feature.is_maintained()
+    }
+
+    /// Whether the kernel's return path is left alone although this one is turned off: it is that of another installation.
+    pub(super) fn spares(&self, path: Option<&ReturnPath>) -> bool {
+        path.is_some_and(|path| path.gateways.is_empty()) && self.is_of_other_speaker(Feature::ReturnPath)
     }
 
     /// A fault for each leftover that this plan neither maintains nor removes.
-    pub(super) fn faults(&self, args: &SpeakerArgs, plan: &KernelPlan) -> Vec<Fault> {
+    pub(super) fn faults(&self, args: &SpeakerArgs, plan: &NodePlan) -> Vec<Fault> {
         let mut faults = Vec::new();
         for feature in self.found.borrow().iter() {
             let (what, is_handled) = match feature {
-                Feature::Routes => ("routes to pods", plan.owner != Owner::Unknown || args.compat.is_some()),
-                Feature::PodNetwork => {
-                    ("CNI file and masquerading rules", plan.pod_network_disabled && args.cni_conf_dir.is_some())
-                }
-                Feature::ReturnPath => ("rules for replies", plan.return_path.is_some()),
+                Feature::Routes => ("routes to pods", plan.kernel.owner != Owner::Unknown || args.compat.is_some()),
+                Feature::PodNetwork => (
+                    "CNI file and masquerading rules",
+                    plan.pod_network == PodNetworkPlan::Absent && args.cni_conf_dir.is_some(),
+                ),
+                Feature::ReturnPath => ("rules for replies", plan.kernel.return_path.is_some()),
             };
             if feature.is_in_plan(plan) || is_handled && has_net_admin() {
                 continue;
@@ -119,11 +141,8 @@ impl Leftovers {
     }
 }
 
-async fn run(mut maintained: watch::Receiver<BTreeSet<Feature>>, found: watch::Sender<Vec<Feature>>) {
+async fn run(mut changes: watch::Receiver<()>, found: watch::Sender<Vec<Feature>>) {
     loop {
-        let own = maintained.borrow_and_update().clone();
-        let _sockets: Vec<_> = own.iter().map(|feature| UnixDatagram::bind_addr(&feature.socket()?)).collect();
-
         let is_left = |feature: &Feature| !feature.is_maintained() && feature.is_in_kernel().unwrap_or_default();
         let find = move || Feature::ALL.into_iter().filter(is_left).collect();
         let left: Vec<Feature> = tokio::task::spawn_blocking(find).await.unwrap_or_default();
@@ -131,7 +150,7 @@ async fn run(mut maintained: watch::Receiver<BTreeSet<Feature>>, found: watch::S
         found.send_replace(left);
 
         tokio::select! {
-            changed = maintained.changed() => if changed.is_err() { return },
+            changed = changes.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(INTERVAL), if has_any => {}
         }
     }

@@ -7,8 +7,10 @@ use ferrolb_fib::routes::Gateway;
 use ferrolb_l2::{Family, Interface, MacAddr, SysctlWarning};
 use ferrolb_source::KernelSetting;
 
-use super::now;
+use super::clock::now;
+use super::host::is_strict;
 use super::speaker::Speaker;
+use crate::faults::ReturnRoutes;
 use crate::node::Observation;
 
 // === impl Speaker ===
@@ -48,10 +50,6 @@ impl Speaker {
         self.last.checked = (interfaces, families);
     }
 
-    pub(super) fn observe_return_path(&mut self) {
-        self.observe_kernel(&self.watched_families());
-    }
-
     fn watched_families(&self) -> BTreeSet<Family> {
         // The settings concern packets for pods.
         if self.endpoint.is_some() {
@@ -71,7 +69,7 @@ impl Speaker {
         }
 
         if let Some(config) = &self.node.snapshot().config {
-            let problems = self.replies.state.borrow().problems(config, self.node.links().all());
+            let problems = ReturnRoutes::of(&self.node).problems(config, self.node.links().all(), is_strict);
             // Both checks find a strict `rp_filter`.
             settings.retain(|known| problems.iter().all(|it| it.interface != known.interface || it.kind != known.kind));
             settings.extend(problems);

@@ -3,8 +3,10 @@
 mod args;
 mod bgp;
 mod calico_status;
+mod clock;
 mod control_plane;
 mod daemon_set;
+mod endpoint;
 mod felix;
 mod fib;
 mod host;
@@ -17,7 +19,6 @@ mod ping;
 mod pod_network;
 mod priority;
 mod reachability;
-mod replies;
 mod reports;
 mod responses;
 mod rings;
@@ -28,15 +29,14 @@ mod speaker;
 mod stall;
 mod startup;
 mod status;
-mod wall_clock;
+mod tables;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub use args::{RunError, SpeakerArgs};
 use bgp::BgpSpeaker;
-use control_plane::Endpoint;
 pub use control_plane::{ControlPlaneError, defaults_of_source};
 use daemon_set::DaemonSet;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
@@ -49,14 +49,14 @@ pub use ignored::IgnoredArgs;
 pub use keys::KeysError;
 use keys::{KeySource, Keys};
 use leftovers::Leftovers;
-use ping::PingThread;
 use pod_network::PodNetworkThread;
 use prometheus::Registry;
-use replies::ReplyThread;
 use reports::Queue;
 use rings::RingThread;
+use routes::Routes;
 use speaker::{LastValues, Speaker};
 use startup::Startup;
+use tables::TableThread;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -105,7 +105,10 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let address = own.first().map_or_else(|| args.gossip_address(&first), |ip| Ok((*ip, args.ml_bindport).into()))?;
     let api_addresses = control_plane::follow_addresses(node, source.cluster.clone(), tasks, shutdown.clone()).await;
     let settings = rings::Settings::new(args, address, excluded.clone(), metrics.rings.clone());
-    let rings = RingThread::spawn(settings).map_err(RunError::Rings)?;
+    let routes = Routes::spawn(links.clone()).map_err(RunError::Thread)?;
+    let tables = TableThread::spawn(address.port(), links.clone()).map_err(RunError::Thread)?;
+    let writers = rings::Writers::new(address.port(), tables.clone(), routes.tunnel.clone());
+    let rings = RingThread::spawn(settings, writers).map_err(RunError::Thread)?;
     rings.load(args, address, first, links.clone()).await;
     let l2_config = l2_config(args, &profile);
     let start =
@@ -120,14 +123,13 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         recorder: args.recorder(&metrics)?,
         bgp: BgpSpeaker::new(&args.node_name, &args.admin_socket),
         bgp_end: None,
-        routes: None,
+        routes,
         rings,
-        ping: PingThread::spawn(address.port(), links.clone()).map_err(RunError::Routes)?,
-        replies: ReplyThread::spawn(links.clone()).map_err(RunError::Routes)?,
         daemon_set: daemon_set.map(|object| DaemonSet::follow(object, &io)),
         endpoint: None,
         api_addresses,
-        pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &io).map_err(RunError::Routes)?,
+        pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &tables, &io).map_err(RunError::Thread)?,
+        tables,
         leftovers: Leftovers::follow(&io),
         other_routes: args.compat.map(|_| ferrolb_fib::driver::follow_other_routes(&io, end.clone())),
         felix_rules,
@@ -151,7 +153,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         last: LastValues::default(),
     };
     if let Some(control_plane) = args.control_plane()? {
-        speaker.endpoint = Some(Endpoint::start(&speaker, control_plane, own, cluster_id).await?);
+        speaker.endpoint = Some(speaker.start_endpoint(control_plane, own, cluster_id).await?);
     }
     Box::pin(run_to_end(speaker, &shutdown, &end)).await
 }
@@ -274,16 +276,4 @@ fn spawn_gossip(
 /// Seed of the random jitter, different on each node.
 fn seed(node: &str) -> u64 {
     node.bytes().fold(0u64, |seed, byte| seed.wrapping_mul(31).wrapping_add(u64::from(byte)))
-}
-
-#[expect(clippy::disallowed_methods, reason = "I/O code reads the clock")]
-fn now() -> Instant {
-    Instant::now()
-}
-
-/// Sleeps until the deadline; returns at once if there is none.
-async fn sleep_until(deadline: Option<Instant>) {
-    if let Some(deadline) = deadline {
-        tokio::time::sleep_until(deadline.into()).await;
-    }
 }

@@ -11,7 +11,7 @@ use ferrolb_fib::routes::BIRD;
 use ferrolb_source::Cluster;
 use tokio::sync::oneshot;
 
-use super::now;
+use super::clock::now;
 use super::responses::{json, send};
 use super::speaker::{SocketReading, Speaker};
 use crate::admin::{Fault, FaultCode, Reply};

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{now, sleep_until};
+use super::clock::{now, sleep_until};
 use crate::reachability::{Probe, ProbeResult, Prober, Unreachable};
 
 /// Time until a report that could not be written is tried again.

@@ -10,14 +10,13 @@ use tokio::sync::oneshot;
 
 use super::bgp::{BgpSpeaker, with_sessions};
 use super::fib::{MainTable, parse_destination};
-use super::replies::ReplyThread;
 use super::speaker::Speaker;
 use crate::admin::{
     Address, Bgp, Condition, Connections, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request, Response,
     ServiceStatus,
 };
 use crate::faults;
-use crate::node::{LocalLinks, NodeInterface};
+use crate::node::{Node, NodeInterface};
 use crate::plan::{
     Announcement, Explanation, Reason, explain, explain_control_plane, find_service, unannounced_addresses,
 };
@@ -29,7 +28,7 @@ impl Speaker {
     pub(super) async fn reply(&self, (request, client): PendingRequest) {
         let (bgp, sessions) = (&self.bgp, self.node.sessions());
         let reply = match request {
-            Request::Status => Ok(self.status(interfaces(self.node.links(), &self.replies))),
+            Request::Status => Ok(self.status(interfaces(&self.node))),
             Request::Overview { known, all } => Ok(self.overview(&known, all)),
             Request::Moves => Ok(Reply::deferred(self.moves())),
             Request::WithheldRoutes { peer } => BgpSpeaker::withheld_routes(&self.node, peer),
@@ -185,7 +184,7 @@ impl Speaker {
             node: self.args.node_name.clone(),
             addresses: self.node.plan().l2.iter().map(address).collect(),
             in_use: in_use.collect(),
-            interfaces: interfaces(self.node.links(), &self.replies),
+            interfaces: interfaces(&self.node),
             stalled: status.stalled,
             conditions: conditions.collect(),
         }
@@ -193,7 +192,10 @@ impl Speaker {
 }
 
 /// The interfaces of a node, with the errors of their packet sockets.
-fn interfaces(links: &LocalLinks, replies: &ReplyThread) -> Vec<Interface> {
+fn interfaces(node: &Node) -> Vec<Interface> {
+    let links = node.links();
+    let replies = faults::ReturnRoutes::of(node);
+
     // A veth has no parent here if its other end is in another network namespace.
     let mut veths = BTreeSet::new();
     for link in links.all().iter() {
@@ -213,7 +215,7 @@ fn interfaces(links: &LocalLinks, replies: &ReplyThread) -> Vec<Interface> {
         };
         let (name, mac) = (interface.name.clone(), interface.mac.clone());
         let announces = reason.is_empty();
-        let replies_via = links.all().by_name(&name).map(|link| replies.state.borrow().gateways_on(link).collect());
+        let replies_via = links.all().by_name(&name).map(|link| replies.gateways_on(link).collect());
         Interface {
             replies_via: replies_via.unwrap_or_default(),
             of_pod: !announces && veths.contains(name.as_str()),

@@ -7,18 +7,21 @@ use ferrolb_bgp::driver::RibHandle;
 use ferrolb_fib::Fib;
 use ferrolb_fib::driver::NetlinkKernel;
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::Desired;
+use ferrolb_fib::plan::{Desired, KernelPlan};
 use ferrolb_fib::reconciler::{Input, Reconciler, Report};
+use ferrolb_fib::return_path::ReturnPath;
+use ferrolb_fib::tunnel::TunnelRoutes;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{now, sleep_until};
+use super::clock::{now, sleep_until};
+use super::host::spawn_thread;
 use crate::LearnedRoutes;
 
 /// Requests that may wait for the thread.
 const REQUESTS: usize = 4;
 
 /// The routes to install.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct RouteSpec {
     pub(super) desired: Desired,
     /// The source of learned routes; `None` without BGP peers.
@@ -31,8 +34,10 @@ type Request = oneshot::Sender<Option<Fib>>;
 /// A handle of the thread that installs routes.
 #[derive(Debug)]
 pub(super) struct Routes {
-    spec: watch::Sender<RouteSpec>,
-    report: watch::Receiver<Option<Arc<Report>>>,
+    /// `None`: the thread has ended.
+    spec: Option<watch::Sender<RouteSpec>>,
+    pub(super) tunnel: watch::Sender<TunnelRoutes>,
+    pub(super) report: watch::Receiver<Option<Arc<Report>>>,
     requests: mpsc::Sender<Request>,
 }
 
@@ -42,6 +47,7 @@ struct Installer {
     kernel: NetlinkKernel,
     rib: Option<Arc<RibHandle>>,
     spec: watch::Receiver<RouteSpec>,
+    tunnel: watch::Receiver<TunnelRoutes>,
     links: watch::Receiver<Arc<Links>>,
     requests: mpsc::Receiver<Request>,
     report: watch::Sender<Option<Arc<Report>>>,
@@ -54,11 +60,11 @@ impl Routes {
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub(super) fn spawn(mut links: watch::Receiver<Arc<Links>>, spec: RouteSpec) -> io::Result<Self> {
-        let (spec, mut spec_rx) = watch::channel(spec);
+    pub(super) fn spawn(mut links: watch::Receiver<Arc<Links>>) -> io::Result<Self> {
+        let (spec, spec_rx) = watch::channel(RouteSpec::default());
+        let tunnel = watch::Sender::default();
         let (requests, requests_rx) = mpsc::channel(REQUESTS);
         let (report_tx, report) = watch::channel(None);
-        spec_rx.mark_changed();
         links.mark_changed();
 
         let installer = Installer {
@@ -66,18 +72,19 @@ impl Routes {
             kernel: NetlinkKernel::default(),
             rib: None,
             spec: spec_rx,
+            tunnel: tunnel.subscribe(),
             links,
             requests: requests_rx,
             report: report_tx,
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        std::thread::Builder::new().name("routes".to_owned()).spawn(move || runtime.block_on(installer.run()))?;
-        Ok(Self { spec, report, requests })
+        spawn_thread("routes", installer.run())?;
+        Ok(Self { spec: Some(spec), tunnel, report, requests })
     }
 
     /// Sets the desired routes.
     pub(super) fn set(&self, spec: RouteSpec) {
-        self.spec.send_if_modified(|before| {
+        let Some(sender) = &self.spec else { return };
+        sender.send_if_modified(|before| {
             let same = is_same(before.rib.as_ref(), spec.rib.as_ref()) && before.desired == spec.desired;
             *before = spec;
             !same
@@ -85,10 +92,9 @@ impl Routes {
     }
 
     /// Ends the thread. The kernel keeps all routes.
-    pub(super) async fn end(self) {
-        let Self { spec, mut report, .. } = self;
-        drop(spec);
-        while report.changed().await.is_ok() {}
+    pub(super) async fn end(&mut self) {
+        self.spec = None;
+        self.requests.closed().await;
     }
 
     /// A copy of the installed routes; `None` while this speaker installs none.
@@ -102,15 +108,17 @@ impl Routes {
     }
 }
 
-/// The next report; waits for ever where the kernel is left alone.
-pub(super) async fn changed(routes: &mut Option<Routes>) -> Arc<Report> {
-    if let Some(Routes { report, .. }) = routes
-        && report.changed().await.is_ok()
-        && let Some(report) = report.borrow_and_update().clone()
-    {
-        return report;
+/// Removes the policy routing of uninstalled features, after the thread has ended.
+pub(super) fn uninstall(links: Arc<Links>, return_path: bool, tunnel: Option<TunnelRoutes>) {
+    let plan = KernelPlan { return_path: return_path.then(ReturnPath::default), ..KernelPlan::default() };
+    let mut reconciler = Reconciler::default();
+    let inputs = [Input::Links(links), Input::Desired(Desired { plan: Arc::new(plan), complete: false })];
+    for input in inputs.into_iter().chain(tunnel.map(Input::Tunnel)) {
+        reconciler.handle(now(), input);
     }
-    std::future::pending().await
+
+    let mut kernel = NetlinkKernel::default();
+    while reconciler.step(now(), &mut kernel, &mut None::<LearnedRoutes<&RibHandle>>) {}
 }
 
 // === impl Installer ===
@@ -152,6 +160,7 @@ impl Installer {
             biased;
             _ = self.spec.changed() => self.spec.mark_changed(),
             Ok(()) = self.links.changed() => self.links.mark_changed(),
+            Ok(()) = self.tunnel.changed() => self.reconciler.handle(now(), Input::Tunnel(self.tunnel.borrow().clone())),
             Some(reply) = self.requests.recv() => drop(reply.send(self.reconciler.fib().cloned())),
             () = rib_changed(self.rib.as_deref()) => self.reconciler.handle(now(), Input::RibChanged),
             () = tokio::task::yield_now(), if is_busy => {}

@@ -1,12 +1,16 @@
 //! Connects the node to the BGP and BFD drivers, and reports the state of the sessions.
 
+use std::sync::Arc;
+
 use ferrolb_fib::plan::Owner;
 
+use super::args::RunError;
 use super::bgp;
-use super::routes::{RouteSpec, Routes};
+use super::clock::now;
+use super::reachability;
+use super::routes::RouteSpec;
 use super::speaker::Speaker;
-use super::{RunError, now, reachability};
-use crate::node::{BgpCommand, Observation, Phase};
+use crate::node::{BgpCommand, Observation};
 
 // === impl Speaker ===
 
@@ -27,22 +31,15 @@ impl Speaker {
     }
 
     /// Sets the routes to install: those of the node, and those that BGP has learned.
-    pub(super) fn set_routes(&mut self) -> Result<(), RunError> {
-        // A speaker that shuts down leaves the kernel's routes alone: closing its sessions would otherwise remove the learned ones.
-        if self.node.phase() != Phase::Working {
-            return Ok(());
+    pub(super) fn set_routes(&mut self) {
+        let mut desired = self.last.routes.clone();
+        if self.leftovers.spares(desired.plan.return_path.as_ref()) {
+            Arc::make_mut(&mut desired.plan).return_path = None;
         }
-        let owner = self.last.routes.plan.owner;
-        let spec = RouteSpec { desired: self.last.routes.clone(), rib: self.bgp.rib() };
-        if let Some(routes) = &self.routes {
-            routes.set(spec);
-        } else if owner != Owner::Unknown {
-            self.routes = Some(Routes::spawn(self.links.clone(), spec).map_err(RunError::Routes)?);
-        }
-        if matches!(owner, Owner::Ferrolb | Owner::Bird) {
+        if matches!(desired.plan.owner, Owner::Ferrolb | Owner::Bird) {
             self.unreachable.get_or_insert_with(|| reachability::watch(self.gossip.view.clone(), &self.io));
         }
-        Ok(())
+        self.routes.set(RouteSpec { desired, rib: self.bgp.rib() });
     }
 
     /// Carries out a command for BGP or BFD. Sessions close in the background while addresses are handed over.
@@ -51,7 +48,7 @@ impl Speaker {
             BgpCommand::Configure(config) => {
                 self.bgp.configure(&config).map_err(RunError::Bgp)?;
                 self.report_sessions();
-                self.set_routes()?;
+                self.set_routes();
             }
             BgpCommand::SetBfd(sessions) => self.bgp.set_bfd(sessions),
             BgpCommand::Bfd(peer, bfd) => self.bgp.bfd(&peer, bfd),

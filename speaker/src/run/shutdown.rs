@@ -1,12 +1,18 @@
 //! Shutdown of a speaker: the node hands over its addresses while the BGP sessions close.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::args::RunError;
+use super::clock::{now, sleep_until};
+use super::daemon_set::END_TIMEOUT;
+use super::leftovers::Feature;
+use super::routes;
 use super::speaker::Speaker;
-use super::{RunError, now, sleep_until};
 use crate::node::{Input, Observation, Phase};
+use crate::plan::{KEEP_CONNECTIONS, RETURN_PATH};
 
 /// Timeout for writing the end of the record.
 const RECORD_END_TIMEOUT: Duration = Duration::from_millis(500);
@@ -38,9 +44,7 @@ impl Speaker {
 
     async fn hand_over_both(&mut self) {
         // Before BGP: closing its sessions would remove the learned routes from the kernel.
-        if let Some(routes) = self.routes.take() {
-            routes.end().await;
-        }
+        self.routes.end().await;
         if let Err(error) = self.hand_over_addresses().await {
             tracing::error!(error = ferrolb_daemon::error_chain(&error), "the remaining addresses are not handed over");
         }
@@ -83,7 +87,9 @@ impl Speaker {
 
     /// Stops all threads.
     pub(super) async fn end(self) {
-        let Self { gossip, l2, reports, recorder, routes, rings, ping, replies, daemon_set, endpoint, .. } = self;
+        let Self {
+            gossip, l2, reports, recorder, routes, rings, tables, leftovers, links, daemon_set, endpoint, ..
+        } = self;
         // Before BGP, also after an error.
         drop(routes);
         l2.shutdown().await;
@@ -92,10 +98,23 @@ impl Speaker {
             tracing::error!(error = ferrolb_daemon::error_chain(&error), "gossip ended with an error");
         }
         drop(reports);
-        ping.end().await;
-        if let Some(daemon_set) = &daemon_set {
-            tokio::join!(Box::pin(rings.end(daemon_set)), Box::pin(replies.end(daemon_set)));
-        }
+
+        let mut uninstalled = match daemon_set {
+            Some(daemon_set) => Box::pin(daemon_set.uninstalled()).await,
+            None => Vec::new(),
+        };
+        uninstalled.retain(|feature| *feature != RETURN_PATH || !leftovers.is_of_other_speaker(Feature::ReturnPath));
+        let removal = async {
+            if !uninstalled.is_empty() {
+                tracing::info!(?uninstalled, "the DaemonSet was deleted or lacks these features; removing their rules");
+            }
+            // The tunnel goes before the rules that guard it.
+            let tunnel = if uninstalled.contains(&KEEP_CONNECTIONS) { rings.uninstall().await } else { None };
+            routes::uninstall(Arc::clone(&links.borrow()), uninstalled.contains(&RETURN_PATH), tunnel);
+            tables.end(uninstalled).await;
+        };
+        tokio::time::timeout(END_TIMEOUT, removal).await.ok();
+
         if let Some(recorder) = recorder {
             recorder.end(RECORD_END_TIMEOUT).await;
         }

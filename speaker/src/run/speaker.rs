@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_daemon::{Readiness, Watchdog};
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::Desired;
+use ferrolb_fib::plan::{Desired, Owner};
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
 use ferrolb_gossip::{self as gossip, Handle as Gossip, NodeName};
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
@@ -21,24 +21,24 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::args::{RunError, SpeakerArgs};
 use super::bgp::BgpSpeaker;
+use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
 use super::keys::Keys;
 use super::leftovers::Leftovers;
-use super::ping::PingThread;
 use super::pod_network::PodNetworkThread;
 use super::reachability::UnreachableNodes;
-use super::replies::ReplyThread;
 use super::reports::Queue;
 use super::rings::{Knowledge, RingThread};
-use super::routes::{self, Routes};
-use super::wall_clock::WallClock;
-use super::{RunError, SpeakerArgs, now, sleep_until, stall};
+use super::routes::Routes;
+use super::stall;
+use super::tables::TableThread;
 use crate::admin::PendingRequest;
 use crate::metrics::Metrics;
 use crate::node::{Input, Node, Observation, Output, Phase};
-use crate::plan::{NodePlan, l2_peers, unannounced_addresses};
+use crate::plan::{NodePlan, TablePlan, l2_peers, unannounced_addresses};
 use crate::record::Recorder;
 
 /// Update interval of the gossip metrics. Also the longest time between two iterations of the main loop, on which the watchdog relies.
@@ -68,11 +68,9 @@ pub(super) struct Speaker {
     pub(super) bgp: BgpSpeaker,
     /// The task that closes the BGP sessions; `None` before the node orders that.
     pub(super) bgp_end: Option<JoinHandle<()>>,
-    /// `None` while the kernel is left alone.
-    pub(super) routes: Option<Routes>,
+    pub(super) routes: Routes,
     pub(super) rings: RingThread,
-    pub(super) ping: PingThread,
-    pub(super) replies: ReplyThread,
+    pub(super) tables: TableThread,
     pub(super) leftovers: Leftovers,
     /// `None` without `--daemon-set`.
     pub(super) daemon_set: Option<DaemonSet>,
@@ -110,6 +108,7 @@ pub(super) struct LastValues {
     pub(super) checked: (Vec<Interface>, BTreeSet<Family>),
     /// The routes that this node installs besides the learned ones.
     pub(super) routes: Desired,
+    tables: Option<Arc<TablePlan>>,
     pub(super) sockets: SocketReading,
     /// Time of the next update of each `CalicoNodeStatus`, by name.
     pub(super) answers: BTreeMap<String, Instant>,
@@ -150,13 +149,13 @@ impl Speaker {
                 changed = self.links.changed() => {
                     changed.map_err(|_closed| RunError::Ended("following links"))?;
                     self.observe_links();
-                    self.check_control_plane_links()?;
+                    self.check_control_plane_links().await?;
                 }
                 Ok(()) = self.gateways.changed() => self.observe_gateways(),
                 changed = self.l2_status.changed() => {
                     changed.map_err(|_closed| RunError::Ended("ARP and NDP"))?;
                     self.observe_layer2();
-                    self.deliver_addresses()?;
+                    self.deliver_addresses().await?;
                 }
                 () = control_plane::changed(&mut self.endpoint) => self.observe_control_plane().await?,
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
@@ -166,7 +165,7 @@ impl Speaker {
                 Some(routes) = next(&mut self.other_routes) => {
                     self.node.observe(now(), Observation::OtherRoutes(routes));
                 }
-                report = routes::changed(&mut self.routes) => self.node.observe(now(), Observation::KernelRoutes(report)),
+                Ok(()) = self.routes.report.changed() => self.observe_routes(),
                 changed = self.source.cluster.changed() => {
                     changed.map_err(|_closed| RunError::Ended("the source"))?;
                     self.cluster_changed().await?;
@@ -182,7 +181,6 @@ impl Speaker {
                     self.node.observe(now(), Observation::AddressSeen(seen));
                 }
                 Ok(()) = self.rings.state.changed() => self.observe_rings(),
-                Ok(()) = self.replies.state.changed() => self.observe_return_path(),
                 reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
                 _ = gossip_metrics.tick() => self.tick(),
                 _ = kernel_checks.tick() => {
@@ -206,12 +204,10 @@ impl Speaker {
         self.last.clock.adjust();
         self.metrics.gossip(&self.gossip.counters());
         self.metrics.update_errors.inc_by(self.reports.lost());
-        if let Some(report) = self.node.kernel_report() {
+        if let Some(report) = self.node.kernel_report().filter(|report| report.plan.owner != Owner::Unknown) {
             let RouteCounts { installed, stale, refused } = report.counts;
             let counts = [("installed", installed), ("stale", stale), ("refused", refused)];
             self.metrics.routes(counts, self.node.mesh_sessions());
-        }
-        if self.routes.is_some() {
             self.metrics.nodes_without_route(&self.node.nodes_without_route());
         }
         let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
@@ -247,8 +243,9 @@ impl Speaker {
         while let Some(output) = self.node.poll() {
             match output {
                 Output::Plan(plan) => {
-                    self.deliver_addresses()?;
+                    self.deliver_addresses().await?;
                     self.l2.announce(plan.announcements());
+                    self.leftovers.set(&plan);
                     latest = Some(plan);
                 }
                 Output::Gossip(input) => {
@@ -265,14 +262,8 @@ impl Speaker {
                 }
                 Output::Bgp(command) => self.change_bgp(command)?,
                 Output::KernelRoutes(routes) => {
-                    if let Some(pod_network) = &self.pod_network {
-                        pod_network.set(&routes.plan);
-                    }
-                    self.ping.set(&routes.plan.ping);
-                    self.replies.set(&routes.plan);
-                    self.leftovers.set(&routes.plan);
                     self.last.routes = routes;
-                    self.set_routes()?;
+                    self.set_routes();
                 }
                 Output::Interfaces(interfaces) => self.l2.interfaces(interfaces),
                 Output::Report(report) => self.reports.push(report),
@@ -331,6 +322,12 @@ impl Speaker {
         self.node.observe(now(), Observation::ControlPlaneAddresses(addresses));
     }
 
+    fn observe_routes(&mut self) {
+        if let Some(report) = self.routes.report.borrow_and_update().clone() {
+            self.node.observe(now(), Observation::KernelRoutes(report));
+        }
+    }
+
     fn observe_rings(&mut self) {
         let facts = self.rings.state.borrow_and_update().as_ref().ok().map(|status| status.facts.clone());
         self.node.observe(now(), Observation::Rings(facts));
@@ -338,6 +335,17 @@ impl Speaker {
 
     fn plan_changed(&mut self, plan: &NodePlan) {
         self.last.plans += 1;
+        if let Some(pod_network) = &self.pod_network {
+            pod_network.set(&plan.pod_network);
+        }
+        if self.last.tables.replace(Arc::clone(&plan.tables)).as_ref() != Some(&plan.tables) {
+            let mut tables = Arc::clone(&plan.tables);
+            if self.leftovers.spares(tables.return_path.as_ref()) {
+                Arc::make_mut(&mut tables).return_path = None;
+            }
+            self.tables.set(tables);
+        }
+
         self.l2.watch(plan.on_link(&self.node.snapshot().links));
         self.check_kernel();
         self.set_plan_metrics();

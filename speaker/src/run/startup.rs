@@ -11,7 +11,7 @@ use ferrolb_source::Source;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::SpeakerArgs;
+use super::args::SpeakerArgs;
 use super::responses::{json, send};
 use crate::admin::{PendingRequest, Reply, Request, Response, Status};
 use crate::faults;

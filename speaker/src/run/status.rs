@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ferrolb_source::{Location, Protocol};
 
+use super::clock::now;
 use super::keys::Keys;
-use super::now;
 use super::speaker::Speaker;
 use crate::admin::{AddressStatus, Bgp, Details, Fault, FaultCode, Interface, Move, Overview, Reply, Status};
 use crate::faults;
@@ -122,11 +122,11 @@ impl Speaker {
         }
         found.extend(faults::of_sessions(bgp));
         found.extend(self.daemon_fault());
-        found.extend(self.control_plane_faults());
+        found.extend(self.endpoint.iter().flat_map(|endpoint| endpoint.faults(self.node.snapshot())));
         found.extend(self.pod_network_faults());
         // A configuration that is refused may have the values. The speaker of the control plane never has any.
         if self.node.snapshot().config.is_some() && self.endpoint.is_none() {
-            found.extend(self.leftovers.faults(&self.args, &self.node.plan().kernel));
+            found.extend(self.leftovers.faults(&self.args, self.node.plan()));
         }
         found.extend(self.ring_faults());
 
@@ -142,11 +142,8 @@ impl Speaker {
                 found.push(faults::of_address(FaultCode::AddressConflict, verdict, message));
             }
         }
-        if let Some(error) = &*self.ping.error.borrow() {
-            let message = format!(
-                "Services do not answer ping, because the kernel rejects the nftables table: {error}; \
-                 load the module nft_ct, or set speaker.ping to false"
-            );
+        for (table, error) in &*self.tables.refused.borrow() {
+            let message = format!("the kernel rejects the nftables table {table}: {error}");
             found.push(Fault::new(FaultCode::KernelSetting, "Node", &self.args.node_name, message));
         }
         if let Some(error) = self.source.current_failure() {
@@ -176,7 +173,10 @@ impl Speaker {
             Err(obstacle) => matches!(obstacle, Obstacle::Failed(..)),
         };
 
-        let mut faults = Vec::new();
+        let failure = self.rings.failure.borrow().as_ref().map(ToString::to_string);
+        let mut faults = Vec::from_iter(
+            failure.map(|failure| Fault::new(FaultCode::ConnectionsNotKept, "Node", &self.args.node_name, failure)),
+        );
         if has_failed {
             for limit in self.connections(None).limits {
                 let message = format!("a move can reset connections: {limit}");

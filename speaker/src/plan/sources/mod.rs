@@ -13,8 +13,8 @@ mod metallb;
 
 use std::net::IpAddr;
 
-use ferrolb_config::{Config, PodNetworkSpec, Problem, RouteDistribution};
-use ferrolb_fib::plan::{KernelPlan, Owner, PodNetwork};
+use ferrolb_config::{Config, Problem, RouteDistribution};
+use ferrolb_fib::plan::{KernelPlan, Owner};
 use ferrolb_source::{Family, ObjectKey, Service};
 
 pub(super) use self::mesh::reflectors;
@@ -68,25 +68,10 @@ pub(super) fn kernel_plan(snapshot: &Snapshot, config: &Config, pods: &PodNetwor
         Some(distribution) => KernelPlan {
             owner: Owner::Ferrolb,
             static_routes: mesh::static_routes(snapshot, distribution.mode, pods),
-            pod_network: distribution.pod_network.as_ref().map(|spec| pod_network(snapshot, spec, pods)),
-            pod_network_disabled: distribution.pod_network_disabled,
             ..KernelPlan::default()
         },
-        None if config.routes_disabled => {
-            KernelPlan { owner: Owner::Nobody, pod_network_disabled: true, ..KernelPlan::default() }
-        }
+        None if config.routes_disabled => KernelPlan { owner: Owner::Nobody, ..KernelPlan::default() },
         None => KernelPlan::default(),
-    }
-}
-
-fn pod_network(snapshot: &Snapshot, spec: &PodNetworkSpec, pods: &PodNetworks) -> PodNetwork {
-    let exceptions = pods.all().flat_map(|(_, node)| &node.networks).chain(&spec.masquerade_exceptions);
-    PodNetwork {
-        networks: pods.own().to_vec(),
-        node_addresses: snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default(),
-        mtu: spec.mtu,
-        has_containerd: snapshot.node(&snapshot.me).is_some_and(|node| node.has_containerd),
-        unmasqueraded: spec.masquerade.then(|| exceptions.copied().collect()),
     }
 }
 

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{BgpSpeaker, label};
 use crate::admin::{self, BfdSession, BgpFamily, BgpListener, BgpPeer, BgpRoute, BgpSession};
 use crate::node::Sessions;
-use crate::run::now;
+use crate::run::clock::now;
 
 // === impl BgpSpeaker ===
 

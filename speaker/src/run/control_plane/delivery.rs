@@ -1,34 +1,37 @@
 //! Makes the addresses of the API server local while this node announces them. Routes and rules expire unless they are renewed, so a
 //! speaker that is killed or frozen leaves nothing in effect.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_fib::driver::LocalRoutes;
-use ferrolb_netfilter::control_plane::{LEASE, Port, Rules, TABLE};
+use ferrolb_netfilter::control_plane::{Port, Rules, TABLE};
 use ferrolb_netfilter::driver::{has_arp_family, translation};
-use ferrolb_netfilter::table::{Family, Translation};
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::table::{Family, Tables, Translation};
 
 use super::ControlPlaneError;
 use crate::control_plane::GOSSIP_PORT;
 use crate::control_plane::listeners::{Listeners, TranslatedPorts};
-use crate::run::host::LazyTables;
-use crate::run::now;
+use crate::run::clock::now;
+use crate::run::tables::TableThread;
 
 /// Interval in which routes are renewed.
 const ROUTE_RENEWAL: Duration = Duration::from_secs(2);
 
-/// The tables, the routes and their device. They are removed when this is dropped.
+/// The tables, the routes and their device. Routes and device are removed when this is dropped.
 pub(super) struct Delivery {
-    pub(super) tables: LazyTables,
+    tables: TableThread,
+    /// The tables that were written last.
+    written: Desired,
     routes: LocalRoutes,
     translation: Translation,
     has_arp_family: bool,
     addresses: Vec<Address>,
     gossip_port: u16,
     api_server_port: u16,
-    started: Instant,
 }
 
 /// The state of one address.
@@ -43,20 +46,25 @@ struct Address {
 
 impl Delivery {
     /// Removes the routes of an earlier process.
-    pub(super) fn new(addresses: &[IpAddr], gossip_port: u16, api_server_port: u16) -> Result<Self, ControlPlaneError> {
+    pub(super) fn new(
+        addresses: &[IpAddr],
+        gossip_port: u16,
+        api_server_port: u16,
+        tables: TableThread,
+    ) -> Result<Self, ControlPlaneError> {
         let (table, device) = match gossip_port {
             GOSSIP_PORT => (TABLE.to_owned(), "ferrolb-vip".to_owned()),
             port => (format!("{TABLE}-{port}"), format!("ferrolb-v{port}")),
         };
         let mut delivery = Self {
-            tables: LazyTables::new(&table),
+            tables,
+            written: Desired { name: table, lifetime: Lifetime::Process, tables: None },
             routes: LocalRoutes::new(device),
             translation: translation(),
             has_arp_family: has_arp_family(),
             addresses: Vec::new(),
             gossip_port,
             api_server_port,
-            started: now(),
         };
 
         // The earlier process may have had another address.
@@ -75,7 +83,7 @@ impl Delivery {
     /// Delivers the `announced` addresses, and renews what is due. `own`: the node's own address for each address.
     ///
     /// The guard against the kernel's ARP comes before a route, and goes after it.
-    pub(super) fn set(
+    pub(super) async fn set(
         &mut self,
         announced: &[IpAddr],
         own: &[IpAddr],
@@ -87,7 +95,18 @@ impl Delivery {
             }
         }
 
-        self.write_tables(announced, own, listeners)?;
+        let desired = Desired { tables: Some(Arc::new(self.rules(announced, own, listeners))), ..self.written.clone() };
+        if desired != self.written {
+            // The last rules go on guarding what is delivered already. Without a guard, only the speaker's end lets another node serve.
+            let is_new = |address: &Address| announced.contains(&address.ip) && address.next_renewal.is_none();
+            let needs_guard = self.written.tables.is_none() || self.addresses.iter().take(own.len()).any(is_new);
+            self.written = desired.clone();
+            if let Err(error) = self.tables.write(desired).await
+                && needs_guard
+            {
+                return Err(ControlPlaneError::Table(error));
+            }
+        }
 
         for (address, &node) in self.addresses.iter_mut().zip(own) {
             if announced.contains(&address.ip) && address.next_renewal.is_none_or(|at| at <= now()) {
@@ -105,15 +124,10 @@ impl Delivery {
         }
     }
 
-    fn write_tables(
-        &mut self,
-        announced: &[IpAddr],
-        own: &[IpAddr],
-        listeners: &Listeners,
-    ) -> Result<(), ControlPlaneError> {
+    fn rules(&mut self, announced: &[IpAddr], own: &[IpAddr], listeners: &Listeners) -> Tables {
         let api_server = Port::Tcp(self.api_server_port);
         let discovery = Port::Tcp(self.gossip_port);
-        let mut tables = BTreeMap::new();
+        let mut tables = Tables::new();
         for (address, &node) in self.addresses.iter_mut().zip(own) {
             let mut ports = address.ports.update(now(), listeners, address.ip, node);
             ports.remove(&discovery);
@@ -138,11 +152,10 @@ impl Delivery {
                 own_ports,
                 api_server_port: self.api_server_port,
                 zone: self.gossip_port,
-                renewals: (now() - self.started).as_secs() / (LEASE / 3).as_secs(),
             };
             if !rules.is_announced {
                 // Each transaction restarts the listings of other programs, so a standby makes none.
-                rules = Rules { ports: BTreeSet::new(), own_ports: BTreeSet::new(), renewals: 0, ..rules };
+                rules = Rules { ports: BTreeSet::new(), own_ports: BTreeSet::new(), ..rules };
             }
 
             tables.insert(Family::of(node), rules.table(self.translation));
@@ -150,7 +163,7 @@ impl Delivery {
                 tables.insert(Family::Arp, rules.arp_table(self.translation));
             }
         }
-        self.tables.write(tables).map_err(ControlPlaneError::Table)
+        tables
     }
 
     /// The features that the kernel lacks, each with its effect and its remedy.
@@ -178,6 +191,5 @@ impl Drop for Delivery {
             LocalRoutes::remove(address.ip).ok();
         }
         self.routes.remove_device().ok();
-        self.tables.write(BTreeMap::new()).ok();
     }
 }

@@ -19,8 +19,8 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
+use crate::run::clock::now;
 use crate::run::keys::Keys;
-use crate::run::now;
 
 /// Time for one exchange.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -11,22 +11,25 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use ferrolb_fib::links::Links;
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::kubernetes::readyz::Readyz;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio_util::task::TaskTracker;
 
 pub(super) use self::addresses::follow_addresses;
 pub use self::args::{ControlPlaneError, defaults_of_source};
 use self::delivery::Delivery;
 use self::discovery::Discovery;
 use self::tasks::{Findings, REFUSED, Tasks};
-use super::speaker::Speaker;
-use super::{RunError, now};
+use super::keys::Keys;
+use super::tables::TableThread;
 use crate::admin::{Fault, FaultCode};
 use crate::control_plane::{ControlPlane, ControlPlaneArgs, LocalState, Obstacle};
-use crate::node::Observation;
+use crate::node::Node;
+use crate::plan::Snapshot;
 
 /// Number of failures of discovery in a row that are a fault. A move causes one or two.
 const DISCOVERY_FAILURES: u32 = 5;
@@ -47,24 +50,34 @@ pub(super) struct Endpoint {
     _tasks: JoinSet<()>,
 }
 
+/// The parts of a speaker that its endpoint uses.
+pub(super) struct Handles {
+    pub(super) keys: watch::Receiver<Keys>,
+    pub(super) view: watch::Receiver<Arc<View>>,
+    pub(super) links: watch::Receiver<Arc<Links>>,
+    pub(super) tables: TableThread,
+    pub(super) io: TaskTracker,
+}
+
 // === impl Endpoint ===
 
 impl Endpoint {
     pub(super) async fn start(
-        speaker: &Speaker,
+        args: ControlPlaneArgs,
+        Handles { keys, view, links, tables, io }: Handles,
         control_plane: ControlPlane,
         own: Vec<IpAddr>,
         cluster_id: String,
     ) -> Result<Self, ControlPlaneError> {
-        let ControlPlaneArgs { api_server_port, readyz_kubeconfig, .. } = speaker.args.control_plane.clone();
-        let port = speaker.address.port();
-        let listener =
-            TcpListener::bind(speaker.address).await.map_err(|error| ControlPlaneError::Listen(port, error))?;
+        let ControlPlaneArgs { api_server_port, readyz_kubeconfig, .. } = args;
+        let address = view.borrow().me.addr;
+        let port = address.port();
+        let listener = TcpListener::bind(address).await.map_err(|error| ControlPlaneError::Listen(port, error))?;
         let shared = SocketAddr::new(control_plane.first(), port);
         let solicitations = discovery::bind_shared(shared).map_err(|error| ControlPlaneError::Listen(port, error))?;
         // After the ports, which a second speaker on the node would not get.
-        let mut delivery = Delivery::new(&control_plane.addresses, port, api_server_port)?;
-        delivery.set(&[], &own, &BTreeSet::new())?;
+        let mut delivery = Delivery::new(&control_plane.addresses, port, api_server_port, tables)?;
+        delivery.set(&[], &own, &BTreeSet::new()).await?;
 
         let kernel_problem = unlisted_clients(api_server_port);
         if let Some(problem) = &kernel_problem {
@@ -74,16 +87,9 @@ impl Endpoint {
         let announces = watch::Sender::new(false);
         let tasks = Tasks { announces: announces.subscribe(), findings: watch::Sender::default() };
         let findings = tasks.findings.subscribe();
-        let readyz = Readyz::new((speaker.address.ip(), api_server_port).into(), readyz_kubeconfig, speaker.io.clone());
-        let discovery = Arc::new(Discovery {
-            keys: speaker.keys.clone(),
-            view: speaker.gossip.view.clone(),
-            links: speaker.links.clone(),
-            solicitations,
-            cluster_id,
-            api_server_port,
-            clients: None.into(),
-        });
+        let readyz = Readyz::new((address.ip(), api_server_port).into(), readyz_kubeconfig, io);
+        let discovery =
+            Arc::new(Discovery { keys, view, links, solicitations, cluster_id, api_server_port, clients: None.into() });
 
         let mut running = JoinSet::new();
         running.spawn(tasks.clone().check(readyz));
@@ -106,6 +112,82 @@ impl Endpoint {
         })
     }
 
+    /// Delivers the addresses of the plan, unless another host has them. This comes before their first frame.
+    pub(super) async fn deliver(&mut self, node: &Node) -> Result<(), ControlPlaneError> {
+        let status = node.links().layer2();
+        let is_answered = |address: &IpAddr| status.vips.get(address).is_some_and(|vip| !vip.interfaces.is_empty());
+
+        let mut planned: Vec<IpAddr> = node.plan().l2.iter().map(|announcement| announcement.vip).collect();
+        planned.retain(|address| is_answered(address) || status.in_use.iter().all(|other| other.vip != *address));
+        let listeners = Arc::clone(&self.findings.borrow().listeners);
+        self.delivery.set(&planned, &self.own, &listeners).await?;
+
+        let announces = planned.iter().any(is_answered);
+        self.announces.send_if_modified(|before| std::mem::replace(before, announces) != announces);
+        Ok(())
+    }
+
+    /// The state for the node.
+    pub(super) fn state(&mut self, view: &View) -> LocalState {
+        self.state.is_ready = self.findings.borrow_and_update().health.is_ready;
+        self.state.is_stopped = self.findings.borrow().health.is_stopped;
+        self.state.is_served |= self.is_answered_by_member(view);
+        self.state
+    }
+
+    /// Follows the node's addresses, and returns the first. An address that is merely gone may come back.
+    pub(super) fn follow_links(&mut self, links: &Links) -> Result<Option<IpAddr>, ControlPlaneError> {
+        match self.control_plane.node_addresses(links, &self.own) {
+            Ok(found) => self.own = found,
+            Err(Obstacle::NoSubnet(..)) => return Ok(None),
+            Err(obstacle) => return Err(ControlPlaneError::Obstacle(obstacle)),
+        }
+        self.delivery.links_changed();
+        Ok(self.own.first().copied())
+    }
+
+    pub(super) fn faults(&self, snapshot: &Snapshot) -> Vec<Fault> {
+        let findings = self.findings.borrow();
+        let Findings { health, discovery_error, .. } = &*findings;
+
+        let mut faults = Vec::new();
+        for name in snapshot.view.members.keys().filter(|name| !snapshot.has_ready_api_server(name)) {
+            let mut message = "its API server is not ready".to_owned();
+            if *name == snapshot.me && !health.failure.is_empty() {
+                message = format!("{message}: {}", health.failure);
+            }
+            faults.push(Fault::new(FaultCode::ApiServerNotReady, "Node", name, message));
+        }
+        for problem in self.kernel_problem.as_deref().into_iter().chain(self.delivery.kernel_problems()) {
+            faults.push(Fault::new(FaultCode::KernelSetting, "Node", &snapshot.me, problem));
+        }
+        if let Some(address) = self.control_plane.addresses.get(self.own.len()) {
+            let message = format!("it has no address in the subnet of {address}, and cannot serve that address");
+            faults.push(Fault::new(FaultCode::OutsideSubnet, "Node", &snapshot.me, message));
+        }
+        if !*self.announces.borrow()
+            && findings.recent_answer().is_some_and(|answer| !answer.members.contains(&snapshot.view.me.addr))
+        {
+            let remedy = format!("open UDP port {} between the nodes, and give them different host names", self.port);
+            let message = format!("the owner does not count it among the members; {remedy}");
+            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
+        }
+        if health.is_refused {
+            faults.push(Fault::new(FaultCode::NotChecked, "Node", &snapshot.me, REFUSED));
+        }
+        if let Some((error, DISCOVERY_FAILURES..)) = discovery_error {
+            let remedy = if error.kind() == ErrorKind::InvalidData {
+                "copy the same key file to all nodes".to_owned()
+            } else {
+                format!("open TCP port {} between the nodes, unless another program has the address", self.port)
+            };
+            let message =
+                format!("the members cannot be found through {}: {error}; {remedy}", self.control_plane.first());
+            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
+        }
+        faults
+    }
+
     /// Whether the owner has answered, and gossip passes both ways. A firewall may pass only TCP, or only what this node sends.
     fn is_answered_by_member(&self, view: &View) -> bool {
         view.members.len() > 1
@@ -113,7 +195,7 @@ impl Endpoint {
     }
 
     /// The members that the owner has named, and those that this node has seen. The latter join again after a partition.
-    fn seeds(&mut self, view: &View) -> BTreeSet<SocketAddr> {
+    pub(super) fn seeds(&mut self, view: &View) -> BTreeSet<SocketAddr> {
         self.known.retain(|name, _| view.lost.contains_key(name));
         self.known.extend(view.members.values().map(|member| (member.name.clone(), member.addr)));
 
@@ -131,108 +213,12 @@ fn unlisted_clients(port: u16) -> Option<String> {
     ))
 }
 
-/// Waits for new findings, or for another program's change of the tables; for ever in a speaker that announces Services.
+/// Waits for new findings; for ever in a speaker that announces Services.
 pub(super) async fn changed(endpoint: &mut Option<Endpoint>) {
-    let Some(endpoint) = endpoint else { return std::future::pending().await };
-    tokio::select! {
-        Ok(()) = endpoint.findings.changed() => {}
-        () = endpoint.delivery.tables.changed() => {}
+    if let Some(endpoint) = endpoint
+        && endpoint.findings.changed().await.is_ok()
+    {
+        return;
     }
-}
-
-// === impl Speaker ===
-
-impl Speaker {
-    /// Delivers the addresses of the plan, unless another host has them. This comes before their first frame.
-    pub(super) fn deliver_addresses(&mut self) -> Result<(), RunError> {
-        let Some(endpoint) = &mut self.endpoint else { return Ok(()) };
-        let status = self.node.links().layer2();
-        let is_answered = |address: &IpAddr| status.vips.get(address).is_some_and(|vip| !vip.interfaces.is_empty());
-
-        let mut planned: Vec<IpAddr> = self.node.plan().l2.iter().map(|announcement| announcement.vip).collect();
-        planned.retain(|address| is_answered(address) || status.in_use.iter().all(|other| other.vip != *address));
-        let listeners = Arc::clone(&endpoint.findings.borrow().listeners);
-        endpoint.delivery.set(&planned, &endpoint.own, &listeners)?;
-
-        let announces = planned.iter().any(is_answered);
-        endpoint.announces.send_if_modified(|before| std::mem::replace(before, announces) != announces);
-        Ok(())
-    }
-
-    /// Passes the findings to the kernel, the node and gossip.
-    pub(super) async fn observe_control_plane(&mut self) -> Result<(), RunError> {
-        self.deliver_addresses()?;
-
-        let Some(endpoint) = &mut self.endpoint else { return Ok(()) };
-        endpoint.state.is_ready = endpoint.findings.borrow_and_update().health.is_ready;
-        endpoint.state.is_served |= endpoint.is_answered_by_member(&self.node.snapshot().view);
-        self.node.observe(now(), Observation::ControlPlane(endpoint.state));
-
-        let snapshot = self.node.snapshot();
-        let mut seeds = endpoint.seeds(&snapshot.view);
-        seeds.extend(self.args.seeds(&snapshot.cluster, self.address));
-        self.set_seeds(seeds.into_iter().collect()).await
-    }
-
-    /// Follows the node's addresses, and fails if only a restart helps. An address that is merely gone may come back.
-    pub(super) fn check_control_plane_links(&mut self) -> Result<(), RunError> {
-        let Some(Endpoint { control_plane, own, delivery, .. }) = &mut self.endpoint else { return Ok(()) };
-        match control_plane.node_addresses(self.node.links().all(), own) {
-            Ok(found) => {
-                if let Some((&before, &now)) = own.first().zip(found.first()).filter(|(before, now)| before != now) {
-                    return Err(RunError::Renumbered { before, now });
-                }
-                *own = found;
-                delivery.links_changed();
-                self.deliver_addresses()
-            }
-            Err(Obstacle::NoSubnet(..)) => Ok(()),
-            Err(obstacle) => Err(ControlPlaneError::Obstacle(obstacle).into()),
-        }
-    }
-
-    pub(super) fn control_plane_faults(&self) -> Vec<Fault> {
-        let Some(endpoint) = &self.endpoint else { return Vec::new() };
-        let findings = endpoint.findings.borrow();
-        let Findings { health, discovery_error, .. } = &*findings;
-        let snapshot = self.node.snapshot();
-
-        let mut faults = Vec::new();
-        for name in snapshot.view.members.keys().filter(|name| !snapshot.has_ready_api_server(name)) {
-            let mut message = "its API server is not ready".to_owned();
-            if *name == snapshot.me && !health.failure.is_empty() {
-                message = format!("{message}: {}", health.failure);
-            }
-            faults.push(Fault::new(FaultCode::ApiServerNotReady, "Node", name, message));
-        }
-        for problem in endpoint.kernel_problem.as_deref().into_iter().chain(endpoint.delivery.kernel_problems()) {
-            faults.push(Fault::new(FaultCode::KernelSetting, "Node", &snapshot.me, problem));
-        }
-        if let Some(address) = endpoint.control_plane.addresses.get(endpoint.own.len()) {
-            let message = format!("it has no address in the subnet of {address}, and cannot serve that address");
-            faults.push(Fault::new(FaultCode::OutsideSubnet, "Node", &snapshot.me, message));
-        }
-        if !*endpoint.announces.borrow()
-            && findings.recent_answer().is_some_and(|answer| !answer.members.contains(&self.address))
-        {
-            let remedy =
-                format!("open UDP port {} between the nodes, and give them different host names", endpoint.port);
-            let message = format!("the owner does not count it among the members; {remedy}");
-            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
-        }
-        if health.is_refused {
-            faults.push(Fault::new(FaultCode::NotChecked, "Node", &snapshot.me, REFUSED));
-        }
-        if let Some((error, DISCOVERY_FAILURES..)) = discovery_error {
-            let remedy = if error.kind() == ErrorKind::InvalidData {
-                "copy the same key file to all nodes".to_owned()
-            } else {
-                format!("open TCP port {} between the nodes, unless another program has the address", endpoint.port)
-            };
-            let message =
-                format!("the members cannot be found through {}: {error}; {remedy}", endpoint.control_plane.first());
-            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
-        }
-        faults
-    }
+    std::future::pending().await
 }

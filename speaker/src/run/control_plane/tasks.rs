@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::discovery::Discovery;
 use crate::control_plane::Health;
 use crate::control_plane::listeners::{Listeners, udp_socket, virtual_server};
-use crate::run::now;
+use crate::run::clock::now;
 
 /// Interval of checks, of discovery and of the list of listeners.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -2,12 +2,12 @@
 
 use ferrolb_fib::driver::{alias, remove_bridge_address, set_alias, set_bridge_mac};
 use ferrolb_fib::links::{Link, Links};
-use ferrolb_fib::plan::PodNetwork;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::ports;
 use crate::cni::{gateways, is_outside};
+use crate::plan::PodNetwork;
 
 const PREFIX: &str = "CNI network ";
 /// A locally administered address. Only the pods of one node see it.

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::PodNetwork;
 use ferrolb_netfilter::driver::dropping_forward_chains;
 use ferrolb_netfilter::table::Family;
 use ipnet::IpNet;
+
+use crate::plan::PodNetwork;
 
 /// containerd runs the plugin `loopback` for each pod unless it has `use_internal_loopback` (`cniLoadOptions`). CRI-O needs none.
 pub(super) fn loopback(pods: &PodNetwork, folder: &Path) -> Option<String> {

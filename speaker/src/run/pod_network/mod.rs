@@ -12,22 +12,24 @@ use std::io;
 use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::KernelPlan;
 use ferrolb_source::{NetworkCondition, Source};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use self::worker::{Desired, State, Worker};
-use super::SpeakerArgs;
+use self::worker::{State, Worker};
+use super::args::SpeakerArgs;
+use super::host::spawn_thread;
 use super::speaker::Speaker;
+use super::tables::TableThread;
 use crate::admin::{Fault, FaultCode};
+use crate::plan::PodNetworkPlan;
 
 const NOT_READY: &str = "the Node is not Ready although its CNI configuration is written; if its kubelet finds none, set \
                          routeDistribution.podNetwork.cniConfDir to the container runtime's directory";
 
 /// A handle of the thread.
 pub(super) struct PodNetworkThread {
-    desired: watch::Sender<Desired>,
+    desired: watch::Sender<PodNetworkPlan>,
     state: watch::Receiver<State>,
     /// The error of the last write of the condition.
     write_error: watch::Receiver<Option<String>>,
@@ -39,27 +41,23 @@ impl PodNetworkThread {
         args: &SpeakerArgs,
         source: &Source,
         links: watch::Receiver<Arc<Links>>,
+        tables: &TableThread,
         tasks: &TaskTracker,
     ) -> io::Result<Option<Self>> {
         let Some(folder) = &args.cni_conf_dir else { return Ok(None) };
-        let (desired, desired_rx) = watch::channel(Desired::Unknown);
+        let (desired, desired_rx) = watch::channel(PodNetworkPlan::Unknown);
         let (state_tx, state) = watch::channel(State::default());
         let (error_tx, write_error) = watch::channel(None);
 
-        let run = Worker::new(folder.clone(), args.cni_bin_dir.clone(), links).run(desired_rx, state_tx);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        std::thread::Builder::new().name("pod-network".to_owned()).spawn(move || runtime.block_on(run))?;
+        let run =
+            Worker::new(folder.clone(), args.cni_bin_dir.clone(), links, tables.clone()).run(desired_rx, state_tx);
+        spawn_thread("pod-network", run)?;
         tasks.spawn(keep_condition(args.node_name.clone(), source.clone(), state.clone(), error_tx));
         Ok(Some(Self { desired, state, write_error }))
     }
 
-    pub(super) fn set(&self, plan: &KernelPlan) {
-        let desired = match &plan.pod_network {
-            Some(pods) => Desired::Present(pods.clone()),
-            None if plan.pod_network_disabled => Desired::Absent,
-            None => Desired::Unknown,
-        };
-        self.desired.send_if_modified(|before| std::mem::replace(before, desired) != *before);
+    pub(super) fn set(&self, plan: &PodNetworkPlan) {
+        self.desired.send_if_modified(|before| std::mem::replace(before, plan.clone()) != *before);
     }
 }
 
@@ -110,7 +108,7 @@ impl Speaker {
             if is_in_force && node.is_some_and(|node| node.ready == Some(false)) {
                 problems.push(NOT_READY.to_owned());
             }
-        } else if self.node.plan().kernel.pod_network.is_some() {
+        } else if matches!(self.node.plan().pod_network, PodNetworkPlan::Present(_)) {
             problems.push("routeDistribution.podNetwork is not active until the speaker has --cni-conf-dir".to_owned());
         }
         problems

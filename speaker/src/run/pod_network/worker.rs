@@ -1,39 +1,30 @@
 //! The thread that keeps the CNI configuration and the table for masquerading.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_fib::links::Links;
-use ferrolb_fib::plan::PodNetwork;
 use ferrolb_netfilter::masquerade;
-use ferrolb_netfilter::table::{Family, Table};
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::table::Tables;
 use ferrolb_source::NetworkCondition;
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::{bridge, checks, folder, marker, ports};
 use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
-use crate::run::host::LazyTables;
-use crate::run::now;
+use crate::plan::{PodNetwork, PodNetworkPlan};
+use crate::run::clock::now;
+use crate::run::tables::TableThread;
 
-/// Least time between two rounds, so that a program that keeps deleting the table takes no processor.
+/// Least time between two rounds.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Least ratio of the pause after a check of the kernel to its duration. kube-proxy may have 100,000 chains.
 const CHECK_RATIO: u32 = 50;
 /// Interval in which files, kernel and the Node's condition are compared.
 const INTERVAL: Duration = Duration::from_secs(5);
-
-/// The desired state.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Desired {
-    /// No values say so. Everything stays as it is.
-    Unknown,
-    Absent,
-    Present(PodNetwork),
-}
 
 /// The result of a round.
 #[derive(Debug, Default)]
@@ -48,7 +39,7 @@ pub(super) struct Worker {
     folder: PathBuf,
     plugins: PathBuf,
     links: watch::Receiver<Arc<Links>>,
-    tables: LazyTables,
+    tables: TableThread,
     /// The last content of the file. Its names have to outlast a deletion.
     content: Option<Value>,
     kernel_problems: Vec<String>,
@@ -56,19 +47,27 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(folder: PathBuf, plugins: PathBuf, links: watch::Receiver<Arc<Links>>) -> Self {
-        let tables = LazyTables::new(masquerade::TABLE);
+    pub(super) fn new(
+        folder: PathBuf,
+        plugins: PathBuf,
+        links: watch::Receiver<Arc<Links>>,
+        tables: TableThread,
+    ) -> Self {
         Self { folder, plugins, links, tables, content: None, kernel_problems: Vec::new(), next_check: now() }
     }
 
     /// Runs until the speaker drops its handle.
-    pub(super) async fn run(mut self, mut desired: watch::Receiver<Desired>, published: watch::Sender<State>) {
+    pub(super) async fn run(mut self, mut desired: watch::Receiver<PodNetworkPlan>, published: watch::Sender<State>) {
+        self.links.wait_for(|links| !links.is_empty()).await.ok();
         loop {
             let current = desired.borrow_and_update().clone();
             let state = match &current {
-                Desired::Unknown => State::default(),
-                Desired::Absent => self.remove(),
-                Desired::Present(pods) => self.provide(pods),
+                PodNetworkPlan::Unknown => {
+                    self.masquerade(None).await;
+                    State::default()
+                }
+                PodNetworkPlan::Absent => self.remove().await,
+                PodNetworkPlan::Present(pods) => self.provide(pods).await,
             };
             for problem in state.problems.iter().filter(|problem| !published.borrow().problems.contains(problem)) {
                 tracing::warn!("{problem}");
@@ -78,21 +77,20 @@ impl Worker {
             tokio::time::sleep(PAUSE).await;
             tokio::select! {
                 changed = desired.changed() => if changed.is_err() { return },
-                () = self.tables.changed() => {}
                 () = tokio::time::sleep(INTERVAL) => {}
             }
         }
     }
 
-    fn remove(&mut self) -> State {
+    async fn remove(&mut self) -> State {
         self.content = None;
         let file = folder::remove(&self.folder).map_err(|error| self.failed("remove", &error));
         marker::retain(&[], &self.current_links());
-        let problems = file.err().into_iter().chain(self.write_tables(BTreeMap::new()).err()).collect();
-        State { problems, condition: Some(NetworkCondition::Absent) }
+        self.masquerade(Some(Tables::new())).await;
+        State { problems: Vec::from_iter(file.err()), condition: Some(NetworkCondition::Absent) }
     }
 
-    fn provide(&mut self, pods: &PodNetwork) -> State {
+    async fn provide(&mut self, pods: &PodNetwork) -> State {
         let mut state = State::default();
         let mut files = match folder::read(&self.folder) {
             Ok(files) => files,
@@ -118,7 +116,7 @@ impl Worker {
         // The table comes before the file, and so before the first pod.
         if content.is_some() && !pods.networks.is_empty() {
             let tables = pods.unmasqueraded.as_ref().map(|exceptions| masquerade::tables(&pods.networks, exceptions));
-            state.problems.extend(self.write_tables(tables.unwrap_or_default()).err());
+            self.masquerade(Some(tables.unwrap_or_default())).await;
         }
         let written = content.as_ref().map(|content| self.write_file(pods, content, on_disk.as_ref()));
 
@@ -184,10 +182,11 @@ impl Worker {
         Ok(())
     }
 
-    fn write_tables(&mut self, tables: BTreeMap<Family, Table>) -> Result<(), String> {
-        let failed =
-            |error| format!("cannot write the nftables table {}, which needs NET_ADMIN: {error}", masquerade::TABLE);
-        self.tables.write(tables).map_err(failed)
+    /// The thread of the tables reports a refusal, and tries again.
+    async fn masquerade(&self, tables: Option<Tables>) {
+        let desired =
+            Desired { name: masquerade::TABLE.to_owned(), lifetime: Lifetime::Node, tables: tables.map(Arc::new) };
+        self.tables.write(desired).await.ok();
     }
 
     fn check_kernel(&mut self, pods: &PodNetwork, bridge: &str, links: &Links) -> &[String] {

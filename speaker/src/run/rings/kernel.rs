@@ -1,49 +1,80 @@
 //! The tables, the tunnel and the probe sockets of rings.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_fib::driver::TunnelWriter;
 use ferrolb_fib::links::Links;
-use ferrolb_fib::tunnel::Tunnel;
+use ferrolb_fib::routes::Family;
+use ferrolb_fib::tunnel::{Tunnel, TunnelRoutes};
 use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication};
-use ferrolb_netfilter::probe::Answer;
-use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TunnelDevice};
-use ferrolb_netfilter::table::Family;
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TABLE, TunnelDevice};
+use ferrolb_netfilter::table::Tables;
+use tokio::sync::watch;
 
+use crate::plan::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, table_name};
 use crate::rings::Obstacle;
-use crate::run::host::{DEFAULT_INSTANCE, table_name};
+use crate::run::tables::TableThread;
 
-/// The kernel's side of the rings of one installation.
+/// The owners of the kernel's tables and routes, and the names that the rings of one installation have there.
+#[derive(Debug, Clone)]
+pub(in crate::run) struct Writers {
+    tables: TableThread,
+    routes: watch::Sender<TunnelRoutes>,
+    table: String,
+    device: String,
+}
+
+/// The kernel's side of running rings.
 #[derive(Debug)]
 pub(super) struct Kernel {
-    nftables: Nftables,
+    writers: Writers,
     duplication: Duplication,
-    device: String,
     tunnel: TunnelWriter,
     /// The last desired state, and the index of its tunnel device.
     desired: Option<(Arc<Rules>, Option<Tunnel>)>,
     index: Option<u32>,
-    probes: ProbeSocket,
+    pub(super) probes: ProbeSocket,
     /// The last value of the tables' counters.
     packets: u64,
+    /// The last write has failed in this way.
+    pub(super) failure: Option<Obstacle>,
 }
 
-/// An event of the kernel.
-pub(super) enum Event {
-    /// Another node has answered a probe.
-    Answer(NextHop, Answer),
-    /// Another program has changed a table.
-    TableChanged,
+// === impl Writers ===
+
+impl Writers {
+    pub(in crate::run) fn new(instance: u16, tables: TableThread, routes: watch::Sender<TunnelRoutes>) -> Self {
+        let number = if instance == DEFAULT_INSTANCE { 0 } else { instance };
+        Self { tables, routes, table: table_name(TABLE, instance), device: format!("ferrolb{number}") }
+    }
+
+    /// Removes the tunnel's device, and returns what removes its policy rules.
+    pub(super) fn remove_tunnel(&self) -> io::Result<TunnelRoutes> {
+        TunnelWriter::new(&self.device).remove()?;
+        Ok(TunnelRoutes { device: self.device.clone(), ..TunnelRoutes::default() })
+    }
+
+    /// Removes all that any process of the installation has written. The tunnel goes before the rules that guard it.
+    pub(super) async fn clear(&self) -> io::Result<()> {
+        self.routes.send_replace(self.remove_tunnel()?);
+        self.write(Some(Tables::new())).await
+    }
+
+    /// Writes the tables; `None`: they stay as they are until an uninstallation.
+    pub(super) async fn write(&self, tables: Option<Tables>) -> io::Result<()> {
+        let lifetime = Lifetime::Installation(KEEP_CONNECTIONS);
+        self.tables.write(Desired { name: self.table.clone(), lifetime, tables: tables.map(Arc::new) }).await
+    }
 }
+
+// === impl Kernel ===
 
 impl Kernel {
-    pub(super) fn open(instance: u16) -> Result<Self, Obstacle> {
-        let (table, device) = names(instance);
-        let nftables = Nftables::open(&table).map_err(failed("use nftables"))?;
-        let packets = nftables.packets(PASSED_CHAIN).map_err(failed("use nftables"))?;
+    pub(super) fn open(instance: u16, writers: Writers) -> Result<Self, Obstacle> {
+        let packets = Nftables::default().packets(&writers.table, PASSED_CHAIN).map_err(failed("use nftables"))?;
         if !can_rewrite() {
             return Err(Obstacle::NoRewriting);
         }
@@ -51,71 +82,69 @@ impl Kernel {
         Ok(Self {
             packets,
             duplication: duplication().ok_or(Obstacle::NoDuplication)?,
-            nftables,
-            tunnel: TunnelWriter::new(&device),
-            probes: ProbeSocket::open(instance, &device).map_err(failed("open a socket for probes"))?,
-            device,
+            tunnel: TunnelWriter::new(&writers.device),
+            probes: ProbeSocket::open(instance, &writers.device).map_err(failed("open a socket for probes"))?,
+            writers,
             desired: None,
             index: None,
+            failure: None,
         })
-    }
-
-    /// Removes all that any process of an installation has written. The tunnel goes before the rules that guard it.
-    pub(super) fn clear(instance: u16) -> io::Result<()> {
-        let (table, device) = names(instance);
-        TunnelWriter::new(&device).remove()?;
-        Nftables::open(&table)?.write(BTreeMap::new())
     }
 
     /// Whether the kernel has rules already.
     pub(super) fn has_rules(&self) -> bool {
-        Family::ALL.into_iter().any(|family| self.nftables.exists(family).unwrap_or_default())
+        Nftables::default().exists(&self.writers.table)
     }
 
-    pub(super) fn set(&mut self, rules: Arc<Rules>, tunnel: Option<Tunnel>) -> Result<(), Obstacle> {
-        let has_same_tunnel = self.desired.as_ref().is_some_and(|(_, before)| *before == tunnel);
+    pub(super) async fn set(&mut self, rules: Arc<Rules>, tunnel: Option<Tunnel>) {
+        let has_tunnel = self.failure.is_none() && self.desired.as_ref().is_some_and(|(_, before)| *before == tunnel);
         self.desired = Some((rules, tunnel));
-        if has_same_tunnel { self.write_tables() } else { self.write_all() }
+        self.failure = if has_tunnel { self.write_tables().await } else { self.write_all().await }.err();
     }
 
-    /// Restores the tunnel's policy rules, routes and neighbours, which a network manager may have removed.
-    pub(super) fn refresh_tunnel(&mut self) {
-        if let Some(((_, Some(tunnel)), index)) = self.desired.as_ref().zip(self.index) {
-            // A device that is gone is noticed by its link.
-            self.tunnel.configure(index, tunnel).ok();
+    /// Repeats a write that has failed, and restores the tunnel's device and neighbours, which a network manager may have removed.
+    pub(super) async fn repair(&mut self) {
+        if self.failure.is_some() || self.index.is_some() {
+            self.failure = self.write_all().await.err();
         }
     }
 
     /// Whether another program has deleted the tunnel device or taken it down.
     pub(super) fn lacks_device(&self, links: &Links) -> bool {
-        self.index.is_some_and(|index| links.get(index).is_none_or(|link| !link.up))
+        self.failure.is_none() && self.index.is_some_and(|index| links.get(index).is_none_or(|link| !link.up))
     }
 
     /// Writes the desired state. The tunnel's port opens after the rules that guard it are there.
-    pub(super) fn write_all(&mut self) -> Result<(), Obstacle> {
-        let Some((_, tunnel)) = self.desired.clone() else { return Ok(()) };
+    async fn write_all(&mut self) -> Result<(), Obstacle> {
+        let Some((rules, tunnel)) = self.desired.clone() else { return Ok(()) };
         let Some(tunnel) = tunnel else {
-            self.tunnel.remove().map_err(failed("remove the tunnel"))?;
-            return self.write_tables();
+            self.writers.routes.send_replace(self.writers.remove_tunnel().map_err(failed("remove the tunnel"))?);
+            return self.write_tables().await;
         };
+
+        let families = rules.local_addresses.iter().map(|own| Family::of(&(*own).into())).collect();
+        self.writers.routes.send_replace(TunnelRoutes {
+            device: self.writers.device.clone(),
+            port: tunnel.local.port(),
+            families,
+        });
 
         let index = self.tunnel.create(&tunnel).map_err(failed("create the tunnel's VXLAN device"))?;
         self.index = Some(index);
-        self.write_tables()?;
+        self.write_tables().await?;
         self.tunnel.configure(index, &tunnel).map_err(failed("open the tunnel at speaker.tunnel.port"))
     }
 
-    fn write_tables(&mut self) -> Result<(), Obstacle> {
+    async fn write_tables(&self) -> Result<(), Obstacle> {
         let Some((rules, tunnel)) = &self.desired else { return Ok(()) };
         let device = tunnel.as_ref().zip(self.index).map(|(tunnel, index)| TunnelDevice {
-            name: self.device.clone(),
+            name: self.writers.device.clone(),
             index,
             port: tunnel.local.port(),
             remotes: tunnel.neighbors.iter().map(|neighbor| neighbor.remote).collect(),
         });
-        self.nftables
-            .write(rules.tables(self.duplication, device.as_ref()))
-            .map_err(failed("write its nftables tables"))
+        let tables = rules.tables(self.duplication, device.as_ref());
+        self.writers.write(Some(tables)).await.map_err(failed("write its nftables tables"))
     }
 
     pub(super) fn send_probe(&mut self, source: IpAddr, next_hop: NextHop, mtu: u16) {
@@ -126,24 +155,10 @@ impl Kernel {
 
     /// The number of packets that were passed on since the last call. The counters start again when a table is replaced.
     pub(super) fn take_packets(&mut self) -> u64 {
-        let packets = self.nftables.packets(PASSED_CHAIN).unwrap_or(self.packets);
+        let packets = Nftables::default().packets(&self.writers.table, PASSED_CHAIN).unwrap_or(self.packets);
         let before = std::mem::replace(&mut self.packets, packets);
         packets.checked_sub(before).unwrap_or(packets)
     }
-
-    /// The next event. May be cancelled.
-    pub(super) async fn event(&mut self) -> Event {
-        tokio::select! {
-            (next_hop, answer) = self.probes.receive() => Event::Answer(next_hop, answer),
-            () = self.nftables.changed() => Event::TableChanged,
-        }
-    }
-}
-
-/// The names of an installation's tables and of its tunnel device.
-fn names(instance: u16) -> (String, String) {
-    let number = if instance == DEFAULT_INSTANCE { 0 } else { instance };
-    (table_name("ferrolb-rings", instance), format!("ferrolb{number}"))
 }
 
 pub(super) fn failed(action: &'static str) -> impl FnOnce(io::Error) -> Obstacle {

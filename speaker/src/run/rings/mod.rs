@@ -11,14 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_fib::links::Links;
+use ferrolb_fib::tunnel::TunnelRoutes;
 use ferrolb_gossip::{Identity, View};
 use ferrolb_source::Cluster;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
+pub(super) use self::kernel::Writers;
 use self::worker::Worker;
 pub(super) use self::worker::{Knowledge, Settings, State};
-use super::SpeakerArgs;
-use super::daemon_set::{DaemonSet, END_TIMEOUT, KEEP_CONNECTIONS};
+use super::args::SpeakerArgs;
+use super::host::spawn_thread;
 use crate::plan::NodePlan;
 use crate::rings::Obstacle;
 
@@ -30,7 +33,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct RingThread {
     knowledge: watch::Sender<Option<Knowledge>>,
     pub(super) state: watch::Receiver<State>,
-    removal: oneshot::Sender<()>,
+    /// What fails while the rings go on with their last rules.
+    pub(super) failure: watch::Receiver<Option<Obstacle>>,
+    writers: Writers,
+    end: DropGuard,
 }
 
 impl RingThread {
@@ -38,14 +44,16 @@ impl RingThread {
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub(super) fn spawn(settings: Settings) -> io::Result<Self> {
-        let (knowledge, knowledge_rx) = watch::channel(None);
-        let (state_tx, state) = watch::channel(Err(Obstacle::Starting));
-        let (removal, removal_rx) = oneshot::channel();
-        let run = async move { Worker::new(settings, knowledge_rx, state_tx).run(removal_rx).await };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        std::thread::Builder::new().name("rings".to_owned()).spawn(move || runtime.block_on(run))?;
-        Ok(Self { knowledge, state, removal })
+    pub(super) fn spawn(settings: Settings, writers: Writers) -> io::Result<Self> {
+        let knowledge = watch::Sender::new(None);
+        let worker = Worker::new(settings, writers.clone(), knowledge.subscribe());
+        let state = worker.state.subscribe();
+        let failure = worker.failure.subscribe();
+
+        let end = CancellationToken::new();
+        let run = end.clone().run_until_cancelled_owned(worker.run());
+        spawn_thread("rings", async { run.await.unwrap_or_default() })?;
+        Ok(Self { knowledge, state, failure, writers, end: end.drop_guard() })
     }
 
     /// Waits for the first rules, before gossip and BGP start. Without them the node would reset every connection that moves to it.
@@ -80,12 +88,10 @@ impl RingThread {
         });
     }
 
-    /// Ends the thread. The rules are removed only if no speaker that keeps connections will follow.
-    pub(super) async fn end(mut self, daemon_set: &DaemonSet) {
-        if !self.removal.is_closed() && daemon_set.lacks(KEEP_CONNECTIONS).await && self.removal.send(()).is_ok() {
-            tracing::info!("the DaemonSet was deleted or no longer keeps connections; removing the packet rules");
-            let ended = async { while self.state.changed().await.is_ok() {} };
-            tokio::time::timeout(END_TIMEOUT, ended).await.ok();
-        }
+    /// Ends the thread and removes the tunnel's device. Returns what removes its policy rules.
+    pub(super) async fn uninstall(self) -> Option<TunnelRoutes> {
+        drop(self.end);
+        self.knowledge.closed().await;
+        self.writers.remove_tunnel().ok()
     }
 }

@@ -11,22 +11,22 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
+use ferrolb_netfilter::reconciler::REPAIR_PAUSE;
 use ferrolb_source::{Cluster, Location};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use super::data_plane::DataPlane;
-use super::kernel::{Event, Kernel, failed};
+use super::kernel::{Kernel, Writers, failed};
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::metrics::RingMetrics;
 use crate::plan::NodePlan;
 use crate::rings::{Input, LocalNode, Obstacle, Output, Rings, Spec, Status};
+use crate::run::args::SpeakerArgs;
+use crate::run::clock::{now, sleep_until};
 use crate::run::host::has_net_admin;
-use crate::run::{SpeakerArgs, now, sleep_until};
 
 /// Interval in which data plane and tunnel are checked and the counters are read; also the pause after an obstacle.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Least time between two repairs, so that a program that keeps deleting the tables takes no processor.
-const REPAIR_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state of the rings, or the reason why there are none.
 pub(in crate::run) type State = Result<Arc<Status>, Obstacle>;
@@ -56,7 +56,9 @@ pub(in crate::run) struct Knowledge {
 pub(super) struct Worker {
     settings: Settings,
     knowledge: watch::Receiver<Option<Knowledge>>,
-    state: watch::Sender<State>,
+    writers: Writers,
+    pub(super) state: watch::Sender<State>,
+    pub(super) failure: watch::Sender<Option<Obstacle>>,
     links: Arc<Links>,
     /// The last one that had the gossip address.
     local: Option<LocalNode>,
@@ -106,41 +108,45 @@ impl Knowledge {
 // === impl Worker ===
 
 impl Worker {
-    pub(super) fn new(
-        settings: Settings,
-        knowledge: watch::Receiver<Option<Knowledge>>,
-        state: watch::Sender<State>,
-    ) -> Self {
-        let data_plane = DataPlane::new(settings.is_plain_host);
-        Self { settings, knowledge, state, links: Arc::default(), local: None, data_plane }
-    }
-
-    /// Runs until the speaker asks for the removal of the rules, or drops its handle.
-    pub(super) async fn run(mut self, removal: oneshot::Receiver<()>) {
-        tokio::select! {
-            () = self.keep_connections() => {}
-            asked = removal => if asked.is_err() { return },
+    pub(super) fn new(settings: Settings, writers: Writers, knowledge: watch::Receiver<Option<Knowledge>>) -> Self {
+        Self {
+            data_plane: DataPlane::new(settings.is_plain_host),
+            settings,
+            writers,
+            knowledge,
+            state: watch::Sender::new(Err(Obstacle::Starting)),
+            failure: watch::Sender::new(None),
+            links: Arc::default(),
+            local: None,
         }
-        self.clear();
     }
 
     /// Runs the rings whenever nothing is in the way. Returns if something always will be.
-    async fn keep_connections(&mut self) {
+    pub(super) async fn run(mut self) {
         if !self.settings.is_enabled {
             self.publish(Err(Obstacle::TurnedOff));
             // Only a speaker that has got the gossip port may remove rules. They may be those of one that runs.
             self.next_spec().await;
+            self.writers.clear().await.ok();
             return;
         }
         if !has_net_admin() {
-            self.publish(Err(Obstacle::NoCapability));
-            return;
+            return self.publish(Err(Obstacle::NoCapability));
         }
 
+        self.writers.write(None).await.ok();
         loop {
             let Err(obstacle) = self.run_rings().await;
+            // Only rules that do harm are removed. After an error, those of an earlier process still serve.
+            let is_failure = matches!(obstacle, Obstacle::Failed(..));
             self.publish(Err(obstacle));
-            self.clear();
+            self.failure.send_replace(None);
+            if is_failure {
+                self.writers.write(None).await.ok();
+            } else {
+                self.writers.clear().await.ok();
+            }
+
             tokio::time::sleep(CHECK_INTERVAL).await;
             self.knowledge.mark_changed();
         }
@@ -149,60 +155,54 @@ impl Worker {
     async fn run_rings(&mut self) -> Result<Infallible, Obstacle> {
         let spec = self.next_spec().await;
         self.data_plane.check(&self.links, &spec.local)?;
-        let mut kernel = Kernel::open(spec.instance())?;
-        // Before any rule is written, or a kernel that cannot list its connections would get and lose them again and again.
-        Reading::start()?.read_slice(&spec)?;
+        let mut kernel = Kernel::open(spec.instance(), self.writers.clone())?;
 
-        let mut rings = Rings::new(now(), spec, kernel.has_rules());
-        let mut reading = None;
+        let mut has_rules = kernel.has_rules();
+        let mut rings = Rings::new(now(), spec, has_rules);
+        // A kernel that cannot list its connections is reported before the first move.
+        let mut reading = Reading::start().and_then(|mut first| first.read_slice(rings.spec())).map(|_| None);
         let mut next_check = now() + CHECK_INTERVAL;
-        let mut next_repair = now();
-        let mut needs_repair = false;
         loop {
             while let Some(output) = rings.poll() {
                 match output {
-                    Output::Kernel(rules, tunnel) => kernel.set(rules, tunnel)?,
+                    Output::Kernel(rules, tunnel) => {
+                        kernel.set(rules, tunnel).await;
+                        if let Some(failure) = kernel.failure.take_if(|_| !has_rules) {
+                            return Err(failure);
+                        }
+                        has_rules = true;
+                    }
                     Output::Probe(source, next_hop) => kernel.send_probe(source, next_hop, rings.spec().local.link_mtu),
-                    Output::ReadConntrack => reading = Some(Reading::start()?),
+                    Output::ReadConntrack => reading = Reading::start().map(Some),
                     Output::Status(status) => self.publish(Ok(status)),
                 }
             }
+            self.failure.send_replace(kernel.failure.as_ref().or(reading.as_ref().err()).cloned());
 
             // Answers come before deadlines, so that a busy machine takes no node for silent.
+            let deadline = rings.next_deadline();
             tokio::select! {
                 biased;
-                event = kernel.event() => match event {
-                    Event::Answer(next_hop, answer) => rings.handle(now(), Input::Answer(next_hop, answer)),
-                    Event::TableChanged => {
-                        tracing::warn!("another program has changed the speaker's nftables tables; restoring them");
-                        needs_repair = true;
-                    }
-                },
-                () = sleep_until(Some(next_repair)), if needs_repair => {
-                    kernel.write_all()?;
-                    needs_repair = false;
-                    next_repair = now() + REPAIR_PAUSE;
-                }
-                () = sleep_until(Some(rings.next_deadline())) => rings.handle_deadline(now()),
+                (next_hop, answer) = kernel.probes.receive() => rings.handle(now(), Input::Answer(next_hop, answer)),
+                () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
                     self.data_plane.check(&self.links, &rings.spec().local)?;
-                    kernel.refresh_tunnel();
+                    kernel.repair().await;
+                    reading = reading.or_else(|_| Reading::start().map(Some));
                     self.settings.metrics.passed.inc_by(kernel.take_packets());
                     next_check = now() + CHECK_INTERVAL;
                 }
                 spec = self.next_spec() => {
-                    needs_repair |= kernel.lacks_device(&self.links);
+                    if kernel.lacks_device(&self.links) {
+                        next_check = next_check.min(now() + REPAIR_PAUSE);
+                    }
                     rings.handle(now(), Input::Spec(Box::new(spec)));
                 }
-                () = tokio::task::yield_now(), if reading.is_some() => {}
+                () = tokio::task::yield_now(), if matches!(reading, Ok(Some(_))) => {}
             }
 
-            if let Some(mut running) = reading.take() {
-                if running.read_slice(rings.spec())? {
-                    reading = Some(running);
-                } else {
-                    rings.handle(now(), Input::Connections(running.counts, now() - running.began));
-                }
+            if let Ok(Some(running)) = reading {
+                reading = running.advance(&mut rings);
             }
         }
     }
@@ -243,14 +243,6 @@ impl Worker {
         self.settings.metrics.set(state.as_deref().ok());
         self.state.send_modify(|published| *published = state);
     }
-
-    fn clear(&self) {
-        if has_net_admin()
-            && let Err(error) = Kernel::clear(self.settings.gossip.port())
-        {
-            tracing::debug!(%error, "packet rules could not be removed");
-        }
-    }
 }
 
 // === impl Reading ===
@@ -259,6 +251,15 @@ impl Reading {
     fn start() -> Result<Self, Obstacle> {
         let began = now();
         Ok(Self { conntrack: Conntrack::dump().map_err(failed("read conntrack"))?, counts: BTreeMap::new(), began })
+    }
+
+    /// Reads on; `None`: the rings have got the result.
+    fn advance(mut self, rings: &mut Rings) -> Result<Option<Self>, Obstacle> {
+        if self.read_slice(rings.spec())? {
+            return Ok(Some(self));
+        }
+        rings.handle(now(), Input::Connections(self.counts, now() - self.began));
+        Ok(None)
     }
 
     /// Counts the next entries. Returns whether more follow.

@@ -1,19 +1,42 @@
 //! Finds what keeps the return path from working on this node.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::net::IpAddr;
 
 use ferrolb_config::{Config, Interfaces};
 use ferrolb_fib::links::{Link, Links};
+use ferrolb_fib::return_path::ReturnRoute;
 use ferrolb_l2::SysctlKind::{self, ReturnPath, ReversePath};
 use ferrolb_source::KernelSetting;
 use ipnet::IpNet;
 
-use super::worker::State;
-use crate::run::host::is_strict;
+use crate::node::Node;
 
-impl State {
+/// The return path on the links of a node.
+pub(crate) struct ReturnRoutes {
+    routes: Vec<ReturnRoute>,
+    /// The routes whose link has an earlier gateway.
+    ignored: Vec<ReturnRoute>,
+    /// The kernel's error numbers, by table.
+    refused: BTreeMap<u32, i32>,
+}
+
+impl ReturnRoutes {
+    pub(crate) fn of(node: &Node) -> Self {
+        let path = node.plan().kernel.return_path.as_ref();
+        let (routes, ignored) = path.map(|path| path.routes(node.links().all())).unwrap_or_default();
+        let refused = node.kernel_report().map(|report| report.refused_tables.clone()).unwrap_or_default();
+        Self { routes, ignored, refused }
+    }
+
     /// The problems of the node's links, each with its remedy.
-    pub(in crate::run) fn problems(&self, config: &Config, links: &Links) -> Vec<KernelSetting> {
+    pub(crate) fn problems(
+        &self,
+        config: &Config,
+        links: &Links,
+        is_strict: impl Fn(&str) -> bool,
+    ) -> Vec<KernelSetting> {
         let mut problems = Vec::new();
         for link in links.iter() {
             let name = &link.name;
@@ -42,11 +65,13 @@ impl State {
             return found;
         }
 
-        // The error is that of the whole node, so only one link reports it.
-        if let Some(error) = &self.error
-            && self.routes.first().is_some_and(|route| route.index == link.index)
-        {
-            found.push(format!("the node's return path is incomplete, since {error}"));
+        for route in self.routes.iter().filter(|route| route.index == link.index) {
+            if let Some(error) = self.refused.get(&route.table).copied().map(io::Error::from_raw_os_error) {
+                found.push(format!(
+                    "the kernel rejects the policy rule or a route via {}, which needs NET_ADMIN: {error}",
+                    route.gateway
+                ));
+            }
         }
         for gateway in self.gateways_on(link) {
             let is_no_router =
@@ -72,7 +97,7 @@ impl State {
     }
 
     /// The gateways of the replies to requests that arrive at a link.
-    pub(in crate::run) fn gateways_on(&self, link: &Link) -> impl Iterator<Item = IpAddr> {
+    pub(crate) fn gateways_on(&self, link: &Link) -> impl Iterator<Item = IpAddr> {
         self.routes.iter().filter(|route| route.index == link.index).map(|route| route.gateway)
     }
 

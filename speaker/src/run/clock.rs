@@ -1,10 +1,20 @@
-//! The time of day of monotonic instants.
+//! The monotonic clock, and the time of day of its instants.
 
 use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::now;
+#[expect(clippy::disallowed_methods, reason = "I/O code reads the clock")]
+pub(super) fn now() -> Instant {
+    Instant::now()
+}
+
+/// Sleeps until the deadline; returns at once if there is none.
+pub(super) async fn sleep_until(deadline: Option<Instant>) {
+    if let Some(deadline) = deadline {
+        tokio::time::sleep_until(deadline.into()).await;
+    }
+}
 
 /// Difference from the system's clock that shows that the clock was set.
 const MAX_DRIFT: SignedDuration = SignedDuration::from_secs(1);

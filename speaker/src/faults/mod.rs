@@ -1,5 +1,7 @@
 //! The faults that one speaker sees. The command line merges those of all speakers.
 
+mod return_path;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -9,6 +11,7 @@ use ferrolb_fib::links::Link;
 use ferrolb_source::Protocol;
 use ipnet::IpNet;
 
+pub(crate) use self::return_path::ReturnRoutes;
 use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
 use crate::control_plane::CONFLICTING_HOST;
 use crate::node::{Cause, Node};

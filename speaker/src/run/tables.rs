@@ -1,0 +1,132 @@
+//! The thread that runs the [`Reconciler`] of nftables on the kernel. No other thread writes a table.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use ferrolb_fib::links::Links;
+use ferrolb_netfilter::driver::{Nftables, translation};
+use ferrolb_netfilter::reconciler::{Desired, Reconciler};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::clock::{now, sleep_until};
+use super::host::{has_net_admin, spawn_thread};
+use super::ping;
+use crate::plan::TablePlan;
+
+/// Requests that may wait for the thread. Each sender waits for its answer, and for a free place before that.
+const REQUESTS: usize = 4;
+
+/// A handle of the thread.
+#[derive(Debug, Clone)]
+pub(super) struct TableThread {
+    plan: watch::Sender<Arc<TablePlan>>,
+    requests: mpsc::Sender<Request>,
+    /// The tables that the kernel refuses, with its errors.
+    pub(super) refused: watch::Receiver<BTreeMap<String, String>>,
+}
+
+enum Request {
+    /// The sender is dropped when the kernel has answered.
+    Write(Desired, oneshot::Sender<()>),
+    End(Vec<&'static str>),
+}
+
+/// The state of the thread.
+struct Worker {
+    instance: u16,
+    plan: watch::Receiver<Arc<TablePlan>>,
+    links: watch::Receiver<Arc<Links>>,
+    requests: mpsc::Receiver<Request>,
+    refused: watch::Sender<BTreeMap<String, String>>,
+}
+
+// === impl TableThread ===
+
+impl TableThread {
+    /// Starts the thread of the installation with this gossip port.
+    pub(super) fn spawn(instance: u16, links: watch::Receiver<Arc<Links>>) -> io::Result<Self> {
+        let plan = watch::Sender::default();
+        let (requests, requests_rx) = mpsc::channel(REQUESTS);
+        let (refused_tx, refused) = watch::channel(BTreeMap::new());
+
+        let worker = Worker { instance, plan: plan.subscribe(), links, requests: requests_rx, refused: refused_tx };
+        let replies = ping::answer(plan.subscribe());
+        spawn_thread("tables", async {
+            tokio::select! {
+                () = worker.run() => {}
+                () = replies => {}
+            }
+        })?;
+        Ok(Self { plan, requests, refused })
+    }
+
+    /// Sets the tables of the plan. Without `NET_ADMIN` there are none.
+    pub(super) fn set(&self, plan: Arc<TablePlan>) {
+        if has_net_admin() {
+            self.plan.send_replace(plan);
+        }
+    }
+
+    /// Sets a table that must precede something else, and waits until the kernel has accepted or refused it.
+    pub(super) async fn write(&self, desired: Desired) -> io::Result<()> {
+        let name = desired.name.clone();
+        let (done, is_done) = oneshot::channel();
+        self.requests.send(Request::Write(desired, done)).await.map_err(|_ended| io::ErrorKind::BrokenPipe)?;
+        is_done.await.ok();
+        self.refused.borrow().get(&name).map_or(Ok(()), |error| Err(io::Error::other(error.clone())))
+    }
+
+    /// Ends the thread, which removes the tables of the process and those of the `uninstalled` features.
+    pub(super) async fn end(self, uninstalled: Vec<&'static str>) {
+        self.requests.send(Request::End(uninstalled)).await.ok();
+        self.requests.closed().await;
+    }
+}
+
+// === impl Worker ===
+
+impl Worker {
+    async fn run(mut self) {
+        let mut reconciler = Reconciler::default();
+        let mut kernel = Nftables::default();
+        let supported = OnceLock::new();
+        // The first plan comes when the speaker has the gossip port. Before that, the tables may be those of one that runs.
+        let mut has_plan = false;
+        self.links.wait_for(|links| !links.is_empty()).await.ok();
+        loop {
+            let deadline = reconciler.next_deadline();
+            let mut waiting = None;
+            tokio::select! {
+                request = self.requests.recv() => match request {
+                    Some(Request::Write(desired, done)) => {
+                        reconciler.set(now(), desired);
+                        waiting = Some(done);
+                    }
+                    Some(Request::End(uninstalled)) => return reconciler.end(now(), &uninstalled, &mut kernel),
+                    None => return reconciler.end(now(), &[], &mut kernel),
+                },
+                Ok(()) = self.links.changed(), if has_plan => self.plan.mark_changed(),
+                Ok(()) = self.plan.changed() => {
+                    has_plan = true;
+                    let plan = Arc::clone(&self.plan.borrow_and_update());
+                    let links = Arc::clone(&self.links.borrow_and_update());
+                    for desired in plan.tables(self.instance, &links, || *supported.get_or_init(translation)) {
+                        reconciler.set(now(), desired);
+                    }
+                }
+                notifications = kernel.notifications() => for notification in notifications {
+                    for table in reconciler.notified(now(), &notification, &mut kernel) {
+                        tracing::warn!("another program has changed the table {table}; restoring it");
+                    }
+                },
+                () = sleep_until(deadline), if deadline.is_some() => {}
+            }
+
+            reconciler.step(now(), &mut kernel);
+            let refused = reconciler.errors().map(|(name, error)| (name.to_owned(), error.to_string()));
+            self.refused.send_replace(refused.collect());
+            drop(waiting);
+        }
+    }
+}

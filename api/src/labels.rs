@@ -9,6 +9,10 @@ pub const SERVICE_NAMESPACE: &str = "metallb.io/service-namespace";
 
 /// On `IPAddressPool`, set by users: `available` or `quorum`, for this pool instead of `--partition-policy`.
 pub const PARTITION_POLICY: &str = "ferrolb.io/partition-policy";
+/// On `IPAddressPool`, set by users: the name of another program that announces the pool.
+pub const ANNOUNCED_BY: &str = "ferrolb.io/announced-by";
+/// On `IPAddressPool`, set by users: `true` if routers ask for the pool by ARP or NDP although it is outside the nodes' subnets.
+pub const ON_LINK: &str = "ferrolb.io/on-link";
 
 /// On Nodes, during a node-by-node migration from Calico's BIRD: the daemon that runs the sessions of Calico's resources.
 pub const BGP_DAEMON: &str = "ferrolb.io/bgp-daemon";

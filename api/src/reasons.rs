@@ -88,6 +88,8 @@ named_enum! {
         EndpointsNotFailed = "EndpointsNotFailed",
         /// A kernel setting of a node should be changed.
         KernelSettings = "KernelSettings",
+        /// A speaker has found a fault of its node that has no reason of its own.
+        NodeFault = "NodeFault",
         /// The pods of a node have no working route, or its Node object has a mistake.
         PodsUnreachable = "podsUnreachable",
         /// A node has become a route reflector, or is no longer one.

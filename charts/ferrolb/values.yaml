@@ -378,6 +378,10 @@ prometheus:
       enabled: true
       labels:
         severity: warning
+    fault:
+      enabled: true
+      labels:
+        severity: warning
     watchesFail:
       enabled: true
       labels:

@@ -23,13 +23,6 @@ pub(crate) struct ClusterFault {
     pub(crate) nodes: BTreeSet<String>,
 }
 
-impl ClusterFault {
-    /// The code as JSON spells it.
-    pub(crate) fn code(&self) -> String {
-        serde_json::to_value(self.fault.code).and_then(serde_json::from_value).unwrap_or_default()
-    }
-}
-
 impl From<Fault> for ClusterFault {
     fn from(fault: Fault) -> Self {
         Self { fault, nodes: BTreeSet::new() }
@@ -64,6 +57,12 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
     }
     merged.sort();
     merged
+}
+
+/// Each remark of the answers once, in order.
+pub(crate) fn remarks<'a>(statuses: impl Iterator<Item = &'a Status>) -> Vec<ClusterFault> {
+    let remarks: BTreeSet<&Fault> = statuses.flat_map(|status| &status.remarks).collect();
+    remarks.into_iter().cloned().map(ClusterFault::from).collect()
 }
 
 fn faults_of(answer: &Answer<Status>) -> Vec<Fault> {
@@ -134,11 +133,19 @@ pub(crate) fn view(faults: &[ClusterFault], printer: Printer) -> String {
     if faults.is_empty() {
         return printer.mark(true, "No faults.") + "\n";
     }
+    by_code("FAULT", faults, |code| printer.mark(false, code))
+}
 
+/// The table of remarks; empty if there are none.
+pub(crate) fn remark_view(remarks: &[ClusterFault]) -> String {
+    if remarks.is_empty() { String::new() } else { by_code("REMARK", remarks, str::to_owned) }
+}
+
+fn by_code(head: &str, faults: &[ClusterFault], mark: impl Fn(&str) -> String) -> String {
     let mut rows = Vec::new();
     for of_code in faults.chunk_by(|a, b| a.fault.code == b.fault.code) {
         let Some(first) = of_code.first() else { continue };
-        let code = printer.mark(false, &first.code());
+        let code = mark(&first.fault.code.to_string());
         for ClusterFault { fault, nodes } in of_code.iter().take(MAX_ROWS) {
             rows.push(vec![code.clone(), printable(&fault.object), printable(&fault.message) + &seen_on(nodes)]);
         }
@@ -146,7 +153,7 @@ pub(crate) fn view(faults: &[ClusterFault], printer: Printer) -> String {
             rows.push(vec![code, format!("{} more", of_code.len() - MAX_ROWS), "--output json lists all".to_owned()]);
         }
     }
-    table(&["FAULT", "OBJECT", "MESSAGE"], &rows)
+    table(&[head, "OBJECT", "MESSAGE"], &rows)
 }
 
 /// The nodes that report a fault, to append to its message.

@@ -39,7 +39,13 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Faults, speaker state and announced addresses, for this node or for all nodes.
-    Status(SpeakerArgs),
+    Status {
+        #[command(flatten)]
+        speakers: SpeakerArgs,
+        /// Exit with 1 if there is a fault. Remarks do not count.
+        #[arg(long)]
+        check: bool,
+    },
     /// Members of the gossip cluster that are alive, with their interfaces.
     Members(SpeakerArgs),
     /// Addresses that are announced by ARP and NDP, with counters, interfaces and address conflicts.
@@ -238,7 +244,7 @@ fn dispatch(
 ) -> Result<(), Failure> {
     let namespace = ferrolb_source::configured_namespace(namespace);
     match command {
-        Command::Status(args) => status::status(Speakers::new(&args, invocation), printer),
+        Command::Status { speakers, check } => status::status(Speakers::new(&speakers, invocation), check, printer),
         Command::Members(args) => members::members(Speakers::new(&args, invocation), printer),
         Command::L2(args) => layer2::l2(Speakers::new(&args, invocation), printer),
         Command::Moves(args) => moves::moves(Speakers::new(&args, invocation), printer),

@@ -16,17 +16,19 @@ use crate::{connections, layer2, members};
 /// Prints the faults, the state of every speaker and what it announces; for the local speaker also its members and interfaces.
 ///
 /// # Errors
-/// The API server or a speaker does not answer.
-pub fn status(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> {
+/// The API server or a speaker does not answer; with `check`, also if there is a fault.
+pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(), Failure> {
     let answers = speakers.ask(&Request::Status)?;
     let statuses = answers.parse();
     let faults = all_faults(speakers, &statuses);
-    let render = |printer| view(&statuses, &faults, printer);
+    let remarks = faults::remarks(statuses.iter().map(|(_, status)| status));
+    let render = |printer| view(&statuses, &faults, &remarks, printer);
 
     if answers.cluster {
         let mut lines = answers.lines();
         if let Some(first) = lines.first_mut() {
             first.faults = Some(json!(faults));
+            first.remarks = Some(json!(remarks));
         }
         printer.print(&lines, render)?;
     } else if let Some((_, Value::Object(status))) = answers.iter().next() {
@@ -34,7 +36,13 @@ pub fn status(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> {
         status.insert("faults".to_owned(), json!(faults));
         printer.print(&status, render)?;
     }
-    statuses.outcome()
+    statuses.outcome()?;
+
+    match faults.len() {
+        1 if check => Err(Failure::Failed("there is 1 fault".to_owned())),
+        count @ 2.. if check => Err(Failure::Failed(format!("there are {count} faults"))),
+        _ => Ok(()),
+    }
 }
 
 /// The faults that the speakers report, with those that the API server shows, and the reasons for pending Services.
@@ -52,8 +60,13 @@ fn all_faults(speakers: Speakers<'_>, answers: &Answers<Status>) -> Vec<ClusterF
     faults
 }
 
-fn view(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer) -> String {
-    let mut parts = vec![faults::view(faults, printer), nodes(answers, printer), services(answers, faults, printer)];
+fn view(answers: &Answers<Status>, faults: &[ClusterFault], remarks: &[ClusterFault], printer: Printer) -> String {
+    let mut parts = vec![
+        faults::view(faults, printer),
+        faults::remark_view(remarks),
+        nodes(answers, printer),
+        services(answers, &[faults, remarks].concat(), printer),
+    ];
     parts.push(connections::limits(answers, |status| &status.connections));
     if let Some((_, status)) = answers.iter().next().filter(|_| !answers.cluster) {
         parts.push(members::view(status.members.iter().map(|member| ("", member)), &[], printer));
@@ -110,16 +123,20 @@ fn services(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer
         return if is_known { "No Service has an address yet.\n".to_owned() } else { String::new() };
     }
     let mut unannounced = BTreeMap::new();
-    for ClusterFault { fault, .. } in faults.iter().filter(|each| each.fault.code == FaultCode::NotAnnounced) {
+    let codes = [FaultCode::NotAnnounced, FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere];
+    for ClusterFault { fault, .. } in faults.iter().filter(|each| codes.contains(&each.fault.code)) {
         if let (Some(service), Some(address)) = (fault.name_of("Service"), fault.address) {
-            unannounced.insert((service.to_owned(), address.to_string()), &fault.message);
+            unannounced.insert((service.to_owned(), address.to_string()), fault);
         }
     }
 
     let row = |((service, address), verdicts): ((String, String), Vec<(&str, &AddressStatus)>)| {
         // A node's verdict for BGP says what it would advertise, whatever the state of its sessions.
-        if let Some(message) = unannounced.get(&(service.clone(), address.clone())) {
-            return vec![service, address, "-".to_owned(), printer.mark(false, "none"), (*message).clone()];
+        if let Some(fault) = unannounced.get(&(service.clone(), address.clone()))
+            && (fault.code.is_fault() || verdicts.iter().all(|(_, verdict)| !verdict.announce))
+        {
+            let by = if fault.code.is_fault() { printer.mark(false, "none") } else { "-".to_owned() };
+            return vec![service, address, "-".to_owned(), by, fault.message.clone()];
         }
         let announcing: Vec<_> = verdicts.iter().filter(|(_, verdict)| verdict.announce).collect();
         let by: BTreeSet<&str> = announcing.iter().map(|(node, _)| *node).collect();

@@ -62,6 +62,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use address_pool::{covers, is_older_form};
+pub use addresses::AddressRange;
 pub use bgp::{
     Administrator, AdvertisementOptions, Bfd, BfdProfile, BgpAdvertisement, Community, CommunityError, Conflict,
     ExtendedCommunity, ExtendedCommunityError, Password, Peer, PeerEndpoint, PeerOptions, PeerSet, RemoteAsn, Timers,

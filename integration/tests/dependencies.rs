@@ -170,45 +170,70 @@ fn every_file_belongs_to_a_module_and_is_short_enough_to_read() {
     }
 }
 
-/// The names after `use super::` or `use crate::` in the product code of a file: the module of a path, or the items of a list.
-fn imported(text: &str, prefix: &str) -> Vec<String> {
-    let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let begin = format!("\nuse {prefix}::");
-    let uses = product.split(&begin).skip(1).map(|rest| rest.split(';').next().unwrap());
-    let words =
-        |path: &str| path.split(|c: char| !c.is_alphanumeric() && c != '_').map(str::to_owned).collect::<Vec<_>>();
-    uses.flat_map(|path| words(path.split("::").next().unwrap())).filter(|word| !word.is_empty()).collect()
+/// The path of a file's module: the file without `.rs`, or the folder of a `mod.rs`.
+fn module(file: &Path) -> PathBuf {
+    if file.ends_with("mod.rs") { file.parent().unwrap().to_owned() } else { file.with_extension("") }
 }
 
+/// The modules and items that the product code of a file imports from its own crate, as paths.
+fn imported(file: &Path, text: &str) -> Vec<PathBuf> {
+    let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let mut found = Vec::new();
+    for statement in product.split("\nuse ").skip(1).map(|rest| rest.split(';').next().unwrap()) {
+        let (path, list) = statement.split_once('{').unwrap_or((statement, "self"));
+        let mut base = module(file);
+        for segment in path.split("::") {
+            match segment {
+                "crate" => base = file.ancestors().find(|folder| folder.ends_with("src")).unwrap().to_owned(),
+                "super" => drop(base.pop()),
+                "self" => {}
+                name => base.push(name),
+            }
+        }
+        let names = list.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|name| !name.is_empty());
+        found.extend(names.map(|name| base.join(name)));
+    }
+    found
+}
+
+fn defines(text: &str, name: &str) -> bool {
+    text.lines().filter(|line| line.starts_with("pub")).any(|line| {
+        let words = line.split([' ', '<', '(', ':', ';']);
+        words.skip_while(|word| !["struct", "enum", "trait", "type", "fn"].contains(word)).nth(1) == Some(name)
+    })
+}
+
+/// A folder counts as one module, with the imports of its `mod.rs` and of all its other files.
 #[test]
-fn no_files_of_a_folder_import_each_other_in_a_circle() {
+fn no_modules_of_a_folder_import_each_other_in_a_circle() {
     let mut files = Vec::new();
     for package in metadata().packages {
         sources(package.manifest_path.with_file_name("src").as_std_path(), &mut files);
     }
-    let stem = |file: &Path| file.file_stem().unwrap().to_str().unwrap().to_owned();
-    files.retain(|file| !["mod", "lib", "main"].contains(&&*stem(file)) && !stem(file).contains("test"));
-    let texts: BTreeMap<&PathBuf, String> =
-        files.iter().map(|file| (file, std::fs::read_to_string(file).unwrap())).collect();
-    let defines = |file: &PathBuf, name: &str| {
-        let is_definition = |line: &str| {
-            let mut words = line
-                .split([' ', '<', '(', ':', ';'])
-                .skip_while(|word| !["struct", "enum", "trait", "type", "fn"].contains(word));
-            line.starts_with("pub") && words.nth(1) == Some(name)
-        };
-        stem(file) == name || texts[file].lines().any(is_definition)
-    };
-    let mut imports: BTreeMap<&PathBuf, Vec<&PathBuf>> = BTreeMap::new();
-    for (file, text) in &texts {
-        let names = imported(text, if file.parent().unwrap().ends_with("src") { "crate" } else { "super" });
-        let siblings = files.iter().filter(|other| other != file && other.parent() == file.parent());
-        imports.insert(file, siblings.filter(|other| names.iter().any(|name| defines(other, name))).collect());
+    files.retain(|file| !["lib.rs", "main.rs"].iter().any(|root| file.ends_with(root)));
+    files.retain(|file| !file.iter().rev().take(2).any(|name| name.to_str().unwrap().contains("test")));
+    let texts: BTreeMap<PathBuf, String> =
+        files.iter().map(|file| (module(file), std::fs::read_to_string(file).unwrap())).collect();
+
+    let mut imports: BTreeMap<&Path, BTreeSet<&Path>> = BTreeMap::new();
+    for file in &files {
+        let (own, text) = texts.get_key_value(&module(file)).unwrap();
+        for path in imported(file, text).iter().filter(|path| !path.starts_with(own)) {
+            // The two modules that part at the closest common folder. An item of that folder may be a re-export.
+            let from = own.ancestors().find(|from| path.starts_with(from.parent().unwrap())).unwrap();
+            let name = path.strip_prefix(from.parent().unwrap()).unwrap().iter().next().unwrap().to_str().unwrap();
+            let siblings = texts.iter().filter(|(other, _)| *other != from && other.parent() == from.parent());
+            for (other, _) in siblings.filter(|(other, text)| other.ends_with(name) || defines(text, name)) {
+                imports.entry(from).or_default().insert(other);
+            }
+        }
     }
-    // Files that import no remaining file are in no circle.
-    while let Some(leaf) = imports.iter().find(|(_, used)| used.iter().all(|other| !imports.contains_key(other))) {
-        let leaf = *leaf.0;
-        imports.remove(leaf);
+
+    // A module is in no circle if it imports no remaining one, or none imports it.
+    while let Some((&outside, _)) = imports.iter().find(|(name, used)| {
+        used.iter().all(|other| !imports.contains_key(other)) || imports.values().all(|used| !used.contains(*name))
+    }) {
+        imports.remove(outside);
     }
-    assert!(imports.is_empty(), "these files are in a circle, or import one: {:#?}", imports.keys());
+    assert!(imports.is_empty(), "these modules are in a circle: {imports:#?}");
 }

@@ -44,4 +44,4 @@ pub use self::error::{SocketError, SpawnError};
 pub use self::handle::Handle;
 pub use self::observed::{InterfaceStatus, ObservedState};
 #[cfg(feature = "driver")]
-pub use self::spawn::{CLAIM_CAPACITY, spawn, sysctl_warnings};
+pub use self::spawn::{CLAIM_CAPACITY, spawn};

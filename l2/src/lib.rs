@@ -40,5 +40,5 @@ pub use self::announcer::{
 };
 pub use self::filter::BpfInstruction;
 pub use self::interface::{Gateway, Interface, InterfaceNames, Interfaces};
-pub use self::sysctl::{SysctlKind, SysctlWarning, sysctl_warnings};
+pub use self::sysctl::{IPVS_DEVICE, SysctlKind, SysctlWarning, sysctl_warnings};
 pub use self::wire::Family;

@@ -7,7 +7,7 @@ use crate::interface::Interface;
 use crate::wire::Family;
 
 /// Device on which kube-proxy in IPVS mode keeps the addresses of all Services, on every node.
-const IPVS_DEVICE: &str = "kube-ipvs0";
+pub const IPVS_DEVICE: &str = "kube-ipvs0";
 
 /// A kernel setting that an operator should change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,14 +43,13 @@ impl fmt::Display for SysctlKind {
     }
 }
 
-/// Warnings for addresses of `families` on `interfaces`, which are those of one VRF, in order. `read` returns the text of a file under
+/// Warnings for addresses of `families` on `interfaces`, which are those of one VRF, in order. `number` returns the value of a file under
 /// `/proc/sys/net`, for example `ipv4/conf/all/arp_ignore`; a setting that cannot be read gets no warning.
 pub fn sysctl_warnings(
     interfaces: &[Interface],
     families: &BTreeSet<Family>,
-    read: impl Fn(&str) -> Option<String>,
+    number: impl Fn(&str) -> Option<u32>,
 ) -> Vec<SysctlWarning> {
-    let number = |path: &str| read(path)?.trim().parse::<u32>().ok();
     let ipvs = number(&format!("ipv4/conf/{IPVS_DEVICE}/arp_ignore")).is_some();
     let several = interfaces.len() > 1;
     let mut found = BTreeSet::new();
@@ -169,7 +168,7 @@ mod tests {
         ];
         let files: BTreeMap<&str, &str> = good.into_iter().chain(changed.iter().copied()).collect();
         let interfaces: Vec<Interface> = names.iter().map(|name| interface(name)).collect();
-        let read = |path: &str| files.get(path).map(ToString::to_string);
+        let read = |path: &str| files.get(path)?.trim().parse().ok();
         let found = sysctl_warnings(&interfaces, &Family::BOTH.into(), read);
         assert!(found.iter().all(|warning| warning.message.contains(": set ")), "a remedy: {found:?}");
         found.into_iter().map(|warning| (warning.interface, warning.kind)).collect()
@@ -220,7 +219,7 @@ mod tests {
     #[test]
     fn unreadable_settings_and_unused_families_are_skipped() {
         assert_eq!(sysctl_warnings(&[interface("eth0")], &Family::BOTH.into(), |_| None), []);
-        let zero = |_: &str| Some("0".to_owned());
+        let zero = |_: &str| Some(0);
         let only = |family| {
             let found = sysctl_warnings(&[interface("eth0")], &BTreeSet::from([family]), zero);
             found.into_iter().map(|warning| warning.kind).collect::<Vec<_>>()

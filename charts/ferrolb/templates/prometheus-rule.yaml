@@ -242,6 +242,19 @@ spec:
             {{- toYaml . | nindent 12 }}
           {{- end }}
         {{- end }}
+        {{- if $rule.fault.enabled }}
+        {{- /* The codes that are left out have alerts of their own. */}}
+        - alert: FerrolbFault
+          annotations:
+            summary: Speakers report a fault
+            description: 'Speakers report the fault {{ "{{ $labels.code }}" }}. Run kubectl ferrolb status for its object and its remedy.'
+          expr: max by (cluster, namespace, code) (ferrolb_faults{code!~"addressInUse|bfdDown|flapping|notAnnounced|pending"}) > 0
+          for: 5m
+          {{- with $rule.fault.labels }}
+          labels:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+        {{- end }}
         {{- with $rule.extraAlerts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

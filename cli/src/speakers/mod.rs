@@ -92,6 +92,9 @@ pub(crate) struct AnswerLine<'a> {
     /// The faults of the whole cluster, in the first line of `status`. The output is a list, and so has no other place for them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) faults: Option<Value>,
+    /// The same for its remarks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) remarks: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     answer: Option<&'a Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -268,6 +271,7 @@ impl Answers {
             namespace: &speaker.namespace,
             pod: &speaker.pod,
             faults: None,
+            remarks: None,
             answer: result.as_ref().ok(),
             error: result.as_ref().err().map(ExecError::message),
         });

@@ -30,6 +30,7 @@ pub(super) struct Model<'a> {
     /// Whether every speaker is asked.
     pub(super) is_whole: bool,
     pub(super) faults: Vec<ClusterFault>,
+    pub(super) remarks: Vec<ClusterFault>,
     /// By name.
     pub(super) nodes: Vec<Node<'a>>,
     /// By name.
@@ -77,6 +78,8 @@ pub(super) struct Address<'a> {
     pub(super) since: Option<Timestamp>,
     /// Number of moves in the journals, without conflicts.
     pub(super) moves: u64,
+    /// Whether no speaker announces the address on purpose.
+    pub(super) is_left_out: bool,
 }
 
 /// The verdict of one speaker for an address.
@@ -107,7 +110,8 @@ impl<'a> Model<'a> {
     pub(super) fn new(state: &'a State, is_whole: bool, now: Instant, time: Timestamp) -> Self {
         let missing: BTreeSet<&str> = state.current(now).flat_map(|(_, node)| node.missing_members()).collect();
         let faults = merged_faults(state, &missing, is_whole, now);
-        let addresses = addresses(state, &faults, &missing, now);
+        let remarks = faults::remarks(state.current(now).map(|(_, node)| &node.overview.status));
+        let addresses = addresses(state, &[&faults[..], &remarks].concat(), &missing, now);
 
         let mut names: BTreeSet<&str> = state.nodes.keys().map(String::as_str).collect();
         names.extend(&missing);
@@ -121,7 +125,7 @@ impl<'a> Model<'a> {
 
         let mut moves: Vec<&Move> = state.moves.values().collect();
         moves.sort_by_key(|moved| (Reverse(moved.first_frame), moved.address));
-        Self { time, is_whole, faults, routers: routers(&nodes), nodes, addresses, moves }
+        Self { time, is_whole, faults, remarks, routers: routers(&nodes), nodes, addresses, moves }
     }
 
     pub(super) fn node(&self, name: &str) -> Option<&Node<'a>> {
@@ -293,6 +297,7 @@ impl<'a> Address<'a> {
             advertisers: announcing(Protocol::Bgp).filter(carries).map(|verdict| verdict.node).collect(),
             since: newest.and_then(|verdict| verdict.status.since),
             moves: 0,
+            is_left_out: false,
         }
     }
 
@@ -321,6 +326,15 @@ impl<'a> Address<'a> {
     }
 
     fn add_fault(&mut self, fault: &Fault) {
+        if !fault.code.is_fault() {
+            if self.health == Health::Unknown {
+                self.is_left_out = true;
+                self.owners.clear();
+                self.state.clone_from(&fault.message);
+            }
+            return;
+        }
+
         // During a partition, the owner on one side finds the address in use by the owner on the other side.
         let is_down = fault.code == FaultCode::NotAnnounced
             || fault.code == FaultCode::AddressInUse && self.health == Health::Unknown;

@@ -204,3 +204,14 @@ fn a_large_table_is_compared_at_least_once_a_minute() {
     host.run(30 * SECOND);
     assert_eq!(host.routes_of(PROTOCOL).len(), 3);
 }
+
+#[test]
+fn a_refused_default_route_is_no_route_to_pods() {
+    let mut host = with_three_nodes();
+    host.kernel.faults.refusal = Some(NOT_PERMITTED);
+    for (prefix, counts) in [("::/0", (1, 0)), ("fd00:244:2::/80", (2, 1))] {
+        host.learn(net(prefix), via(&["fd00:1::2"]));
+        host.run(SECOND);
+        assert_eq!((host.report().counts.refused, host.report().refused_to_pods), counts);
+    }
+}

@@ -36,6 +36,8 @@ fn faults() -> Vec<(&'static str, Vec<Value>)> {
         ("FerrolbAddressInUse", series("ferrolb_l2_addresses_in_use", "", &SPEAKERS, 1)),
         ("FerrolbMemberFlapping", series("ferrolb_members_flapping", "", &SPEAKERS, 1)),
         ("FerrolbPodsUnreachable", series("ferrolb_nodes_without_route", "reason=\"nextHop\",", &SPEAKERS, 1)),
+        ("FerrolbFault", series("ferrolb_faults", "code=\"kernelSetting\",", &SPEAKERS, 1)),
+        ("", series("ferrolb_faults", "code=\"kernelSetting\",", &SPEAKERS, 0)),
         // Kubernetes has alerts for a node that is down.
         ("", series("ferrolb_nodes_without_route", "reason=\"nodeDown\",", &SPEAKERS, 1)),
         ("FerrolbServicesPending", series("ferrolb_services_pending", "", &CONTROLLERS[..1], 4)),

@@ -12,6 +12,7 @@ mod cluster;
 #[cfg(test)]
 mod configuration;
 #[cfg(test)]
+mod faults;
 mod helm;
 #[cfg(test)]
 mod manifests;

@@ -6,8 +6,9 @@ use std::fmt::Write;
 use clap::{Arg, Args, Command};
 use ferrolb_config::{Conflict, Interfaces};
 use ferrolb_controller::run::ControllerArgs;
+use ferrolb_gossip::ImpairmentCause;
 use ferrolb_speaker::Reason;
-use ferrolb_speaker::plan::{CoveringRoute, NetworkKind, UndefinedCommunity};
+use ferrolb_speaker::plan::{CoveringRoute, DrainPhase, NetworkKind, UndefinedCommunity};
 use ferrolb_speaker::run::SpeakerArgs;
 
 use crate::reference::current;
@@ -112,8 +113,10 @@ fn reasons() -> Vec<Reason> {
         StandingIn,
         Draining,
         Drained,
+        Impaired(ImpairmentCause::FORWARDING_OFF, DrainPhase::Withdrawn),
         Covered(Box::new(CoveringRoute { prefix: "192.0.2.0/24".parse().unwrap(), kind: NetworkKind::ServiceRange })),
         NotCovered,
+        LeftToBird,
         NotOnThisNode,
         UndefinedCommunity(Box::new(UndefinedCommunity {
             advertisement: "ADVERTISEMENT".to_owned(),

@@ -104,11 +104,20 @@ fn status_begins_with_each_fault_until_it_is_mended() {
             &["notAnnounced", "Service default/silent", "10.10.55.", "no L2Advertisement and no BGPAdvertisement"],
             &["poolOutsideSubnet", "IPAddressPool elsewhere", "192.0.2.10", "node-1, node-2, node-3"],
             &["sessionDown", "BGPPeer deaf", "10.10.0.1", "control, node-1, node-2 and 1 more"],
-            &["noSpeaker", "Node gpu-1", "speaker.tolerations"],
             &["externalIp", "Service default/web", "default/ext"],
             &["addressOnInterface", "Service default/web", &format!("eth0 of {other}")],
         ],
     );
+    let is_remark = |row: &str| {
+        row.starts_with("withoutSpeaker") && row.contains("Node gpu-1") && row.contains("speaker.tolerations")
+    };
+    let has_remark = |_: &_| printed(&stage, &["status"]).lines().any(is_remark).then_some(());
+    assert!(
+        stage.cluster.wait_for("a tainted Node is a remark", has_remark).is_ok(),
+        "{}",
+        printed(&stage, &["status"])
+    );
+
     let lines: Value = serde_json::from_str(&printed(&stage, &["status", "--output", "json"])).unwrap();
     let session = lines[0]["faults"].as_array().unwrap().iter().find(|fault| fault["code"] == "sessionDown");
     assert_eq!(session.unwrap()["object"], "BGPPeer deaf");

@@ -121,7 +121,7 @@ fn an_interface_that_does_not_exist_is_an_event_that_names_those_that_do() {
             Some(failed["message"].as_str().unwrap_or_default().to_owned())
         })
         .unwrap();
-    assert!(message.contains("no usable interface named eth9; it can announce on: eth0"), "{message}");
+    assert!(message.contains("cannot announce on eth9; node-1 can announce on: eth0"), "{message}");
     lab.apply("values.yaml", &values.replace("eth9", "eth0")).unwrap();
     lab.wait_for("a node answers for the address again", |lab| lab.owner(vip).unwrap()).unwrap();
     settled_owner(&lab, vip);

@@ -3,9 +3,10 @@
 use std::io::Write;
 use std::process::Stdio;
 
-use ferrolb_lab::Lab;
+use ferrolb_lab::{Lab, Options};
 
-use crate::common::{binary, ferrolb, lab, run, settled_owner, speaker};
+use crate::common::{binary, client_is_served, ferrolb, lab, lab_with, run, settled_owner, shell, speaker};
+use crate::process::says;
 
 const PENDING: &str = "
 apiVersion: v1
@@ -42,6 +43,90 @@ fn a_pending_service_has_its_reason_and_a_dead_node_is_named() {
 
     lab.kill("node-3").unwrap();
     status_names(&lab, "node-1", &["noSpeaker", "Node node-3"]);
+}
+
+/// A lab whose speakers serve metrics, and do not count as flapping on a busy machine.
+fn monitored(nodes: u8) -> Option<(Lab, std::net::IpAddr)> {
+    let speaker_flags = vec!["--port=9120".to_owned()];
+    lab_with(Options { nodes, speaker_flags, profile: Some("relaxed".to_owned()), ..Options::default() })
+}
+
+/// Waits until a command on a node succeeds, and prints a text.
+#[track_caller]
+fn prints(lab: &Lab, node: &str, command: &[&str], text: &str) {
+    let found = lab.wait_for(text, |lab| ferrolb(lab, node, command).ok()?.find(text));
+    assert!(found.is_ok(), "{text}: {:?}", ferrolb(lab, node, &command[..1]));
+}
+
+#[test]
+fn forwarding_that_is_off_moves_the_address_and_reaches_every_channel_unasked() {
+    let Some((lab, vip)) = monitored(2) else { return };
+    lab.wait_for_members().unwrap();
+    let first = settled_owner(&lab, vip);
+    shell(&lab, &first, "sysctl net.ipv4.ip_forward=0");
+
+    prints(&lab, &first, &["metrics"], "ferrolb_faults{code=\"kernelSetting\"} 1");
+    lab.wait_for("the log has it", |lab| (says(lab, &first, "net.ipv4.ip_forward=1") > 0).then_some(())).unwrap();
+    lab.wait_for("the address moves", |lab| lab.owner(vip).unwrap().filter(|owner| *owner != first)).unwrap();
+    client_is_served(&lab, vip);
+    let socket = format!("/run/lab/{first}.sock");
+    assert_eq!(
+        run(&lab, &first, &[binary("ferrolb").to_str().unwrap(), "status", "--check", "--socket", &socket]).0,
+        Some(1)
+    );
+
+    shell(&lab, &first, "sysctl net.ipv4.ip_forward=1");
+    prints(&lab, &first, &["metrics"], "ferrolb_faults{code=\"kernelSetting\"} 0");
+    prints(&lab, &first, &["status", "--check"], "No faults.");
+}
+
+#[test]
+fn with_bgp_alone_forwarding_is_checked_too() {
+    let Some((lab, _)) = monitored(1) else { return };
+    let values = "
+apiVersion: v1
+kind: List
+items:
+- {apiVersion: metallb.io/v1beta1, kind: IPAddressPool, metadata: {name: p, namespace: lb}, spec: {addresses: [10.10.52.0/24]}}
+- {apiVersion: metallb.io/v1beta1, kind: BGPAdvertisement, metadata: {name: a, namespace: lb}, spec: {}}
+- {apiVersion: metallb.io/v1beta2, kind: BGPPeer, metadata: {name: r, namespace: lb}, spec: {myASN: 1, peerASN: 2, peerAddress: 10.10.0.1}}
+";
+    lab.apply("values.yaml", values).unwrap();
+    status_names(&lab, "node-1", &["sessionDown"]);
+    shell(&lab, "node-1", "sysctl net.ipv4.ip_forward=0");
+    status_names(&lab, "node-1", &["kernelSetting", "net.ipv4.ip_forward=1"]);
+}
+
+#[test]
+fn a_gossip_key_that_has_become_invalid_is_a_fault() {
+    let Some((lab, _)) = monitored(1) else { return };
+    status_names(&lab, "node-1", &["No faults."]);
+    shell(&lab, "node-1", "cd /run/lab; cp node-1.key saved.key; echo wrong >node-1.key");
+    status_names(&lab, "node-1", &["gossipKey", "node-1.key"]);
+    shell(&lab, "node-1", "cd /run/lab; cp saved.key node-1.key");
+    status_names(&lab, "node-1", &["No faults."]);
+}
+
+#[test]
+fn a_pool_with_an_on_link_route_and_a_service_without_endpoints_are_remarks() {
+    let Some((lab, _)) = monitored(2) else { return };
+    lab.wait_for_members().unwrap();
+    lab.apply("values.yaml", &lab.read("values.yaml").unwrap().unwrap().replace("10.10.52.", "10.77.52.")).unwrap();
+    let vip = [10, 77, 52, 0].into();
+    let find_owner = |lab: &Lab| lab.announcers(vip).unwrap().pop();
+    let owner = lab.wait_for("the new address has an owner", find_owner).unwrap();
+    status_names(&lab, &owner, &["poolOutsideSubnet"]);
+
+    shell(&lab, "client", "ip route add 10.77.52.0/24 dev eth0");
+    client_is_served(&lab, vip);
+    prints(&lab, &owner, &["status", "--check"], "onLinkPool");
+    for node in ["node-1", "node-2"] {
+        prints(&lab, node, &["status", "--check"], "No faults.");
+    }
+
+    lab.apply("values.yaml", &lab.read("values.yaml").unwrap().unwrap().replace("10.77.52.", "10.10.52.")).unwrap();
+    lab.apply("web-endpoints.yaml", "").unwrap();
+    prints(&lab, "node-1", &["status", "--check"], "noEndpoints");
 }
 
 #[test]

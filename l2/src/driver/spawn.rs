@@ -1,7 +1,6 @@
-//! The start of the driver's thread, and the kernel settings that it depends on.
+//! The start of the driver's thread.
 
-use std::collections::BTreeSet;
-use std::{fs, thread};
+use std::thread;
 
 use tokio::runtime;
 use tokio::sync::{mpsc, watch};
@@ -12,9 +11,6 @@ use super::handle::{Handle, Spec};
 use super::timer::Timer;
 use super::worker::Worker;
 use crate::announcer::{AddressClaim, Config};
-use crate::interface::Interface;
-use crate::sysctl::SysctlWarning;
-use crate::wire::Family;
 
 /// Capacity of the queue of claims. A node that takes over 1,000 addresses sends 2,000 in the first second. When the
 /// queue is full, the newest are dropped and counted in [`ObservedState::claims_dropped`](super::ObservedState::claims_dropped).
@@ -42,12 +38,4 @@ pub fn spawn(config: Config) -> Result<(Handle, mpsc::Receiver<AddressClaim>), S
         .spawn(move || runtime.block_on(worker.run()))
         .map_err(SpawnError::Thread)?;
     Ok((Handle::new(desired, observed, turns, cancel), claims))
-}
-
-/// [`sysctl_warnings`](crate::sysctl_warnings) for the settings of this network namespace. Reads about ten small files
-/// of `/proc` per interface, which is too much for an event loop to do all the time.
-pub fn sysctl_warnings(interfaces: &[Interface], families: &BTreeSet<Family>) -> Vec<SysctlWarning> {
-    crate::sysctl::sysctl_warnings(interfaces, families, |path| {
-        fs::read_to_string(format!("/proc/sys/net/{path}")).ok()
-    })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use ferrolb_l2::driver::sysctl_warnings;
+use ferrolb_l2::sysctl_warnings;
 use ferrolb_l2::{Announcement, Family, Interface, Interfaces, MacAddr, SysctlKind};
 
 use crate::lab::{Host, Lab, eventually, run};
@@ -140,7 +140,8 @@ fn settings_of_the_kernel_are_read_where_they_count() {
         let host = lab.host("a", None);
         let found = || {
             let interfaces = [host.interface()];
-            let found = host.inside(|| sysctl_warnings(&interfaces, &Family::BOTH.into()));
+            let read = |path: &str| std::fs::read_to_string(format!("/proc/sys/net/{path}")).ok()?.trim().parse().ok();
+            let found = host.inside(|| sysctl_warnings(&interfaces, &Family::BOTH.into(), read));
             found.into_iter().map(|condition| condition.kind).collect::<Vec<_>>()
         };
         for key in ["net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding"] {

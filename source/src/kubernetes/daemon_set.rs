@@ -16,6 +16,13 @@ impl OwnDaemonSet {
         Self { api: Api::namespaced(client.clone(), namespace), name: name.to_owned() }
     }
 
+    /// The number of nodes that should run a pod; `None`: the API server does not say, or no controller has counted them yet.
+    pub async fn desired_pods(&self) -> Option<usize> {
+        let object = self.api.get(&self.name).await.ok()?;
+        let status = object.status.filter(|status| status.observed_generation == object.metadata.generation)?;
+        status.desired_number_scheduled.try_into().ok()
+    }
+
     /// Those of the `keys` that the DaemonSet does not have as annotations; `None`: the API server does not say. A refusal counts as a
     /// deletion, since an uninstallation deletes the service account and its rights too.
     pub async fn missing_annotations<'a>(&self, keys: &[&'a str]) -> Option<Vec<&'a str>> {

@@ -3,6 +3,7 @@
 mod bgp;
 mod connections;
 mod fault;
+mod fault_code;
 mod moves;
 mod overview;
 #[cfg(feature = "driver")]
@@ -20,7 +21,8 @@ pub use self::bgp::{
     KernelNextHop, KernelRoute, RouteExplanation, RoutePath,
 };
 pub use self::connections::Connections;
-pub use self::fault::{Fault, FaultCode};
+pub use self::fault::Fault;
+pub use self::fault_code::{Definition, FaultCode, Sender, Severity};
 pub use self::moves::Move;
 pub use self::overview::{Details, Overview};
 #[cfg(feature = "driver")]

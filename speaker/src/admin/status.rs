@@ -22,6 +22,8 @@ pub struct Status {
     pub ready: bool,
     /// The faults that this speaker sees; `None`: its version reports none.
     pub faults: Option<Vec<Fault>>,
+    /// What works or was chosen, but may surprise.
+    pub remarks: Vec<Fault>,
     /// The directory of manifests, below which the events are; `None`: the source is an API server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,

@@ -11,6 +11,7 @@ use ferrolb_l2::SysctlKind::{self, ReturnPath, ReversePath};
 use ferrolb_source::KernelSetting;
 use ipnet::IpNet;
 
+use super::driver_state::Sysctls;
 use crate::node::Node;
 
 /// The return path on the links of a node.
@@ -31,12 +32,7 @@ impl ReturnRoutes {
     }
 
     /// The problems of the node's links, each with its remedy.
-    pub(crate) fn problems(
-        &self,
-        config: &Config,
-        links: &Links,
-        is_strict: impl Fn(&str) -> bool,
-    ) -> Vec<KernelSetting> {
+    pub(super) fn problems(&self, config: &Config, links: &Links, sysctls: &Sysctls) -> Vec<KernelSetting> {
         let mut problems = Vec::new();
         for link in links.iter() {
             let name = &link.name;
@@ -45,7 +41,7 @@ impl ReturnRoutes {
             problems.extend(self.mistakes(link, config, links).into_iter().map(|text| setting(ReturnPath, text)));
 
             if let Some(gateway) = self.gateways_on(link).find(IpAddr::is_ipv4)
-                && is_strict(name)
+                && sysctls.is_strict(name)
             {
                 let remedy = format!("set sysctl net.ipv4.conf.{name}.rp_filter=2");
                 let message = format!("packets of clients behind {gateway} are dropped (rp_filter 1): {remedy}");

@@ -14,8 +14,10 @@ use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, 
 use self::addresses::Addresses;
 use self::bgp::Sessions;
 pub use self::rings::RingMetrics;
+use crate::admin::FaultCode;
+use crate::faults::FaultList;
 use crate::node::{Cause, JournalEntry, MoveCause, NodeWithoutRoute};
-use crate::plan::{DrainPhase, NodePlan, UnannouncedAddress};
+use crate::plan::{DrainPhase, NodePlan};
 
 /// Upper bounds in seconds of the buckets of gaps; most are near the gap of the default gossip profile.
 const GAP_BUCKETS: [f64; 12] = [0.1, 0.2, 0.25, 0.3, 0.35, 0.4, 0.5, 0.75, 1.0, 2.0, 5.0, 10.0];
@@ -34,6 +36,7 @@ pub struct Metrics {
     addresses: Addresses,
     sessions: Sessions,
     draining: IntGaugeVec,
+    faults: IntGaugeVec,
     unannounced: IntGaugeVec,
     mesh: IntGaugeVec,
     kernel_routes: IntGaugeVec,
@@ -75,17 +78,8 @@ impl Metrics {
             registry.register(Box::new(counter.clone()))?;
             Ok(counter)
         };
-        let help = "Services that other nodes advertise too while this one is draining, by phase";
-        let draining = IntGaugeVec::new(Opts::new("ferrolb_bgp_services_leaving", help), &["phase"])?;
-        registry.register(Box::new(draining.clone()))?;
-        let help = "Addresses of Services that no node announces, as this speaker sees the cluster";
-        let unannounced = IntGaugeVec::new(Opts::new("ferrolb_addresses_unannounced", help), &["has_endpoints"])?;
-        registry.register(Box::new(unannounced.clone()))?;
-        let help = "Nodes whose pods have no working route from this node, by reason";
-        let without_route = IntGaugeVec::new(Opts::new("ferrolb_nodes_without_route", help), &["reason"])?;
-        registry.register(Box::new(without_route.clone()))?;
-        let by_state = |name: &str, help: &str| -> prometheus::Result<IntGaugeVec> {
-            let gauge = IntGaugeVec::new(Opts::new(name, help), &["state"])?;
+        let gauges = |name: &str, help: &str, label: &str| -> prometheus::Result<IntGaugeVec> {
+            let gauge = IntGaugeVec::new(Opts::new(name, help), &[label])?;
             registry.register(Box::new(gauge.clone()))?;
             Ok(gauge)
         };
@@ -104,14 +98,28 @@ impl Metrics {
             rings: RingMetrics::new(registry)?,
             addresses,
             sessions,
-            draining,
-            unannounced,
-            without_route,
+            draining: gauges(
+                "ferrolb_bgp_services_leaving",
+                "Services that other nodes advertise too while this one is draining, by phase",
+                "phase",
+            )?,
+            faults: gauges("ferrolb_faults", "Faults that this speaker sees, by code", "code")?,
+            unannounced: gauges(
+                "ferrolb_addresses_unannounced",
+                "Addresses of Services that no node announces, as this speaker sees the cluster",
+                "has_endpoints",
+            )?,
+            without_route: gauges(
+                "ferrolb_nodes_without_route",
+                "Nodes whose pods have no working route from this node, by reason",
+                "reason",
+            )?,
             gaps,
-            mesh: by_state("ferrolb_mesh_sessions", "BGP sessions with other nodes, by state")?,
-            kernel_routes: by_state(
+            mesh: gauges("ferrolb_mesh_sessions", "BGP sessions with other nodes, by state", "state")?,
+            kernel_routes: gauges(
                 "ferrolb_kernel_routes",
                 "Routes that this speaker installs in the kernel, by state",
+                "state",
             )?,
             members: gauge("ferrolb_members", "Live gossip members, this node included")?,
             owned: gauge("ferrolb_l2_addresses_owned", "Addresses announced by ARP or NDP from here")?,
@@ -156,14 +164,18 @@ impl Metrics {
         }
     }
 
-    /// Sets the numbers of addresses that no node announces; `None` removes them, since they are not known.
-    pub fn unannounced(&self, addresses: Option<&[UnannouncedAddress]>) {
-        let Some(addresses) = addresses else { return self.unannounced.reset() };
-        for has_endpoints in [true, false] {
-            let count = addresses.iter().filter(|address| address.has_endpoints == has_endpoints).count();
-            let gauge = self.unannounced.with_label_values(&[has_endpoints.to_string()]);
-            gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+    /// Sets the numbers of faults. A speaker that is not ready does not know which addresses no node announces.
+    pub fn faults(&self, list: &FaultList, is_ready: bool) {
+        let count = |code| i64::try_from(list.iter().filter(|fault| fault.code == code).count()).unwrap_or(i64::MAX);
+        for &code in FaultCode::ALL.iter().filter(|code| code.is_fault()) {
+            self.faults.with_label_values(&[code.to_string()]).set(count(code));
         }
+
+        if !is_ready {
+            return self.unannounced.reset();
+        }
+        self.unannounced.with_label_values(&["true"]).set(count(FaultCode::NotAnnounced));
+        self.unannounced.with_label_values(&["false"]).set(count(FaultCode::NoEndpoints));
     }
 
     /// Sets the metrics of BGP and BFD sessions. `label` returns the label of a peer.

@@ -8,7 +8,7 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
 use ferrolb_gossip::{Impairment, ImpairmentCause, NodeName, Scope};
 use ferrolb_l2::driver::ObservedState as Layer2Status;
-use ferrolb_l2::{Interface, MacAddr, SysctlKind};
+use ferrolb_l2::{IPVS_DEVICE, Interface, MacAddr, SysctlKind};
 use ferrolb_source::{Family, NodeNetwork};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
@@ -17,9 +17,6 @@ use super::observation::Observation;
 use crate::control_plane::{CONFLICTING_HOST, LocalState, NOT_READY};
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
-
-/// The device of kube-proxy's IPVS mode.
-const IPVS_DEVICE: &str = "kube-ipvs0";
 
 /// The observed state of the links of this node.
 #[derive(Debug)]

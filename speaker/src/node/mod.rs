@@ -2,6 +2,7 @@
 //! that simulations and replays run it in virtual time.
 
 mod checkpoint;
+mod conflicts;
 mod disputes;
 mod hand_over;
 mod hold_down;
@@ -38,6 +39,7 @@ use crate::plan::{
     replan,
 };
 pub use checkpoint::Checkpoint;
+use conflicts::Conflicts;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
 pub use journal::{Journal, JournalEntry, MAX_MOVES, MoveCause};
@@ -141,6 +143,7 @@ pub struct Node {
     mesh: Mesh,
     other_daemon: OtherDaemon,
     journal: Journal,
+    conflicts: Conflicts,
     reports: Reports,
     unreported: PendingChanges,
     outputs: VecDeque<Output>,
@@ -203,6 +206,7 @@ impl Node {
             mesh: Mesh::default(),
             other_daemon: OtherDaemon::default(),
             journal: Journal::default(),
+            conflicts: Conflicts::default(),
             reports: Reports::new(snapshot.me.as_str()),
             unreported: PendingChanges::default(),
             // Facts without any would take a node that restarts out of all rings.
@@ -333,14 +337,14 @@ impl Node {
     }
 
     /// Another host that answers for an address of this node, or has recently announced it.
-    pub fn conflicting_host(&self, now: Instant, vip: IpAddr) -> Option<ferrolb_l2::MacAddr> {
+    pub fn conflicting_host(&self, now: Time, vip: IpAddr) -> Option<ferrolb_l2::MacAddr> {
         let answering = self.links.layer2().in_use.iter().find(|other| other.vip == vip);
         if let Some(other) = answering {
             return Some(other.mac);
         }
 
         // Gossip has resolved the conflict with a node that has rejoined.
-        let mac = self.reports.current_conflict(self.time(now), vip)?;
+        let mac = self.conflicts.current(now, vip)?;
         (!l2_peers(&self.snapshot.view).members.contains(&mac)).then_some(mac)
     }
 
@@ -476,9 +480,6 @@ impl Node {
         }
         timers.claimed(now, &self.snapshot.view, &next);
         next.bgp.share(&self.plan.bgp);
-        for wait in next.bgp.waits.difference(&self.plan.bgp.waits) {
-            tracing::warn!("{wait}");
-        }
         // Announcing comes first, so that conflicts with other hosts are detected while the claim is made.
         if *self.plan != next {
             self.journal.follow_plan(now, &self.snapshot, &self.plan, &next);
@@ -490,7 +491,7 @@ impl Node {
         // Before the sessions change: their learned routes must stay in the kernel if another program takes over.
         self.update_kernel(now);
         self.outputs.extend(self.sessions.take_outputs());
-        self.follow_routes(now);
+        self.follow_mesh();
         let NodePlan { claims, releases, .. } = &*self.plan;
         if !claims.is_empty() {
             self.outputs.push_back(Output::Gossip(gossip::Input::Claim {
@@ -515,13 +516,6 @@ impl Node {
                 self.unreported.moves.push(entry);
             }
         }
-    }
-
-    /// Updates what depends on members, sessions with other nodes and the kernel's routes.
-    fn follow_routes(&mut self, now: Time) {
-        self.follow_mesh();
-        let events = self.route_events();
-        self.reports.routes(now, &events);
     }
 
     fn request_confirmation(&mut self) {

@@ -100,7 +100,7 @@ impl Node {
             return;
         }
         if matches!(observation, Observation::Bgp(_) | Observation::KernelRoutes(_)) {
-            self.follow_routes(now);
+            self.follow_mesh();
             self.publish();
         }
         if let Observation::Rings(facts) = &observation {
@@ -162,15 +162,13 @@ impl Node {
 
     /// Reports an observation.
     fn report(&mut self, now: Time, observation: Observation) {
-        let Self { snapshot, plan, links, reports, .. } = self;
-        let host = |vip, mac| links.host(vip, mac, snapshot);
+        let Self { snapshot, links, reports, conflicts, .. } = self;
         match observation {
             Observation::Links(_) | Observation::Gateways(_) | Observation::ControlPlaneAddresses(_) => {
                 reports.network(now, links.network());
             }
             Observation::KernelSettings(settings) => reports.kernel(now, settings),
-            Observation::Layer2(status) => {
-                reports.observed(&status, plan, host);
+            Observation::Layer2(_) => {
                 if !links.all().is_empty() {
                     reports.network(now, links.network());
                 }
@@ -181,7 +179,7 @@ impl Node {
                 let reports_all = |node| view.facts.get(node).is_some_and(|facts| facts.lists_all_interfaces());
                 let known = view.members.keys().all(|node| *node == view.me.name || reports_all(node));
                 if seen.announced && known && !l2_peers(view).members.contains(&seen.mac) {
-                    reports.conflict(now, &seen, plan, &host(seen.vip, seen.mac));
+                    conflicts.announced(now, seen.vip, seen.mac);
                 }
             }
             Observation::SessionStatuses(statuses) => reports.sessions(now, statuses),
@@ -205,7 +203,7 @@ impl Node {
         if self.phase == Phase::Working
             && let Some(now) = self.decided
         {
-            let Self { snapshot, plan, links, reports, unreported, configuration, journal, .. } = self;
+            let Self { snapshot, plan, conflicts, reports, unreported, configuration, journal, .. } = self;
             let PendingChanges { cluster: cluster_changed, plan: plan_changed, moves } = std::mem::take(unreported);
             if cluster_changed {
                 let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map(|node| node.labels.clone());
@@ -215,8 +213,8 @@ impl Node {
                 reports.problems(problems, |problem| any_or_none(&problem.nodes, &labels));
             }
             if plan_changed {
-                let interfaces: Vec<&str> = links.usable().map(|interface| interface.name.as_str()).collect();
-                reports.plan(now, plan, &interfaces);
+                conflicts.retain(|vip| plan.l2.binary_search_by_key(&vip, |announcement| announcement.vip).is_ok());
+                reports.plan(plan);
                 reports.reflectors(plan.reflectors.as_ref(), snapshot.is_first_member());
             }
             if cluster_changed || plan_changed || !moves.is_empty() {

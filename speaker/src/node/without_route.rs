@@ -1,16 +1,11 @@
 //! The Nodes whose pods have no working route from this node, each with the cause.
 
-use std::collections::BTreeMap;
-
 use ferrolb_fib::plan::Owner;
 use ferrolb_fib::reconciler::Failure;
 use ipnet::IpNet;
 
 use super::Node;
 use crate::plan::{Liveness, NodeFault, PodNode};
-
-/// Maximum number of Nodes for whose mistakes events are sent: one mistake in a template may be in all of them.
-const MAX_EVENTS: usize = 10;
 
 /// A Node whose pods have no working route from this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -161,34 +156,6 @@ impl Node {
     fn is_behind_router(&self, node: &PodNode) -> bool {
         let mut addresses = node.addresses.iter().filter_map(|(_, address)| *address);
         addresses.any(|address| !self.snapshot.links.networks.iter().any(|network| network.contains(&address)))
-    }
-
-    /// The events about routes to pods that this node sends, by name of the Node. The first member reports the mistakes of Node objects
-    /// for all; each node reports what fails in its own kernel, in one event.
-    pub(super) fn route_events(&self) -> BTreeMap<String, String> {
-        let mut events = BTreeMap::new();
-        if self.snapshot.is_first_member() {
-            for (name, node) in
-                self.plan.pod_networks.all().filter(|(_, node)| !node.faults.is_empty()).take(MAX_EVENTS)
-            {
-                let faults: Vec<String> = node.faults.iter().map(ToString::to_string).collect();
-                events.insert(name.to_owned(), format!("Node {name}: {}", faults.join("; ")));
-            }
-        }
-
-        let me = self.snapshot.me.as_str();
-        let mut own = Vec::from_iter(events.remove(me));
-        own.extend(self.own_object_fault().map(|fault| format!("Node {me}: {fault}")));
-        let mut local = self.nodes_without_route();
-        local.retain(|each| matches!(each.cause, Cause::NextHop | Cause::Kernel));
-        if let Some((first, others)) = local.split_first() {
-            let more = if others.is_empty() { String::new() } else { format!(" (and {} more nodes)", others.len()) };
-            own.push(format!("{me} cannot reach Node {}{more}: {}", first.node, first.message));
-        }
-        if !own.is_empty() {
-            events.insert(me.to_owned(), own.join("; "));
-        }
-        events
     }
 
     /// The reason why the kernel does not forward to a pod network.

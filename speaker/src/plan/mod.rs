@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{Config, Interfaces};
 use ferrolb_fib::plan::KernelPlan;
-use ferrolb_gossip::{Claim, Facts, NodeName, View, WinningClaim, rank};
+use ferrolb_gossip::{Claim, Facts, NodeName, View, WinningClaim};
 use ferrolb_l2::{MacAddr, Peers};
 use ferrolb_source::{Cluster, ObjectKey, Protocol, Service};
 use serde::{Deserialize, Serialize};
@@ -142,11 +142,6 @@ pub struct NodePlan {
     pub preemptions: BTreeMap<IpAddr, Preemption>,
     /// The addresses that this node announces or may have to announce.
     pub watched: Arc<BTreeSet<IpAddr>>,
-    /// Services that no node can announce because no interface is usable, with the interfaces that their advertisements allow. Lists only
-    /// those that this node reports.
-    pub failed: BTreeMap<ObjectKey, Interfaces>,
-    /// Services that no node announces for another lasting reason, with that reason as a sentence. Lists only those that this node reports.
-    pub unannounced: BTreeMap<ObjectKey, String>,
     /// Services that this node owns although it is outside the subnet of an address, with the reason as a sentence.
     pub outside_subnet: BTreeMap<ObjectKey, String>,
     /// BGP sessions and routes.
@@ -243,7 +238,11 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
                 watched.push(*address);
             }
         }
-        plan.add_faults(snapshot, config, candidate, claim, reason == Reason::Owner);
+        if reason == Reason::Owner
+            && let Some(sentence) = candidate.eligibility.outside_subnet(&snapshot.view, &snapshot.me)
+        {
+            plan.outside_subnet.insert(candidate.key.clone(), sentence);
+        }
     }
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
@@ -344,26 +343,6 @@ impl NodePlan {
             }
         };
         self.l2.iter().map(announcement(false)).chain(self.expected.iter().map(announcement(true))).collect()
-    }
-
-    /// Adds the faults of a Service that this node reports.
-    fn add_faults(
-        &mut self,
-        snapshot: &Snapshot,
-        config: &Config,
-        candidate: &Candidate<'_>,
-        claim: IpAddr,
-        is_owner: bool,
-    ) {
-        if is_owner && let Some(sentence) = candidate.eligibility.outside_subnet(&snapshot.view, &snapshot.me) {
-            self.outside_subnet.insert(candidate.key.clone(), sentence);
-        }
-        if let Some(allowed) = failed(snapshot, candidate, claim) {
-            self.failed.insert(candidate.key.clone(), allowed);
-        }
-        if let Some(reason) = unannounced::unannounced(snapshot, config, &self.bgp, candidate) {
-            self.unannounced.insert(candidate.key.clone(), reason);
-        }
     }
 
     /// Adds what this node claims and releases after an election.
@@ -486,22 +465,6 @@ fn merge_by_address(announcements: &mut Vec<Announcement>) {
         true
     });
     announcements.shrink_to_fit();
-}
-
-/// The allowed interfaces of a Service that this node must report as failed: no node can announce the Service, at least one only because it
-/// has no usable interface, and this node is the best ranked of those. A node that is not ready, or alone among several Nodes, does not
-/// know whether others can announce.
-fn failed(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr) -> Option<Interfaces> {
-    let alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
-    let nodes = &candidate.eligibility.nodes;
-    if !snapshot.is_ready() || alone || !candidate.eligibility.eligible.is_empty() {
-        return None;
-    }
-    let Err(Reason::NoUsableInterface { allowed }) = nodes.get(&snapshot.me)? else { return None };
-    let lacks = |verdict: &Result<_, Reason>| matches!(verdict, Err(Reason::NoUsableInterface { .. }));
-    let concerned = nodes.iter().filter(|(_, verdict)| lacks(verdict)).map(|(node, _)| node);
-    let reporter = concerned.min_by_key(|node| rank(node, claim))?;
-    (*reporter == snapshot.me).then(|| allowed.clone())
 }
 
 /// Addresses that this node owns and no Service has any more.

@@ -126,6 +126,8 @@ pub enum Reason {
     Covered(Box<CoveringRoute>),
     /// BGP: the address is in a service range, but no peer receives a route to it from this node.
     NotCovered,
+    /// The address is in a range of Calico's resources, and BIRD speaks BGP on this node.
+    LeftToBird,
     /// BGP: the BGPAdvertisements of the pool select other nodes.
     NotOnThisNode,
     /// BGP: no BGPAdvertisement of the pool on this node selects the Service.
@@ -184,7 +186,7 @@ impl Reason {
                 return ("conflictingAdvertisements", advertisements.join(","));
             }
             Self::Covered(route) => return ("coveredByRoute", route.prefix.to_string()),
-            Self::NotCovered => "noCoveringRoute",
+            Self::NotCovered | Self::LeftToBird => "noCoveringRoute",
             Self::Owner => "owner",
             Self::NotReady => "notReady",
             Self::NotAMember => "notAMember",
@@ -283,6 +285,7 @@ impl fmt::Display for Reason {
                 write!(f, "this node has withdrawn the address, which other nodes announce, because {cause}")
             }
             Self::Covered(route) => write!(f, "this node advertises {route}, which covers the address"),
+            Self::LeftToBird => f.write_str("this node is left to Calico's BIRD, which advertises the address's range"),
             Self::NotCovered => f.write_str(
                 "the address is in a service range, but no peer receives a route to it from this node; check the \
                  endpoints, the exclude label and the export filters",

@@ -246,11 +246,6 @@ impl Snapshot {
         self.links.control_plane.unwrap_or_default()
     }
 
-    /// Whether a member of the control plane has a ready API server.
-    pub(crate) fn has_ready_api_server(&self, name: &NodeName) -> bool {
-        !self.impairments(name).contains(&NOT_READY)
-    }
-
     /// The impairments of a member, whether or not they count in elections.
     pub fn impairments(&self, name: &NodeName) -> &BTreeSet<Impairment> {
         static NONE: BTreeSet<Impairment> = BTreeSet::new();

@@ -9,8 +9,8 @@ use ferrolb_source::{ObjectKey, Protocol, Service, TrafficPolicy};
 
 use super::bgp::Receivers;
 use super::eligibility::{Eligibility, EligibilityCache};
-use super::sources::{OtherNodes, any_member_may_advertise};
-use super::{BgpPlan, Candidate, NodePlan, Reason, Snapshot, Verdict};
+use super::sources::OtherNodes;
+use super::{BgpPlan, NodePlan, Reason, Snapshot, Verdict};
 
 /// Maximum number of nodes that a message names.
 const MAX_NAMED: usize = 3;
@@ -66,7 +66,7 @@ pub fn unannounced_addresses(
             Some(_) if !has_endpoints => Reason::NoEndpoints.to_string(),
             Some(_) => protocol_reasons(snapshot, plan, &mut eligibility, service, verdicts),
         };
-        let reason = reason + &stranded_route(&plan.bgp, &[*address]);
+        let reason = reason + &stranded_route(&plan.bgp, *address);
         found.push(UnannouncedAddress { service: key.clone(), address: *address, has_endpoints, reason });
     }
     found
@@ -119,14 +119,12 @@ fn no_session(address: IpAddr) -> String {
     format!("no established BGP session carries {family} for it")
 }
 
-/// A clause about a route that covers one of the addresses and reaches no router; empty: there is none.
-fn stranded_route(plan: &BgpPlan, addresses: &[IpAddr]) -> String {
-    for address in addresses.iter().filter(|address| plan.networks.receivers(**address) == Receivers::None) {
-        if let Some(route) = plan.networks.service_range(*address) {
-            return format!("; {route} reaches no router: add a BGPPeer for one, or check its export filters");
-        }
+/// A clause about a route that covers an address and reaches no router; empty: there is none.
+fn stranded_route(plan: &BgpPlan, address: IpAddr) -> String {
+    match plan.networks.service_range(address).filter(|_| plan.networks.receivers(address) == Receivers::None) {
+        Some(route) => format!("; {route} reaches no router: add a BGPPeer for one, or check its export filters"),
+        None => String::new(),
     }
-    String::new()
 }
 
 fn has_advertisement(config: &Config, pool: &str) -> bool {
@@ -159,6 +157,14 @@ fn protocol_reasons(
             (true, TrafficPolicy::Cluster) => node_reasons(&eligibility),
         };
         reasons.push(of_nodes.unwrap_or_else(|| verdict.reason.to_string()));
+        if let Some(Err(Reason::NoUsableInterface { .. })) = eligibility.nodes.get(&snapshot.me) {
+            let names: Vec<&str> = snapshot.links.interfaces.iter().flatten().map(String::as_str).collect();
+            reasons.push(format!(
+                "{} can announce on: {}",
+                snapshot.me,
+                if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+            ));
+        }
     }
     reasons.join("; ")
 }
@@ -175,7 +181,7 @@ fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String
     let family = if verdict.address.is_ipv4() { "IPv4" } else { "IPv6" };
     match plan.bgp.services.get(&verdict.service) {
         Some(advertised) if advertised.peers.is_empty() => {
-            format!("no BGPPeer of {} matches its BGPAdvertisement and carries {family}", snapshot.me)
+            format!("no BGPPeer of metallb.io on {} matches its BGPAdvertisement and carries {family}", snapshot.me)
         }
         Some(_) => no_session(verdict.address),
         None if verdict.reason == Reason::NoLocalEndpoints => {
@@ -183,53 +189,6 @@ fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String
         }
         None => format!("{}: {}", snapshot.me, verdict.reason),
     }
-}
-
-/// The lasting reason why no node announces a Service, for its event; `None`: a node may announce it, or another event gives the reason. The first
-/// member by name reports for all.
-pub(super) fn unannounced(
-    snapshot: &Snapshot,
-    config: &Config,
-    plan: &BgpPlan,
-    candidate: &Candidate<'_>,
-) -> Option<String> {
-    let members = &snapshot.view.members;
-    let is_alone = members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
-    let reports = snapshot.is_ready() && !is_alone && members.keys().next() == Some(&snapshot.me);
-    if !reports || snapshot.cluster.awaits_bgp || !candidate.eligibility.eligible.is_empty() {
-        return None;
-    }
-    let service = candidate.service?;
-    let pool = &config.pool_of(&service.ingress)?.name;
-    if any_member_may_advertise(snapshot, config, pool, service)
-        || service.ingress.iter().any(|address| plan.networks.receivers(*address) != Receivers::None)
-    {
-        return None;
-    }
-    Some(lasting_reason(config, pool, candidate)? + &stranded_route(plan, &service.ingress))
-}
-
-/// The reason why neither L2 nor a BGPAdvertisement announces a Service of a pool; `None`: it needs no event.
-fn lasting_reason(config: &Config, pool: &str, candidate: &Candidate<'_>) -> Option<String> {
-    let has_bgp = config.bgp_advertisements.iter().any(|ad| ad.pools.contains(pool));
-    match &candidate.eligibility.nowhere {
-        Some(Reason::NotAdvertised { pool }) if has_bgp => {
-            let what = "the Service and a node that may announce and has a BGPPeer of metallb.io";
-            Some(format!("no BGPAdvertisement of pool {pool:?} selects {what}"))
-        }
-        Some(Reason::NotAdvertised { pool }) => Some(no_advertisement(pool)),
-        // Without endpoints there is nothing to reach, and the controller reports the other two.
-        Some(Reason::NoEndpoints | Reason::IpNotAllowed | Reason::SharedIpWithServiceSelector) => None,
-        Some(reason) => Some(reason.to_string()),
-        None if is_exempt(&candidate.eligibility) => None,
-        None => node_reasons(&candidate.eligibility),
-    }
-}
-
-/// Whether the reason of a node is temporary, or has an event of its own.
-fn is_exempt(eligibility: &Eligibility) -> bool {
-    let mut verdicts = eligibility.nodes.iter();
-    verdicts.any(|(_, verdict)| matches!(verdict, Err(Reason::PodsUnreachable | Reason::NoUsableInterface { .. })))
 }
 
 /// The reasons of the individual nodes; `None`: no node has one.

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_config::Interfaces;
 use ferrolb_gossip::{self as gossip, NodeName};
-use ferrolb_source::{ObjectKey, Protocol};
+use ferrolb_source::Protocol;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -79,7 +78,6 @@ recorded_plan! {
     preemptions: IpAddr => Preemption,
     /// A set: each value is `true`.
     watched: IpAddr => bool,
-    failed: ObjectKey => Interfaces,
     /// Each BGP peer, and the first peer with the same routes.
     sessions: String => String,
     /// Keyed by the first peer of each route set and the prefix.
@@ -149,7 +147,6 @@ impl From<&NodePlan> for RecordedPlan {
             owners: plan.owners.clone(),
             preemptions: plan.preemptions.clone(),
             watched: plan.watched.iter().map(|vip| (*vip, true)).collect(),
-            failed: plan.failed.clone(),
         }
     }
 }

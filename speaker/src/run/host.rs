@@ -4,6 +4,8 @@ use std::io;
 
 use rustix::thread::{CapabilitySet, capabilities};
 
+use crate::faults::Sysctls;
+
 /// Runs a future on a thread of its own.
 pub(super) fn spawn_thread(name: &str, run: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -14,8 +16,6 @@ pub(super) fn has_net_admin() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::NET_ADMIN))
 }
 
-/// Whether `rp_filter` is strict on an interface. The larger of its value and that of `all` counts.
-pub(super) fn is_strict(interface: &str) -> bool {
-    let value = |name| std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{name}/rp_filter")).unwrap_or_default();
-    value(interface).max(value("all")).trim() == "1"
+pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) -> Sysctls {
+    Sysctls::read(interfaces, |path| std::fs::read_to_string(format!("/proc/sys/net/{path}")).ok())
 }

@@ -53,12 +53,12 @@ pub enum KeysError {
 }
 
 /// The keys of a speaker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Keys {
-    /// The last valid keys.
-    Valid(KeyRing),
-    /// There has been no valid key since the start. The text completes "waits for".
-    Awaited(String),
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Keys {
+    /// The last valid keys; `None`: there have been none since the start.
+    pub(super) ring: Option<KeyRing>,
+    /// The error of the last reading.
+    pub(super) error: Option<String>,
 }
 
 /// The format of a file or of a Secret's entry.
@@ -90,28 +90,29 @@ pub(super) struct KeySource {
 // === impl Keys ===
 
 impl Keys {
-    /// The state without a valid key, for this reason.
-    pub(super) fn awaited(error: &KeysError) -> Self {
-        Self::Awaited(format!("the gossip encryption key: {}", error_chain(error)))
+    /// The keys after a reading.
+    pub(super) fn after(&self, reading: Result<KeyRing, KeysError>) -> Self {
+        match reading {
+            Ok(ring) => Self { ring: Some(ring), error: None },
+            Err(error) => Self { ring: self.ring.clone(), error: Some(error_chain(&error)) },
+        }
     }
 
-    fn log(&self, previous: Option<&Self>) {
+    fn log(&self, previous: &Self) {
+        let Some(ring) = self.ring.as_ref().filter(|_| self.ring != previous.ring) else { return };
+        let keys = ring.len();
         let encrypts = KeyRing::STEP.as_secs();
         let accepted = 2 * encrypts;
-        match (previous, self) {
-            (_, Self::Awaited(awaited)) => {
-                tracing::warn!("no layer 2 address is announced while the speaker waits for {awaited}");
+        match &previous.ring {
+            None => tracing::info!(keys, "gossip encryption keys read; joining the other speakers"),
+            Some(previous) if ring.contains_primary_of(previous) => {
+                tracing::info!(
+                    keys,
+                    "gossip encryption keys replaced; removed ones are accepted for {accepted} s more"
+                );
             }
-            (None, Self::Valid(_)) => {}
-            (Some(Self::Awaited(_)), Self::Valid(ring)) => {
-                tracing::info!(keys = ring.len(), "gossip encryption keys read; joining the other speakers");
-            }
-            (Some(Self::Valid(previous)), Self::Valid(ring)) if ring.contains_primary_of(previous) => tracing::info!(
-                keys = ring.len(),
-                "gossip encryption keys replaced; removed ones are accepted for {accepted} s more"
-            ),
-            (Some(Self::Valid(_)), Self::Valid(ring)) => tracing::info!(
-                keys = ring.len(),
+            Some(_) => tracing::info!(
+                keys,
                 "gossip encryption keys replaced; the old one encrypts for {encrypts} s more and \
                  is accepted for {accepted} s, so that all nodes get the new one meanwhile"
             ),
@@ -184,37 +185,21 @@ impl KeySource {
 
     /// Publishes each change after `first`, until `shutdown`. If the keys become invalid or are deleted, the last valid ones stay.
     pub(super) fn follow(self, first: Keys, tasks: &TaskTracker, shutdown: CancellationToken) -> watch::Receiver<Keys> {
-        first.log(None);
         let (sender, receiver) = watch::channel(first);
         tasks.spawn(shutdown.run_until_cancelled_owned(self.publish(sender)));
         receiver
     }
 
     async fn publish(mut self, sender: watch::Sender<Keys>) {
-        let mut is_reported = false;
         loop {
             self.wait().await;
             let source = self.clone();
             let Ok(result) = tokio::task::spawn_blocking(move || source.read()).await else { return };
 
             let previous = sender.borrow().clone();
-            let keys = match (result, &previous) {
-                (Ok(ring), _) => Keys::Valid(ring),
-                (Err(error), Keys::Awaited(_)) => Keys::awaited(&error),
-                (Err(error), Keys::Valid(_)) => {
-                    // The file may be half written.
-                    if !is_reported && !error.is_absence() {
-                        is_reported = true;
-                        let error = error_chain(&error);
-                        tracing::error!(error, "the gossip keys cannot be read; the last valid keys remain active");
-                    }
-                    continue;
-                }
-            };
-
-            is_reported = false;
+            let keys = previous.after(result);
             if keys != previous {
-                keys.log(Some(&previous));
+                keys.log(&previous);
                 sender.send_replace(keys);
             }
         }

@@ -9,7 +9,6 @@ use std::time::Duration;
 use ferrolb_fib::driver::{NetlinkKernel, read_fib};
 use ferrolb_fib::kernel::Kernel as _;
 use ferrolb_fib::numbers::RETURN_PATH_TABLES;
-use ferrolb_fib::plan::Owner;
 use ferrolb_fib::return_path::ReturnPath;
 use ferrolb_fib::routes::PROTOCOL;
 use ferrolb_netfilter::driver::Nftables;
@@ -17,41 +16,22 @@ use ferrolb_netfilter::masquerade;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::args::SpeakerArgs;
-use super::host::has_net_admin;
-use crate::admin::{Fault, FaultCode};
-use crate::plan::{NodePlan, PodNetworkPlan};
+use crate::faults::Feature;
+use crate::plan::NodePlan;
 
 /// Interval in which the kernel is read again while it has leftovers.
 const INTERVAL: Duration = Duration::from_secs(5);
-
-/// A feature whose state in the kernel outlives a speaker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Feature {
-    Routes,
-    PodNetwork,
-    ReturnPath,
-}
 
 /// A handle of the task that looks for leftovers.
 pub(super) struct Leftovers {
     /// The features of the plan, each with its socket unless another speaker has that.
     maintained: BTreeMap<Feature, Option<UnixDatagram>>,
     changes: watch::Sender<()>,
-    found: watch::Receiver<Vec<Feature>>,
+    pub(super) found: watch::Receiver<Vec<Feature>>,
 }
 
 impl Feature {
     const ALL: [Self; 3] = [Self::Routes, Self::PodNetwork, Self::ReturnPath];
-
-    /// The path of the feature in the Helm values.
-    const fn key(self) -> &'static str {
-        match self {
-            Self::Routes => "routeDistribution",
-            Self::PodNetwork => "routeDistribution.podNetwork",
-            Self::ReturnPath => "returnPath",
-        }
-    }
 
     /// The socket that a speaker binds while it maintains the feature. Several installations may share a node.
     fn socket(self) -> io::Result<SocketAddr> {
@@ -61,14 +41,6 @@ impl Feature {
     /// Whether any speaker on this node maintains the feature.
     fn is_maintained(self) -> bool {
         self.socket().and_then(|address| UnixDatagram::unbound()?.connect_addr(&address)).is_ok()
-    }
-
-    fn is_in_plan(self, plan: &NodePlan) -> bool {
-        match self {
-            Self::Routes => matches!(plan.kernel.owner, Owner::Ferrolb | Owner::Bird),
-            Self::PodNetwork => matches!(plan.pod_network, PodNetworkPlan::Present(_)),
-            Self::ReturnPath => plan.kernel.return_path.as_ref().is_some_and(|path| !path.gateways.is_empty()),
-        }
     }
 
     fn is_in_kernel(self) -> io::Result<bool> {
@@ -112,32 +84,6 @@ impl Leftovers {
     /// Whether the kernel's return path is left alone although this one is turned off: it is that of another installation.
     pub(super) fn spares(&self, path: Option<&ReturnPath>) -> bool {
         path.is_some_and(|path| path.gateways.is_empty()) && self.is_of_other_speaker(Feature::ReturnPath)
-    }
-
-    /// A fault for each leftover that this plan neither maintains nor removes.
-    pub(super) fn faults(&self, args: &SpeakerArgs, plan: &NodePlan) -> Vec<Fault> {
-        let mut faults = Vec::new();
-        for feature in self.found.borrow().iter() {
-            let (what, is_handled) = match feature {
-                Feature::Routes => ("routes to pods", plan.kernel.owner != Owner::Unknown || args.compat.is_some()),
-                Feature::PodNetwork => (
-                    "CNI file and masquerading rules",
-                    plan.pod_network == PodNetworkPlan::Absent && args.cni_conf_dir.is_some(),
-                ),
-                Feature::ReturnPath => ("rules for replies", plan.kernel.return_path.is_some()),
-            };
-            if feature.is_in_plan(plan) || is_handled && has_net_admin() {
-                continue;
-            }
-
-            let message = format!(
-                "its {what} are left in place, but no speaker updates them or restores them after a reboot; restore the values of \
-                 {} with enabled: true, and to remove them set enabled: false afterwards",
-                feature.key()
-            );
-            faults.push(Fault::new(FaultCode::NotMaintained, "Node", &args.node_name, message));
-        }
-        faults
     }
 }
 

@@ -7,6 +7,7 @@ mod clock;
 mod control_plane;
 mod daemon_set;
 mod endpoint;
+mod faults;
 mod felix;
 mod fib;
 mod host;
@@ -64,6 +65,7 @@ use crate::admin;
 use crate::control_plane::{ControlPlane, NAME};
 use crate::excluded_interfaces::ExcludedInterfaces;
 pub use crate::excluded_interfaces::ExclusionError;
+use crate::faults::FaultList;
 use crate::metrics::Metrics;
 use crate::node::{COMPONENT, Node, uptime};
 
@@ -95,10 +97,9 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let Some(cluster_id) = startup.wait(args.cluster_id()).await else { return Ok(()) };
     let first = args.allowed_part(&source.cluster.borrow());
     let keys = match key_source.read() {
-        Ok(ring) => Keys::Valid(ring),
         // The controller creates the key, and as a pod it needs the routes of this speaker first.
-        Err(error) if args.starts_without_keys(&first) => Keys::awaited(&error),
-        Err(error) => return Err(error.into()),
+        Err(error) if !args.starts_without_keys(&first) => return Err(error.into()),
+        reading => Keys::default().after(reading),
     };
     let links = ferrolb_fib::driver::follow_links(&io, end.clone());
     let Some(own) = startup.wait_for_links(args, links.clone()).await else { return Ok(()) };
@@ -125,7 +126,8 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         bgp_end: None,
         routes,
         rings,
-        daemon_set: daemon_set.map(|object| DaemonSet::follow(object, &io)),
+        daemon_set: daemon_set
+            .map(|object| DaemonSet::follow(object, source.cluster.clone(), gossip.view.clone(), &io)),
         endpoint: None,
         api_addresses,
         pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &tables, &io).map_err(RunError::Thread)?,
@@ -150,6 +152,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         metrics,
         ready: probes.ready,
         watchdog: probes.watchdog,
+        faults: FaultList::default(),
         last: LastValues::default(),
     };
     if let Some(control_plane) = args.control_plane()? {
@@ -267,9 +270,9 @@ fn spawn_gossip(
     keys: &Keys,
 ) -> Result<gossip::Handle, gossip::Error> {
     let name = NodeName::from(args.node_name.as_str());
-    match keys {
-        Keys::Valid(ring) => gossip::spawn(gossip::Config::new(name, address, profile, cluster_id, ring.clone())?),
-        Keys::Awaited(_) => gossip::driver::spawn_without_keys(name, address, profile, cluster_id),
+    match &keys.ring {
+        Some(ring) => gossip::spawn(gossip::Config::new(name, address, profile, cluster_id, ring.clone())?),
+        None => gossip::driver::spawn_without_keys(name, address, profile, cluster_id),
     }
 }
 

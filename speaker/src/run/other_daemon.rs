@@ -14,10 +14,9 @@ use tokio::sync::oneshot;
 use super::clock::now;
 use super::responses::{json, send};
 use super::speaker::{SocketReading, Speaker};
-use crate::admin::{Fault, FaultCode, Reply};
-use crate::faults::waiting;
+use crate::admin::Reply;
 use crate::node::Observation;
-use crate::plan::{OtherSocket, is_given_to_speaker, lacks_daemon};
+use crate::plan::OtherSocket;
 use crate::takeover::Comparison;
 
 /// Least ratio of the pause after a reading to its duration. The kernel walks through the connections of all pods.
@@ -53,31 +52,6 @@ impl Speaker {
             let cluster = Arc::clone(&self.node.snapshot().cluster);
             self.observe_other_sockets(&cluster);
         }
-    }
-
-    /// What the speaker lacks on a node that has moved to it from BIRD. It is not ready then, so the update that has dropped the values stops.
-    pub(super) fn awaited_compat(&self) -> Option<&'static str> {
-        let snapshot = self.node.snapshot();
-        let is_needed = is_given_to_speaker(snapshot) && snapshot.cluster.resources.route_distribution.is_empty();
-        (is_needed && self.args.compat.is_none()).then_some(
-            "routeDistribution.compat=calico: its node has moved from Calico's BIRD, and has no BGP daemon now; restore the values \
-             with `helm rollback`, or remove the Node's label ferrolb.io/bgp-daemon if it needs no BGP",
-        )
-    }
-
-    /// The fault of a node without any daemon, or of a kernel that does not list sockets.
-    pub(super) fn daemon_fault(&self) -> Option<Fault> {
-        let node = &self.args.node_name;
-        if let Some(awaited) = self.awaited_compat() {
-            return Some(Fault { code: FaultCode::NoDaemon, ..waiting(node, awaited) });
-        }
-        if let Some(error) = &self.last.sockets.error {
-            let message = format!("another BGP daemon would not be noticed; load the kernel module tcp_diag: {error}");
-            return Some(Fault::new(FaultCode::NotChecked, "Node", node, message));
-        }
-        let message = "it has no BGP daemon: the speaker leaves it to Calico's BIRD, which does not listen; see the node's \
-            calico-node pod, and `ferrolb migrate calico`";
-        lacks_daemon(self.node.snapshot()).then(|| Fault::new(FaultCode::NoDaemon, "Node", node, message))
     }
 
     /// Compares BIRD with the speaker's plan in the background, and replies.

@@ -1,8 +1,11 @@
 //! Queue of reports to write to the API server or directory. A dedicated thread writes them, so that a slow disk or API server delays no
 //! announcement.
 
+use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use ferrolb_source::{WriteError, Writer};
 use parking_lot::Mutex;
@@ -10,11 +13,14 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::TaskTracker;
 
+use super::clock::now;
 use crate::node::Report;
 
 /// Capacity of the queue: enough for a node that takes over a thousand addresses twice. While the queue is full, statuses are written
 /// later, and events are dropped and counted.
 const CAPACITY: usize = 4096;
+/// Time for which an error counts. A write that is still needed is tried again sooner.
+const ERROR_VALID: Duration = Duration::from_secs(15);
 
 /// Results of the writes, shared between the queue and its thread.
 #[derive(Debug, Default)]
@@ -26,6 +32,8 @@ struct Results {
     /// Statuses that could not be written; events are not retried. The main loop collects them in its next iteration.
     unwritten: Mutex<Vec<Report>>,
     failure: Notify,
+    /// The first error of each kind of report since its last success, and the time of the last error.
+    errors: Mutex<HashMap<Discriminant<Report>, (String, Instant)>>,
 }
 
 /// Handle to the queue. When it is dropped, the thread ends after the writes that are still queued.
@@ -38,6 +46,17 @@ pub(super) struct Queue {
 // === impl Results ===
 
 impl Results {
+    fn written(&self, report: Report, result: Result<(), WriteError>) {
+        let kind = discriminant(&report);
+        let mut errors = self.errors.lock();
+        let before = errors.remove(&kind).filter(|(_, at)| now() < *at + ERROR_VALID);
+        let Err(error) = result else { return };
+
+        let first = before.map_or_else(|| ferrolb_daemon::error_chain(&error), |(first, _)| first);
+        errors.insert(kind, (first, now()));
+        self.lose(report);
+    }
+
     fn lose(&self, report: Report) {
         self.lost.fetch_add(1, Ordering::Relaxed);
         if !matches!(report, Report::Event(_)) {
@@ -56,13 +75,8 @@ impl Queue {
         let (node, outcome, runtime) = (node.to_owned(), Arc::clone(&results), Handle::current());
         tasks.spawn_blocking(move || {
             while let Some(report) = queued.blocking_recv() {
-                if let Err(error) = write(&runtime, &writer, &node, &report) {
-                    tracing::error!(
-                        error = ferrolb_daemon::error_chain(&error),
-                        "status or event could not be written"
-                    );
-                    outcome.lose(report);
-                }
+                let result = write(&runtime, &writer, &node, &report);
+                outcome.written(report, result);
                 if queued.is_empty() {
                     outcome.overflowed.store(false, Ordering::Relaxed);
                 }
@@ -88,6 +102,12 @@ impl Queue {
     pub(super) async fn unwritten(&self) -> Vec<Report> {
         self.results.failure.notified().await;
         std::mem::take(&mut *self.results.unwritten.lock())
+    }
+
+    /// The errors of the kinds of report whose last write has failed.
+    pub(super) fn errors(&self) -> Vec<String> {
+        let errors = self.results.errors.lock();
+        errors.values().filter(|(_, at)| now() < *at + ERROR_VALID).map(|(error, _)| error.clone()).collect()
     }
 
     /// Returns the number of reports that could not be written or found the queue full since the last call.
@@ -132,6 +152,7 @@ mod tests {
         let returned = queue.unwritten().await;
         assert!(matches!(&returned[..], [Report::Announced { key: lost, .. }] if *lost == key), "{returned:?}");
         assert_eq!((queue.lost(), queue.lost()), (1, 0));
+        assert_eq!(queue.errors().len(), 1);
         fs::remove_file(&obstacle).unwrap();
         queue.push(report());
         drop(queue);

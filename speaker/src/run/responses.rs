@@ -12,20 +12,22 @@ use super::bgp::{BgpSpeaker, with_sessions};
 use super::fib::{MainTable, parse_destination};
 use super::speaker::Speaker;
 use crate::admin::{
-    Address, Bgp, Condition, Connections, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request, Response,
-    ServiceStatus,
+    Address, Bgp, Condition, Connections, FaultCode, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request,
+    Response, ServiceStatus,
 };
 use crate::faults;
 use crate::node::{Node, NodeInterface};
-use crate::plan::{
-    Announcement, Explanation, Reason, explain, explain_control_plane, find_service, unannounced_addresses,
-};
+use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
 
 // === impl Speaker ===
 
 impl Speaker {
     /// Replies to a request. The main loop waits for nothing whose cost grows with the routing tables.
-    pub(super) async fn reply(&self, (request, client): PendingRequest) {
+    pub(super) async fn reply(&mut self, (request, client): PendingRequest) {
+        if matches!(request, Request::Status | Request::Overview { .. } | Request::Layer2 | Request::Explain { .. }) {
+            self.update_faults(true);
+        }
+
         let (bgp, sessions) = (&self.bgp, self.node.sessions());
         let reply = match request {
             Request::Status => Ok(self.status(interfaces(&self.node))),
@@ -84,7 +86,7 @@ impl Speaker {
             }
         }
         if explanation.owner.as_ref() == Some(&self.args.node_name)
-            && let Some(reason) = explanation.addresses.iter().find_map(|address| self.in_use(*address))
+            && let Some(reason) = explanation.addresses.iter().find_map(|address| faults::in_use(&self.node, *address))
         {
             explanation.summary = format!("not announced from any node right now: {reason}");
             for verdict in explanation.nodes.iter_mut().filter(|verdict| verdict.node == self.args.node_name) {
@@ -100,12 +102,13 @@ impl Speaker {
     }
 
     fn add_warnings(&self, explanation: &mut Explanation) {
-        for fault in faults::of_interfaces(&self.node) {
+        let codes = [FaultCode::AddressOnInterface, FaultCode::OutsideSubnet, FaultCode::PoolOutsideSubnet];
+        for fault in self.faults.iter().filter(|fault| codes.contains(&fault.code)) {
             // The subnets of the other nodes do not matter while they do not own the address.
             let is_owner = explanation.owner.as_ref() == Some(&self.args.node_name);
             let of_pool = fault.name_of("IPAddressPool").is_some_and(|pool| explanation.pool.as_deref() == Some(pool));
             if fault.name_of("Service") == Some(&explanation.service) || of_pool && is_owner {
-                explanation.warnings.push(fault.message);
+                explanation.warnings.push(fault.message.clone());
             }
         }
     }
@@ -117,15 +120,6 @@ impl Speaker {
         for verdict in explanation.nodes.iter_mut().filter(|verdict| unreachable.contains_key(verdict.node.as_str())) {
             verdict.reason.push_str("; its address does not answer either: reported, so that its endpoints fail");
         }
-    }
-
-    /// The reason why this node does not announce an address that it owns, if another host uses the address.
-    pub(super) fn in_use(&self, address: IpAddr) -> Option<Reason> {
-        let status = self.node.links().layer2();
-        let other = status.in_use.iter().find(|other| other.vip == address)?;
-        let announced = status.vips.get(&address).is_some_and(|vip| !vip.interfaces.is_empty());
-        let host = || self.node.links().host(address, other.mac, self.node.snapshot());
-        (!announced).then(|| Reason::InUse { by: host().into() })
     }
 
     pub(super) fn members(&self) -> Vec<Member> {

@@ -8,9 +8,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::args::RunError;
 use super::clock::{now, sleep_until};
 use super::daemon_set::END_TIMEOUT;
-use super::leftovers::Feature;
 use super::routes;
 use super::speaker::Speaker;
+use crate::faults::Feature;
 use crate::node::{Input, Observation, Phase};
 use crate::plan::{KEEP_CONNECTIONS, RETURN_PATH};
 

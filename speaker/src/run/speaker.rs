@@ -11,8 +11,8 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::plan::{Desired, Owner};
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
 use ferrolb_gossip::{self as gossip, Handle as Gossip, NodeName};
+use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
-use ferrolb_l2::{AddressClaim, Family, Interface};
 use ferrolb_source::Source;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, watch};
@@ -36,15 +36,16 @@ use super::routes::Routes;
 use super::stall;
 use super::tables::TableThread;
 use crate::admin::PendingRequest;
+use crate::faults::{FaultList, awaited_compat};
 use crate::metrics::Metrics;
 use crate::node::{Input, Node, Observation, Output, Phase};
-use crate::plan::{NodePlan, TablePlan, l2_peers, unannounced_addresses};
+use crate::plan::{NodePlan, TablePlan, l2_peers};
 use crate::record::Recorder;
 
-/// Update interval of the gossip metrics. Also the longest time between two iterations of the main loop, on which the watchdog relies.
-const GOSSIP_METRICS_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval in which unannounced addresses are counted, free memory is returned, and kernel settings are checked, since the kernel does not report their changes.
-const KERNEL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Update interval of metrics and faults. Also the longest time between two iterations of the main loop, on which the watchdog relies.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval in which free memory is returned. Announcements and writes free theirs long after their plan.
+const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The node and everything that it is connected to.
 pub(super) struct Speaker {
@@ -88,6 +89,7 @@ pub(super) struct Speaker {
     pub(super) reports: Queue,
     /// `None` without `--fail-endpoints` and while routes are not distributed.
     pub(super) unreachable: Option<watch::Receiver<UnreachableNodes>>,
+    pub(super) faults: FaultList,
     pub(super) metrics: Metrics,
     pub(super) ready: Readiness,
     pub(super) watchdog: Watchdog,
@@ -104,8 +106,8 @@ pub(super) struct LastValues {
     seeds: Vec<SocketAddr>,
     /// The nodes that do not answer at their addresses.
     unreachable: BTreeSet<NodeName>,
-    /// Interfaces and address families whose kernel settings were checked last.
-    pub(super) checked: (Vec<Interface>, BTreeSet<Family>),
+    /// Time from which the next tick updates the faults.
+    pub(super) faults_due: Option<Instant>,
     /// The routes that this node installs besides the learned ones.
     pub(super) routes: Desired,
     tables: Option<Arc<TablePlan>>,
@@ -126,12 +128,13 @@ pub(super) struct SocketReading {
 impl Speaker {
     /// Runs the main loop until `shutdown`.
     pub(super) async fn run(&mut self, shutdown: &CancellationToken) -> Result<(), RunError> {
-        let [mut gossip_metrics, mut kernel_checks] = [GOSSIP_METRICS_INTERVAL, KERNEL_CHECK_INTERVAL].map(interval);
+        let [mut ticks, mut trims] = [TICK_INTERVAL, TRIM_INTERVAL].map(interval);
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2);
         self.observe_felix();
         self.observe_links();
         self.observe_layer2();
         self.observe_api_addresses();
+        self.update_faults(false);
         self.carry_out().await?;
         self.cluster_changed().await?;
         loop {
@@ -172,7 +175,7 @@ impl Speaker {
                 }
                 Ok(()) = self.keys.changed() => {
                     let keys = self.keys.borrow_and_update().clone();
-                    if let Keys::Valid(keys) = keys {
+                    if let Keys { ring: Some(keys), error: None } = keys {
                         self.send(gossip::Input::Keys(keys)).await?;
                     }
                 }
@@ -182,14 +185,8 @@ impl Speaker {
                 }
                 Ok(()) = self.rings.state.changed() => self.observe_rings(),
                 reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
-                _ = gossip_metrics.tick() => self.tick(),
-                _ = kernel_checks.tick() => {
-                    self.last.checked = (Vec::new(), BTreeSet::new());
-                    self.check_kernel();
-                    self.count_unannounced();
-                    // Not only after a plan: announcements and writes free their memory long after it.
-                    ferrolb_daemon::trim_memory();
-                }
+                _ = ticks.tick() => self.tick(),
+                _ = trims.tick() => ferrolb_daemon::trim_memory(),
                 request = self.requests.recv() => {
                     let Some(request) = request else { return Ok(()) };
                     self.reply(request).await;
@@ -199,7 +196,7 @@ impl Speaker {
         }
     }
 
-    /// Updates metrics, the state of the announcer's thread, the sockets of other daemons, and `CalicoNodeStatus` objects.
+    /// Updates metrics, the state of the announcer's thread, the sockets of other daemons, `CalicoNodeStatus` objects, and faults.
     fn tick(&mut self) {
         self.last.clock.adjust();
         self.metrics.gossip(&self.gossip.counters());
@@ -214,14 +211,7 @@ impl Speaker {
         self.node.observe(now(), Observation::Layer2Hangs(hangs));
         self.poll_other_sockets();
         self.answer_status_requests();
-    }
-
-    fn count_unannounced(&self) {
-        // A speaker that is not ready does not know what the others announce.
-        let node = &self.node;
-        let addresses =
-            node.waits_for().is_none().then(|| unannounced_addresses(node.snapshot(), node.plan(), node.established()));
-        self.metrics.unannounced(addresses.as_deref());
+        self.update_faults(false);
     }
 
     /// Passes an input to the node (`None`: its deadline has expired), through the recorder if there is one.
@@ -278,18 +268,21 @@ impl Speaker {
         if let Some(plan) = latest {
             self.plan_changed(&plan);
         }
-        match (
-            &*self.keys.borrow(),
-            self.node.waits_for().or_else(|| self.awaited_compat()).or_else(|| self.awaited_felix()),
-        ) {
-            (Keys::Awaited(awaited), _) => self.ready.wait_for(awaited),
-            (Keys::Valid(_), Some(awaited)) => self.ready.wait_for(awaited),
-            (Keys::Valid(_), None) => match self.node.awaited_sessions() {
-                Some(awaited) => self.ready.wait_for(&awaited),
-                None => self.ready.set(true),
-            },
+        match self.awaited() {
+            Some(awaited) => self.ready.wait_for(&awaited),
+            None => self.ready.set(true),
         }
         self.check_address()
+    }
+
+    /// What the speaker waits for before it is ready.
+    fn awaited(&self) -> Option<String> {
+        if let Keys { ring: None, error: Some(error) } = &*self.keys.borrow() {
+            return Some(format!("the gossip encryption key: {error}"));
+        }
+        let compat = awaited_compat(self.node.snapshot(), self.args.compat.is_some());
+        let awaited = self.node.waits_for().or(compat).or_else(|| self.awaited_felix());
+        awaited.map(str::to_owned).or_else(|| self.node.awaited_sessions())
     }
 
     /// Fails if the node was renumbered. A speaker cannot change its gossip address: if it is isolated there and other members look for it
@@ -347,7 +340,6 @@ impl Speaker {
         }
 
         self.l2.watch(plan.on_link(&self.node.snapshot().links));
-        self.check_kernel();
         self.set_plan_metrics();
     }
 

@@ -6,17 +6,15 @@ use std::sync::Arc;
 use ferrolb_source::{Location, Protocol};
 
 use super::clock::now;
-use super::keys::Keys;
 use super::speaker::Speaker;
-use crate::admin::{AddressStatus, Bgp, Details, Fault, FaultCode, Interface, Move, Overview, Reply, Status};
+use crate::admin::{AddressStatus, Details, Interface, Move, Overview, Reply, Status};
 use crate::faults;
 use crate::node::{JournalEntry, Time};
 use crate::plan::Verdict;
-use crate::rings::Obstacle;
 
 impl Speaker {
     pub(super) fn status(&self, interfaces: Vec<Interface>) -> Reply {
-        let summary = self.summary(&self.bgp.describe(self.node.sessions()));
+        let summary = self.summary();
         let members = self.members();
         let addresses = self.addresses(true);
         Reply::deferred(move || Status { members, interfaces, services: addresses(), ..summary })
@@ -24,7 +22,7 @@ impl Speaker {
 
     pub(super) fn overview(&self, known: &str, all: bool) -> Reply {
         let bgp = self.bgp.describe(self.node.sessions());
-        let status = Status { members: vec![self.member(&self.node.snapshot().view.me)], ..self.summary(&bgp) };
+        let status = Status { members: vec![self.member(&self.node.snapshot().view.me)], ..self.summary() };
 
         let layer2 = self.node.links().layer2();
         let sent = layer2.vips.values().filter(|vip| vip.first_frame.is_some()).count();
@@ -70,8 +68,11 @@ impl Speaker {
         let plan = Arc::clone(self.node.plan());
         let view = Arc::clone(&self.node.snapshot().view);
         let layer2 = Arc::clone(self.node.links().layer2());
-        let in_use: BTreeMap<_, _> =
-            layer2.in_use.iter().filter_map(|other| Some((other.vip, self.in_use(other.vip)?))).collect();
+        let in_use: BTreeMap<_, _> = layer2
+            .in_use
+            .iter()
+            .filter_map(|other| Some((other.vip, faults::in_use(&self.node, other.vip)?)))
+            .collect();
         let clock = self.last.clock;
 
         move || {
@@ -100,10 +101,12 @@ impl Speaker {
     }
 
     /// The status without members, addresses and interfaces.
-    fn summary(&self, bgp: &Bgp) -> Status {
+    fn summary(&self) -> Status {
+        let (faults, remarks) = self.faults.iter().cloned().partition(|fault| fault.code.is_fault());
         Status {
             ready: self.ready.get(),
-            faults: Some(self.faults(bgp)),
+            faults: Some(faults),
+            remarks,
             directory: self.directory(),
             config_stale: self.node.is_stale(),
             problems: self.node.problems().iter().cloned().map(Into::into).collect(),
@@ -112,78 +115,9 @@ impl Speaker {
         }
     }
 
-    /// The faults that the node knows, and those that only the drivers know.
-    fn faults(&self, bgp: &Bgp) -> Vec<Fault> {
-        let mut found = faults::of_node(&self.node);
-        if let Keys::Awaited(awaited) = &*self.keys.borrow() {
-            // The node sees only that gossip is not ready.
-            found.retain(|fault| fault.code != FaultCode::Waiting);
-            found.push(faults::waiting(&self.args.node_name, awaited));
-        }
-        found.extend(faults::of_sessions(bgp));
-        found.extend(self.daemon_fault());
-        found.extend(self.endpoint.iter().flat_map(|endpoint| endpoint.faults(self.node.snapshot())));
-        found.extend(self.pod_network_faults());
-        // A configuration that is refused may have the values. The speaker of the control plane never has any.
-        if self.node.snapshot().config.is_some() && self.endpoint.is_none() {
-            found.extend(self.leftovers.faults(&self.args, self.node.plan()));
-        }
-        found.extend(self.ring_faults());
-
-        for verdict in self.node.plan().verdicts.iter().filter(|verdict| is_announced_in_layer2(verdict)) {
-            let address = verdict.address;
-            if let Some(reason) = self.in_use(address) {
-                let message = format!("{address} is not announced: {reason}");
-                found.push(faults::of_address(FaultCode::AddressInUse, verdict, message));
-            } else if let Some(mac) = self.node.conflicting_host(now(), address) {
-                let message = format!(
-                    "host {mac} has used {address} within the last ten minutes, so clients may reach that host"
-                );
-                found.push(faults::of_address(FaultCode::AddressConflict, verdict, message));
-            }
-        }
-        for (table, error) in &*self.tables.refused.borrow() {
-            let message = format!("the kernel rejects the nftables table {table}: {error}");
-            found.push(Fault::new(FaultCode::KernelSetting, "Node", &self.args.node_name, message));
-        }
-        if let Some(error) = self.source.current_failure() {
-            let message = format!("a watch has failed within the last minute, so changes may be missed: {error}");
-            found.push(Fault::new(FaultCode::WatchFailed, "API", "server", message));
-        }
-        if let Some(refused @ 1..) = self.node.kernel_report().map(|report| report.counts.refused) {
-            let message =
-                format!("its kernel rejects {refused} routes to pods; `ferrolb bgp fib` lists them with the reasons");
-            found.push(Fault::new(FaultCode::PodsUnreachable, "Node", &self.args.node_name, message));
-        }
-
-        found.sort();
-        found
-    }
-
     fn directory(&self) -> Option<String> {
         let Ok(Location::Directory(path)) = self.args.source.parse() else { return None };
         Some(std::path::absolute(path).ok()?.display().to_string())
-    }
-
-    /// The limits of the rings, if the kernel has refused something or a tunnel does not work. A network or data plane that does not suit
-    /// rings is no fault: it serves as well as before, and `status` remarks on it.
-    fn ring_faults(&self) -> Vec<Fault> {
-        let has_failed = match &*self.rings.state.borrow() {
-            Ok(status) => status.facts.tunnel_port.is_some() && !status.unusable.is_empty(),
-            Err(obstacle) => matches!(obstacle, Obstacle::Failed(..)),
-        };
-
-        let failure = self.rings.failure.borrow().as_ref().map(ToString::to_string);
-        let mut faults = Vec::from_iter(
-            failure.map(|failure| Fault::new(FaultCode::ConnectionsNotKept, "Node", &self.args.node_name, failure)),
-        );
-        if has_failed {
-            for limit in self.connections(None).limits {
-                let message = format!("a move can reset connections: {limit}");
-                faults.push(Fault::new(FaultCode::ConnectionsNotKept, "Node", &self.args.node_name, message));
-            }
-        }
-        faults
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use ferrolb_config::Interfaces;
 use ferrolb_gossip::Facts;
 use ferrolb_source::{Node, ObjectKey};
 use ferrolb_speaker::plan::{LinkState, explain};
 
+use crate::faults::announce_failed;
 use crate::world::{World, endpoints, name, service, vip, web};
 
 #[test]
@@ -111,7 +111,7 @@ fn a_node_without_an_interface_leaves_the_address_to_others() {
     assert!(plan.claims.is_empty() && plan.l2.is_empty());
     assert_eq!(world.code("node-b"), "noUsableInterface");
     assert_eq!(plan.vacant[&vip()][0].as_str(), "node-a");
-    assert!(plan.failed.is_empty(), "others can");
+    assert!(announce_failed(&world, "node-a").is_none_or(|message| !message.contains("cannot announce")), "others can");
 }
 
 #[test]
@@ -141,23 +141,27 @@ fn where_no_node_has_the_interface_one_of_them_reports_it() {
     world.l2("interfaces: [nowhere0]");
     world.view.members.retain(|node, _| node.as_str() == "node-a");
     world.links.interfaces = Some(["eth0".to_owned()].into());
-    assert!(world.plan("node-a").failed.is_empty(), "alone among three Nodes, as without a cable");
+    assert!(announce_failed(&world, "node-a").is_none(), "alone among three Nodes, as without a cable");
     world.cluster.nodes.retain(|node, _| node == "node-a");
     let plan = world.plan("node-a");
-    assert_eq!(plan.failed[&web()], Interfaces::Named(Arc::new(["nowhere0".to_owned()].into())));
+    assert!(
+        announce_failed(&world, "node-a")
+            .unwrap()
+            .ends_with("cannot announce on nowhere0; node-a can announce on: eth0")
+    );
     assert!(plan.claims.is_empty() && plan.l2.is_empty());
     world.view.ready = false;
-    assert!(world.plan("node-a").failed.is_empty(), "others may be there and have it");
+    assert!(announce_failed(&world, "node-a").is_none(), "others may be there and have it");
 }
 
 #[test]
 fn one_node_reports_a_service_that_the_configuration_lets_no_node_announce() {
     let mut world = World::new();
     let reported = |world: &World| {
-        let plans = ["node-a", "node-b", "node-c"].map(|node| world.plan(node).unannounced);
-        assert!(plans[1].is_empty() && plans[2].is_empty());
-        plans[0].get(&web()).cloned()
+        assert_eq!(["node-b", "node-c"].map(|node| announce_failed(world, node)), [None, None]);
+        announce_failed(world, "node-a")
     };
+    world.claim("node-c", 1);
     assert_eq!(reported(&world), None);
     world.l2("nodeSelectors: [{matchLabels: {rack: none}}]");
     let expected = "node-a: no L2Advertisement of the Service selects this node; node-b: ";

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use ferrolb_api::EventReason;
 use ferrolb_fib::links::{Change, Link, Links};
 use ferrolb_gossip::{BgpFamilies, Facts};
-use ferrolb_source::ObjectKey;
-use ferrolb_speaker::admin::{BfdSession, Bgp, BgpPeer, BgpSession, FaultCode};
-use ferrolb_speaker::faults;
-use ferrolb_speaker::node::Observation;
+use ferrolb_source::{Event, ObjectKey};
+use ferrolb_speaker::admin::{BfdSession, Bgp, BgpPeer, BgpSession, Fault, FaultCode};
+use ferrolb_speaker::faults::{self, DriverState, FaultList, Sysctls};
+use ferrolb_speaker::node::{Node, Observation, Time};
 use ferrolb_speaker::plan::{explain, find_service, unannounced_addresses};
+use proptest::prelude::*;
 
 use crate::bgp::{self, TOR};
 use crate::world::{VIP, World, name, service, start, web};
@@ -31,8 +34,35 @@ fn gossip_sessions(world: &mut World, of_node_c: &[(&str, BgpFamilies)]) {
     world.view.facts.insert(name("node-c"), Arc::new(Facts { established, ..Facts::default() }));
 }
 
+pub(crate) fn faults_of(node: &Node) -> Vec<Fault> {
+    faults::of_node(Time::default(), node, &DriverState::default())
+}
+
+/// The events that a node sends if nothing changes for 3 s.
+pub(crate) fn events(node: &Node) -> Vec<Event> {
+    let mut list = FaultList::default();
+    [0, 3].map(|seconds| list.update(at(seconds), faults_of(node), node.snapshot())).concat()
+}
+
+/// The reason in a node's event `announceFailed`.
+pub(crate) fn announce_failed(world: &World, me: &str) -> Option<String> {
+    let (mut node, _) = world.machine(me, start());
+    node.handle(start(), ferrolb_speaker::node::Input::Links(world.links.clone()));
+    let event = events(&node).into_iter().find(|event| event.reason == EventReason::AnnounceFailed)?;
+    Some(event.message.split_once(": ").unwrap().1.to_owned())
+}
+
+fn at(seconds: u64) -> Time {
+    Time::default() + Duration::from_secs(seconds)
+}
+
 /// The codes of node-a's faults while its interfaces have these addresses.
 fn codes(world: &World, addresses: &[(&str, &str)]) -> Vec<FaultCode> {
+    codes_with(world, addresses, &[])
+}
+
+/// The same on a host with these settings, by the ends of their paths.
+fn codes_with(world: &World, addresses: &[(&str, &str)], settings: &[(&str, u8)]) -> Vec<FaultCode> {
     let mut links = Links::default();
     for (index, (interface, address)) in (2..).zip(addresses) {
         links.apply(Change::Link(Link::ethernet(index, interface)));
@@ -41,7 +71,12 @@ fn codes(world: &World, addresses: &[(&str, &str)]) -> Vec<FaultCode> {
     let now = start();
     let (mut node, _) = world.machine("node-a", now);
     node.observe(now, Observation::Links(Arc::new(links)));
-    faults::of_node(&node).iter().map(|fault| fault.code).collect()
+
+    let read = |path: &str| settings.iter().find(|(end, _)| path.ends_with(end)).map(|(_, value)| value.to_string());
+    let drivers =
+        DriverState { sysctls: Sysctls::read(addresses.iter().map(|(name, _)| *name), read), ..DriverState::default() };
+    node.observe(now, Observation::KernelSettings(faults::kernel_settings(&node, &drivers)));
+    faults::of_node(at(0), &node, &drivers).iter().map(|fault| fault.code).collect()
 }
 
 #[test]
@@ -86,7 +121,7 @@ fn over_bgp_an_address_is_announced_while_any_node_has_a_session_for_its_family(
 #[test]
 fn a_pool_counts_as_outside_unless_an_interface_that_announces_it_has_its_subnet() {
     let mut world = World::new();
-    world.claim("node-b", 1);
+    world.claim("node-a", 1);
     let two = [("eth0", "192.0.2.1/24"), ("eth1", "10.0.9.9/16")];
     assert_eq!(codes(&world, &two), []);
     assert_eq!(codes(&world, &two[..1]), [FaultCode::PoolOutsideSubnet]);
@@ -148,5 +183,74 @@ fn a_service_is_found_by_its_address_or_by_a_name_that_one_namespace_has() {
         ("wbe", "no namespace has a Service \"wbe\" of type LoadBalancer"),
     ] {
         assert_eq!(find_service(&snapshot, text).unwrap_err(), error);
+    }
+}
+
+#[test]
+fn a_plain_host_needs_no_forwarding_and_has_a_fault_only_while_its_kernel_answers_arp() {
+    let mut world = World::new();
+    world.claim("node-b", 1);
+    let host = [("eth0", "10.0.9.9/16"), ("dummy0", "10.0.0.1/32")];
+    for setting in [("all/arp_ignore", 1), ("eth0/arp_ignore", 2)] {
+        assert_eq!(codes_with(&world, &host, &[setting, ("forwarding", 0)]), [], "{setting:?}");
+    }
+    assert_eq!(codes_with(&world, &host, &[("dummy0/arp_ignore", 1)]), [FaultCode::AddressOnInterface]);
+    assert_eq!(codes_with(&world, &[("eth0", "10.0.0.1/16")], &[("arp_ignore", 1)]), [FaultCode::AddressOnInterface]);
+    assert_eq!(codes_with(&world, &host[..1], &[("forwarding", 0)]), [FaultCode::KernelSetting]);
+}
+
+#[test]
+fn with_bgp_alone_forwarding_counts_and_the_settings_of_arp_do_not() {
+    let world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+    let has_fault =
+        |setting| codes_with(&world, &[("eth0", "192.0.2.1/24")], &[setting]).contains(&FaultCode::KernelSetting);
+    assert_eq!(
+        [("forwarding", 0), ("ipv6/conf/all/forwarding", 0), ("proxy_arp", 1)].map(has_fault),
+        [true, false, false]
+    );
+}
+
+#[test]
+fn a_windows_node_and_a_service_without_endpoints_are_remarks() {
+    let mut world = World::new();
+    world.view.members.remove("node-c");
+    world.node("node-c", |node| node.labels = [("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
+    world.cluster.endpoints.remove(&web());
+    let codes = codes(&world, &[]);
+    assert_eq!(codes, [FaultCode::WithoutSpeaker, FaultCode::NoEndpoints]);
+    assert!(!codes.into_iter().any(FaultCode::is_fault));
+}
+
+#[test]
+fn of_many_faults_every_service_gets_its_event_and_the_own_node_ten() {
+    let snapshot = World::new().snapshot("node-a");
+    let service = |number| Fault::new(FaultCode::NotAnnounced, "Service", format!("a/{number}"), "");
+    let node = |number| Fault::new(FaultCode::PodsUnreachable, "Node", number, "");
+    let all: Vec<Fault> = (0..250).map(service).chain((0..250).map(node)).collect();
+    let mut list = FaultList::default();
+    assert_eq!(
+        [0, 2, 3, 4, 5, 6, 1803].map(|now| list.update(at(now), all.clone(), &snapshot).len()),
+        [0, 0, 100, 100, 60, 0, 100]
+    );
+}
+
+proptest! {
+    #[test]
+    fn fuzz_a_fault_that_lasts_has_an_event_and_one_that_comes_and_goes_has_one_a_minute(
+        phases in prop::collection::vec((any::<bool>(), 1..70_u64), 1..12),
+    ) {
+        let snapshot = World::new().snapshot("node-a");
+        let fault = Fault::new(FaultCode::OutsideSubnet, "Service", "a/b", "");
+        let mut list = FaultList::default();
+        let mut since = None;
+        let mut sent = None;
+        let seconds = phases.iter().flat_map(|(is_present, seconds)| (0..*seconds).map(|_| *is_present));
+        for (now, is_present) in (0..).zip(seconds) {
+            since = is_present.then(|| since.unwrap_or(now));
+            let events = list.update(at(now), Vec::from_iter(since.map(|_| fault.clone())), &snapshot);
+            let is_due = since.is_some_and(|since| since + 3 <= now) && sent < since && sent.is_none_or(|sent| sent + 60 <= now);
+            prop_assert_eq!((events.len(), list.iter().count()), (is_due.into(), is_present.into()), "at {}", now);
+            sent = if is_due { Some(now) } else { sent };
+        }
     }
 }

@@ -62,12 +62,12 @@ fn a_conflict_with_a_node_ends_when_that_node_rejoins() {
     let seen = AddressClaim { vip: vip(), mac: mac.into(), interface: "eth0".into(), announced: true, defended: true };
     node.observe(now, Observation::AddressSeen(seen));
     take_outputs(&mut node);
-    assert_eq!(node.conflicting_host(now, vip()), Some(mac.into()));
+    assert_eq!(node.conflicting_host(node.time(now), vip()), Some(mac.into()));
 
     let facts = Facts { interfaces: [("eth0".into(), mac)].into(), ..Facts::default() };
     world.view.members.insert(name("node-b"), absent);
     world.view.facts.insert(name("node-b"), Arc::new(facts));
     world.send_view(&mut node, now);
     assert_eq!(node.plan().l2.len(), 1);
-    assert_eq!(node.conflicting_host(now, vip()), None);
+    assert_eq!(node.conflicting_host(node.time(now), vip()), None);
 }

@@ -2,21 +2,20 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ferrolb_api::EventReason;
 use ferrolb_fib::links::{Change, Link};
 use ferrolb_gossip::Identity;
 use ferrolb_speaker::admin::FaultCode;
-use ferrolb_speaker::faults;
-use ferrolb_speaker::node::{Cause, Observation, Output, Report};
+use ferrolb_speaker::node::{Cause, Observation};
 use ferrolb_speaker::plan::{NodeFault, PodNetworks};
 use ipnet::{IpNet, Ipv4Net};
 use jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::json;
 
-use crate::world::{World, name, start, take_outputs};
+use crate::faults::{self, events};
+use crate::world::{World, name, start};
 
 /// The members node-a, node-b and node-c at 192.0.2.1 to 3, with the podCIDRs 10.244.1.0/24 to 10.244.3.0/24, in a mesh.
 pub(crate) fn mesh() -> World {
@@ -189,17 +188,15 @@ fn a_mistake_is_in_status_and_gauge_of_every_node_and_in_an_event_of_the_first()
     world.node("node-c", |node| node.pod_cidrs.clear());
     for (me, sends) in [("node-a", true), ("node-b", false)] {
         let now = start();
-        let (mut node, _) = world.machine(me, now);
-        let fault = faults::of_node(&node).into_iter().find(|fault| fault.code == FaultCode::NodeObject).unwrap();
+        let (node, _) = world.machine(me, now);
+        let fault = faults::faults_of(&node).into_iter().find(|fault| fault.code == FaultCode::NodeObject).unwrap();
         assert!(fault.object == "Node node-c" && fault.message.starts_with("it has no podCIDR"), "{fault:?}");
         assert!(node.nodes_without_route().iter().any(|it| it.node == "node-c" && it.cause == Cause::NodeObject));
 
-        node.handle_deadline(now + Duration::from_secs(3));
-        let is_warning = |output: &Output| {
-            let Output::Report(Report::Event(event)) = output else { return false };
-            event.reason == EventReason::PodsUnreachable && &*event.object.name == "node-c"
-        };
-        assert_eq!(take_outputs(&mut node).iter().any(is_warning), sends, "{me}");
+        let sent = events(&node)
+            .iter()
+            .any(|event| event.reason == EventReason::PodsUnreachable && &*event.object.name == "node-c");
+        assert_eq!(sent, sends, "{me}");
     }
 }
 
@@ -209,7 +206,7 @@ fn a_speaker_names_its_own_node_object_if_that_is_gone_or_has_an_address_of_no_i
         let (mut node, _) = world.machine("node-a", start());
         let links = [Change::Link(Link::ethernet(2, "eth0")), Change::Address { index: 2, address: net(address) }];
         node.observe(start(), Observation::Links(Arc::new(links.into_iter().collect())));
-        let faults = faults::of_node(&node).into_iter().filter(|fault| fault.code == FaultCode::NodeObject);
+        let faults = faults::faults_of(&node).into_iter().filter(|fault| fault.code == FaultCode::NodeObject);
         faults.map(|fault| format!("{}: {}", fault.object, fault.message)).collect::<Vec<_>>().join("\n")
     };
     let mut world = mesh();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ferrolb_gossip::{BgpFamilies, Facts};
 use ferrolb_source::{ObjectKey, Protocol};
+use ferrolb_speaker::admin::FaultCode;
 use ferrolb_speaker::plan::{ForeignOrigin, ForeignRoute, PeerVerdict, explain, unannounced_addresses};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -12,8 +13,9 @@ use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
 use crate::coverage;
+use crate::faults::faults_of;
 use crate::sources::{calico_tor, cluster, ip_pool};
-use crate::world::{World, endpoints, name, service, web};
+use crate::world::{World, endpoints, name, service, start, web};
 
 fn service_range(cidr: &str) -> (&'static str, &'static str, Value) {
     ("BGPConfiguration", "default", json!({ "serviceLoadBalancerIPs": [{ "cidr": cidr }] }))
@@ -24,9 +26,12 @@ fn of_router(world: &World) -> PeerVerdict {
     peers.into_iter().find(|verdict| verdict.peer == "192.0.2.254").unwrap()
 }
 
-/// The message of the event `announceFailed`, which node-a sends for all.
+/// The reason in the event `announceFailed` while node-a's sessions are established.
 fn event(world: &World) -> Option<String> {
-    world.plan("node-a").unannounced.remove(&web())
+    let plan = world.plan("node-a");
+    let established =
+        plan.bgp.sessions.keys().map(|peer| (peer.to_string(), BgpFamilies { ipv4: true, ipv6: true })).collect();
+    unannounced_addresses(&world.snapshot("node-a"), &plan, &established).pop().map(|found| found.reason)
 }
 
 #[test]
@@ -196,4 +201,24 @@ proptest! {
             prop_assert_eq!(coverage::check(&world.snapshot(node), &world.plan(node)), Ok(()), "on {}", node);
         }
     }
+}
+
+#[test]
+fn an_address_that_bird_or_a_named_program_announces_is_a_remark() {
+    let codes = |world: &World| {
+        let faults = faults_of(&world.machine("node-a", start()).0);
+        faults.iter().filter(|fault| fault.address.is_some()).map(|fault| fault.code).collect::<Vec<_>>()
+    };
+    let mut world = cluster(&json!({}), &[calico_tor(&[]), service_range("10.0.0.0/22")]);
+    world.options.labelled_nodes_only = true;
+    assert_eq!(codes(&world), [FaultCode::AnnouncedElsewhere]);
+    assert!(world.plan("node-a").verdicts[0].reason.to_string().contains("left to Calico's BIRD"));
+
+    let mut world = cluster(&json!({}), &[]);
+    assert_eq!(codes(&world), [FaultCode::NotAnnounced]);
+    let pool =
+        json!({ "name": "default", "addresses": ["10.0.0.0/22"], "labels": { "ferrolb.io/announced-by": "calico" } });
+    world.cluster.resources =
+        ferrolb_config::legacy::from_values(&json!({ "ipAddressPools": [pool] }), "values.yaml").unwrap().into();
+    assert_eq!(codes(&world), [FaultCode::AnnouncedElsewhere]);
 }

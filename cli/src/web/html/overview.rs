@@ -7,7 +7,7 @@ use ferrolb_speaker::node::MoveCause;
 use maud::{Markup, html};
 
 use super::parts::{clock, counted, panel};
-use super::tables::{address_table, fault_table, move_table, object_link};
+use super::tables::{address_table, fault_table, move_table, object_link, remark_panel};
 use super::{matrix, moves, topology};
 use crate::faults::seen_on;
 use crate::moves::gap;
@@ -25,7 +25,7 @@ pub(super) fn view(model: &Model<'_>) -> Markup {
     } else if !model.faults.is_empty() {
         Health::Degraded
     } else {
-        model.addresses.first().map_or(Health::Up, |worst| worst.health)
+        model.addresses.iter().find(|address| !address.is_left_out).map_or(Health::Up, |worst| worst.health)
     };
     let picture = if model.nodes.len() > MAX_DRAWN_NODES { matrix::grid(model) } else { topology::drawing(model) };
 
@@ -54,25 +54,32 @@ pub(super) fn all_faults(model: &Model<'_>) -> Markup {
     html! {
         @if model.faults.is_empty() { p { "No faults." } }
         @for first in model.faults.chunk_by(|a, b| a.fault.code == b.fault.code).filter_map(<[_]>::first) {
-            (panel(&first.code(), &fault_table(model, &|each| each.fault.code == first.fault.code)))
+            (panel(&first.fault.code.to_string(), &fault_table(model, &|each| each.fault.code == first.fault.code)))
         }
+        (remark_panel(model, &|_| true))
     }
 }
 
 fn summary(model: &Model<'_>) -> String {
     // An address that Services share counts once, and is announced if it is for one of them.
-    let addresses: BTreeMap<_, _> = model.addresses.iter().map(|address| (address.ip, address.health)).collect();
+    let wanted = model.addresses.iter().filter(|address| !address.is_left_out);
+    let addresses: BTreeMap<_, _> = wanted.map(|address| (address.ip, address.health)).collect();
     let with = |health| addresses.values().filter(|it| **it == health).count();
 
     let mut parts = vec![match (addresses.len(), with(Health::Down), with(Health::Unknown)) {
         _ if !model.has_ready_speaker() => return "No ready speaker answers.".to_owned(),
-        (0, ..) => "No Service has an address".to_owned(),
+        (0, ..) if model.addresses.is_empty() => "No Service has an address".to_owned(),
+        (0, ..) => "No address has to be announced".to_owned(),
         (1, 0, 0) => "The address is announced".to_owned(),
         (2, 0, 0) => "Both addresses are announced".to_owned(),
         (all, 0, 0) => format!("All {all} addresses are announced"),
         (all, 0, unknown) => format!("{} of {all} addresses are announced, {unknown} unknown", all - unknown),
         (all, down, _) => format!("{down} of {all} addresses {} not announced", if down == 1 { "is" } else { "are" }),
     }];
+
+    if !model.remarks.is_empty() {
+        parts.push(counted(model.remarks.len(), "remark", "remarks"));
+    }
 
     let pending = model.faults.iter().filter(|each| each.fault.code == FaultCode::Pending).count();
     if pending > 0 {

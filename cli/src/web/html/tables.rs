@@ -81,20 +81,26 @@ pub(super) fn session_state(session: &Session<'_>) -> String {
     }
 }
 
-/// A panel with some faults; nothing if there are none.
+/// The panels with some faults and remarks; nothing if there are none.
 pub(super) fn fault_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
-    if model.faults.iter().any(keep) {
-        panel("Faults", &fault_table(model, keep))
-    } else {
-        html! {}
+    html! {
+        @if model.faults.iter().any(keep) { (panel("Faults", &fault_table(model, keep))) }
+        (remark_panel(model, keep))
     }
+}
+
+pub(super) fn remark_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
+    let rows = table(&["Remark", "Object", "Message"], model.remarks.iter().filter(|each| keep(each)), |each| {
+        html! { tr { td { (each.fault.code) } td { (object_link(&each.fault)) } td .text { (each.fault.message) } } }
+    });
+    html! { @if model.remarks.iter().any(keep) { (panel("Remarks", &rows)) } }
 }
 
 pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
     table(&["Fault", "Object", "Message"], model.faults.iter().filter(|each| keep(each)), |each| {
         html! {
             tr {
-                td { (badge(Health::Down, &each.code())) }
+                td { (badge(Health::Down, &each.fault.code.to_string())) }
                 td { (object_link(&each.fault)) }
                 td .text { (each.fault.message) (seen_on(&each.nodes)) }
             }

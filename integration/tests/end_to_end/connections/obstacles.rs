@@ -108,6 +108,29 @@ fn a_speaker_without_net_admin_announces_and_says_why_it_keeps_no_connections() 
     speaker.wait().unwrap();
 }
 
+#[test]
+fn moved_connections_survive_a_reading_of_conntrack_that_fails() {
+    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    let first = scene.open(&Traffic::TCP);
+    scene.drain(&first);
+    scene.says(&first, &["status"], "drained: still carries");
+
+    // Each reading opens a socket. The speaker keeps the files that it has, and gets no further one.
+    let pid = "pid=$(pgrep --exact --ns $$ --nslist net ferrolb-speaker)";
+    let limit =
+        format!("{pid}; n=0; while [ -L /proc/$pid/fd/$n ]; do n=$((n + 1)); done; prlimit --pid $pid --nofile=$n:");
+    let has_failed = scene.lab.wait_for("the reading fails", |lab| {
+        shell(lab, &first, &limit);
+        (crate::process::says(lab, &first, "cannot read conntrack") > 0).then_some(())
+    });
+    has_failed.unwrap();
+    scene.all_work("the failure");
+    assert_eq!(shell(&scene.lab, &first, "nft list tables").matches("ferrolb-rings").count(), 2);
+
+    shell(&scene.lab, &first, &format!("{pid}; prlimit --pid $pid --nofile=1024:"));
+    scene.says(&first, &["status"], "No faults.");
+}
+
 mod with_kubernetes {
     use ferrolb_lab::{Api, Options, apiserver};
 

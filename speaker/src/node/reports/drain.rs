@@ -25,14 +25,14 @@ impl Reports {
             Some(DrainPhase::GracefulShutdown) => (
                 EventReason::BgpDraining,
                 format!(
-                    "node \"{node}\" is draining: {marked} Services are announced with GRACEFUL_SHUTDOWN and withdrawn 10 s later, as \
+                    "node \"{node}\" is draining or impaired: {marked} Services are announced with GRACEFUL_SHUTDOWN and withdrawn 10 s later, as \
                      other nodes announce them too{kept}"
                 ),
             ),
             Some(DrainPhase::Withdrawn) => (
                 EventReason::BgpDrained,
                 format!(
-                    "node \"{node}\" is draining: {all} Services are withdrawn over BGP and announced by other nodes{kept}"
+                    "node \"{node}\" is draining or impaired: {all} Services are withdrawn over BGP and announced by other nodes{kept}"
                 ),
             ),
             None => (EventReason::BgpDrainEnded, format!("node \"{node}\" announces all its Services over BGP again")),

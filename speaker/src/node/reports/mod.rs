@@ -2,9 +2,7 @@
 //! twice and failed writes are retried.
 
 mod assigned;
-mod conflicts;
 mod drain;
-mod lasting;
 mod rate_limit;
 mod reflectors;
 mod report;
@@ -18,13 +16,9 @@ use std::time::Duration;
 
 use ferrolb_api::EventReason;
 use ferrolb_config::{Conflict, Interfaces, ObjectRef, Problem};
-use ferrolb_l2::driver::ObservedState;
-use ferrolb_l2::{AddressClaim, MacAddr};
 use ferrolb_source::{ConfigurationState, Event, EventType, KernelSetting, NodeNetwork, ObjectKey, Protocol};
 use smallvec::SmallVec;
 
-use self::conflicts::Conflicts;
-use self::lasting::LastingFaults;
 use self::rate_limit::RateLimit;
 pub use self::report::{Key, Report};
 pub use self::sessions::SessionStatuses;
@@ -81,30 +75,19 @@ pub(super) struct Reports {
     /// The namespace of status objects; empty before the first state of the source.
     namespace: Arc<str>,
     services: BTreeMap<Key, Entry>,
-    /// Services that no node can announce because no interface is usable.
-    failed: BTreeMap<ObjectKey, Interfaces>,
-    unannounced: LastingFaults<ObjectKey>,
-    outside_subnet: LastingFaults<ObjectKey>,
-    /// The Nodes with a fault of routes to pods that this node reports.
-    routes: LastingFaults<String>,
     /// The route reflectors of the last plan; `None`: there is no mesh.
     reflectors: Option<BTreeSet<String>>,
     route_conflicts: Vec<RouteConflict>,
-    conflicts: Conflicts,
     /// Progress of this draining node's withdrawal of its Services over BGP; `None`: it is not draining, or no other node advertises them.
     draining: Option<DrainPhase>,
     sessions: Sessions,
-    problems: Vec<Problem>,
     /// Kernel settings to change.
     kernel: Vec<KernelSetting>,
-    /// Kernel settings for which an event was sent.
-    reported: BTreeSet<KernelSetting>,
     state: Option<ConfigurationState>,
     state_written: bool,
     /// The networks that this node is in; `None`: not known yet.
     network: Option<NodeNetwork>,
     network_written: bool,
-    interface_errors: BTreeMap<String, String>,
     /// Reports that could not be written, until `retry_at`.
     unwritten: Vec<Report>,
     retry_at: Option<Time>,
@@ -152,23 +135,15 @@ impl Reports {
             node: node.to_owned(),
             namespace: Arc::default(),
             services: BTreeMap::new(),
-            failed: BTreeMap::new(),
-            unannounced: LastingFaults::new(),
-            outside_subnet: LastingFaults::new(),
-            routes: LastingFaults::new(),
             reflectors: None,
             route_conflicts: Vec::new(),
-            conflicts: Conflicts::default(),
             draining: None,
             sessions: Sessions::default(),
-            problems: Vec::new(),
             kernel: Vec::new(),
-            reported: BTreeSet::new(),
             state: None,
             state_written: false,
             network: None,
             network_written: false,
-            interface_errors: BTreeMap::new(),
             unwritten: Vec::new(),
             retry_at: None,
             reassert_at: None,
@@ -209,9 +184,7 @@ impl Reports {
 
     /// Time at which to call [`expire`](Self::expire).
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        let events =
-            [self.unannounced.next_deadline(), self.outside_subnet.next_deadline(), self.routes.next_deadline()];
-        self.retry_at.into_iter().chain(self.reassert_at).chain(events.into_iter().flatten()).min()
+        self.retry_at.into_iter().chain(self.reassert_at).min()
     }
 
     /// Retries failed and rate-limited writes, and rewrites the next batch of statuses.
@@ -282,10 +255,6 @@ impl Reports {
 
     /// Sets the problems of the configuration; `concerns` selects those of this node. The controller publishes their events.
     pub(super) fn problems(&mut self, problems: &[Problem], concerns: impl Fn(&Problem) -> bool) {
-        for problem in problems.iter().filter(|problem| !self.problems.contains(problem)) {
-            tracing::warn!(object = %problem.object, field = problem.field, value = problem.value, "{}", problem.message);
-        }
-        self.problems = problems.to_vec();
         let own = problems.iter().filter(|problem| !problem.is_error() || concerns(problem));
         let (errors, remarks): (Vec<Problem>, Vec<Problem>) = own.cloned().partition(Problem::is_error);
         let kernel = Some(self.kernel.clone());
@@ -294,19 +263,10 @@ impl Reports {
         self.set_state(ConfigurationState { node: Some(self.node.clone()), errors, remarks, kernel });
     }
 
-    /// Sets the kernel settings to change. They appear in the ConfigurationState, and each new one in an event of the Node.
+    /// Sets the kernel settings to change. They appear in the ConfigurationState.
     pub(super) fn kernel(&mut self, now: Time, settings: Vec<KernelSetting>) {
-        let before = std::mem::take(&mut self.kernel);
-        for setting in settings.iter().filter(|setting| !before.contains(setting)) {
-            let KernelSetting { interface, kind, message } = setting;
-            tracing::warn!(interface, kind, "{message}");
-            // A setting may reappear, for example together with its interface.
-            if self.reported.insert(setting.clone()) {
-                let object = ObjectRef::new("Node", "", &*self.node);
-                let message = format!("{kind}: {setting}");
-                let reason = EventReason::KernelSettings;
-                self.send(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT });
-            }
+        if self.kernel == settings {
+            return;
         }
         self.kernel = settings;
         if let Some(state) = self.state.clone() {
@@ -318,11 +278,6 @@ impl Reports {
     /// Kernel settings to change.
     pub(super) fn kernel_settings(&self) -> &[KernelSetting] {
         &self.kernel
-    }
-
-    /// Sets the faults of routes to pods, by name of the Node whose event reports them.
-    pub(super) fn routes(&mut self, now: Time, faults: &BTreeMap<String, String>) {
-        self.routes.set(now, faults);
     }
 
     /// Sets the networks that this node is in.
@@ -341,52 +296,6 @@ impl Reports {
         }
     }
 
-    /// Reports interfaces that cannot announce, and addresses that other hosts use; `name` describes a host.
-    pub(super) fn observed(
-        &mut self,
-        observed: &ObservedState,
-        plan: &NodePlan,
-        name: impl Fn(IpAddr, MacAddr) -> String,
-    ) {
-        let errors = observed.interfaces.iter().filter_map(|(name, status)| {
-            let error = status.error.as_ref()?;
-            Some((name.clone(), ferrolb_daemon::error_chain(error.as_ref())))
-        });
-        let errors: BTreeMap<String, String> = errors.collect();
-        for (interface, error) in errors.iter().filter(|(name, error)| self.interface_errors.get(*name) != Some(error))
-        {
-            tracing::error!(interface, error, "the interface cannot announce");
-        }
-        self.interface_errors = errors;
-        for other in self.conflicts.in_use(&observed.in_use) {
-            let message = format!(
-                "address {} is in use by {} on interface {} of node \"{}\"; the node does not announce it until \
-                 the conflict ends",
-                other.vip,
-                name(other.vip, other.mac),
-                other.interface,
-                self.node
-            );
-            self.warn(plan, other.vip, EventReason::AddressInUse, &message);
-        }
-    }
-
-    /// Reports another host, described by `name`, that announces an address of this node.
-    pub(super) fn conflict(&mut self, now: Time, claim: &AddressClaim, plan: &NodePlan, name: &str) {
-        if self.conflicts.announced(now, claim.vip, claim.mac, &claim.interface) {
-            let message = format!(
-                "address {} is announced from node \"{}\", and {} on its interface {} claims it too",
-                claim.vip, self.node, name, claim.interface
-            );
-            self.warn(plan, claim.vip, EventReason::AddressConflict, &message);
-        }
-    }
-
-    /// The host that has recently announced an address of this node.
-    pub(super) fn current_conflict(&self, now: Time, vip: IpAddr) -> Option<MacAddr> {
-        self.conflicts.current(now, vip)
-    }
-
     /// Sets the namespace of status objects.
     pub(super) fn set_namespace(&mut self, namespace: &str) {
         if *self.namespace != *namespace {
@@ -394,8 +303,8 @@ impl Reports {
         }
     }
 
-    /// Applies a new plan; `interfaces` are the usable interfaces of this node.
-    pub(super) fn plan(&mut self, now: Time, plan: &NodePlan, interfaces: &[&str]) {
+    /// Applies a new plan.
+    pub(super) fn plan(&mut self, plan: &NodePlan) {
         let mut statuses = statuses(plan, &self.namespace);
         for (key, entry) in &mut self.services {
             // An equal status is kept, since the written one shares its memory.
@@ -406,35 +315,12 @@ impl Reports {
         }
         let new = |(key, status)| (key, Entry { desired: Some(Arc::new(status)), ..Entry::default() });
         self.services.append(&mut statuses.into_iter().map(new).collect());
-        for (service, allowed) in &plan.failed {
-            if self.failed.get(service) != Some(allowed) {
-                self.announce_failed(service, allowed, interfaces);
-            }
-        }
-        self.failed.clone_from(&plan.failed);
-        self.unannounced.set(now, &plan.unannounced);
-        self.outside_subnet.set(now, &plan.outside_subnet);
         self.route_conflicts(&plan.bgp.conflicts);
         self.drain(&plan.bgp);
-        let announced: BTreeSet<IpAddr> = plan.l2.iter().map(|announcement| announcement.vip).collect();
-        self.conflicts.retain(|vip| announced.contains(&vip));
     }
 
     /// Reports every difference between the desired and the written state.
     pub(super) fn flush(&mut self, now: Time) {
-        for (service, reason) in self.unannounced.take_due(now) {
-            let message = format!("no node announces the address: {reason}");
-            self.event(EventType::Warning, EventReason::AnnounceFailed, message, &service);
-        }
-        for (service, message) in self.outside_subnet.take_due(now) {
-            self.event(EventType::Warning, EventReason::OutsideSubnet, message, &service);
-        }
-        for (node, message) in self.routes.take_due(now) {
-            let reason = EventReason::PodsUnreachable;
-            tracing::warn!(object = %format_args!("Node {node}"), reason = reason.as_str(), "{message}");
-            let object = ObjectRef::new("Node", "", node);
-            self.send(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT });
-        }
         if self.namespace.is_empty() {
             return;
         }
@@ -487,28 +373,6 @@ impl Reports {
         let field = if *attribute == Conflict::Med { String::new() } else { format!("spec.{attribute}") };
         let value = overruled.value.to_string();
         Problem::new(object, field, value, conflict.to_string()).announcement()
-    }
-
-    fn announce_failed(&mut self, service: &ObjectKey, allowed: &Interfaces, interfaces: &[&str]) {
-        let named = match allowed {
-            Interfaces::All => String::new(),
-            Interfaces::Named(names) => {
-                format!(" named {}", names.iter().map(String::as_str).collect::<Vec<_>>().join(", "))
-            }
-        };
-        let message = format!(
-            "no node can announce the address: node \"{}\" has no usable interface{named}; it can announce on: {}",
-            self.node,
-            if interfaces.is_empty() { "none".to_owned() } else { interfaces.join(", ") }
-        );
-        self.event(EventType::Warning, EventReason::AnnounceFailed, message, service);
-    }
-
-    fn warn(&mut self, plan: &NodePlan, vip: IpAddr, reason: EventReason, message: &str) {
-        let services = plan.l2.iter().filter(|announcement| announcement.vip == vip);
-        for service in services.flat_map(|announcement| &announcement.services) {
-            self.event(EventType::Warning, reason, message.to_owned(), service);
-        }
     }
 
     fn event(&mut self, event_type: EventType, reason: EventReason, message: String, service: &ObjectKey) {

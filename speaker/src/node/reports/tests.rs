@@ -53,7 +53,7 @@ impl Fixture {
     }
 
     fn plan(&mut self, plan: &NodePlan) {
-        self.reports.plan(self.now, plan, &[]);
+        self.reports.plan(plan);
         self.reports.flush(self.now);
         self.write();
     }
@@ -169,33 +169,6 @@ fn on_an_api_server_each_status_is_written_again_from_time_to_time() {
 }
 
 #[test]
-fn a_service_that_no_interface_can_announce_has_one_event() {
-    let mut fixture = Fixture::new();
-    let failed = [(ObjectKey::new("default", "web"), Interfaces::Named(Arc::new(["eth9".to_owned()].into())))];
-    let plan = NodePlan { failed: failed.into(), ..NodePlan::default() };
-    fixture.plan(&plan);
-    fixture.plan(&plan);
-    assert_eq!((&fixture.events[..], fixture.services.len()), (&["announceFailed"][..], 0));
-}
-
-#[test]
-fn a_service_that_no_node_announces_has_an_event_once_that_has_lasted() {
-    let mut fixture = Fixture::new();
-    let plan = |reason: &str| {
-        let services = [(ObjectKey::new("default", "web"), reason.to_owned())].into();
-        NodePlan { unannounced: services, ..NodePlan::default() }
-    };
-    fixture.plan(&plan("no L2Advertisement"));
-    // The advertisement comes a moment later.
-    fixture.plan(&NodePlan::default());
-    assert_eq!(fixture.reports.next_deadline(), None);
-    fixture.plan(&plan("it selects no node"));
-    fixture.settle();
-    fixture.plan(&plan("it selects no node"));
-    assert_eq!(fixture.messages, ["no node announces the address: it selects no node"]);
-}
-
-#[test]
 fn a_missing_object_makes_the_state_of_the_concerned_nodes_invalid() {
     let mut fixture = Fixture::new();
     let object = ObjectRef::new("BGPPeer", "lb", "tor");
@@ -209,7 +182,7 @@ fn a_missing_object_makes_the_state_of_the_concerned_nodes_invalid() {
 }
 
 #[test]
-fn a_kernel_setting_has_one_event_and_is_in_the_state_until_it_is_changed() {
+fn a_kernel_setting_is_in_the_state_until_it_is_changed() {
     let mut fixture = Fixture::new();
     fixture.problems(&[], true);
     let setting = |interface: &str| KernelSetting {
@@ -222,8 +195,6 @@ fn a_kernel_setting_has_one_event_and_is_in_the_state_until_it_is_changed() {
     assert_eq!(state.kernel.unwrap(), [setting("eth0")], "other problems do not remove it");
     fixture.kernel(vec![setting("eth0"), setting("eth1")]);
     assert!(fixture.kernel(Vec::new()).is_empty());
-    fixture.kernel(vec![setting("eth1")]);
-    assert_eq!(fixture.events, ["KernelSettings", "KernelSettings"]);
 }
 
 #[test]
@@ -365,7 +336,7 @@ fn reports_of_many_services_are_made_one_at_a_time_and_leave_no_memory() {
     let services = (0..1000).map(|number| (ObjectKey::new("default", format!("web-{number}")), advertised.clone()));
     let plan = NodePlan { bgp: BgpPlan { services: services.collect(), ..BgpPlan::default() }, ..NodePlan::default() };
     let mut fixture = Fixture::new();
-    fixture.reports.plan(fixture.now, &plan, &[]);
+    fixture.reports.plan(&plan);
     fixture.reports.flush(fixture.now);
     assert_eq!(fixture.reports.outputs.len(), 0);
     fixture.write();

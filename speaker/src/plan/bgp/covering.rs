@@ -78,7 +78,7 @@ impl CoveringRoutes {
         if let Some((route, _)) = self.covering(address).find(|(_, reach)| *reach != Reach::Nobody) {
             return Some(Reason::Covered(Box::new(route)));
         }
-        self.is_in_range(address).then_some(Reason::NotCovered)
+        self.is_in_range(address).then_some(if self.ranges.has_bird { Reason::LeftToBird } else { Reason::NotCovered })
     }
 
     /// The routers that get a route to an address.

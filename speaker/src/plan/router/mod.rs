@@ -99,6 +99,8 @@ pub(super) struct ServiceRanges {
     pub(super) networks: Vec<IpNet>,
     /// Whether other nodes advertise them to routers that are no neighbours of this one.
     pub(super) has_other_routers: bool,
+    /// Whether BIRD advertises them from this node.
+    pub(super) has_bird: bool,
 }
 
 /// A network of pods.

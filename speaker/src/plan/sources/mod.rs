@@ -18,7 +18,7 @@ use ferrolb_fib::plan::{KernelPlan, Owner};
 use ferrolb_source::{Family, ObjectKey, Service};
 
 pub(super) use self::mesh::reflectors;
-pub(super) use self::metallb::{Evaluation, OtherNodes, any_member_may_advertise};
+pub(super) use self::metallb::{Evaluation, OtherNodes};
 use super::router::{Router, choose_router_id};
 use super::{PodNetworks, Snapshot};
 

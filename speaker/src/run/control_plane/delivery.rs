@@ -166,21 +166,12 @@ impl Delivery {
         tables
     }
 
-    /// The features that the kernel lacks, each with its effect and its remedy.
-    pub(super) fn kernel_problems(&self) -> Vec<&'static str> {
-        let mut problems = Vec::new();
-        if !self.has_arp_family && self.addresses.iter().any(|address| address.ip.is_ipv4()) {
-            problems.push(
-                "a killed or frozen speaker keeps the address for 10 s, since nftables has no family arp; use a kernel with CONFIG_NF_TABLES_ARP",
-            );
-        }
-        if self.addresses.iter().any(|address| address.has_limited_listener) {
-            problems.push(
-                "of the listeners on the node's address alone, only the API server answers at the virtual address, and firewalld does not \
-                 filter it; bind them to all addresses, or use a kernel with CONFIG_NF_CONNTRACK_ZONES and no user namespace",
-            );
-        }
-        problems
+    pub(super) fn lacks_arp_guard(&self) -> bool {
+        !self.has_arp_family && self.addresses.iter().any(|address| address.ip.is_ipv4())
+    }
+
+    pub(super) fn has_limited_listener(&self) -> bool {
+        self.addresses.iter().any(|address| address.has_limited_listener)
     }
 }
 

@@ -130,10 +130,7 @@ impl Discovery {
     }
 
     fn keys(&self) -> io::Result<KeyRing> {
-        match &*self.keys.borrow() {
-            Keys::Valid(keys) => Ok(keys.clone()),
-            Keys::Awaited(awaited) => Err(io::Error::other(awaited.clone())),
-        }
+        self.keys.borrow().ring.clone().ok_or_else(|| io::Error::other("there is no gossip encryption key"))
     }
 }
 

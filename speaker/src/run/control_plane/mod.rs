@@ -7,7 +7,6 @@ mod discovery;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -23,13 +22,12 @@ pub(super) use self::addresses::follow_addresses;
 pub use self::args::{ControlPlaneError, defaults_of_source};
 use self::delivery::Delivery;
 use self::discovery::Discovery;
-use self::tasks::{Findings, REFUSED, Tasks};
+use self::tasks::{Findings, Tasks};
 use super::keys::Keys;
 use super::tables::TableThread;
-use crate::admin::{Fault, FaultCode};
 use crate::control_plane::{ControlPlane, ControlPlaneArgs, LocalState, Obstacle};
+use crate::faults::ControlPlaneState;
 use crate::node::Node;
-use crate::plan::Snapshot;
 
 /// Number of failures of discovery in a row that are a fault. A move causes one or two.
 const DISCOVERY_FAILURES: u32 = 5;
@@ -39,14 +37,13 @@ pub(super) struct Endpoint {
     control_plane: ControlPlane,
     /// The node's own address for each address of the control plane. The second may be missing.
     own: Vec<IpAddr>,
-    port: u16,
     delivery: Delivery,
     announces: watch::Sender<bool>,
     findings: watch::Receiver<Findings>,
     state: LocalState,
     /// The gossip addresses of the members, and of those that were declared down.
     known: BTreeMap<NodeName, SocketAddr>,
-    kernel_problem: Option<String>,
+    socket_error: Option<String>,
     _tasks: JoinSet<()>,
 }
 
@@ -79,11 +76,6 @@ impl Endpoint {
         let mut delivery = Delivery::new(&control_plane.addresses, port, api_server_port, tables)?;
         delivery.set(&[], &own, &BTreeSet::new()).await?;
 
-        let kernel_problem = unlisted_clients(api_server_port);
-        if let Some(problem) = &kernel_problem {
-            tracing::warn!("{problem}");
-        }
-
         let announces = watch::Sender::new(false);
         let tasks = Tasks { announces: announces.subscribe(), findings: watch::Sender::default() };
         let findings = tasks.findings.subscribe();
@@ -103,10 +95,9 @@ impl Endpoint {
             state: LocalState::default(),
             known: BTreeMap::new(),
             _tasks: running,
-            kernel_problem,
+            socket_error: discovery::clients_of(api_server_port).err().map(|error| error.to_string()),
             control_plane,
             own,
-            port,
             announces,
             findings,
         })
@@ -146,46 +137,21 @@ impl Endpoint {
         Ok(self.own.first().copied())
     }
 
-    pub(super) fn faults(&self, snapshot: &Snapshot) -> Vec<Fault> {
+    /// The observations of the speaker with this gossip address.
+    pub(super) fn observed(&self, me: SocketAddr) -> ControlPlaneState {
         let findings = self.findings.borrow();
-        let Findings { health, discovery_error, .. } = &*findings;
-
-        let mut faults = Vec::new();
-        for name in snapshot.view.members.keys().filter(|name| !snapshot.has_ready_api_server(name)) {
-            let mut message = "its API server is not ready".to_owned();
-            if *name == snapshot.me && !health.failure.is_empty() {
-                message = format!("{message}: {}", health.failure);
-            }
-            faults.push(Fault::new(FaultCode::ApiServerNotReady, "Node", name, message));
+        let discovery_error = findings.discovery_error.as_ref().filter(|(_, count)| *count >= DISCOVERY_FAILURES);
+        ControlPlaneState {
+            failure: findings.health.failure.clone(),
+            is_refused: findings.health.is_refused,
+            socket_error: self.socket_error.clone(),
+            lacks_arp_guard: self.delivery.lacks_arp_guard(),
+            has_limited_listener: self.delivery.has_limited_listener(),
+            unserved: self.control_plane.addresses.get(self.own.len()).copied(),
+            is_uncounted: !*self.announces.borrow()
+                && findings.recent_answer().is_some_and(|answer| !answer.members.contains(&me)),
+            discovery_error: discovery_error.map(|(error, _)| (error.kind(), error.to_string())),
         }
-        for problem in self.kernel_problem.as_deref().into_iter().chain(self.delivery.kernel_problems()) {
-            faults.push(Fault::new(FaultCode::KernelSetting, "Node", &snapshot.me, problem));
-        }
-        if let Some(address) = self.control_plane.addresses.get(self.own.len()) {
-            let message = format!("it has no address in the subnet of {address}, and cannot serve that address");
-            faults.push(Fault::new(FaultCode::OutsideSubnet, "Node", &snapshot.me, message));
-        }
-        if !*self.announces.borrow()
-            && findings.recent_answer().is_some_and(|answer| !answer.members.contains(&snapshot.view.me.addr))
-        {
-            let remedy = format!("open UDP port {} between the nodes, and give them different host names", self.port);
-            let message = format!("the owner does not count it among the members; {remedy}");
-            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
-        }
-        if health.is_refused {
-            faults.push(Fault::new(FaultCode::NotChecked, "Node", &snapshot.me, REFUSED));
-        }
-        if let Some((error, DISCOVERY_FAILURES..)) = discovery_error {
-            let remedy = if error.kind() == ErrorKind::InvalidData {
-                "copy the same key file to all nodes".to_owned()
-            } else {
-                format!("open TCP port {} between the nodes, unless another program has the address", self.port)
-            };
-            let message =
-                format!("the members cannot be found through {}: {error}; {remedy}", self.control_plane.first());
-            faults.push(Fault::new(FaultCode::GossipBlocked, "Node", &snapshot.me, message));
-        }
-        faults
     }
 
     /// Whether the owner has answered, and gossip passes both ways. A firewall may pass only TCP, or only what this node sends.
@@ -203,14 +169,6 @@ impl Endpoint {
         let named = findings.recent_answer().into_iter().flat_map(|answer| &answer.members);
         named.chain(self.known.values()).copied().collect()
     }
-}
-
-/// The problem and its remedy, if the kernel does not list the clients of the API server.
-fn unlisted_clients(port: u16) -> Option<String> {
-    let error = discovery::clients_of(port).err()?;
-    Some(format!(
-        "idle watches are not reset after a move, and other listeners on the node's address are not reached, since sockets cannot be listed: {error}; load the kernel module tcp_diag and restart the speaker"
-    ))
 }
 
 /// Waits for new findings; for ever in a speaker that announces Services.

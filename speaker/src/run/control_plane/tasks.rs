@@ -28,8 +28,6 @@ const ANSWER_VALID: Duration = Duration::from_secs(10);
 /// Pauses before the rounds of ACKs, from the first gratuitous ARP. Linux answers one such ACK in 500 ms (`tcp_invalid_ratelimit`).
 const RESET_PAUSES: [Duration; 3] = [Duration::from_millis(20), Duration::from_millis(200), Duration::from_millis(900)];
 const IPPROTO_RAW: i32 = 255;
-pub(super) const REFUSED: &str = "the API server rejects requests for /readyz, so an etcd failure does not move the address; set \
-                                  --readyz-kubeconfig, or renew its credentials";
 
 /// The results of the tasks.
 #[derive(Debug, Default)]
@@ -62,17 +60,12 @@ impl Tasks {
         let mut health = Health::default();
         loop {
             let check = readyz.check().await;
-            let before = health.clone();
+            let was_ready = health.is_ready;
             health.handle(now(), check);
             self.findings.send_modify(|findings| findings.health = health.clone());
 
-            if health.is_ready && !before.is_ready {
+            if health.is_ready && !was_ready {
                 tracing::info!("the API server of this node is ready");
-            } else if !health.is_ready && (before.is_ready || before.failure != health.failure) {
-                tracing::warn!(reason = health.failure, "the API server of this node is not ready");
-            }
-            if health.is_refused && !before.is_refused {
-                tracing::warn!("{}", REFUSED);
             }
 
             sleep(LEAST_INTERVAL).await;

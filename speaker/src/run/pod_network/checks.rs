@@ -42,10 +42,6 @@ pub(super) fn kernel(network: IpNet, bridge: &str, links: &Links) -> Vec<String>
     let iptables = family.select("iptables", "ip6tables");
     let mut problems = Vec::new();
 
-    let forwarding = family.select("net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding");
-    if !is_on(forwarding) {
-        problems.push(format!("packets of pods are not forwarded; set sysctl {forwarding}=1"));
-    }
     let bridged = format!("net.bridge.bridge-nf-call-{iptables}");
     if !is_on(&bridged) {
         problems.push(format!(

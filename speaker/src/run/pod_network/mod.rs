@@ -19,13 +19,8 @@ use tokio_util::task::TaskTracker;
 use self::worker::{State, Worker};
 use super::args::SpeakerArgs;
 use super::host::spawn_thread;
-use super::speaker::Speaker;
 use super::tables::TableThread;
-use crate::admin::{Fault, FaultCode};
 use crate::plan::PodNetworkPlan;
-
-const NOT_READY: &str = "the Node is not Ready although its CNI configuration is written; if its kubelet finds none, set \
-                         routeDistribution.podNetwork.cniConfDir to the container runtime's directory";
 
 /// A handle of the thread.
 pub(super) struct PodNetworkThread {
@@ -54,6 +49,15 @@ impl PodNetworkThread {
         spawn_thread("pod-network", run)?;
         tasks.spawn(keep_condition(args.node_name.clone(), source.clone(), state.clone(), error_tx));
         Ok(Some(Self { desired, state, write_error }))
+    }
+
+    /// What pods lack on this node.
+    pub(super) fn problems(&self) -> Vec<String> {
+        self.state.borrow().problems.iter().chain(&*self.write_error.borrow()).cloned().collect()
+    }
+
+    pub(super) fn has_cni_file(&self) -> bool {
+        self.state.borrow().condition == Some(NetworkCondition::Available)
     }
 
     pub(super) fn set(&self, plan: &PodNetworkPlan) {
@@ -87,33 +91,9 @@ async fn keep_condition(
 
         let result = source.writer.network_condition(&node, &condition).await;
         let failure = result.err().map(|failure| ferrolb_daemon::error_chain(&failure));
-        match &failure {
-            None => written = Some(condition),
-            Some(failure) if error.borrow().is_none() => tracing::warn!("{failure}"),
-            Some(_) => {}
+        if failure.is_none() {
+            written = Some(condition);
         }
         error.send_replace(failure);
-    }
-}
-
-impl Speaker {
-    pub(super) fn pod_network_faults(&self) -> Vec<Fault> {
-        let mut problems = Vec::new();
-        if let Some(thread) = &self.pod_network {
-            problems.clone_from(&thread.state.borrow().problems);
-            problems.extend(thread.write_error.borrow().clone());
-
-            let node = self.node.snapshot().cluster.nodes.get(&self.args.node_name);
-            let is_in_force = thread.state.borrow().condition == Some(NetworkCondition::Available);
-            if is_in_force && node.is_some_and(|node| node.ready == Some(false)) {
-                problems.push(NOT_READY.to_owned());
-            }
-        } else if matches!(self.node.plan().pod_network, PodNetworkPlan::Present(_)) {
-            problems.push("routeDistribution.podNetwork is not active until the speaker has --cni-conf-dir".to_owned());
-        }
-        problems
-            .into_iter()
-            .map(|problem| Fault::new(FaultCode::PodNetwork, "Node", &self.args.node_name, problem))
-            .collect()
     }
 }

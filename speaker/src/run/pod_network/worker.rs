@@ -69,9 +69,6 @@ impl Worker {
                 PodNetworkPlan::Absent => self.remove().await,
                 PodNetworkPlan::Present(pods) => self.provide(pods).await,
             };
-            for problem in state.problems.iter().filter(|problem| !published.borrow().problems.contains(problem)) {
-                tracing::warn!("{problem}");
-            }
             published.send_replace(state);
 
             tokio::time::sleep(PAUSE).await;

@@ -4,13 +4,12 @@ use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use ferrolb_fib::links::{Link, Links};
+use ferrolb_l2::IPVS_DEVICE;
 use ferrolb_netfilter::driver::{has_chain, has_legacy_chain};
 
 use crate::rings::{LocalNode, Obstacle};
-use crate::run::host::is_strict;
+use crate::run::host::read_sysctls;
 
-/// The interface of kube-proxy's IPVS mode.
-const IPVS: &str = "kube-ipvs0";
 /// The interfaces of data planes that serve Services themselves, with their names.
 const OTHER_PROXIES: [(&str, &str); 2] = [("kube-dummy-if", "kube-router"), ("ovn-k8s-mp0", "OVN-Kubernetes")];
 /// Interfaces of Cilium, and of Calico's eBPF data plane. Either may also run beside kube-proxy.
@@ -34,7 +33,7 @@ impl DataPlane {
     }
 
     pub(super) fn check(&mut self, links: &Links, local: &LocalNode) -> Result<(), Obstacle> {
-        if links.by_name(IPVS).is_some() {
+        if links.by_name(IPVS_DEVICE).is_some() {
             return Err(Obstacle::Ipvs);
         }
         for (interface, name) in OTHER_PROXIES {
@@ -63,7 +62,11 @@ impl DataPlane {
         let to_nodes =
             uplinks.iter().find(|link| link.addresses.iter().any(|net| local.addresses.contains(&net.addr())));
         match to_nodes {
-            Some(link) if uplinks.len() > 1 && local.tunnel_port.is_none() && is_strict(&link.name) => {
+            Some(link)
+                if uplinks.len() > 1
+                    && local.tunnel_port.is_none()
+                    && read_sysctls([&*link.name]).is_strict(&link.name) =>
+            {
                 Err(Obstacle::ReversePath(link.name.clone()))
             }
             _ => Ok(()),

@@ -233,7 +233,8 @@ impl Worker {
             return;
         }
         match &state {
-            Err(Obstacle::TurnedOff) => {}
+            // The list of faults logs a failure.
+            Err(Obstacle::TurnedOff | Obstacle::Failed(..)) => {}
             // At a boot, kube-proxy may only be later than the speaker.
             Err(reason @ Obstacle::UnknownDataPlane) => tracing::info!(%reason, "connections are not kept"),
             Err(reason) => tracing::warn!(%reason, "connections are reset when an address moves"),

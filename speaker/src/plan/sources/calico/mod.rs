@@ -127,7 +127,11 @@ fn service_ranges(snapshot: &Snapshot, calico: &Calico) -> ServiceRanges {
         }
         has_other_routers = snapshot.cluster.nodes.iter().any(|(name, node)| peer.covers(name, &node.labels));
     }
-    ServiceRanges { networks: calico.services.load_balancer.clone(), has_other_routers }
+    ServiceRanges {
+        networks: calico.services.load_balancer.clone(),
+        has_other_routers,
+        has_bird: has_bird(snapshot, calico),
+    }
 }
 
 /// Adds the IPPools and the blocks of all nodes.

@@ -13,7 +13,7 @@ use ferrolb_config::{Config, Peer, PeerEndpoint};
 use ferrolb_source::{ObjectKey, Service};
 
 use self::advertiser::Advertiser;
-pub(in crate::plan) use self::other_nodes::{OtherNodes, any_member_may_advertise};
+pub(in crate::plan) use self::other_nodes::OtherNodes;
 use super::calico::is_peer_of_bird;
 use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Router};
 use crate::plan::{DrainPhase, PeerType, Reason, Snapshot, Wait, other_daemon};

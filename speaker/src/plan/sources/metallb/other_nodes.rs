@@ -27,30 +27,6 @@ pub(in crate::plan) struct OtherNodes<'a> {
 /// Nodes that advertise a Service, and the address families in which routers receive it.
 type Advertising<'a> = Arc<[(&'a str, AddressFamilies)]>;
 
-/// Whether a BGPAdvertisement selects a Service of a pool, and a member that has a BGPPeer for it; whatever its endpoints and sessions.
-pub(in crate::plan) fn any_member_may_advertise(
-    snapshot: &Snapshot,
-    config: &Config,
-    pool: &str,
-    service: &Service,
-) -> bool {
-    for ad in &config.bgp_advertisements {
-        if !ad.pools.contains(pool) || !ad.matches_service(&service.labels) {
-            continue;
-        }
-        for node in snapshot.view.members.keys().filter_map(|name| snapshot.node(name)) {
-            if snapshot.is_excluded(node) || !ad.covers_node(&node.labels) {
-                continue;
-            }
-            let mut peers = config.peers.values().filter(|peer| ad.peers.contains(&peer.name) && peer.is_complete());
-            if peers.any(|peer| peer.covers_node(&node.labels)) {
-                return true;
-            }
-        }
-    }
-    false
-}
-
 // === impl OtherNodes ===
 
 impl<'a> OtherNodes<'a> {

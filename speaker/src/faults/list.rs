@@ -1,0 +1,122 @@
+//! The present faults of a speaker. Their changes become log lines and events.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ferrolb_config::ObjectRef;
+use ferrolb_source::{Event, EventType};
+
+use crate::admin::{Fault, FaultCode, Sender};
+use crate::node::{COMPONENT, Time};
+use crate::plan::Snapshot;
+
+/// Interval at which an event is repeated: API servers delete events after an hour.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
+/// Least time between two events of a fault that comes and goes.
+const RELAPSE_INTERVAL: Duration = Duration::from_secs(60);
+/// Log lines, and events for Nodes, of one code in one update. One cause may concern all Services or Nodes.
+const MAX_OF_CODE: usize = 10;
+/// Events in one update. The others follow in the next ones, and leave room for statuses in the writer's queue.
+const MAX_EVENTS: usize = 100;
+
+/// The list.
+#[derive(Debug, Default)]
+pub struct FaultList {
+    present: BTreeMap<Fault, Entry>,
+    /// The faults whose event was sent within [`RELAPSE_INTERVAL`], with its time.
+    recent: BTreeMap<Fault, Time>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// `None`: the fault is in the log.
+    log_at: Option<Time>,
+    event_at: Time,
+}
+
+impl FaultList {
+    /// The faults and remarks, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &Fault> {
+        self.present.keys()
+    }
+
+    /// Replaces the faults, logs the changes, and returns the events that are due.
+    pub fn update(&mut self, now: Time, faults: Vec<Fault>, snapshot: &Snapshot) -> Vec<Event> {
+        let mut ended = std::mem::take(&mut self.present);
+        for fault in faults {
+            let at = now + fault.code.definition().delay;
+            let entry = ended.remove(&fault).unwrap_or(Entry { log_at: Some(at), event_at: at });
+            self.present.insert(fault, entry);
+        }
+
+        let logged = ended.iter().filter(|(fault, entry)| fault.code.is_fault() && entry.log_at.is_none());
+        for (fault, more) in limited(logged.map(|(fault, _)| fault)) {
+            tracing::info!(fault = %fault.code, object = fault.object, more, "a fault has ended");
+        }
+        let begun =
+            self.present.iter_mut().filter_map(|(fault, entry)| entry.log_at.take_if(|at| *at <= now).map(|_| fault));
+        for (Fault { code, object, message, .. }, more) in limited(begun) {
+            if code.is_fault() {
+                tracing::warn!(fault = %code, object, more, "{message}");
+            } else {
+                tracing::info!(remark = %code, object, more, "{message}");
+            }
+        }
+
+        self.recent.retain(|_, sent| now < *sent + RELAPSE_INTERVAL);
+        self.events(now, snapshot)
+    }
+
+    fn events(&mut self, now: Time, snapshot: &Snapshot) -> Vec<Event> {
+        let mut events = Vec::new();
+        let mut of_nodes = BTreeMap::<FaultCode, usize>::new();
+        for (fault, entry) in self.present.iter_mut().filter(|(_, entry)| entry.event_at <= now) {
+            if events.len() == MAX_EVENTS {
+                break;
+            }
+            let Some(event) = event(fault, snapshot).filter(|_| !self.recent.contains_key(fault)) else { continue };
+            entry.event_at = now + REPEAT_INTERVAL;
+            self.recent.insert(fault.clone(), now);
+
+            let count = of_nodes.entry(fault.code).or_default();
+            let is_of_node = &*event.object.kind == "Node";
+            *count += usize::from(is_of_node);
+            if !is_of_node || *count <= MAX_OF_CODE {
+                events.push(event);
+            }
+        }
+        events
+    }
+}
+
+/// The first faults of each code. The last of them has the number of those that are left out.
+fn limited<'a>(faults: impl Iterator<Item = &'a Fault>) -> Vec<(&'a Fault, Option<usize>)> {
+    let mut first = Vec::new();
+    for of_code in faults.collect::<Vec<_>>().chunk_by(|a, b| a.code == b.code) {
+        for (number, fault) in (1..=MAX_OF_CODE).zip(of_code) {
+            first.push((*fault, Some(of_code.len() - number).filter(|more| number == MAX_OF_CODE && *more > 0)));
+        }
+    }
+    first
+}
+
+/// `None`: the fault has no event, or another speaker sends it.
+fn event(fault: &Fault, snapshot: &Snapshot) -> Option<Event> {
+    let (sender, reason) = fault.code.definition().event?;
+    let me = snapshot.me.as_str();
+    // A speaker that is cut off, or has not read all resources yet, does not speak for the cluster.
+    let is_alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
+    let is_first = snapshot.is_first_member() && !is_alone && !snapshot.cluster.awaits_bgp;
+    if sender == Sender::First && !is_first && fault.name_of("Node") != Some(me) {
+        return None;
+    }
+
+    let (object, message) =
+        if let Some((namespace, name)) = fault.name_of("Service").and_then(|key| key.split_once('/')) {
+            (ObjectRef::new("Service", namespace, name), fault.message.clone())
+        } else {
+            let node = fault.name_of("Node").filter(|_| sender == Sender::First).unwrap_or(me);
+            (ObjectRef::new("Node", "", node), format!("{}: {}", fault.object, fault.message))
+        };
+    Some(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT })
+}

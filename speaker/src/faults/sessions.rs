@@ -1,0 +1,75 @@
+//! The faults of BGP and BFD, and of other BGP daemons on the node.
+
+use super::driver_state::DriverState;
+use super::speaker::waiting;
+use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
+use crate::node::Node;
+use crate::plan::{Snapshot, Wait, is_given_to_speaker, lacks_daemon};
+
+pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>) {
+    let snapshot = node.snapshot();
+    faults.extend(of_sessions(&drivers.bgp));
+    for wait in &node.plan().bgp.waits {
+        faults.push(match wait {
+            Wait::Bird(port) | Wait::Mesh(port) => Fault::new(FaultCode::OtherDaemon, "Port", port, wait.to_string()),
+            Wait::Router(router) => Fault::new(FaultCode::OtherDaemon, "Router", router, wait.to_string()),
+            Wait::Felix => Fault::new(FaultCode::Waiting, "Node", &snapshot.me, wait.to_string()),
+            Wait::Tunnel(_) => Fault::new(FaultCode::PodsUnreachable, "Node", &snapshot.me, wait.to_string()),
+        });
+    }
+
+    if let Some(awaited) = awaited_compat(snapshot, drivers.has_compat) {
+        faults.push(Fault { code: FaultCode::NoDaemon, ..waiting(snapshot.me.as_str(), awaited) });
+    } else if let Some(error) = &drivers.socket_error {
+        let message = format!("another BGP daemon would not be noticed; load the kernel module tcp_diag: {error}");
+        faults.push(Fault::new(FaultCode::NotChecked, "Node", &snapshot.me, message));
+    } else if lacks_daemon(snapshot) {
+        let message = "it has no BGP daemon: the speaker leaves it to Calico's BIRD, which does not listen; see the node's \
+            calico-node pod, and `ferrolb migrate calico`";
+        faults.push(Fault::new(FaultCode::NoDaemon, "Node", &snapshot.me, message));
+    }
+}
+
+/// What the speaker lacks on a node that has moved to it from BIRD. It is not ready then, so the update that has dropped the values stops.
+pub(crate) fn awaited_compat(snapshot: &Snapshot, has_compat: bool) -> Option<&'static str> {
+    let is_needed = is_given_to_speaker(snapshot) && snapshot.cluster.resources.route_distribution.is_empty();
+    (is_needed && !has_compat).then_some(
+        "routeDistribution.compat=calico: its node has moved from Calico's BIRD, and has no BGP daemon now; restore the values \
+         with `helm rollback`, or remove the Node's label ferrolb.io/bgp-daemon if it needs no BGP",
+    )
+}
+
+/// The faults of BGP and BFD.
+pub fn of_sessions(bgp: &Bgp) -> Vec<Fault> {
+    let mut faults: Vec<Fault> = bgp.peers.iter().filter_map(of_peer).collect();
+    for listener in &bgp.listeners {
+        if let Some(error) = &listener.error {
+            let vrf = listener.device.as_ref().map(|device| format!(" in VRF {device}")).unwrap_or_default();
+            let message = format!("passive sessions{vrf} cannot be accepted: {error}");
+            faults.push(Fault::new(FaultCode::SessionDown, "Port", listener.port, message));
+        }
+    }
+    faults
+}
+
+fn of_peer(peer: &BgpPeer) -> Option<Fault> {
+    if peer.session.is_none() {
+        let cause = with_colon(peer.problem.as_ref().or(peer.last_error.as_ref()));
+        return Some(if let Some(node) = &peer.node {
+            let message = format!("the BGP session with it is down{cause}");
+            Fault::new(FaultCode::SessionDown, "Node", node, message)
+        } else {
+            let message = format!("the session with {} is down{cause}", peer.remote);
+            Fault::new(FaultCode::SessionDown, "BGPPeer", &peer.name, message)
+        });
+    }
+
+    let bfd = peer.bfd.as_ref().filter(|bfd| bfd.state != "Up")?;
+    let cause = with_colon(bfd.problem.as_ref().or(bfd.cause.as_ref()));
+    let message = format!("BFD with {} is down, so only the hold timer detects a failure{cause}", peer.remote);
+    Some(Fault::new(FaultCode::BfdDown, "BGPPeer", &peer.name, message))
+}
+
+fn with_colon(cause: Option<&String>) -> String {
+    cause.map(|cause| format!(": {cause}")).unwrap_or_default()
+}

@@ -1,0 +1,114 @@
+//! The faults of pools, owners and gateways that are outside their subnets.
+
+use ferrolb_api::labels::ON_LINK;
+use ferrolb_config::{AddressRange, Config, Interfaces, Pool};
+use ipnet::IpNet;
+
+use crate::admin::{Fault, FaultCode};
+use crate::node::Node;
+use crate::plan::{Snapshot, subnets};
+
+pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
+    lost_subnets(node, faults);
+    for (service, message) in &node.plan().outside_subnet {
+        faults.push(Fault::new(FaultCode::OutsideSubnet, "Service", service, message));
+    }
+
+    let Some(config) = &node.snapshot().config else { return };
+    pools_outside_subnets(node, config, faults);
+    if let Some(subnets) = subnets::of_members(&node.snapshot().view) {
+        faults.extend(config.unused_gateways(subnets.iter()).iter().map(Fault::from));
+    }
+}
+
+/// Finds the subnets of announced addresses that this node still publishes, although its own address there is gone.
+fn lost_subnets(node: &Node, faults: &mut Vec<Fault>) {
+    let Snapshot { me, view, links, .. } = node.snapshot();
+    for subnet in view.facts.get(me).iter().flat_map(|facts| facts.subnets.iter().flatten()) {
+        let is_used = node.plan().l2.iter().any(|announcement| subnet.contains(&announcement.vip));
+        if is_used && links.subnets.iter().all(|(_, present)| present != subnet) {
+            let message = format!(
+                "its address in {subnet} is gone; it keeps the Services there for 30 s, and they may not answer"
+            );
+            faults.push(Fault::new(FaultCode::OutsideSubnet, "Node", me, message));
+        }
+    }
+}
+
+/// Finds layer 2 pools for which no host sends ARP or NDP requests to this node.
+fn pools_outside_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) {
+    let of_members = subnets::in_elections(node.snapshot());
+    for pool in config.pools.values() {
+        // Routers learn such a pool by BGP, wherever it is.
+        if config.bgp_advertisements.iter().any(|ad| ad.pools.contains(&pool.name))
+            || pool.labels.get(ON_LINK) == Some("true")
+        {
+            continue;
+        }
+        let Some(mut subnets) = subnets_for(pool, node, config) else { continue };
+        // The nodes inside are elected, or the owner reports why not.
+        if config.l2_advertisements.iter().filter(|ad| ad.pools.contains(&pool.name)).all(subnets::count_for) {
+            subnets.extend(&of_members);
+        }
+
+        for range in &pool.ranges {
+            if !subnets.iter().any(|subnet| subnet.contains(&range.first()) && subnet.contains(&range.last())) {
+                faults.extend(range_outside(node, pool, range, &subnets));
+            }
+        }
+    }
+}
+
+/// Judges a range outside the `subnets` by the requests for its addresses. `None`: only its owners can tell, and this node is none.
+fn range_outside(node: &Node, pool: &Pool, range: &AddressRange, subnets: &[IpNet]) -> Option<Fault> {
+    let Snapshot { me, view, .. } = node.snapshot();
+    let is_outside = |address| range.contains(address) && !subnets.iter().any(|subnet| subnet.contains(&address));
+
+    let mut own = node.links().layer2().vips.iter().filter(|(address, _)| is_outside(**address)).peekable();
+    let is_owner = own.peek().is_some();
+    if own.any(|(_, vip)| vip.counters.requests_received > 0) {
+        let message = format!("{range} is outside the nodes' subnets, and is reached by an on-link route");
+        return Some(Fault::new(FaultCode::OnLinkPool, "IPAddressPool", &pool.name, message));
+    }
+
+    // If other nodes are in the subnet, their requests say nothing about this node.
+    let mut known = view.facts.values().flat_map(|facts| facts.subnets.iter().flatten());
+    let mut owned =
+        node.plan().verdicts.iter().filter(|verdict| verdict.owner.as_ref().is_some_and(|owner| owner != me));
+    if !is_owner
+        && !known.any(|subnet| subnet.contains(&range.first()))
+        && owned.any(|verdict| is_outside(verdict.address))
+    {
+        return None;
+    }
+
+    let message = format!(
+        "{range} is not within a subnet of the interfaces that announce it, so clients do not ask for it by ARP or NDP; use addresses \
+         of the nodes' subnet, or give the router an on-link route and the pool the label {ON_LINK}=true"
+    );
+    Some(Fault::new(FaultCode::PoolOutsideSubnet, "IPAddressPool", &pool.name, message))
+}
+
+/// The subnets of the interfaces on which this node may announce a pool; `None`: there is no such interface.
+fn subnets_for(pool: &Pool, node: &Node, config: &Config) -> Option<Vec<IpNet>> {
+    let snapshot = node.snapshot();
+    let me = snapshot.node(&snapshot.me).filter(|me| !snapshot.is_excluded(me))?;
+    let links = node.links().all();
+
+    let mut subnets: Option<Vec<IpNet>> = None;
+    for ad in &config.l2_advertisements {
+        if !ad.pools.contains(&pool.name) || !ad.covers_node(&me.labels) {
+            continue;
+        }
+        for link in node.links().usable().filter_map(|interface| links.get(interface.index)) {
+            let is_allowed = match &ad.interfaces {
+                Interfaces::All => true,
+                Interfaces::Named(names) => names.contains(&link.name),
+            };
+            if is_allowed {
+                subnets.get_or_insert_default().extend(&link.addresses);
+            }
+        }
+    }
+    subnets
+}

@@ -196,44 +196,58 @@ fn imported(file: &Path, text: &str) -> Vec<PathBuf> {
     found
 }
 
-fn defines(text: &str, name: &str) -> bool {
-    text.lines().filter(|line| line.starts_with("pub")).any(|line| {
+/// The names of the types and functions that a file defines.
+fn definitions(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.starts_with([' ', '/'])).filter_map(|line| {
         let words = line.split([' ', '<', '(', ':', ';']);
-        words.skip_while(|word| !["struct", "enum", "trait", "type", "fn"].contains(word)).nth(1) == Some(name)
+        words.skip_while(|word| !["struct", "enum", "trait", "type", "fn"].contains(word)).nth(1)
     })
 }
 
-/// A folder counts as one module, with the imports of its `mod.rs` and of all its other files.
 #[test]
-fn no_modules_of_a_folder_import_each_other_in_a_circle() {
+fn no_files_import_each_other_in_a_circle() {
     let mut files = Vec::new();
     for package in metadata().packages {
         sources(package.manifest_path.with_file_name("src").as_std_path(), &mut files);
     }
     files.retain(|file| !["lib.rs", "main.rs"].iter().any(|root| file.ends_with(root)));
     files.retain(|file| !file.iter().rev().take(2).any(|name| name.to_str().unwrap().contains("test")));
-    let texts: BTreeMap<PathBuf, String> =
-        files.iter().map(|file| (module(file), std::fs::read_to_string(file).unwrap())).collect();
+    let texts: Vec<_> = files.iter().map(|file| (file, std::fs::read_to_string(file).unwrap())).collect();
 
-    let mut imports: BTreeMap<&Path, BTreeSet<&Path>> = BTreeMap::new();
-    for file in &files {
-        let (own, text) = texts.get_key_value(&module(file)).unwrap();
-        for path in imported(file, text).iter().filter(|path| !path.starts_with(own)) {
-            // The two modules that part at the closest common folder. An item of that folder may be a re-export.
-            let from = own.ancestors().find(|from| path.starts_with(from.parent().unwrap())).unwrap();
-            let name = path.strip_prefix(from.parent().unwrap()).unwrap().iter().next().unwrap().to_str().unwrap();
-            let siblings = texts.iter().filter(|(other, _)| *other != from && other.parent() == from.parent());
-            for (other, _) in siblings.filter(|(other, text)| other.ends_with(name) || defines(text, name)) {
-                imports.entry(from).or_default().insert(other);
+    // The file of each path: that of a module or of its item, or else of an item that a folder may re-export.
+    let mut places = BTreeMap::new();
+    for (file, text) in &texts {
+        places.insert(module(file), *file);
+        for name in definitions(text) {
+            places.insert(module(file).join(name), *file);
+        }
+        for name in text.lines().filter(|line| line.starts_with("pub")).flat_map(definitions) {
+            places.entry(module(file).with_file_name(name)).or_insert(*file);
+        }
+    }
+
+    let mut imports: BTreeMap<&PathBuf, BTreeSet<&PathBuf>> = BTreeMap::new();
+    for (file, text) in &texts {
+        for path in imported(file, text) {
+            let Some(other) = path.ancestors().find_map(|path| places.get(path)) else { continue };
+            // A state machine may spread its methods over the files below it. The speaker's drivers may not.
+            let is_part =
+                module(file).starts_with(module(other)) && !file.to_str().unwrap().contains("speaker/src/run/");
+            if other != file && !is_part {
+                imports.entry(file).or_default().insert(other);
             }
         }
     }
 
-    // A module is in no circle if it imports no remaining one, or none imports it.
-    while let Some((&outside, _)) = imports.iter().find(|(name, used)| {
-        used.iter().all(|other| !imports.contains_key(other)) || imports.values().all(|used| !used.contains(*name))
-    }) {
-        imports.remove(outside);
+    // A file is in no circle if it imports no remaining one, or none imports it.
+    loop {
+        let used = imports.values().flatten().filter(|file| imports.contains_key(*file));
+        let remaining: BTreeSet<&PathBuf> = used.copied().collect();
+        let before = imports.len();
+        imports.retain(|file, used| remaining.contains(file) && !used.is_disjoint(&remaining));
+        if imports.len() == before {
+            break;
+        }
     }
-    assert!(imports.is_empty(), "these modules are in a circle: {imports:#?}");
+    assert!(imports.is_empty(), "these files are in a circle: {imports:#?}");
 }

@@ -11,7 +11,7 @@ use ferrolb_bgp::wire::Attributes;
 use ipnet::IpNet;
 use tokio::sync::mpsc;
 
-use super::BgpSpeaker;
+use super::drivers::BgpSpeaker;
 use super::status::{advertised_row, received_row};
 use crate::admin::{BgpTables, Direction, Reply};
 use crate::node::{Node, Sessions};

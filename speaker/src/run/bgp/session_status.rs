@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use ferrolb_api::v1alpha1::{BGPSessionFamily, BGPSessionStatusStatus};
 use ferrolb_bgp::driver::{PeerConfig, PeerStatus};
@@ -11,19 +10,9 @@ use ferrolb_bgp::session::State;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::drivers::{BgpSpeaker, StateChange, label};
 use super::status::{Clock, family_name};
-use super::{BgpSpeaker, label};
 use crate::node::{SessionStatuses, Sessions};
-
-/// The last change of state of a session.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct StateChange {
-    state: &'static str,
-    /// Time at which the session was Established, by the monotonic clock.
-    established: Option<Instant>,
-    /// The time of the change, to the second. Stored because the system clock may be adjusted.
-    at: Timestamp,
-}
 
 impl StateChange {
     /// The last change of state: `before`, unless the state has changed since.

@@ -10,7 +10,7 @@ use ferrolb_bgp::session::{RemoteAs, Session};
 use ferrolb_bgp::wire::{AsPath, Attributes, Capability, Family, NextHop, Origin, SegmentKind};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{BgpSpeaker, label};
+use super::drivers::{BgpSpeaker, label};
 use crate::admin::{self, BfdSession, BgpFamily, BgpListener, BgpPeer, BgpRoute, BgpSession};
 use crate::node::Sessions;
 use crate::run::clock::now;

@@ -16,10 +16,10 @@
 //! | draining | the node is cordoned or tainted, and hands over | `kubectl drain`, RFC 8326 |
 //! | [`Recorder`](record::Recorder) | writes the inputs and outputs of a `Node`; [`record::replay`] compares them with this build | |
 //! | [`Request`](admin::Request), [`Response`](admin::Response) | the protocol of the admin socket | |
-//! | [`Fault`](admin::Fault) | a condition that harms clients, as `ferrolb status` lists it; found by [`faults`] | |
+//! | [`Fault`](admin::Fault) | a condition that harms clients, or a remark, as `ferrolb status` lists it; found by [`faults`] | |
 //! | [`Rings`](rings::Rings) | for each address, the other nodes that may have a connection to it | |
 //! | [`ControlPlane`](control_plane::ControlPlane) | the address of the API server, which a speaker can announce in place of Services | kubeadm's `controlPlaneEndpoint` |
-//! | [`Prober`](reachability::Prober) | finds nodes whose machine is down, for `--fail-endpoints` | |
+//! | [`Prober`](reachability::Prober) | the part of the `Node` that gives the verdict on each other machine | |
 //!
 //! `run` connects the `Node` to gossip, links, ARP, BGP and the API server. It needs Linux and the feature `driver`.
 #![cfg_attr(

@@ -177,3 +177,20 @@ fn a_speaker_without_its_api_server_says_what_it_waits_for_and_counts_the_failur
     speaker.kill().unwrap();
     speaker.wait().unwrap();
 }
+
+mod with_kubernetes {
+    use ferrolb_lab::{Api, Options, apiserver};
+
+    use super::{lab_with, status_names};
+
+    #[test]
+    fn a_node_health_report_that_cannot_be_written_is_a_fault() {
+        let Some(_) = apiserver::available().unwrap() else { return };
+        // The lab grants only the rights of the default values.
+        let speaker_flags = vec!["--fail-endpoints".to_owned()];
+        let Some((lab, _)) = lab_with(Options { nodes: 1, api: Api::Kube, speaker_flags, ..Options::default() }) else {
+            return;
+        };
+        status_names(&lab, "node-1", &["writeFailed", "nodehealthreports"]);
+    }
+}

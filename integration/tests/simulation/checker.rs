@@ -61,6 +61,10 @@ pub(crate) enum Invariant {
     Reported,
     /// Some node answers at every moment while an address is handed over.
     MakeBeforeBreak,
+    /// The kernel has the desired nftables tables, or an error says that it refuses them.
+    Tables,
+    /// A machine that has stopped answering counts as dead, and none does because of lost probes.
+    Machines,
     /// The cluster converges.
     Rest,
     /// Between two live nodes, pods reach pods.

@@ -201,7 +201,8 @@ impl Simulation {
         let machine = &self.machines[&node];
         let labelled_nodes_only = self.kubernetes.distribution.as_ref().is_some_and(|objects| objects.is_migrating());
         let control_plane = self.kubernetes.control_plane.clone();
-        let options = Options { labelled_nodes_only, control_plane, ..Options::default() };
+        let options =
+            Options { labelled_nodes_only, ping: control_plane.is_none(), control_plane, ..Options::default() };
         let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
             .with_address(self.kubernetes.gossip_address(node))
             .with_uptime(Some(machine.uptime(self.now)));

@@ -12,6 +12,7 @@ use ferrolb_fib::routes::{BIRD, Gateway, Hop, MAIN_TABLE, OtherRoute, PROTOCOL, 
 use ipnet::IpNet;
 
 use super::bird::Bird;
+use super::tables::MemoryTables;
 use super::{KubernetesState, Node};
 
 /// Index of the interface that leads to the other nodes.
@@ -33,6 +34,7 @@ const GATEWAY: Node = Node(253);
 /// A machine that has power.
 pub(crate) struct Machine {
     pub(crate) kernel: MemoryKernel,
+    pub(crate) tables: MemoryTables,
     pub(crate) bird: Option<Bird>,
     /// Whether a speaker has had a BGP session since the boot, and has left its marker.
     pub(crate) had_session: bool,
@@ -60,7 +62,7 @@ impl Machine {
                 }
             }
         }
-        Self { kernel, bird: None, had_session: false, uptime: (now, uptime) }
+        Self { kernel, tables: MemoryTables::default(), bird: None, had_session: false, uptime: (now, uptime) }
     }
 
     /// Time since the boot.

@@ -1,4 +1,4 @@
-//! A simulated cluster in virtual time: the real gossip, decisions, BGP sessions and kernel routes of every node on a network that
+//! A simulated cluster in virtual time: the real gossip, decisions, BGP sessions, routes and tables of every node on a network that
 //! loses, delays and cuts.
 //!
 //! * `Simulation`: event queue, processes and network; everything follows from one seed;
@@ -46,6 +46,7 @@ mod shares;
 mod state;
 mod statuses;
 mod subnets;
+mod tables;
 mod tcp;
 
 use std::collections::BTreeMap;

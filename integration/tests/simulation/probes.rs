@@ -1,24 +1,26 @@
-//! The real prober of a speaker, with the packets that its driver sends.
+//! The probes of a speaker on their way, and the rule for its verdicts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{NodeName, View};
-use ferrolb_speaker::reachability::{Probe, ProbeResult, Prober};
+use ferrolb_gossip::NodeName;
+use ferrolb_speaker::reachability::{MachineState, Probe, ProbeResult};
 
 use super::Node;
 use crate::network::KUBELET_PORT;
 
 /// Time that an answer takes.
 const ROUND_TRIP: Duration = Duration::from_micros(600);
+/// Number of probes in one check.
+const CHECK: u32 = 3;
 
-/// The prober and its running probes.
+/// The running probes.
 #[derive(Default)]
 pub(crate) struct Probes {
-    prober: Prober,
+    /// So many probes to a node are lost before one passes.
+    pub(crate) losses: u32,
     running: Vec<RunningProbe>,
-    /// The nodes that were reported as unreachable last.
-    unreachable: BTreeSet<NodeName>,
+    targets: BTreeMap<NodeName, Target>,
 }
 
 struct RunningProbe {
@@ -28,54 +30,88 @@ struct RunningProbe {
     due: Instant,
 }
 
+/// What has really happened to the probes to one node.
+#[derive(Default)]
+struct Target {
+    /// The last answer that the node gave as a member.
+    answered_at: Option<Instant>,
+    /// The probes since the last answer: those that were lost, and those that the machine did not answer.
+    lost: u32,
+    unanswered: u32,
+    /// The silent results since the node was last a member or dead.
+    silent_results: u32,
+}
+
 // === impl Probes ===
 
 impl Probes {
-    /// Takes a new view.
-    pub(crate) fn members(&mut self, now: Instant, view: &View) {
-        self.prober.members(now, view);
-    }
-
-    /// Lets time pass; `answering` are the ports that answer now. Returns the unreachable nodes if they have changed.
-    pub(crate) fn run(&mut self, now: Instant, answering: &BTreeSet<(Node, u16)>) -> Option<BTreeSet<NodeName>> {
+    /// Lets time pass; `answering` are the ports that answer now. Returns a wrong verdict.
+    pub(crate) fn run(
+        &mut self,
+        now: Instant,
+        node: &mut ferrolb_speaker::Node,
+        answering: &BTreeSet<(Node, u16)>,
+    ) -> Option<String> {
+        let mut wrong = None;
         for mut running in std::mem::take(&mut self.running) {
             if running.due > now {
                 self.running.push(running);
-            } else if running.is_lost {
-                self.prober.result(now, &running.probe, ProbeResult::Silent);
-            } else if running.is_answered(answering) {
-                self.prober.result(now, &running.probe, ProbeResult::Answered);
+                continue;
+            }
+
+            let name = &running.probe.node;
+            let target = self.targets.entry(name.clone()).or_default();
+            let before = node.machines().state(name.as_str());
+            if running.is_lost {
+                node.probed(now, &running.probe, ProbeResult::Silent);
+                let mistake = target.judge(now, before, node.machines().state(name.as_str()));
+                wrong = wrong.or(mistake.map(|mistake| format!("{name} {mistake}")));
+                continue;
+            }
+
+            if !running.is_answered(answering) {
+                target.unanswered += 1;
+            } else if target.lost < self.losses {
+                target.lost += 1;
             } else {
-                running.is_lost = true;
-                running.due = now + running.probe.timeout();
-                self.running.push(running);
+                node.probed(now, &running.probe, ProbeResult::Answered);
+                let is_member = running.probe.is_member && before == MachineState::Member;
+                *target = Target { answered_at: is_member.then_some(now).or(target.answered_at), ..Target::default() };
+                continue;
+            }
+            running.is_lost = true;
+            running.due = now + running.probe.timeout();
+            self.running.push(running);
+        }
+
+        if node.next_probe().is_some_and(|at| at <= now) {
+            for probe in node.poll_probes(now) {
+                self.running.push(RunningProbe { probe, is_lost: false, due: now + ROUND_TRIP });
             }
         }
-        while let Some(probe) = self.prober.poll(now) {
-            self.running.push(RunningProbe { probe, is_lost: false, due: now + ROUND_TRIP });
-        }
-
-        let unreachable: BTreeSet<NodeName> = self.prober.unreachable().into_keys().collect();
-        if unreachable == self.unreachable {
-            return None;
-        }
-        self.unreachable.clone_from(&unreachable);
-        Some(unreachable)
+        wrong
     }
 
-    /// Time at which to call [`run`](Self::run).
+    /// Time at which a running probe ends.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.running.iter().map(|running| running.due).chain(self.prober.next_deadline()).min()
+        self.running.iter().map(|running| running.due).min()
     }
+}
 
-    /// Whether a probe waits for its answer.
-    pub(crate) const fn is_probing(&self) -> bool {
-        !self.running.is_empty()
-    }
+// === impl Target ===
 
-    /// The nodes that count as dead.
-    pub(crate) fn unreachable(&self) -> BTreeSet<Node> {
-        self.unreachable.iter().filter_map(Node::named).collect()
+impl Target {
+    /// Judges the verdicts before and after a silent result.
+    fn judge(&mut self, now: Instant, before: MachineState, after: MachineState) -> Option<&'static str> {
+        self.silent_results =
+            if matches!(after, MachineState::Member | MachineState::Dead(_)) { 0 } else { self.silent_results + 1 };
+        let was_verified = self.answered_at.is_some_and(|at| now < at + Duration::from_secs(30));
+        match (before, after) {
+            (MachineState::Dead(_), _) => None,
+            (_, MachineState::Dead(_)) => (self.unanswered == 0).then_some("counts as dead because of lost probes"),
+            // The first results may be those of a check that gossip's verdict has cancelled.
+            _ => (was_verified && self.silent_results >= 2 * CHECK).then_some("is silent, and does not count as dead"),
+        }
     }
 }
 

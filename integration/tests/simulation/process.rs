@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_fib::memory::MemoryKernel;
-use ferrolb_fib::plan::Owner;
 use ferrolb_fib::reconciler::{Input as ReconcilerInput, Reconciler};
 use ferrolb_gossip::{Gossip, Input, Output, View};
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
@@ -22,6 +21,7 @@ use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observa
 use ferrolb_speaker::plan::{Announcement, l2_peers};
 
 use super::bgp::Bgp;
+use super::checker::Invariant;
 use super::distribution::{Distribution, Values};
 use super::kubernetes::{Defect, KubernetesState, is_router};
 use super::limits::STALL_TOLERANCE;
@@ -29,6 +29,7 @@ use super::machine::{INTERFACE, INTERFACE_NAME, Machine};
 use super::probes::Probes;
 use super::router::Routers;
 use super::statuses::Statuses;
+use super::tables::TableThread;
 use super::tcp::{Call, Socket, SocketEvent};
 
 /// Number of datagrams that fit into a socket's receive buffer, with the usual limit of 212,992 bytes and the overhead for each
@@ -55,8 +56,10 @@ pub(crate) struct Process {
     distribution: Option<Arc<Distribution>>,
     values: Option<Values>,
     reconciler: Reconciler,
-    /// `None` until routes are distributed.
-    probes: Option<Probes>,
+    pub(crate) probes: Probes,
+    tables: TableThread,
+    /// The first rule that the tables or the verdicts on machines have broken.
+    pub(crate) violation: Option<(Invariant, String)>,
     /// Whether the node may have decided anything about routes since the last call of `take_decided`.
     decided: bool,
     /// Whether the node has its gossip address.
@@ -115,7 +118,9 @@ impl Process {
             distribution: None,
             values: None,
             reconciler: Reconciler::default(),
-            probes: None,
+            probes: Probes::default(),
+            tables: TableThread::default(),
+            violation: None,
             decided: false,
             has_address: true,
             links_changed: true,
@@ -222,12 +227,12 @@ impl Process {
 
     /// Whether a probe waits for its answer.
     pub(crate) fn is_probing(&self) -> bool {
-        self.probes.as_ref().is_some_and(Probes::is_probing)
+        self.probes.next_deadline().is_some()
     }
 
     /// The nodes whose machines have not answered the probes of this speaker.
     pub(crate) fn dead_nodes(&self) -> BTreeSet<super::Node> {
-        self.probes.as_ref().map(Probes::unreachable).unwrap_or_default()
+        self.node.machines().unreachable().keys().filter_map(super::Node::named).collect()
     }
 
     /// The nodes that the speaker names as having no working route, with the causes.
@@ -355,7 +360,12 @@ impl Process {
     pub(crate) fn task_due(&self) -> Option<Instant> {
         let mut deadlines = vec![self.node.next_deadline(), self.bgp.next_deadline(), self.routers.next_deadline()];
         if self.phase() == Phase::Working {
-            deadlines.extend([self.reconciler.next_deadline(), self.probes.as_ref().and_then(Probes::next_deadline)]);
+            deadlines.extend([
+                self.reconciler.next_deadline(),
+                self.tables.next_deadline(),
+                self.probes.next_deadline(),
+                self.node.next_probe(),
+            ]);
         }
         deadlines.into_iter().flatten().min()
     }
@@ -400,9 +410,6 @@ impl Process {
         }
         if let Some(view) = self.pending_view.take() {
             self.announcer.handle(now, l2::Input::Peers(l2_peers(&view)));
-            if let Some(probes) = &mut self.probes {
-                probes.members(now, &view);
-            }
             self.handle(now, NodeInput::View(view), &mut commands);
         }
         if self.node.next_deadline().is_some_and(|due| due <= now) {
@@ -435,7 +442,14 @@ impl Process {
         while let Some(seen) = self.seen.pop_front() {
             self.observe(now, Observation::AddressSeen(seen), &mut commands);
         }
-        while let Some(observation) = self.run_drivers(now, &mut machine.kernel, answering) {
+        if self.phase() == Phase::Working {
+            let of_probes = self.probes.run(now, &mut self.node, answering).map(|what| (Invariant::Machines, what));
+            self.decided |= self.node.outputs().len() > 0;
+            self.act(now, &mut commands);
+            let of_tables = self.tables.run(now, &self.node, &mut machine.tables).map(|what| (Invariant::Tables, what));
+            self.violation = self.violation.take().or(of_probes).or(of_tables);
+        }
+        while let Some(observation) = self.run_drivers(now, &mut machine.kernel) {
             self.observe(now, observation, &mut commands);
         }
         machine.had_session |= self.bgp.established().next().is_some();
@@ -459,13 +473,8 @@ impl Process {
         }
     }
 
-    /// Runs BGP, the reconciler and the probes. Returns the next observation of any of them.
-    fn run_drivers(
-        &mut self,
-        now: Instant,
-        kernel: &mut MemoryKernel,
-        answering: &BTreeSet<(super::Node, u16)>,
-    ) -> Option<Observation> {
+    /// Runs BGP and the reconciler. Returns the next observation of either.
+    fn run_drivers(&mut self, now: Instant, kernel: &mut MemoryKernel) -> Option<Observation> {
         let of_bgp = self.run_bgp(now);
         // A speaker that shuts down leaves the kernel alone, and observes nothing.
         if self.phase() != Phase::Working {
@@ -484,7 +493,7 @@ impl Process {
         {
             return Some(Observation::KernelRoutes(Arc::clone(report)));
         }
-        self.probes.as_mut()?.run(now, answering).map(Observation::Unreachable)
+        None
     }
 
     /// Runs BGP: sockets, then timers. Returns the next observation of BGP or BFD.
@@ -545,9 +554,6 @@ impl Process {
                 }
                 NodeOutput::Bgp(command) => self.change_bgp(now, command),
                 NodeOutput::KernelRoutes(desired) => {
-                    if self.probes.is_none() && matches!(desired.plan.owner, Owner::Ferrolb | Owner::Bird) {
-                        self.probes.insert(Probes::default()).members(now, &self.gossip.view());
-                    }
                     self.reconciler.handle(now, ReconcilerInput::Desired(desired));
                 }
                 NodeOutput::Interfaces(interfaces) => self.announcer.handle(now, l2::Input::Interfaces(interfaces)),

@@ -208,6 +208,7 @@ impl Run {
 
     /// Injects one fault, or two close together.
     fn inject_faults(&mut self) -> Result<(), Violation> {
+        self.disturb_hosts();
         if let Some(fault) = Fault::draw(&mut self.simulation) {
             self.inject(fault)?;
         }
@@ -225,6 +226,24 @@ impl Run {
             }
         }
         self.converge()
+    }
+
+    /// Plans faults of tables and probes for the time of the next fault. They excuse no move.
+    fn disturb_hosts(&mut self) {
+        let working = self.simulation.working();
+        let Some(node) = victim(&mut self.simulation, &working) else { return };
+        let rng = self.simulation.rng();
+        let faults = [
+            (0.4, Fault::FlushTables(node, rng.random())),
+            (0.3, Fault::RefuseTables(node, true)),
+            (0.4, Fault::LoseProbes(rng.random_range(0..=2))),
+        ];
+        for (share, fault) in faults {
+            if self.simulation.rng().random_bool(share) {
+                let delay = ms(self.simulation.rng(), 0..300);
+                self.plan(delay, fault);
+            }
+        }
     }
 
     /// Repairs the network, and most other faults, in any order.
@@ -331,6 +350,9 @@ impl Run {
             }),
             Fault::Drain(node, drained) => self.mark(*node, *drained, |kubernetes| kubernetes.drain(*node, *drained)),
             Fault::RouterLost(node) => self.lose_router(*node),
+            Fault::FlushTables(node, is_lost) => self.simulation.disturb_tables(*node, |tables| tables.flush(*is_lost)),
+            Fault::RefuseTables(node, refuses) => self.refuse_tables(*node, *refuses),
+            Fault::LoseProbes(losses) => self.simulation.lose_probes(*losses),
             Fault::Check(node, defect) => self.simulation.set_defect(*node, *defect),
             Fault::Endpoints(node, present) => {
                 let concerned = self.simulation.kubernetes.endpoints(*node, *present);
@@ -369,6 +391,14 @@ impl Run {
             self.checker.returns(&self.simulation);
         }
         self.simulation.lose_router(node);
+    }
+
+    fn refuse_tables(&mut self, node: Node, refuses: bool) {
+        self.simulation.disturb_tables(node, |tables| tables.refuses = refuses);
+        if refuses {
+            let lasts = ms(self.simulation.rng(), 100..2_000);
+            self.plan(lasts, Fault::RefuseTables(node, false));
+        }
     }
 
     /// Kills a process without a leave message. A node that was just starting may be alone now.
@@ -503,6 +533,6 @@ impl Run {
             }
         }
         self.simulation.wait_until(until);
-        Ok(())
+        self.simulation.check_speakers()
     }
 }

@@ -39,6 +39,7 @@ impl Statuses {
             | Report::Session { .. }
             | Report::SessionGone { .. }
             | Report::State(_)
+            | Report::Health(_)
             | Report::Network { .. } => {}
         }
     }

@@ -27,6 +27,11 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
         }
     }
 
+    for name in node.machines().silent_members() {
+        let code = if node.reports_health() { FaultCode::Unverifiable } else { FaultCode::Unprobed };
+        let message = "it answers no probe, so its crash cannot be told from the end of its speaker; allow ping between the nodes";
+        faults.push(Fault::new(code, "Node", name, message));
+    }
     for name in &view.flapping {
         let message = "it was declared down repeatedly: its link drops packets, or its CPUs are overloaded";
         faults.push(Fault::new(FaultCode::Flapping, "Node", name, message));

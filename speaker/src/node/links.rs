@@ -32,7 +32,7 @@ pub struct LocalLinks {
     pub(super) other_sockets: BTreeSet<OtherSocket>,
     /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
     felix_rules: Option<bool>,
-    dead_nodes: BTreeSet<NodeName>,
+    pub(super) dead_nodes: BTreeSet<NodeName>,
     forwarding_off: BTreeSet<Family>,
     pub(super) control_plane: Option<LocalState>,
     control_plane_addresses: Vec<IpAddr>,
@@ -82,7 +82,6 @@ impl LocalLinks {
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
             Observation::OtherSockets(_) => {}
             Observation::FelixRules(seen) => self.felix_rules = Some(*seen),
-            Observation::Unreachable(nodes) => self.dead_nodes.clone_from(nodes),
             Observation::ForwardingOff(families) => self.forwarding_off.clone_from(families),
             Observation::ControlPlane(state) => self.control_plane = Some(*state),
             Observation::ControlPlaneAddresses(addresses) => self.control_plane_addresses.clone_from(addresses),

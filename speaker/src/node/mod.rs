@@ -10,6 +10,7 @@ mod interfaces;
 mod journal;
 mod kernel;
 mod links;
+mod machines;
 mod mesh;
 mod observation;
 mod other_daemon;
@@ -38,6 +39,7 @@ use crate::plan::{
     Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, appears_draining, awaits_felix, l2_peers,
     replan,
 };
+use crate::reachability::Prober;
 pub use checkpoint::Checkpoint;
 use conflicts::Conflicts;
 pub use hand_over::Phase;
@@ -141,6 +143,7 @@ pub struct Node {
     sessions: Sessions,
     kernel: KernelRoutes,
     mesh: Mesh,
+    prober: Prober,
     other_daemon: OtherDaemon,
     journal: Journal,
     conflicts: Conflicts,
@@ -204,6 +207,7 @@ impl Node {
             sessions: Sessions::new(snapshot.me.as_str()),
             kernel: KernelRoutes::default(),
             mesh: Mesh::default(),
+            prober: Prober::default(),
             other_daemon: OtherDaemon::default(),
             journal: Journal::default(),
             conflicts: Conflicts::default(),
@@ -230,8 +234,8 @@ impl Node {
     }
 
     /// Handles an input and plans again.
-    pub fn handle(&mut self, now: Instant, input: Input) {
-        let now = self.begin(now);
+    pub fn handle(&mut self, instant: Instant, input: Input) {
+        let now = self.begin(instant);
         if self.phase != Phase::Working {
             return self.hand_over(now, input);
         }
@@ -244,6 +248,7 @@ impl Node {
             Input::View(view) => {
                 timers.members(now, &self.snapshot.view, &view);
                 self.sessions.connect_to_new_members(&self.snapshot.view, &view);
+                self.prober.members(instant, &view);
                 self.follow_departures(&view);
                 self.snapshot.view = view;
             }
@@ -279,6 +284,7 @@ impl Node {
             Input::Shutdown => return self.shut_down(now),
         }
         self.decide(now);
+        self.follow_verdicts();
     }
 
     /// Handles the expiry of [`Node::next_deadline`] and plans again.

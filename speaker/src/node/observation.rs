@@ -11,7 +11,7 @@ use ferrolb_config::any_or_none;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::reconciler;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
-use ferrolb_gossip::{Departure, NodeName, RingFacts, View};
+use ferrolb_gossip::{Departure, RingFacts, View};
 use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::ObservedState as Layer2Status;
 use ferrolb_source::{Family, KernelSetting};
@@ -52,8 +52,6 @@ pub enum Observation {
     Bfd(Arc<BfdStatus>),
     /// The statuses of BGP sessions by name of the router, with the time of day.
     SessionStatuses(SessionStatuses),
-    /// The nodes whose machines do not answer probes.
-    Unreachable(BTreeSet<NodeName>),
     /// The state of the routes that this node installs.
     KernelRoutes(Arc<reconciler::Report>),
     /// The facts of the rings; `None`: the node keeps no connections.
@@ -87,7 +85,10 @@ impl Node {
             self.observe_other_sockets(now, sockets);
         }
         if self.links.observe(&observation) {
-            self.follow_links(&observation);
+            if matches!(observation, Observation::Links(_)) {
+                self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
+            }
+            self.follow_links();
         }
         self.sessions.observe(now, &observation);
         self.outputs.extend(self.sessions.take_outputs());
@@ -141,11 +142,8 @@ impl Node {
         }
     }
 
-    /// Derives inputs from an observation of links.
-    fn follow_links(&mut self, observation: &Observation) {
-        if matches!(observation, Observation::Links(_)) {
-            self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
-        }
+    /// Derives inputs from the state of the links.
+    pub(super) fn follow_links(&mut self) {
         if let Some(stall) = self.links.next_stall() {
             self.outputs.push_back(Output::Handle(Input::Stalled(stall)));
         }
@@ -191,7 +189,6 @@ impl Node {
             | Observation::Layer2Hangs(_)
             | Observation::Bgp(_)
             | Observation::Bfd(_)
-            | Observation::Unreachable(_)
             | Observation::Rings(_)
             | Observation::ControlPlane(_)
             | Observation::KernelRoutes(_) => {}

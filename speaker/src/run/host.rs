@@ -1,4 +1,4 @@
-//! What the threads that change the host share.
+//! What the drivers share.
 
 use std::io;
 
@@ -18,4 +18,9 @@ pub(super) fn has_net_admin() -> bool {
 
 pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) -> Sysctls {
     Sysctls::read(interfaces, |path| std::fs::read_to_string(format!("/proc/sys/net/{path}")).ok())
+}
+
+/// Seed of the random jitter, different on each node.
+pub(super) fn seed(node: &str) -> u64 {
+    node.bytes().fold(0u64, |seed, byte| seed.wrapping_mul(31).wrapping_add(u64::from(byte)))
 }

@@ -58,6 +58,7 @@ use routes::Routes;
 use speaker::{LastValues, Speaker};
 use startup::Startup;
 use tables::TableThread;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -117,8 +118,6 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
     let ((l2, addresses_seen), gossip) = (l2?, gossip?);
     let view = Arc::clone(&gossip.view.borrow());
-    let follow = || reachability::follow(&args.node_name, gossip.view.clone(), source.writer.clone(), tasks, &shutdown);
-    let unreachable = args.fail_endpoints.then(follow);
     let mut speaker = Speaker {
         node: new_node(args, view).with_address(address).with_excluded_interfaces(excluded),
         recorder: args.recorder(&metrics)?,
@@ -138,7 +137,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         l2_status: l2.observed(),
         gateways: ferrolb_fib::driver::follow_gateways(&io, end.clone()),
         links,
-        reports: Queue::new(&args.node_name, source.writer.clone(), &io),
+        reports: Queue::new(&args.node_name, &source.writer, args.fail_endpoints, &io),
         keys: key_source.follow(keys, &io, end.clone()),
         args: args.clone(),
         io: io.clone(),
@@ -148,7 +147,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         l2,
         addresses_seen,
         requests,
-        unreachable,
+        probes: JoinSet::new(),
         metrics,
         ready: probes.ready,
         watchdog: probes.watchdog,
@@ -171,6 +170,7 @@ fn new_node(args: &SpeakerArgs, view: Arc<gossip::View>) -> Node {
     let proc_uptime = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     let node =
         Node::new(NodeName::from(args.node_name.as_str()), args.options(), view).with_uptime(uptime(&proc_uptime));
+    let node = if args.fail_endpoints { node.with_health_reports() } else { node };
     if matches!(args.source.parse(), Ok(Location::Kubernetes)) { node.with_shared_statuses() } else { node }
 }
 
@@ -255,7 +255,7 @@ fn access(permission: Permission) -> Access {
 fn l2_config(args: &SpeakerArgs, profile: &Profile) -> ferrolb_l2::Config {
     ferrolb_l2::Config {
         refresh: Duration::from_secs(args.gratuitous_arp_interval),
-        seed: seed(&args.node_name),
+        seed: host::seed(&args.node_name),
         announce_in_use: args.announce_in_use,
         stall_tolerance: Some(profile.stall_tolerance()),
         is_control_plane: args.options().control_plane.is_some(),
@@ -274,9 +274,4 @@ fn spawn_gossip(
         Some(ring) => gossip::spawn(gossip::Config::new(name, address, profile, cluster_id, ring.clone())?),
         None => gossip::driver::spawn_without_keys(name, address, profile, cluster_id),
     }
-}
-
-/// Seed of the random jitter, different on each node.
-fn seed(node: &str) -> u64 {
-    node.bytes().fold(0u64, |seed, byte| seed.wrapping_mul(31).wrapping_add(u64::from(byte)))
 }

@@ -1,85 +1,16 @@
-//! Probes nodes that have left gossip. Routes to the pods of unreachable nodes are removed at once; with `--fail-endpoints` the nodes are
-//! also reported to the controller.
+//! Sends the probes that show whether another node's machine runs.
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ferrolb_api::v1alpha1::UnreachableNode;
-use ferrolb_gossip::{NodeName, View};
-use ferrolb_source::Writer;
-use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::{TcpSocket, UdpSocket};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use super::clock::{now, sleep_until};
-use crate::reachability::{Probe, ProbeResult, Prober, Unreachable};
-
-/// Time until a report that could not be written is tried again.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// The unreachable nodes.
-pub(super) type UnreachableNodes = BTreeMap<NodeName, Unreachable>;
-
-/// Probes the members of gossip until gossip stops.
-pub(super) fn watch(view: watch::Receiver<Arc<View>>, tasks: &TaskTracker) -> watch::Receiver<UnreachableNodes> {
-    let (publish, unreachable) = watch::channel(BTreeMap::new());
-    tasks.spawn(probe_all(view, publish));
-    unreachable
-}
-
-/// Probes the members of gossip and reports unreachable ones until `cancel`.
-pub(super) fn follow(
-    node: &str,
-    view: watch::Receiver<Arc<View>>,
-    writer: Writer,
-    tasks: &TaskTracker,
-    cancel: &CancellationToken,
-) -> watch::Receiver<UnreachableNodes> {
-    let (publish, unreachable) = watch::channel(BTreeMap::new());
-    tasks.spawn(cancel.clone().run_until_cancelled_owned(probe_all(view, publish)));
-    tasks.spawn(cancel.clone().run_until_cancelled_owned(report(node.to_owned(), writer, unreachable.clone())));
-    unreachable
-}
-
-async fn probe_all(mut view: watch::Receiver<Arc<View>>, publish: watch::Sender<UnreachableNodes>) {
-    let mut prober = Prober::default();
-    let mut probes = JoinSet::new();
-    view.mark_changed();
-    loop {
-        while let Some(next) = prober.poll(now()) {
-            probes.spawn(async move { (probe(&next).await, next) });
-        }
-        let deadline = prober.next_deadline();
-        tokio::select! {
-            changed = view.changed() => {
-                // The process ends with gossip.
-                if changed.is_err() { return }
-                let view = Arc::clone(&view.borrow_and_update());
-                prober.members(now(), &view);
-            }
-            Some(Ok((result, probe))) = probes.join_next() => {
-                tracing::debug!(node = %probe.node, ip = %probe.address.ip(), ?result, "probed");
-                prober.result(now(), &probe, result);
-            }
-            () = sleep_until(deadline), if deadline.is_some() => {}
-        }
-        let unreachable = prober.unreachable();
-        publish.send_if_modified(|published| {
-            let changed = *published != unreachable;
-            *published = unreachable;
-            changed
-        });
-    }
-}
+use super::clock::now;
+use crate::reachability::{Probe, ProbeResult};
 
 /// Sends a probe, and waits for the first answer or for its timeout.
 pub(super) async fn probe(probe: &Probe) -> ProbeResult {
@@ -168,45 +99,6 @@ fn classify_error(error: ErrorKind) -> ProbeResult {
     }
 }
 
-/// Writes a report at each change, and an empty one at first, so that the controller counts this node.
-async fn report(node: String, writer: Writer, mut nodes: watch::Receiver<UnreachableNodes>) {
-    let mut broken = false;
-    loop {
-        let unreachable = nodes.borrow_and_update().clone();
-        match writer.node_health(&node, &entries(&unreachable, now(), Timestamp::now())).await {
-            Ok(()) => {
-                broken = false;
-                if nodes.changed().await.is_err() {
-                    return;
-                }
-            }
-            Err(error) => {
-                if !std::mem::replace(&mut broken, true) {
-                    tracing::warn!(
-                        error = ferrolb_daemon::error_chain(&error),
-                        "the report of unreachable nodes could not be written; trying again"
-                    );
-                }
-                tokio::time::sleep(RETRY).await;
-            }
-        }
-    }
-}
-
-/// The entries of a report. `now` and `time` are the same instant.
-fn entries(unreachable: &UnreachableNodes, now: Instant, time: Timestamp) -> Vec<UnreachableNode> {
-    let at = |instant: Instant| {
-        let ago = SignedDuration::try_from(now.duration_since(instant)).unwrap_or_default();
-        MicroTime(time.checked_sub(ago).unwrap_or(time))
-    };
-    let entry = |(node, unreachable): (&NodeName, &Unreachable)| UnreachableNode {
-        node: node.to_string(),
-        since: at(unreachable.since),
-        checked: at(unreachable.checked),
-    };
-    unreachable.iter().map(entry).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -241,16 +133,5 @@ mod tests {
         for here in [ErrorKind::NetworkUnreachable, ErrorKind::PermissionDenied, ErrorKind::AddrNotAvailable] {
             assert_eq!(classify_error(here), ProbeResult::Failed, "{here}");
         }
-    }
-
-    #[test]
-    fn times_are_those_of_the_wall_clock() {
-        let (since, time) = (now(), Timestamp::from_second(1_700_000_000).unwrap());
-        let (checked, now) = (since + Duration::from_secs(5), since + Duration::from_secs(7));
-        let nodes = BTreeMap::from([("n1".into(), Unreachable { address: [192, 0, 2, 1].into(), since, checked })]);
-        let reported = entries(&nodes, now, time);
-        let seconds = |time: &MicroTime| time.0.as_second() - 1_700_000_000;
-        assert_eq!((seconds(&reported[0].since), seconds(&reported[0].checked)), (-7, -2));
-        assert_eq!(reported[0].node, "n1");
     }
 }

@@ -1,13 +1,17 @@
 //! Queue of reports to write to the API server or directory. A dedicated thread writes them, so that a slow disk or API server delays no
 //! announcement.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use ferrolb_api::v1alpha1::UnreachableNode;
+use ferrolb_gossip::NodeName;
 use ferrolb_source::{WriteError, Writer};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
@@ -15,6 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::clock::now;
 use crate::node::Report;
+use crate::reachability::Unreachable;
 
 /// Capacity of the queue: enough for a node that takes over a thousand addresses twice. While the queue is full, statuses are written
 /// later, and events are dropped and counted.
@@ -40,6 +45,8 @@ struct Results {
 #[derive(Debug)]
 pub(super) struct Queue {
     reports: mpsc::Sender<Report>,
+    /// A second queue, so that the report of a dead node does not wait for the statuses of its addresses.
+    health: Option<mpsc::Sender<Report>>,
     results: Arc<Results>,
 }
 
@@ -69,25 +76,21 @@ impl Results {
 // === impl Queue ===
 
 impl Queue {
-    pub(super) fn new(node: &str, writer: Writer, tasks: &TaskTracker) -> Self {
-        let (reports, mut queued) = mpsc::channel(CAPACITY);
+    pub(super) fn new(node: &str, writer: &Writer, reports_health: bool, tasks: &TaskTracker) -> Self {
         let results = Arc::<Results>::default();
-        let (node, outcome, runtime) = (node.to_owned(), Arc::clone(&results), Handle::current());
-        tasks.spawn_blocking(move || {
-            while let Some(report) = queued.blocking_recv() {
-                let result = write(&runtime, &writer, &node, &report);
-                outcome.written(report, result);
-                if queued.is_empty() {
-                    outcome.overflowed.store(false, Ordering::Relaxed);
-                }
-            }
-        });
-        Self { reports, results }
+        let spawn = || {
+            let (sender, queued) = mpsc::channel(CAPACITY);
+            let (node, writer, results) = (node.to_owned(), writer.clone(), Arc::clone(&results));
+            tasks.spawn_blocking(move || write_all(queued, &writer, &node, &results));
+            sender
+        };
+        Self { reports: spawn(), health: reports_health.then(spawn), results }
     }
 
     /// Adds a report.
     pub(super) fn push(&self, report: Report) {
-        if let Err(refused) = self.reports.try_send(report) {
+        let queue = self.health.as_ref().filter(|_| matches!(report, Report::Health(_))).unwrap_or(&self.reports);
+        if let Err(refused) = queue.try_send(report) {
             self.results.lose(refused.into_inner());
             if !self.results.overflowed.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -116,6 +119,21 @@ impl Queue {
     }
 }
 
+fn write_all(mut queued: mpsc::Receiver<Report>, writer: &Writer, node: &str, results: &Results) {
+    while let Some(report) = queued.blocking_recv() {
+        // A newer list of dead nodes replaces this one.
+        if matches!(report, Report::Health(_)) && !queued.is_empty() {
+            continue;
+        }
+
+        let result = write(&Handle::current(), writer, node, &report);
+        results.written(report, result);
+        if queued.is_empty() {
+            results.overflowed.store(false, Ordering::Relaxed);
+        }
+    }
+}
+
 fn write(runtime: &Handle, writer: &Writer, node: &str, report: &Report) -> Result<(), WriteError> {
     match report {
         Report::Event(event) => writer.event(event),
@@ -127,9 +145,24 @@ fn write(runtime: &Handle, writer: &Writer, node: &str, report: &Report) -> Resu
         }
         Report::Session { namespace, session } => runtime.block_on(writer.bgp_session(namespace, session)),
         Report::SessionGone { namespace, peer } => runtime.block_on(writer.remove_bgp_session(namespace, node, peer)),
+        Report::Health(dead) => runtime.block_on(writer.node_health(node, &entries(dead, now(), Timestamp::now()))),
         Report::State(state) => runtime.block_on(writer.configuration_state(state)),
         Report::Network { namespace, network } => runtime.block_on(writer.node_network(namespace, node, network)),
     }
+}
+
+/// The entries of a report. `now` and `time` are the same instant.
+fn entries(unreachable: &BTreeMap<NodeName, Unreachable>, now: Instant, time: Timestamp) -> Vec<UnreachableNode> {
+    let at = |instant: Instant| {
+        let ago = SignedDuration::try_from(now.duration_since(instant)).unwrap_or_default();
+        MicroTime(time.checked_sub(ago).unwrap_or(time))
+    };
+    let entry = |(node, unreachable): (&NodeName, &Unreachable)| UnreachableNode {
+        node: node.to_string(),
+        since: at(unreachable.since),
+        checked: at(unreachable.checked),
+    };
+    unreachable.iter().map(entry).collect()
 }
 
 #[cfg(test)]
@@ -140,10 +173,21 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn times_are_those_of_the_wall_clock() {
+        let (since, time) = (now(), Timestamp::from_second(1_700_000_000).unwrap());
+        let (checked, now) = (since + Duration::from_secs(5), since + Duration::from_secs(7));
+        let nodes = BTreeMap::from([("n1".into(), Unreachable { address: [192, 0, 2, 1].into(), since, checked })]);
+        let reported = entries(&nodes, now, time);
+        let seconds = |time: &MicroTime| time.0.as_second() - 1_700_000_000;
+        assert_eq!((seconds(&reported[0].since), seconds(&reported[0].checked)), (-7, -2));
+        assert_eq!(reported[0].node, "n1");
+    }
+
     #[tokio::test]
     async fn a_report_that_could_not_be_written_comes_back() {
         let (folder, tasks) = (tempfile::tempdir().unwrap(), TaskTracker::new());
-        let queue = Queue::new("node-a", Writer::directory(folder.path()), &tasks);
+        let queue = Queue::new("node-a", &Writer::directory(folder.path()), false, &tasks);
         let key = (ObjectKey::new("default", "web"), Protocol::Layer2);
         let report = || Report::Announced { namespace: "lb".into(), key: key.clone(), via: Arc::default() };
         let obstacle = folder.path().join("status");

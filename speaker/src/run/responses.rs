@@ -18,6 +18,7 @@ use crate::admin::{
 use crate::faults;
 use crate::node::{Node, NodeInterface};
 use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
+use crate::reachability::MachineState;
 
 // === impl Speaker ===
 
@@ -78,7 +79,7 @@ impl Speaker {
         let explanation = explain_control_plane(self.node.snapshot()).or_else(|| explain(self.node.snapshot(), &key));
         let mut explanation = explanation.ok_or_else(|| format!("there is no Service {key}"))?;
         with_sessions(&mut explanation, &self.bgp.describe(self.node.sessions()).peers);
-        self.add_unreachable(&mut explanation);
+        self.add_machines(&mut explanation);
         self.add_warnings(&mut explanation);
         for found in unannounced_addresses(self.node.snapshot(), self.node.plan(), self.node.established()) {
             if found.service == key {
@@ -113,12 +114,17 @@ impl Speaker {
         }
     }
 
-    /// Marks the nodes whose endpoints fail because the nodes are unreachable.
-    fn add_unreachable(&self, explanation: &mut Explanation) {
-        let Some(unreachable) = self.unreachable.as_ref().filter(|_| self.args.fail_endpoints) else { return };
-        let unreachable = unreachable.borrow();
-        for verdict in explanation.nodes.iter_mut().filter(|verdict| unreachable.contains_key(verdict.node.as_str())) {
-            verdict.reason.push_str("; its address does not answer either: reported, so that its endpoints fail");
+    /// Adds the verdict on the machine of each node that has left gossip.
+    fn add_machines(&self, explanation: &mut Explanation) {
+        for verdict in &mut explanation.nodes {
+            verdict.reason.push_str(match self.node.machines().state(&verdict.node) {
+                MachineState::Dead(_) if self.node.reports_health() => {
+                    "; its address does not answer either: reported, so that its endpoints fail"
+                }
+                MachineState::Dead(_) => "; its address does not answer either",
+                MachineState::WithoutSpeaker => "; its machine still runs",
+                MachineState::Member | MachineState::Unverifiable => continue,
+            });
         }
     }
 

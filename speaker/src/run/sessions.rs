@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use ferrolb_fib::plan::Owner;
-
 use super::args::RunError;
 use super::bgp;
 use super::clock::now;
-use super::reachability;
 use super::routes::RouteSpec;
 use super::speaker::Speaker;
 use crate::node::{BgpCommand, Observation};
@@ -35,9 +32,6 @@ impl Speaker {
         let mut desired = self.last.routes.clone();
         if self.leftovers.spares(desired.plan.return_path.as_ref()) {
             Arc::make_mut(&mut desired.plan).return_path = None;
-        }
-        if matches!(desired.plan.owner, Owner::Ferrolb | Owner::Bird) {
-            self.unreachable.get_or_insert_with(|| reachability::watch(self.gossip.view.clone(), &self.io));
         }
         self.routes.set(RouteSpec { desired, rib: self.bgp.rib() });
     }

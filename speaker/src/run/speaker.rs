@@ -10,13 +10,13 @@ use ferrolb_daemon::{Readiness, Watchdog};
 use ferrolb_fib::links::Links;
 use ferrolb_fib::plan::{Desired, Owner};
 use ferrolb_fib::routes::{Gateway, OtherRoute, RouteCounts};
-use ferrolb_gossip::{self as gossip, Handle as Gossip, NodeName};
+use ferrolb_gossip::{self as gossip, Handle as Gossip};
 use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::{Handle as L2, ObservedState};
 use ferrolb_source::Source;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -29,7 +29,7 @@ use super::daemon_set::DaemonSet;
 use super::keys::Keys;
 use super::leftovers::Leftovers;
 use super::pod_network::PodNetworkThread;
-use super::reachability::UnreachableNodes;
+use super::reachability;
 use super::reports::Queue;
 use super::rings::{Knowledge, RingThread};
 use super::routes::Routes;
@@ -40,6 +40,7 @@ use crate::faults::{FaultList, awaited_compat};
 use crate::metrics::Metrics;
 use crate::node::{Input, Node, Observation, Output, Phase};
 use crate::plan::{NodePlan, TablePlan, l2_peers};
+use crate::reachability::{Probe, ProbeResult};
 use crate::record::Recorder;
 
 /// Update interval of metrics and faults. Also the longest time between two iterations of the main loop, on which the watchdog relies.
@@ -87,8 +88,8 @@ pub(super) struct Speaker {
     pub(super) felix_rules: Option<watch::Receiver<bool>>,
     pub(super) requests: mpsc::Receiver<PendingRequest>,
     pub(super) reports: Queue,
-    /// `None` without `--fail-endpoints` and while routes are not distributed.
-    pub(super) unreachable: Option<watch::Receiver<UnreachableNodes>>,
+    /// The running probes of other machines.
+    pub(super) probes: JoinSet<(ProbeResult, Probe)>,
     pub(super) faults: FaultList,
     pub(super) metrics: Metrics,
     pub(super) ready: Readiness,
@@ -104,8 +105,6 @@ pub(super) struct LastValues {
     pub(super) plans: u64,
     /// Gossip addresses of other nodes.
     seeds: Vec<SocketAddr>,
-    /// The nodes that do not answer at their addresses.
-    unreachable: BTreeSet<NodeName>,
     /// Time from which the next tick updates the faults.
     pub(super) faults_due: Option<Instant>,
     /// The routes that this node installs besides the learned ones.
@@ -141,6 +140,7 @@ impl Speaker {
             turns.fetch_add(1, Ordering::Relaxed);
             self.set_rings();
             let deadline = self.node.next_deadline();
+            let next_probe = self.node.next_probe();
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return Ok(()),
@@ -163,7 +163,12 @@ impl Speaker {
                 () = control_plane::changed(&mut self.endpoint) => self.observe_control_plane().await?,
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
                 observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
-                Some(_) = next(&mut self.unreachable) => self.observe_unreachable(),
+                Some(address) = self.rings.answers.recv() => self.node.ring_answered(now(), address),
+                Some(Ok((result, probe))) = self.probes.join_next() => {
+                    tracing::debug!(node = %probe.node, ip = %probe.address.ip(), ?result, "probed");
+                    self.node.probed(now(), &probe, result);
+                }
+                () = sleep_until(next_probe), if next_probe.is_some() => self.send_probes(),
                 Some(_) = next(&mut self.felix_rules) => self.observe_felix(),
                 Some(routes) = next(&mut self.other_routes) => {
                     self.node.observe(now(), Observation::OtherRoutes(routes));
@@ -348,19 +353,9 @@ impl Speaker {
         metrics.plan(&args.node_name, node.plan(), node.snapshot().config.is_some(), node.is_stale());
     }
 
-    /// Passes on the nodes that do not answer. Silence at an address that a Node no longer has shows only that it was renumbered.
-    fn observe_unreachable(&mut self) {
-        let Some(unreachable) = &self.unreachable else { return };
-        let mut nodes = BTreeSet::new();
-        for (name, silent) in unreachable.borrow().iter() {
-            let object = self.node.snapshot().cluster.nodes.get(name.as_str());
-            if object.is_none_or(|object| object.addresses().any(|address| address == silent.address)) {
-                nodes.insert(name.clone());
-            }
-        }
-        if nodes != self.last.unreachable {
-            self.last.unreachable.clone_from(&nodes);
-            self.node.observe(now(), Observation::Unreachable(nodes));
+    fn send_probes(&mut self) {
+        for probe in self.node.poll_probes(now()) {
+            self.probes.spawn(async move { (reachability::probe(&probe).await, probe) });
         }
     }
 
@@ -381,7 +376,6 @@ impl Speaker {
             self.carry_out().await?;
         }
         self.handle(Some(Input::Cluster(cluster)));
-        self.observe_unreachable();
         // Announcements do not wait for the rest.
         self.carry_out().await?;
         self.set_plan_metrics();

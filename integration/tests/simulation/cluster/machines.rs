@@ -10,8 +10,10 @@ use rand::RngExt;
 use super::{Change, Event, Simulation};
 use crate::Node;
 use crate::bird::Bird;
+use crate::checker::Violation;
 use crate::machine::Machine;
 use crate::network::KUBELET_PORT;
+use crate::tables::MemoryTables;
 use crate::tcp::{Call, Daemon, Socket};
 
 // === impl Simulation ===
@@ -52,6 +54,35 @@ impl Simulation {
         self.changes.push(Change::Routing(node));
         self.wake_task(node);
         self.run_bird(node);
+    }
+
+    /// Changes the nftables of a machine, as another program or the kernel does.
+    pub(crate) fn disturb_tables(&mut self, node: Node, change: impl FnOnce(&mut MemoryTables)) {
+        if let Some(machine) = self.machines.get_mut(&node) {
+            change(&mut machine.tables);
+            self.wake_task(node);
+        }
+    }
+
+    /// Lets the running speakers lose so many probes to each node before one passes.
+    pub(crate) fn lose_probes(&mut self, losses: u32) {
+        for process in self.processes.values_mut() {
+            process.probes.losses = losses;
+        }
+    }
+
+    /// Checks the rules that each speaker's tables and verdicts have to keep.
+    pub(crate) fn check_speakers(&self) -> Result<(), Violation> {
+        for (node, process) in &self.processes {
+            if let Some((invariant, what)) = &process.violation {
+                return Err(Violation {
+                    at: self.elapsed(),
+                    invariant: *invariant,
+                    what: format!("on {node}, {what}"),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Starts or ends BIRD on a machine. It ends without a NOTIFICATION, and leaves its routes in the kernel.

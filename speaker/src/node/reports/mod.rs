@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use ferrolb_api::EventReason;
 use ferrolb_config::{Conflict, Interfaces, ObjectRef, Problem};
+use ferrolb_gossip::NodeName;
 use ferrolb_source::{ConfigurationState, Event, EventType, KernelSetting, NodeNetwork, ObjectKey, Protocol};
 use smallvec::SmallVec;
 
@@ -26,11 +27,14 @@ use self::sessions::Sessions;
 use super::journal::JournalEntry;
 use super::time::Time;
 use crate::plan::{DrainPhase, NodePlan, RouteConflict};
+use crate::reachability::Unreachable;
 
 /// Name of the program in Kubernetes events and in records.
 pub(crate) const COMPONENT: &str = "ferrolb-speaker";
 /// Delay before failed writes are retried.
 const RETRY: Duration = Duration::from_secs(5);
+/// The same while the controller does not know of a dead node.
+const URGENT_RETRY: Duration = Duration::from_secs(1);
 /// Interval at which status objects on an API server are written again, since other clients may change or delete them. The writer watches
 /// the objects and calls the API server only for those that differ.
 const REASSERT: Duration = Duration::from_secs(30);
@@ -88,6 +92,8 @@ pub(super) struct Reports {
     /// The networks that this node is in; `None`: not known yet.
     network: Option<NodeNetwork>,
     network_written: bool,
+    /// The dead nodes; `None`: they are not reported.
+    health: Option<BTreeMap<NodeName, Unreachable>>,
     /// Reports that could not be written, until `retry_at`.
     unwritten: Vec<Report>,
     retry_at: Option<Time>,
@@ -144,6 +150,7 @@ impl Reports {
             state_written: false,
             network: None,
             network_written: false,
+            health: None,
             unwritten: Vec::new(),
             retry_at: None,
             reassert_at: None,
@@ -158,6 +165,24 @@ impl Reports {
     /// Enables the periodic rewrite of status objects, which other clients may change.
     pub(super) fn share_statuses(&mut self) {
         self.reassert_at = Some(Time::default() + REASSERT);
+    }
+
+    /// Enables reports of dead nodes. The first one is empty, so that the controller counts this node.
+    pub(super) fn enable_health(&mut self) {
+        self.health = Some(BTreeMap::new());
+        self.outputs.push_back(Report::Health(BTreeMap::new()));
+    }
+
+    pub(super) const fn has_health(&self) -> bool {
+        self.health.is_some()
+    }
+
+    /// Sets the dead nodes.
+    pub(super) fn health(&mut self, dead: BTreeMap<NodeName, Unreachable>) {
+        if let Some(reported) = self.health.as_mut().filter(|reported| **reported != dead) {
+            reported.clone_from(&dead);
+            self.outputs.push_back(Report::Health(dead));
+        }
     }
 
     /// The next report to write. Statuses and events of announced Services come last, since they may fill the writer's queue.
@@ -214,8 +239,9 @@ impl Reports {
 
     /// Queues failed reports for a retry.
     pub(super) fn unwritten(&mut self, now: Time, reports: Vec<Report>) {
+        let is_urgent = reports.iter().any(|report| matches!(report, Report::Health(dead) if !dead.is_empty()));
         self.unwritten.extend(reports);
-        self.schedule_retry(Some(now + RETRY));
+        self.schedule_retry(Some(now + if is_urgent { URGENT_RETRY } else { RETRY }));
     }
 
     /// Marks the object of a report for another write or removal, according to the current desired state. Events are not retried.
@@ -230,6 +256,7 @@ impl Reports {
             }
             Report::Session { session, .. } => self.sessions.repeat(&self.namespace, session.peer.clone()),
             Report::SessionGone { peer, .. } => self.sessions.repeat(&self.namespace, peer),
+            Report::Health(_) => self.outputs.extend(self.health.clone().map(Report::Health)),
             Report::State(_) => self.state_written = false,
             Report::Network { .. } => self.network_written = false,
         }

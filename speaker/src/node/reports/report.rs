@@ -1,9 +1,13 @@
 //! The objects that a node writes to the API server or directory.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ferrolb_api::v1alpha1::BGPSessionStatusStatus;
+use ferrolb_gossip::NodeName;
 use ferrolb_source::{ConfigurationState, Event, NodeNetwork, ObjectKey, Protocol};
+
+use crate::reachability::Unreachable;
 
 /// A status object or event to write.
 #[derive(Debug, Clone)]
@@ -42,6 +46,8 @@ pub enum Report {
     },
     /// Writes whether the configuration is in force on this node.
     State(ConfigurationState),
+    /// Writes the nodes whose machines are dead.
+    Health(BTreeMap<NodeName, Unreachable>),
     /// Writes the networks that this node is in.
     Network {
         /// The namespace of status objects.

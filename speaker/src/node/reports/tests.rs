@@ -44,7 +44,7 @@ impl Fixture {
                 Report::Session { session, .. } => drop(self.sessions.insert(session.peer.clone(), session)),
                 Report::SessionGone { peer, .. } => drop(self.sessions.remove(&peer).expect("it has a status")),
                 Report::State(state) => self.state = Some(state),
-                Report::Network { .. } => {}
+                Report::Network { .. } | Report::Health(_) => {}
             }
         }
         if !unwritten.is_empty() {

@@ -194,7 +194,6 @@ impl Sessions {
                 self.bfd_status = Some(Arc::clone(status));
                 self.inform_bgp();
             }
-            Observation::Unreachable(nodes) => self.set_unreachable(nodes),
             Observation::Gateways(_)
             | Observation::KernelRoutes(_)
             | Observation::Rings(_)
@@ -348,7 +347,7 @@ impl Sessions {
 
     /// Sets the unreachable nodes, and drops the routes through them at once. A node that has only lost its speaker still forwards, and
     /// still answers probes.
-    fn set_unreachable(&mut self, nodes: &BTreeSet<NodeName>) {
+    pub(super) fn set_unreachable(&mut self, nodes: &BTreeSet<NodeName>) {
         let unreachable = |session: &&Session| session.node.as_deref().is_some_and(|node| nodes.contains(node));
         let now: BTreeSet<PeerName> = self
             .planned

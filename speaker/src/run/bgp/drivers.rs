@@ -60,7 +60,7 @@ impl BgpSpeaker {
         let (handle, _) = match &mut self.bgp {
             Some(running) => running,
             none => {
-                let (restarted, seed) = (self.marker.exists(), super::seed(&self.node));
+                let (restarted, seed) = (self.marker.exists(), crate::run::host::seed(&self.node));
                 let (listen_port, listen_addresses) = (config.listen_port, config.listen_addresses.clone());
                 let config = bgp_driver::Config { listen_port, listen_addresses, restarted, seed };
                 let handle = bgp_driver::spawn(config)?;

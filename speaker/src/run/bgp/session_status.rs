@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ferrolb_api::v1alpha1::{BGPSessionFamily, BGPSessionStatusStatus};
 use ferrolb_bgp::driver::{PeerConfig, PeerStatus};
 use ferrolb_bgp::session::State;
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::drivers::{BgpSpeaker, StateChange, label};

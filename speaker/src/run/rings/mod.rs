@@ -6,7 +6,7 @@ mod kernel;
 mod worker;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::tunnel::TunnelRoutes;
 use ferrolb_gossip::{Identity, View};
 use ferrolb_source::Cluster;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(super) use self::kernel::Writers;
@@ -27,6 +27,8 @@ use crate::rings::Obstacle;
 
 /// Longest wait for the first rules. The kernel may have to load modules.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
+/// Answers that wait for the main loop. Further ones are dropped: the node has probes of its own.
+const ANSWERS: usize = 64;
 
 /// A handle of the thread.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub(super) struct RingThread {
     pub(super) state: watch::Receiver<State>,
     /// What fails while the rings go on with their last rules.
     pub(super) failure: watch::Receiver<Option<Obstacle>>,
+    /// The addresses that have answered a probe, and are those of no member.
+    pub(super) answers: mpsc::Receiver<IpAddr>,
     writers: Writers,
     end: DropGuard,
 }
@@ -46,14 +50,15 @@ impl RingThread {
     /// The thread cannot be created.
     pub(super) fn spawn(settings: Settings, writers: Writers) -> io::Result<Self> {
         let knowledge = watch::Sender::new(None);
-        let worker = Worker::new(settings, writers.clone(), knowledge.subscribe());
+        let (answered, answers) = mpsc::channel(ANSWERS);
+        let worker = Worker::new(settings, writers.clone(), knowledge.subscribe(), answered);
         let state = worker.state.subscribe();
         let failure = worker.failure.subscribe();
 
         let end = CancellationToken::new();
         let run = end.clone().run_until_cancelled_owned(worker.run());
         spawn_thread("rings", async { run.await.unwrap_or_default() })?;
-        Ok(Self { knowledge, state, failure, writers, end: end.drop_guard() })
+        Ok(Self { knowledge, state, failure, answers, writers, end: end.drop_guard() })
     }
 
     /// Waits for the first rules, before gossip and BGP start. Without them the node would reset every connection that moves to it.

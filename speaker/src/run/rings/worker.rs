@@ -13,7 +13,7 @@ use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
 use ferrolb_netfilter::reconciler::REPAIR_PAUSE;
 use ferrolb_source::{Cluster, Location};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::data_plane::DataPlane;
 use super::kernel::{Kernel, Writers, failed};
@@ -57,6 +57,7 @@ pub(super) struct Worker {
     settings: Settings,
     knowledge: watch::Receiver<Option<Knowledge>>,
     writers: Writers,
+    answers: mpsc::Sender<IpAddr>,
     pub(super) state: watch::Sender<State>,
     pub(super) failure: watch::Sender<Option<Obstacle>>,
     links: Arc<Links>,
@@ -108,11 +109,17 @@ impl Knowledge {
 // === impl Worker ===
 
 impl Worker {
-    pub(super) fn new(settings: Settings, writers: Writers, knowledge: watch::Receiver<Option<Knowledge>>) -> Self {
+    pub(super) fn new(
+        settings: Settings,
+        writers: Writers,
+        knowledge: watch::Receiver<Option<Knowledge>>,
+        answers: mpsc::Sender<IpAddr>,
+    ) -> Self {
         Self {
             data_plane: DataPlane::new(settings.is_plain_host),
             settings,
             writers,
+            answers,
             knowledge,
             state: watch::Sender::new(Err(Obstacle::Starting)),
             failure: watch::Sender::new(None),
@@ -183,7 +190,12 @@ impl Worker {
             let deadline = rings.next_deadline();
             tokio::select! {
                 biased;
-                (next_hop, answer) = kernel.probes.receive() => rings.handle(now(), Input::Answer(next_hop, answer)),
+                (next_hop, answer) = kernel.probes.receive() => {
+                    if rings.spec().view.members.values().all(|member| member.addr.ip() != next_hop.address) {
+                        self.answers.try_send(next_hop.address).ok();
+                    }
+                    rings.handle(now(), Input::Answer(next_hop, answer));
+                }
                 () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
                     self.data_plane.check(&self.links, &rings.spec().local)?;

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 
 pub use crate::numbers::LOOP_TABLE;
 use crate::plan::KernelPlan;
-use crate::routes::{Family, Route, RouteEntry};
+use crate::routes::{ANY_PROTOCOL, Family, Route, RouteEntry};
 
 /// The routing tables and policy rules of a network namespace. An error means that the kernel cannot be asked; what a request has changed
 /// is unknown then.
@@ -209,7 +209,7 @@ impl Dump {
         }
 
         let prefix = entry.prefix;
-        if entry.protocol == selection.protocol
+        if [entry.protocol, ANY_PROTOCOL].contains(&selection.protocol)
             && let Some(route) = entry.route()
         {
             match self.routes.get(&prefix) {

@@ -9,7 +9,9 @@ use ipnet::IpNet;
 
 use crate::kernel::{Change, Dump, Kernel, Notification, Rule, RuleChange, Selection};
 use crate::links::{Link, Links};
-use crate::routes::{EXISTS, Family, Hop, MAIN_TABLE, NO_SUCH_RULE, NOT_THERE, Route, RouteEntry, RouteKind, Target};
+use crate::routes::{
+    ANY_PROTOCOL, EXISTS, Family, Hop, MAIN_TABLE, NO_SUCH_RULE, NOT_THERE, Route, RouteEntry, RouteKind, Target,
+};
 
 /// Protocol number of the routes to connected networks.
 const CONNECTED: u8 = 2;
@@ -202,8 +204,9 @@ impl MemoryKernel {
             Change::Remove(prefix, metric) => {
                 let routes = self.routes.get_mut(&(table, *prefix)).ok_or(NOT_THERE)?;
                 // No metric matches any.
-                let matches =
-                    |route: &RouteEntry| route.protocol == protocol && (*metric == 0 || route.metric == *metric);
+                let matches = |route: &RouteEntry| {
+                    [route.protocol, ANY_PROTOCOL].contains(&protocol) && (*metric == 0 || route.metric == *metric)
+                };
                 routes.remove(routes.iter().position(matches).ok_or(NOT_THERE)?);
                 return Ok(());
             }
@@ -268,7 +271,7 @@ impl Kernel for MemoryKernel {
         self.call()?;
         let mut routes: Vec<RouteEntry> =
             self.routes().filter(|route| route.table == selection.table).cloned().collect();
-        if selection.others.is_none() {
+        if selection.others.is_none() && selection.protocol != ANY_PROTOCOL {
             routes.retain(|route| route.protocol == selection.protocol);
         }
 

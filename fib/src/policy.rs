@@ -10,7 +10,7 @@ use crate::links::Links;
 use crate::numbers::{LOOP_TABLE, RETURN_PATH_TABLES, TUNNEL_TABLES};
 use crate::plan::{DEFAULT_IPV6_METRIC, KernelPlan, LoopPrevention, Owner};
 use crate::return_path::ReturnPath;
-use crate::routes::{Family, NextHop, PROTOCOL, Route, Target};
+use crate::routes::{ANY_PROTOCOL, Family, NextHop, PROTOCOL, Route, Target};
 use crate::tunnel::TunnelRoutes;
 
 /// `RTPROT_STATIC`, which the tunnel's routes have in all releases.
@@ -47,6 +47,11 @@ impl Policy {
     /// The protocol number of the routes in a table.
     pub(crate) const fn protocol(table: u32) -> u8 {
         if table >= TUNNEL_TABLES { STATIC } else { PROTOCOL }
+    }
+
+    /// The protocol of the routes that are removed from a table unless they are desired. An administrator may use a low number too.
+    pub(crate) const fn covered_protocol(table: u32) -> u8 {
+        if table == LOOP_TABLE { PROTOCOL } else { ANY_PROTOCOL }
     }
 
     /// Whether a rule of the kernel is removed unless it is desired.

@@ -11,6 +11,8 @@ use crate::links::Links;
 pub const PROTOCOL: u8 = 179;
 /// Protocol number of BIRD's routes, which this program takes over where it replaces BIRD.
 pub const BIRD: u8 = 12;
+/// `RTPROT_UNSPEC`, which matches every protocol in a dump or a removal.
+pub(crate) const ANY_PROTOCOL: u8 = 0;
 /// Number of the main table.
 pub const MAIN_TABLE: u32 = 254;
 

@@ -30,7 +30,21 @@ const ALLOWED: [(&str, &[&str]); 17] = [
     ("lab", &["text", "api", "config"]),
     (
         "integration",
-        &["api", "config", "source", "controller", "speaker", "gossip", "l2", "bgp", "bfd", "fib", "daemon", "lab"],
+        &[
+            "api",
+            "config",
+            "source",
+            "controller",
+            "speaker",
+            "gossip",
+            "l2",
+            "bgp",
+            "bfd",
+            "fib",
+            "netfilter",
+            "daemon",
+            "lab",
+        ],
     ),
 ];
 
@@ -184,7 +198,7 @@ fn imported(file: &Path, text: &str) -> Vec<PathBuf> {
         let mut base = module(file);
         for segment in path.split("::") {
             match segment {
-                "crate" => base = file.ancestors().find(|folder| folder.ends_with("src")).unwrap().to_owned(),
+                "crate" => base = file.ancestors().find(|folder| folder.ends_with("src")).unwrap().to_path_buf(),
                 "super" => drop(base.pop()),
                 "self" => {}
                 name => base.push(name),

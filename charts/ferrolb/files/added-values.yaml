@@ -2,6 +2,8 @@
 openshift.enabled: false
 prometheus.prometheusRule.addressesUnannounced.enabled: true
 prometheus.prometheusRule.addressesUnannounced.labels: {"severity":"critical"}
+prometheus.prometheusRule.fault.enabled: true
+prometheus.prometheusRule.fault.labels: {"severity":"warning"}
 prometheus.prometheusRule.noLeader.enabled: true
 prometheus.prometheusRule.noLeader.labels: {"severity":"critical"}
 prometheus.prometheusRule.podsUnreachable.enabled: true

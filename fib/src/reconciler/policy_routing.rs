@@ -57,22 +57,28 @@ impl PolicyRouting {
         let table = self.table;
         let Some(desired) = self.policy.tables.get(&table) else { return };
 
-        let mut changes = Vec::new();
+        let mut removals = Vec::new();
         let further = dump.further.iter().map(|(prefix, route)| (*prefix, route));
         for (prefix, route) in dump.routes.iter().chain(further) {
             if desired.get(&prefix).is_none_or(|desired| desired.metric != route.metric) {
-                changes.push(Change::Remove(prefix, route.metric));
-            }
-        }
-        // A refused replacement leaves the last route. The default route comes last, after the subnet of its gateway.
-        for (prefix, route) in desired.iter().rev() {
-            if dump.routes.get(prefix) != Some(route) {
-                changes.push(Change::Replace(*prefix, Arc::new(route.clone())));
+                removals.push(Change::Remove(prefix, route.metric));
             }
         }
 
-        if !changes.is_empty() {
-            self.requests.push_back((table, Request::Write { table, protocol: Policy::protocol(table), changes }));
+        // A refused replacement leaves the last route. The default route comes last, after the subnet of its gateway.
+        let mut replacements = Vec::new();
+        for (prefix, route) in desired.iter().rev() {
+            if dump.routes.get(prefix) != Some(route) {
+                replacements.push(Change::Replace(*prefix, Arc::new(route.clone())));
+            }
+        }
+
+        for (protocol, changes) in
+            [(Policy::covered_protocol(table), removals), (Policy::protocol(table), replacements)]
+        {
+            if !changes.is_empty() {
+                self.requests.push_back((table, Request::Write { table, protocol, changes }));
+            }
         }
     }
 
@@ -160,7 +166,7 @@ impl Part for PolicyRouting {
         if std::mem::take(&mut self.is_due) {
             self.requests.clear();
             for &table in self.policy.tables.keys() {
-                let selection = Selection { table, protocol: Policy::protocol(table), others: None };
+                let selection = Selection { table, protocol: Policy::covered_protocol(table), others: None };
                 self.requests.push_back((table, Request::Dump(selection)));
             }
             self.requests.push_back((0, Request::DumpRules));

@@ -228,7 +228,7 @@ fn clients_are_served_with_a_second_interface() {
 
 #[test]
 fn clients_are_served_with_an_address_from_dhcpv6() {
-    check(&[Dhcpv6], Some(Question::StatusHasNoFault));
+    check(&[Dhcpv6], Some(Question::DrainKeepsConnections));
 }
 
 #[test]

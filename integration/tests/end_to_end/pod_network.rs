@@ -106,7 +106,7 @@ fn what_a_node_lacks_is_named_and_the_remedy_ends_the_fault() {
     shell(&lab, "node-1", &faults);
     status(&lab, other, true);
     shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local");
-    status(&lab, "not forwarded; set sysctl net.ipv6.conf.all.forwarding=1", true);
+    status(&lab, "not forwarded to pods: set sysctl net.ipv6.conf.all.forwarding=1", true);
 
     let remedy =
         "nft add rule inet wall through iifname cni0 accept; nft add rule inet wall through oifname cni0 accept";

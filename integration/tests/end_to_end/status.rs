@@ -55,7 +55,7 @@ fn monitored(nodes: u8) -> Option<(Lab, std::net::IpAddr)> {
 #[track_caller]
 fn prints(lab: &Lab, node: &str, command: &[&str], text: &str) {
     let found = lab.wait_for(text, |lab| ferrolb(lab, node, command).ok()?.find(text));
-    assert!(found.is_ok(), "{text}: {:?}", ferrolb(lab, node, &command[..1]));
+    assert!(found.is_ok(), "{text}: {:?}", ferrolb(lab, node, &["status"]));
 }
 
 #[test]
@@ -75,7 +75,10 @@ fn forwarding_that_is_off_moves_the_address_and_reaches_every_channel_unasked() 
         Some(1)
     );
 
-    shell(&lab, &first, "sysctl net.ipv4.ip_forward=1");
+    let management = "ip link add mgmt0 up type veth peer name cable netns switch; ip -netns switch link set cable up
+        ip address add 192.168.77.1/24 dev mgmt0; sysctl net.ipv4.ip_forward=1 net.ipv4.conf.mgmt0.forwarding=0";
+    shell(&lab, &first, management);
+    prints(&lab, &first, &["members"], "mgmt0");
     prints(&lab, &first, &["metrics"], "ferrolb_faults{code=\"kernelSetting\"} 0");
     prints(&lab, &first, &["status", "--check"], "No faults.");
 }

@@ -88,7 +88,7 @@ fn apply(tables: &mut Tables, family: Family, change: &Change<'_>) -> Option<()>
         // This stands for a table that needs a module which the kernel lacks.
         Change::AddChain("", _) => return None,
         Change::AddChain(name, hook) => {
-            drop(chains.insert((*name).to_owned(), Chain { hook: *hook, rules: Vec::new() }))
+            drop(chains.insert((*name).to_owned(), Chain { hook: *hook, rules: Vec::new() }));
         }
         Change::FlushChain(name) => chains.get_mut(*name)?.rules.clear(),
         Change::DeleteChain(name) => drop(chains.remove(*name)?),

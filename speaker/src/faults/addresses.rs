@@ -25,7 +25,7 @@ pub(super) fn check(now: Time, node: &Node, drivers: &DriverState, faults: &mut 
     for verdict in &node.plan().verdicts {
         let Verdict { service, address, owner, .. } = verdict;
         let mut add = |code, message| {
-            faults.push(Fault { address: Some(*address), ..Fault::new(code, "Service", service, message) })
+            faults.push(Fault { address: Some(*address), ..Fault::new(code, "Service", service, message) });
         };
 
         // Every node reports this: the one that also has the API server's address does not receive its own frames.

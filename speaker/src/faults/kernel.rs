@@ -127,7 +127,7 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
     // A plain host has the addresses on an interface, and forwards nothing.
     let local = links.iter().filter(|link| link.name != IPVS_DEVICE).flat_map(|link| &link.addresses);
     let local: BTreeSet<IpAddr> = local.map(IpNet::addr).collect();
-    let forwards_in_layer2 = in_layer2.clone().any(|address| !local.contains(&address));
+    let forwarded = in_layer2.clone().filter(|address| !local.contains(address));
     let forwards_routed = over_bgp.clone().any(|address| !local.contains(&address))
         || plan.pod_networks.own().iter().any(|network| has_family(&network.addr()));
     let has_layer2 = in_layer2.count() > 0;
@@ -139,7 +139,10 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
         let leads_to_router = has_bgp && has_router(node, link);
         let has_default_route = node.snapshot().links.gateways.iter().any(|gateway| is_on(link, *gateway));
         match warning.kind {
-            SysctlKind::Forwarding => forwards_in_layer2 || forwards_routed && (is_off || leads_to_router),
+            SysctlKind::Forwarding => {
+                forwarded.clone().any(|address| may_arrive(node, link, address))
+                    || forwards_routed && (is_off || leads_to_router)
+            }
             SysctlKind::ReversePath if return_routes.gateways_on(link).any(|gateway| gateway.is_ipv4()) => false,
             SysctlKind::ReversePath => has_layer2 || leads_to_router && !has_default_route,
             SysctlKind::Ipv6Disabled => has_layer2 || leads_to_router,
@@ -147,6 +150,12 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
         }
     });
     warnings
+}
+
+/// Whether clients of a layer 2 address may use a link. They do not if the link is in another subnet, and the node also in theirs.
+fn may_arrive(node: &Node, link: &Link, address: IpAddr) -> bool {
+    let is_known = node.snapshot().links.subnets.iter().any(|(_, subnet)| subnet.contains(&address));
+    !is_known || is_on(link, address) || link.subnets().next().is_none()
 }
 
 fn has_router(node: &Node, link: &Link) -> bool {

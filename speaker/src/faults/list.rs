@@ -104,9 +104,10 @@ fn limited<'a>(faults: impl Iterator<Item = &'a Fault>) -> Vec<(&'a Fault, Optio
 fn event(fault: &Fault, snapshot: &Snapshot) -> Option<Event> {
     let (sender, reason) = fault.code.definition().event?;
     let me = snapshot.me.as_str();
-    // A speaker that is cut off, or has not read all resources yet, does not speak for the cluster.
+    // A speaker that is cut off, or has not read all resources yet, does not know what other nodes announce.
     let is_alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
-    let is_first = snapshot.is_first_member() && !is_alone && !snapshot.cluster.awaits_bgp;
+    let may_be_wrong = fault.address.is_some() && (is_alone || snapshot.cluster.awaits_bgp);
+    let is_first = snapshot.is_first_member() && !may_be_wrong;
     if sender == Sender::First && !is_first && fault.name_of("Node") != Some(me) {
         return None;
     }

@@ -9,11 +9,11 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
     match (&drivers.key_error, node.waits_for()) {
         // The node sees only that gossip is not ready.
         (Some(error), _) if !drivers.has_key => {
-            faults.push(waiting(me, &format!("the gossip encryption key: {error}")))
+            faults.push(waiting(me, &format!("the gossip encryption key: {error}")));
         }
         (_, Some(awaited)) => faults.push(waiting(me, awaited)),
         (_, None) if node.links().layer2().stalled => {
-            faults.push(waiting(me, "the confirmation of its claims after a stall"))
+            faults.push(waiting(me, "the confirmation of its claims after a stall"));
         }
         (_, None) => faults.extend(node.awaited_sessions().map(|awaited| waiting(me, &awaited))),
     }

@@ -55,6 +55,14 @@ pub struct Metrics {
     recorded: IntCounterVec,
 }
 
+fn gaps(registry: &impl Registerer) -> prometheus::Result<Histogram> {
+    let help = "Time from the last contact with a failed owner to this node's first frame, for each address";
+    let gaps =
+        Histogram::with_opts(HistogramOpts::new("ferrolb_l2_move_gap_seconds", help).buckets(GAP_BUCKETS.into()))?;
+    registry.register(Box::new(gaps.clone()))?;
+    Ok(gaps)
+}
+
 // === impl Metrics ===
 
 impl Metrics {
@@ -83,10 +91,6 @@ impl Metrics {
             registry.register(Box::new(gauge.clone()))?;
             Ok(gauge)
         };
-        let help = "Time from the last contact with a failed owner to this node's first frame, for each address";
-        let gaps =
-            Histogram::with_opts(HistogramOpts::new("ferrolb_l2_move_gap_seconds", help).buckets(GAP_BUCKETS.into()))?;
-        registry.register(Box::new(gaps.clone()))?;
         let (addresses, sessions) = (Addresses::new()?, Sessions::new()?);
         registry.register(Box::new(addresses.clone()))?;
         registry.register(Box::new(sessions.clone()))?;
@@ -114,7 +118,7 @@ impl Metrics {
                 "Nodes whose pods have no working route from this node, by reason",
                 "reason",
             )?,
-            gaps,
+            gaps: gaps(registry)?,
             mesh: gauges("ferrolb_mesh_sessions", "BGP sessions with other nodes, by state", "state")?,
             kernel_routes: gauges(
                 "ferrolb_kernel_routes",

@@ -157,7 +157,8 @@ fn over_l2(
                     "it stays there until the node or its API server fails".to_owned()
                 }
                 (None, Strategy::Balanced) => {
-                    "it stays there until the node fails, leaves, is drained or becomes ineligible".to_owned()
+                    "it stays there until the node fails, leaves, is drained or impaired, or becomes ineligible"
+                        .to_owned()
                 }
                 (None, Strategy::Metallb) => "it stays there while no better ranked node is alive".to_owned(),
             };

@@ -107,7 +107,7 @@ fn nothing_moves_where_an_impairment_does_not_count_or_no_node_is_better() {
     let cases: [fn(&mut World); 5] = [
         |world| *world = owned_by_impaired_node(HELD_DOWN),
         |world| {
-            *world = owned_by_impaired_node(Impairment { scope: Scope::Prefix("::/0".parse().unwrap()), ..CONFIRMED })
+            *world = owned_by_impaired_node(Impairment { scope: Scope::Prefix("::/0".parse().unwrap()), ..CONFIRMED });
         },
         |world| world.timers.impairments = [HELD_DOWN].into(),
         |world| facts(world, "node-a").impairments = None,

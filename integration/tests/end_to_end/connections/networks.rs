@@ -75,6 +75,7 @@ fn replies_need_the_return_path_which_survives_moves_and_updates_and_is_repaired
         "nft 'delete table ip ferrolb-return-path; delete table ip6 ferrolb-return-path'",
         "ip rule delete pref 90; ip -6 route flush table 17902",
         "ip route replace default via 10.10.0.1 table 17901",
+        "ip route add blackhole 10.10.0.0/16 table 17901",
     ] {
         shell(&scene.lab, &owner, damage);
         scene.answers(WEB);

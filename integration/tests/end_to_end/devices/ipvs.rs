@@ -87,7 +87,7 @@ fn wait_for_warning(lab: &Lab, node: &str, reported: bool) {
 fn kill_speaker_and_expect_the_remedy(lab: &Lab, owner: &str) {
     kill_process(lab, &format!("speaker-{owner}"));
     let message = wait_for(lab, "the address is reported as in use", || events(lab, "AddressInUse").pop());
-    assert!(message.contains(&format!("in use by node {owner} ")), "{message}");
+    assert!(message.contains(&format!("uses the address: node {owner} ")), "{message}");
     assert!(message.contains("set ipvs.strictARP: true") && !message.contains("UDP"), "{message}");
 }
 

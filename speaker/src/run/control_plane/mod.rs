@@ -178,5 +178,5 @@ pub(super) async fn changed(endpoint: &mut Option<Endpoint>) {
     {
         return;
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }

@@ -29,7 +29,7 @@ pub struct DriverState {
     pub key_error: Option<String>,
     /// The error of a watch within the last minute.
     pub watch_error: Option<String>,
-    /// The errors of the kinds of status whose last write has failed.
+    /// The errors of the kinds of status whose writes keep failing.
     pub write_errors: Vec<String>,
     /// The error of the last reading of other daemons' sockets.
     pub socket_error: Option<String>,

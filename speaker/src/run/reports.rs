@@ -24,8 +24,18 @@ use crate::reachability::Unreachable;
 /// Capacity of the queue: enough for a node that takes over a thousand addresses twice. While the queue is full, statuses are written
 /// later, and events are dropped and counted.
 const CAPACITY: usize = 4096;
-/// Time for which an error counts. A write that is still needed is tried again sooner.
-const ERROR_VALID: Duration = Duration::from_secs(15);
+/// Time for which writes of one kind have to fail until that is a fault. One may merely conflict with that of another node.
+const FAILS_FOR: Duration = Duration::from_secs(3);
+/// Time after the last error at which a failure ends. A write that is still needed is tried again sooner.
+const ERROR_VALID: Duration = Duration::from_secs(30);
+
+/// The failed writes of one kind of report since its last success.
+#[derive(Debug)]
+struct Failure {
+    first_error: String,
+    first: Instant,
+    last: Instant,
+}
 
 /// Results of the writes, shared between the queue and its thread.
 #[derive(Debug, Default)]
@@ -37,8 +47,7 @@ struct Results {
     /// Statuses that could not be written; events are not retried. The main loop collects them in its next iteration.
     unwritten: Mutex<Vec<Report>>,
     failure: Notify,
-    /// The first error of each kind of report since its last success, and the time of the last error.
-    errors: Mutex<HashMap<Discriminant<Report>, (String, Instant)>>,
+    failures: Mutex<HashMap<Discriminant<Report>, Failure>>,
 }
 
 /// Handle to the queue. When it is dropped, the thread ends after the writes that are still queued.
@@ -55,12 +64,16 @@ pub(super) struct Queue {
 impl Results {
     fn written(&self, report: Report, result: Result<(), WriteError>) {
         let kind = discriminant(&report);
-        let mut errors = self.errors.lock();
-        let before = errors.remove(&kind).filter(|(_, at)| now() < *at + ERROR_VALID);
+        let mut failures = self.failures.lock();
+        let before = failures.remove(&kind).filter(|failure| now() < failure.last + ERROR_VALID);
         let Err(error) = result else { return };
 
-        let first = before.map_or_else(|| ferrolb_daemon::error_chain(&error), |(first, _)| first);
-        errors.insert(kind, (first, now()));
+        let failure = before.unwrap_or_else(|| {
+            let first_error = ferrolb_daemon::error_chain(&error);
+            tracing::warn!(error = first_error, "status or event could not be written");
+            Failure { first_error, first: now(), last: now() }
+        });
+        failures.insert(kind, Failure { last: now(), ..failure });
         self.lose(report);
     }
 
@@ -107,10 +120,15 @@ impl Queue {
         std::mem::take(&mut *self.results.unwritten.lock())
     }
 
-    /// The errors of the kinds of report whose last write has failed.
+    /// The errors of the kinds of report whose writes keep failing.
     pub(super) fn errors(&self) -> Vec<String> {
-        let errors = self.results.errors.lock();
-        errors.values().filter(|(_, at)| now() < *at + ERROR_VALID).map(|(error, _)| error.clone()).collect()
+        let mut errors = Vec::new();
+        for Failure { first_error, first, last } in self.results.failures.lock().values() {
+            if *first + FAILS_FOR <= *last && now() < *last + ERROR_VALID {
+                errors.push(first_error.clone());
+            }
+        }
+        errors
     }
 
     /// Returns the number of reports that could not be written or found the queue full since the last call.
@@ -196,7 +214,7 @@ mod tests {
         let returned = queue.unwritten().await;
         assert!(matches!(&returned[..], [Report::Announced { key: lost, .. }] if *lost == key), "{returned:?}");
         assert_eq!((queue.lost(), queue.lost()), (1, 0));
-        assert_eq!(queue.errors().len(), 1);
+        assert!(queue.errors().is_empty(), "one failure is no fault");
         fs::remove_file(&obstacle).unwrap();
         queue.push(report());
         drop(queue);

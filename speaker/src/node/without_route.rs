@@ -142,7 +142,7 @@ impl Node {
         }
         if !self.has_seen_speaker(name) {
             let message =
-                "no speaker was seen there, so its pods may have no route back; see the speaker's pod on that node";
+                "it is down or has no speaker, so its pods may have no route back; see the speaker's pod on that node";
             return Some((Cause::NoSpeaker, message.to_owned()));
         }
         if self.is_behind_router(node) && !self.has_session_with(name) {

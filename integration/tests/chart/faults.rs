@@ -18,7 +18,8 @@ Each speaker updates its list every second, or at least every 6 s if it is busy.
 - The speaker logs a fault, and sends its event, once the fault has lasted for the delay below. It also logs the fault's end. It logs at
   most ten faults of one code at a time. Events repeat every 30 minutes.
 
-Only the command line and the page find `noController`, `noLeader`, `noAnswer` and `externalIp`.
+Only the command line and the page find `noController`, `noLeader`, `noAnswer` and `externalIp`, and `gossipBlocked` of the
+speakers for Services.
 ";
 
 #[test]

@@ -130,8 +130,8 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
     let forwarded = in_layer2.clone().filter(|address| !local.contains(address));
     let forwards_routed = over_bgp.clone().any(|address| !local.contains(&address))
         || plan.pod_networks.own().iter().any(|network| has_family(&network.addr()));
-    let has_layer2 = in_layer2.count() > 0;
-    let has_bgp = over_bgp.count() > 0;
+    let has_layer2 = in_layer2.clone().count() > 0;
+    let has_bgp = over_bgp.clone().count() > 0;
     let is_off = forwarding_off(node, sysctls).contains(&family);
 
     warnings.retain(|warning| {
@@ -149,6 +149,20 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
             SysctlKind::StrictArp | SysctlKind::ProxyArp | SysctlKind::ReturnPath => has_layer2,
         }
     });
+
+    // On a plain host, forwarding would end the fault and serve no client.
+    let mut addresses = in_layer2.chain(over_bgp);
+    if let Some(present) = addresses.clone().find(|address| local.contains(address))
+        && let Some(missing) = addresses.find(|address| !local.contains(address))
+    {
+        let remedy = format!(
+            "; the node has {present} on an interface, so it counts as a plain host and keeps its addresses: if it is one, add \
+             {missing} there instead"
+        );
+        for warning in warnings.iter_mut().filter(|warning| warning.kind == SysctlKind::Forwarding) {
+            warning.message += &remedy;
+        }
+    }
     warnings
 }
 

@@ -4,7 +4,8 @@ use super::driver_state::DriverState;
 use crate::admin::{Fault, FaultCode};
 use crate::node::Node;
 
-const NO_GOSSIP: &str = "no gossip arrives from it: the node is down, has no speaker, or its gossip port is blocked";
+const NO_GOSSIP: &str =
+    "no gossip arrives from it: the node is down, has no speaker or another gossip key, or its gossip port is blocked";
 const UNSELECTED: &str = "it has no speaker pod, so it announces nothing and gets no routes from ferrolb; to change that, compare its \
                           taints and labels with speaker.tolerations and speaker.nodeSelector";
 

@@ -40,8 +40,10 @@ fn conditions_and_their_reasons_are_those_of_the_code() {
     assert_eq!(captures("`([^`]+)`", &table("docs/monitoring.md", "Conditions").concat()), written);
 
     let kinds = each_variant![SysctlKind: StrictArp, ProxyArp, ReversePath, ReturnPath, Forwarding, Ipv6Disabled,];
+    let mut kinds = names(&kinds);
+    kinds.extend(captures(r#"add\(\s*"(\w+)""#, &read("speaker/src/faults/kernel.rs")));
     let rows = table("docs/troubleshooting.md", "Settings of the kernel").join("\n");
-    assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), names(&kinds));
+    assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), kinds);
 }
 
 /// Other tests keep the two pages true to the code and to the chart's schema.
@@ -68,7 +70,6 @@ fn the_table_of_marks_and_priorities_has_every_number_of_the_code() {
     let words: Vec<&str> = rows.flat_map(|row| row.split([' ', ','])).collect();
 
     let code = read("netfilter/src/numbers.rs") + &read("fib/src/numbers.rs");
-    let numbers: Vec<String> =
-        code.lines().filter_map(|line| Some(line.split_once(" = ")?.1.replace(['_', ';'], ""))).collect();
+    let numbers = captures(r"(?: = |\.\.=)([-\w]+)", &code.replace('_', ""));
     assert!(numbers.len() > 10 && numbers.iter().all(|number| words.contains(&number.as_str())), "{numbers:?}");
 }

@@ -98,6 +98,12 @@ fn rules_hold_under_random_faults() {
 }
 
 #[test]
+fn rules_hold_in_the_runs_that_have_found_a_fault() {
+    // A lost node's defence arrives between the last probes (518). A node rejoins and is lost again during its check (146, 869, 1481).
+    judge(&[146, 518, 869, 1481].map(|seed| run(seed, false)), "SEED");
+}
+
+#[test]
 fn pods_reach_pods_under_random_faults() {
     let share = from_environment("SEEDS").map(|count| count.div_ceil(5));
     let count = from_environment("POD_SEEDS").or(share).unwrap_or(POD_SEEDS);

@@ -26,6 +26,8 @@ pub(crate) struct Probes {
 struct RunningProbe {
     probe: Probe,
     is_lost: bool,
+    /// Whether the node has been a member since the probe was sent. Its silence then decides nothing.
+    was_member: bool,
     /// Time at which the answer arrives, or at which the wait for a lost one ends.
     due: Instant,
 }
@@ -54,16 +56,21 @@ impl Probes {
     ) -> Option<String> {
         let mut wrong = None;
         for mut running in std::mem::take(&mut self.running) {
+            let name = &running.probe.node;
+            let target = self.targets.entry(name.clone()).or_default();
+            let before = node.machines().state(name.as_str());
+            if before == MachineState::Member {
+                running.was_member = true;
+                target.silent_results = 0;
+            }
             if running.due > now {
                 self.running.push(running);
                 continue;
             }
 
-            let name = &running.probe.node;
-            let target = self.targets.entry(name.clone()).or_default();
-            let before = node.machines().state(name.as_str());
             if running.is_lost {
                 node.probed(now, &running.probe, ProbeResult::Silent);
+                target.silent_results += u32::from(!running.was_member);
                 let mistake = target.judge(now, before, node.machines().state(name.as_str()));
                 wrong = wrong.or(mistake.map(|mistake| format!("{name} {mistake}")));
                 continue;
@@ -86,7 +93,12 @@ impl Probes {
 
         if node.next_probe().is_some_and(|at| at <= now) {
             for probe in node.poll_probes(now) {
-                self.running.push(RunningProbe { probe, is_lost: false, due: now + ROUND_TRIP });
+                self.running.push(RunningProbe {
+                    was_member: probe.is_member,
+                    probe,
+                    is_lost: false,
+                    due: now + ROUND_TRIP,
+                });
             }
         }
         wrong
@@ -103,8 +115,9 @@ impl Probes {
 impl Target {
     /// Judges the verdicts before and after a silent result.
     fn judge(&mut self, now: Instant, before: MachineState, after: MachineState) -> Option<&'static str> {
-        self.silent_results =
-            if matches!(after, MachineState::Member | MachineState::Dead(_)) { 0 } else { self.silent_results + 1 };
+        if matches!(after, MachineState::Dead(_)) {
+            self.silent_results = 0;
+        }
         let was_verified = self.answered_at.is_some_and(|at| now < at + Duration::from_secs(30));
         match (before, after) {
             (MachineState::Dead(_), _) => None,

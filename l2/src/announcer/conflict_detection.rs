@@ -307,6 +307,13 @@ impl ConflictDetection {
         answer: bool,
         rng: &mut StdRng,
     ) -> bool {
+        // The node defends an address that was taken from it because its answers were lost. It does so only once: probe anew.
+        let was_taken =
+            |entry: &Entry| !entry.silent && entry.owner == Some(mac) && entry.conflicting != ConflictingHosts::Any;
+        if older && !answer && self.addresses.get(vip).is_some_and(was_taken) {
+            self.addresses.remove(vip);
+        }
+
         match self.addresses.get(vip).map(|entry| (entry.conflicting, entry.steps.is_some())) {
             None => {
                 let first = DUPLICATE_STEPS.first().map_or(Duration::ZERO, |(first, _)| *first);

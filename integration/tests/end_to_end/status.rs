@@ -85,10 +85,12 @@ fn forwarding_that_is_off_moves_the_address_and_reaches_every_channel_unasked() 
 
 #[test]
 fn a_plain_host_is_told_the_address_that_it_lacks() {
-    let Some((lab, vip)) = monitored(1) else { return };
-    shell(&lab, "node-1", &format!("ip address add {vip}/32 dev lo; sysctl net.ipv4.ip_forward=0"));
-    let second = PENDING.replace("address-pool: defualt", "loadBalancerIPs: 10.10.52.1");
-    lab.apply("second.yaml", &second).unwrap();
+    let Some((lab, _)) = lab_with(Options { nodes: 1, services: 2, ..Options::default() }) else { return };
+    shell(
+        &lab,
+        "node-1",
+        "ip address add 10.10.52.0/32 dev lo; sysctl net.ipv4.ip_forward=0 net.ipv4.conf.all.arp_ignore=1",
+    );
     status_names(&lab, "node-1", &["kernelSetting", "add 10.10.52.1 there"]);
 
     shell(&lab, "node-1", "ip address add 10.10.52.1/32 dev lo");

@@ -85,6 +85,8 @@ fn expressions() -> Vec<(String, String)> {
             for target in panel["targets"].as_array().unwrap() {
                 let expression = target["expr"].as_str().unwrap();
                 let expression = expression.replace("$namespace", NAMESPACE).replace("$__rate_interval", WINDOW);
+                // A panel that hides zeros is empty on a healthy cluster, but its series must exist.
+                let expression = expression.trim_end_matches(" > 0").to_owned();
                 all.push((panel["title"].to_string(), expression));
             }
         }

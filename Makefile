@@ -169,8 +169,9 @@ check: ## Run quick checks (under two minutes): fmt, clippy, the unit tests of t
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
+SIMULATION_SEEDS = 1000
 simulation: ## Simulate random faults in virtual time: 1,000 runs of gossip and election (SEEDS), 200 of routes to pods (POD_SEEDS)
-	SEEDS=$${SEEDS:-1000} $(RUN) --test simulation -- --show-output
+	SEEDS=$${SEEDS:-$(SIMULATION_SEEDS)} $(RUN) --test simulation -- --show-output
 
 fuzz: fuzz-of-any-kind fuzz-others ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 

@@ -55,3 +55,11 @@ fn a_service_without_bgp_advertisements_has_no_explanation_of_bgp() {
     let explanation = explain(&world.snapshot("node-a"), &web()).unwrap();
     assert_eq!(explanation.bgp, None);
 }
+
+#[test]
+fn a_node_that_withholds_a_service_still_names_its_advertisements() {
+    let mut world = world(&[("tor", TOR)], &[("all", "{}"), ("other", "{nodeSelectors: [{matchLabels: {rack: x}}]}")]);
+    world.cluster.endpoints.clear();
+    let over_bgp = explain(&world.snapshot("node-a"), &web()).unwrap().bgp.unwrap();
+    assert_eq!((over_bgp.announce, over_bgp.advertisements), (false, vec!["all".to_owned()]));
+}

@@ -142,18 +142,32 @@ pub(crate) fn explain(
     }
     peers.sort_by(|a, b| a.peer.cmp(&b.peer));
 
-    let advertisements = advertisements.iter().filter_map(|index| router.advertisements.get(*index));
     let mut explanation = BgpExplanation {
         node: snapshot.me.to_string(),
         announce: reason.announces(),
         code: reason.code().to_owned(),
         reason: reason.to_string(),
         summary: String::new(),
-        advertisements: advertisements.map(|advertisement| advertisement.name.clone()).collect(),
+        advertisements: selecting(snapshot, config, service),
         peers,
     };
     explanation.summarise();
     Some(explanation)
+}
+
+/// The names of the BGPAdvertisements that select a Service and this node, also while the node withholds the routes.
+fn selecting(snapshot: &Snapshot, config: &Config, service: &Service) -> Vec<String> {
+    let (Some(node), Some(pool)) = (snapshot.node(&snapshot.me), config.pool_of(&service.ingress)) else {
+        return Vec::new();
+    };
+
+    let mut names = Vec::new();
+    for ad in &config.bgp_advertisements {
+        if ad.pools.contains(&pool.name) && ad.covers_node(&node.labels) && ad.matches_service(&service.labels) {
+            names.push(ad.name.clone());
+        }
+    }
+    names
 }
 
 /// The networks of this node and the addresses of Services that the plan does not advertise to a peer.

@@ -235,7 +235,7 @@ impl Config {
 
 fn forgotten(object: &ObjectRef, key: &str, fields: &str, feature: &str) -> Problem {
     let message = format!(
-        "was removed or lacks {fields}, and the previous setting stays active only until the speaker stops; restore it, or set \
+        "was removed or lacks {fields}, and the previous setting is maintained only until the speaker stops; restore it, or set \
          enabled: false to remove {feature}"
     );
     Problem::new(object.clone(), key, "", &message).missing_requirement(format!("{key} {message}")).announcement()

@@ -66,7 +66,11 @@ fn of_peer(peer: &BgpPeer) -> Option<Fault> {
 
     let bfd = peer.bfd.as_ref().filter(|bfd| bfd.state != "Up")?;
     let cause = with_colon(bfd.problem.as_ref().or(bfd.cause.as_ref()));
-    let message = format!("BFD with {} is down, so only the hold timer detects a failure{cause}", peer.remote);
+    let message = format!(
+        "BFD is down, so only the hold timer detects a failure of the session with {}{cause}; configure BFD for this node on the \
+         router, and open UDP port 3784 (4784 for multihop)",
+        peer.remote
+    );
     Some(Fault::new(FaultCode::BfdDown, "BGPPeer", &peer.name, message))
 }
 

@@ -44,7 +44,7 @@ pub(super) fn interfaces(links: &Links, excluded: &ExcludedInterfaces) -> Vec<No
 
 /// Describes another host by its hardware address. If the host may be a node from which no gossip arrives, the text names the port to open.
 pub(super) fn host(mac: MacAddr, Snapshot { view, cluster, options, .. }: &Snapshot, port: u16) -> String {
-    let remedy = format!("open UDP port {port} between the nodes");
+    let remedy = format!("open UDP port {port} between the nodes, and give them the same gossip key");
     match lost_node(mac, view) {
         Some(node) => format!("node {node} ({mac}; no gossip arrives from it: {remedy})"),
         None if view.members.len() <= 1 && cluster.nodes.len() > 1 => {
@@ -125,7 +125,7 @@ mod tests {
             Snapshot::offline(me.clone(), Options::default(), Arc::default(), cluster(&["node-1"]), &[me]);
         assert_eq!(host(other, &snapshot, 7946), "02:00:00:00:00:02");
         snapshot.cluster = cluster(&["node-1", "node-2"]);
-        let expected = "02:00:00:00:00:03 (perhaps another node: no gossip arrives from any; open UDP port 7946 between the nodes)";
+        let expected = "02:00:00:00:00:03 (perhaps another node: no gossip arrives from any; open UDP port 7946 between the nodes, and give them the same gossip key)";
         assert_eq!(host(unknown, &snapshot, 7946), expected);
         let facts = Facts { interfaces: [("eth0".to_owned(), other.octets())].into(), ..Facts::default() };
         let lost = LostMember { boot: 1, facts: facts.into() };

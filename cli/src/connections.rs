@@ -27,10 +27,10 @@ pub(crate) fn remark(status: &Status, announced: usize) -> Option<String> {
 }
 
 /// The reasons why a move resets connections, one in each line, with the nodes that report it.
-pub(crate) fn limits<T>(answers: &Answers<T>, connections: fn(&T) -> &Connections) -> String {
+pub(crate) fn limits(answers: &Answers<ServiceStatus>) -> String {
     let mut nodes: BTreeMap<&String, Vec<&str>> = BTreeMap::new();
     for (node, answer) in answers.iter() {
-        for limit in &connections(answer).limits {
+        for limit in &answer.connections.limits {
             nodes.entry(limit).or_default().push(node);
         }
     }
@@ -54,7 +54,7 @@ pub(crate) fn of_service(answers: &Answers<ServiceStatus>) -> String {
         rows.push(vec![named(node), held, ring]);
     }
 
-    let mut text = limits(answers, |answer| &answer.connections);
+    let mut text = limits(answers);
     if !rows.is_empty() {
         text.insert_str(0, &table(&["NODE", "CONNECTIONS HELD", "PASSES PACKETS TO"], &rows));
     }

@@ -61,8 +61,15 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
 
 /// Each remark of the answers once, in order.
 pub(crate) fn remarks<'a>(statuses: impl Iterator<Item = &'a Status>) -> Vec<ClusterFault> {
-    let remarks: BTreeSet<&Fault> = statuses.flat_map(|status| &status.remarks).collect();
-    remarks.into_iter().cloned().map(ClusterFault::from).collect()
+    let mut remarks = BTreeSet::new();
+    for status in statuses {
+        remarks.extend(status.remarks.iter().cloned());
+        // That release keeps connections, and has no remarks.
+        if status.version.starts_with("0.3.") {
+            remarks.extend(status.connections.remarks(&status.node));
+        }
+    }
+    remarks.into_iter().map(ClusterFault::from).collect()
 }
 
 fn faults_of(answer: &Answer<Status>) -> Vec<Fault> {
@@ -195,6 +202,16 @@ mod tests {
         assert_eq!(
             lines(&answers),
             ["sessionDown BGPPeer tor down (seen on a, b, c and 2 more)", "pending Service a/b no address"]
+        );
+    }
+
+    #[test]
+    fn the_limits_of_a_speaker_without_remarks_are_remarks() {
+        let old = json!({"node": "a", "version": "0.3.0", "connections": {"kept": false, "ring": [], "limits": ["no rules"]}});
+        let old: Status = serde_json::from_value(old).unwrap();
+        assert_eq!(
+            rows(&remark_view(&remarks([&old].into_iter())))[1..],
+            ["connectionsLimited Node a a move can reset connections: no rules"]
         );
     }
 

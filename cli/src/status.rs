@@ -67,7 +67,6 @@ fn view(answers: &Answers<Status>, faults: &[ClusterFault], remarks: &[ClusterFa
         nodes(answers, printer),
         services(answers, &[faults, remarks].concat(), printer),
     ];
-    parts.push(connections::limits(answers, |status| &status.connections));
     if let Some((_, status)) = answers.iter().next().filter(|_| !answers.cluster) {
         parts.push(members::view(status.members.iter().map(|member| ("", member)), &[], printer));
         parts.push(layer2::interfaces(answers, |status| &status.interfaces, printer));

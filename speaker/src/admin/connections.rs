@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ferrolb_netfilter::ring::MAX_MEMBERS;
 use serde::{Deserialize, Serialize};
 
+use super::{Fault, FaultCode};
 use crate::rings::{Obstacle, Reach, Status};
 
 /// The connections of one node, to all Services or to one.
@@ -69,6 +70,16 @@ impl Connections {
             connections.limits.insert(format!("no packets are passed to {}: {reason}", listed(&nodes)));
         }
         connections
+    }
+
+    /// The limits, as remarks on a node.
+    pub fn remarks(&self, node: &str) -> Vec<Fault> {
+        let mut remarks = Vec::new();
+        for limit in &self.limits {
+            let message = format!("a move can reset connections: {limit}");
+            remarks.push(Fault::new(FaultCode::ConnectionsLimited, "Node", node, message));
+        }
+        remarks
     }
 }
 

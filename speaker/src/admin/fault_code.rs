@@ -165,6 +165,8 @@ fault_codes! {
     AnnouncedElsewhere: Remark, 0;
     /// A layer 2 pool is outside the nodes' subnets, and hosts ask for its addresses all the same.
     OnLinkPool: Remark, 0;
+    /// The network or the data plane of a node is one where [a move resets connections](connections.md#where-it-does-not-work).
+    ConnectionsLimited: Remark, 10;
     /// A kernel rejects learned routes that do not lead to pods, such as a second default route.
     RouteRejected: Remark, 3;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).

@@ -29,11 +29,20 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
         faults.push(Fault::new(FaultCode::KernelSetting, "Setting", &setting.kind, setting.to_string()));
     }
 
+    let failures = ring_failures(node, drivers);
+    let mut connections = match (&drivers.rings, &drivers.ring_obstacle) {
+        (Some(status), _) => Connections::of(Ok(status), None),
+        (None, None | Some(Obstacle::Starting)) => Connections::default(),
+        (None, Some(obstacle)) => Connections::of(Err(obstacle), None),
+    };
+    connections.limits.retain(|limit| !failures.contains(limit));
+    faults.extend(connections.remarks(node.snapshot().me.as_str()));
+
     let mut add = |code, message| faults.push(Fault::new(code, "Node", &node.snapshot().me, message));
     if let Some(error) = drivers.refused_tables.get(masquerade::TABLE) {
         add(FaultCode::PodNetwork, refused_table(masquerade::TABLE, error));
     }
-    for failure in ring_failures(node, drivers) {
+    for failure in failures {
         add(FaultCode::ConnectionsNotKept, format!("a move can reset connections: {failure}"));
     }
 
@@ -189,7 +198,7 @@ fn refused_table(table: &str, error: &str) -> String {
     )
 }
 
-/// A network or data plane that does not suit rings is no fault: it serves as well as before, and `status` remarks on it.
+/// A network or data plane that does not suit rings is only a remark: it serves as well as without them.
 fn ring_failures(node: &Node, drivers: &DriverState) -> Vec<String> {
     let mut failures = Vec::new();
     if let Some(failure @ Obstacle::Failed(..)) = &drivers.ring_obstacle {

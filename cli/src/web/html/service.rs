@@ -83,7 +83,7 @@ fn facts(explanation: &Explanation, all: &[(&str, &Explanation)], answers: &Answ
             facts.push(("Connections", html! { (node_link(node)) " still carries " (held) }));
         }
     }
-    for limit in connections::limits(answers, |status| &status.connections).lines() {
+    for limit in connections::limits(answers).lines() {
         facts.push(("Connections", html! { (limit) }));
     }
     facts.push(("Answers", html! { "from " (counted(all.len(), "speaker", "speakers")) }));

@@ -32,6 +32,7 @@ fn behind_a_filter_of_source_addresses_no_ring_is_used() {
     for node in nodes(&scene.lab) {
         scene.says(&node, &["explain", WEB], "probes are dropped on the way");
         scene.says(&node, &["status"], "probes are dropped on the way");
+        scene.says(&node, &["status", "--output", "json"], "connectionsLimited");
         scene.says(&node, &["metrics"], "ferrolb_ring_nodes_unusable 1\n");
     }
 

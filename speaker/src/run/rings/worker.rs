@@ -244,14 +244,9 @@ impl Worker {
         if *self.state.borrow() == state {
             return;
         }
-        match &state {
-            // The list of faults logs a failure.
-            Err(Obstacle::TurnedOff | Obstacle::Failed(..)) => {}
-            // At a boot, kube-proxy may only be later than the speaker.
-            Err(reason @ Obstacle::UnknownDataPlane) => tracing::info!(%reason, "connections are not kept"),
-            Err(reason) => tracing::warn!(%reason, "connections are reset when an address moves"),
-            Ok(_) if self.state.borrow().is_err() => tracing::info!("connections are kept when an address moves"),
-            Ok(_) => {}
+        // The list of faults logs the obstacles.
+        if state.is_ok() && self.state.borrow().is_err() {
+            tracing::info!("connections are kept when an address moves");
         }
         self.settings.metrics.set(state.as_deref().ok());
         self.state.send_modify(|published| *published = state);

@@ -16,7 +16,7 @@ Each speaker updates its list every second, or at least every 6 s if it is busy.
 - [`ferrolb status`](cli.md#faults) and the [live page](web.md) show faults and remarks at once.
 - The gauge `ferrolb_faults` counts the faults by code, for the [alert](monitoring.md#alerts) `FerrolbFault`.
 - The speaker logs a fault, and sends its event, once the fault has lasted for the delay below. It also logs the fault's end. It logs at
-  most ten faults of one code at a time. Events repeat every 30 minutes.
+  most ten faults of one code at a time. If the message changes, it is reported again after the delay. Events repeat every 30 minutes.
 
 Only the command line and the page find `noController`, `noLeader`, `noAnswer` and `externalIp`, and `gossipBlocked` of the
 speakers for Services.

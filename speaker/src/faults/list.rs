@@ -29,7 +29,9 @@ pub struct FaultList {
 
 #[derive(Debug)]
 struct Entry {
-    /// `None`: the fault is in the log.
+    /// Whether the fault is in the log, with this message or an earlier one.
+    is_logged: bool,
+    /// `None`: this message is in the log.
     log_at: Option<Time>,
     event_at: Time,
 }
@@ -42,20 +44,20 @@ impl FaultList {
 
     /// Replaces the faults, logs the changes, and returns the events that are due.
     pub fn update(&mut self, now: Time, faults: Vec<Fault>, snapshot: &Snapshot) -> Vec<Event> {
-        let mut ended = std::mem::take(&mut self.present);
-        for fault in faults {
-            let at = now + fault.code.definition().delay;
-            let entry = ended.remove(&fault).unwrap_or(Entry { log_at: Some(at), event_at: at });
-            self.present.insert(fault, entry);
-        }
-
-        let logged = ended.iter().filter(|(fault, entry)| fault.code.is_fault() && entry.log_at.is_none());
+        let ended = self.replace(now, faults);
+        let logged = ended.iter().filter(|(fault, entry)| fault.code.is_fault() && entry.is_logged);
         for (fault, more) in limited(logged.map(|(fault, _)| fault)) {
             tracing::info!(fault = %fault.code, object = fault.object, more, "a fault has ended");
         }
-        let begun =
-            self.present.iter_mut().filter_map(|(fault, entry)| entry.log_at.take_if(|at| *at <= now).map(|_| fault));
-        for (Fault { code, object, message, .. }, more) in limited(begun) {
+
+        let mut due = Vec::new();
+        for (fault, entry) in &mut self.present {
+            if entry.log_at.take_if(|at| *at <= now).is_some() {
+                entry.is_logged = true;
+                due.push(fault);
+            }
+        }
+        for (Fault { code, object, message, .. }, more) in limited(due.into_iter()) {
             if code.is_fault() {
                 tracing::warn!(fault = %code, object, more, "{message}");
             } else {
@@ -65,6 +67,30 @@ impl FaultList {
 
         self.recent.retain(|_, sent| now < *sent + RELAPSE_INTERVAL);
         self.events(now, snapshot)
+    }
+
+    /// Replaces the faults, and returns those that have ended.
+    fn replace(&mut self, now: Time, faults: Vec<Fault>) -> BTreeMap<Fault, Entry> {
+        let mut previous = std::mem::take(&mut self.present);
+        let mut new = Vec::new();
+        for fault in faults {
+            if let Some(entry) = previous.remove(&fault) {
+                self.present.insert(fault, entry);
+            } else {
+                new.push(fault);
+            }
+        }
+
+        for fault in new {
+            let at = now + fault.code.definition().delay;
+            // A message may change while its fault lasts, as a session's last error does.
+            let entry = match remove_with_any_message(&mut previous, &fault) {
+                Some(old) => Entry { log_at: old.log_at.or(Some(at)), event_at: old.event_at.min(at), ..old },
+                None => Entry { is_logged: false, log_at: Some(at), event_at: at },
+            };
+            self.present.insert(fault, entry);
+        }
+        previous
     }
 
     fn events(&mut self, now: Time, snapshot: &Snapshot) -> Vec<Event> {
@@ -87,6 +113,14 @@ impl FaultList {
         }
         events
     }
+}
+
+/// Removes the first entry that has the code, object and address of `fault`.
+fn remove_with_any_message(entries: &mut BTreeMap<Fault, Entry>, fault: &Fault) -> Option<Entry> {
+    let lowest = Fault { message: String::new(), ..fault.clone() };
+    let (next, _) = entries.range(lowest..).next()?;
+    let wanted = Fault { message: next.message.clone(), ..fault.clone() };
+    entries.remove(&wanted)
 }
 
 /// The first faults of each code. The last of them has the number of those that are left out.

@@ -234,7 +234,37 @@ fn of_many_faults_every_service_gets_its_event_and_the_own_node_ten() {
     );
 }
 
+#[test]
+fn another_fault_of_the_same_object_has_its_own_delay() {
+    let snapshot = World::new().snapshot("node-a");
+    let fault = |message| Fault::new(FaultCode::OutsideSubnet, "Service", "a/b", message);
+    let mut list = FaultList::default();
+    list.update(at(0), vec![fault("old")], &snapshot);
+
+    let events = [2, 3, 4, 5].map(|now| list.update(at(now), vec![fault("new"), fault("old")], &snapshot));
+    let messages = events.map(|events| events.into_iter().map(|event| event.message).collect::<String>());
+    assert_eq!(messages, ["", "old", "", "new"]);
+}
+
 proptest! {
+    #[test]
+    fn fuzz_a_changing_message_neither_postpones_an_event_nor_causes_one_within_the_delay(
+        messages in prop::collection::vec("[a-d]", 4..200),
+    ) {
+        let snapshot = World::new().snapshot("node-a");
+        let mut list = FaultList::default();
+        let mut sent = Vec::new();
+        for (now, message) in (0..).zip(&messages) {
+            let fault = Fault::new(FaultCode::OutsideSubnet, "Service", "a/b", message);
+            for event in list.update(at(now), vec![fault], &snapshot) {
+                prop_assert_eq!(&event.message, message);
+                sent.push(now);
+            }
+        }
+        prop_assert_eq!(sent.first(), Some(&3));
+        prop_assert!(sent.windows(2).all(|pair| pair[0] + 3 <= pair[1]), "{:?}", sent);
+    }
+
     #[test]
     fn fuzz_a_fault_that_lasts_has_an_event_and_one_that_comes_and_goes_has_one_a_minute(
         phases in prop::collection::vec((any::<bool>(), 1..70_u64), 1..12),

@@ -39,6 +39,8 @@ const ROUTER_BASE: u8 = API_NUMBER;
 pub(crate) const POD_NETWORKS: [&str; 2] = ["10.244.0.0/16", "fd00:10:244::/48"];
 /// The port that every backend listens on.
 pub(crate) const BACKEND_PORT: u16 = 8080;
+/// Port on which the routers listen.
+pub(crate) const BGP_PORT: u16 = 179;
 
 /// The address families of a lab: of its hosts, pods and the service that it starts with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]

@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::layout::Mac;
+use crate::layout::{BGP_PORT, Mac};
 
 /// Ethertypes.
 pub(super) const ARP: u16 = 0x0806;
@@ -18,7 +18,6 @@ const REQUEST: [u8; 2] = [0, 1];
 const REPLY: [u8; 2] = [0, 2];
 const ICMPV6: u8 = 58;
 const TCP: u8 = 6;
-const BGP_PORT: u16 = 179;
 const UPDATE: u8 = 2;
 const NEIGHBOR_SOLICITATION: u8 = 135;
 const NEIGHBOR_ADVERTISEMENT: u8 = 136;

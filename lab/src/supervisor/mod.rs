@@ -52,7 +52,7 @@ use self::proxy::{LoadedRules, Objects, Proxy};
 use self::store::ObjectStore;
 use self::topology::Uplink;
 use crate::error::{Error, chain, system};
-use crate::layout::{BACKEND_PORT, Layout, RouteMode, SWITCH};
+use crate::layout::{BACKEND_PORT, BGP_PORT, Layout, RouteMode, SWITCH};
 use crate::namespaces::{SOURCE_FOLDER, stream_to_lab_up};
 use crate::protocol::{Event, Fault, HostState, Reply, Request, Setup, State};
 
@@ -254,6 +254,11 @@ impl Supervisor {
         for spec in routers::specs(&self.layout)? {
             self.processes.start(spec).await?;
         }
+        // A speaker that waits 5 s for BGP starts BFD first, and FRR 8.4 then resets the BGP session once (FRRouting/frr#17344).
+        for router in self.layout.routers() {
+            self.until(&format!("{} listens", router.name), || self.listens(&router.name, BGP_PORT)).await?;
+        }
+
         if let Some(cluster) = &self.setup.cluster {
             match &cluster.kind {
                 Some(kind) => self.start_kind(cluster, kind).await?,
@@ -274,15 +279,15 @@ impl Supervisor {
             self.processes.start(spec).await?;
         }
         for backend in &backends {
-            self.until(&format!("{} listens", backend.name), || self.backend_listens(&backend.place)).await?;
+            self.until(&format!("{} listens", backend.name), || self.listens(&backend.place, BACKEND_PORT)).await?;
         }
         self.events.emit(Event::Ready { layout: self.layout.clone() }).await;
         std::future::pending().await
     }
 
-    async fn backend_listens(&self, place: &str) -> Result<(), String> {
+    async fn listens(&self, place: &str, port: u16) -> Result<(), String> {
         let mut ss = self.runner.command_in(place);
-        ss.args(["ss", "--no-header", "--tcp", "--listening", "--numeric", &format!("sport = :{BACKEND_PORT}")]);
+        ss.args(["ss", "--no-header", "--tcp", "--listening", "--numeric", &format!("sport = :{port}")]);
         let sockets = command::run(&mut ss, None).await.map_err(|error| chain(&error))?;
         if sockets.trim().is_empty() { Err("no socket".to_owned()) } else { Ok(()) }
     }

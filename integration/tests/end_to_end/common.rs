@@ -98,9 +98,14 @@ pub(crate) fn client_is_served(lab: &Lab, vip: IpAddr) {
 
 /// SIGKILL to one process of the lab.
 pub(crate) fn kill_process(lab: &Lab, name: &str) {
+    signal_process(lab, name, "KILL");
+}
+
+/// Sends a signal, such as `STOP`, to a process of the lab.
+pub(crate) fn signal_process(lab: &Lab, name: &str, signal: &str) {
     let processes = lab.state().unwrap().processes;
     let pid = processes.iter().find(|process| process.name == name).unwrap().pid.unwrap();
-    let killed = lab.exec("switch", &["sh", "-c", &format!("kill -9 {pid}")]).unwrap();
+    let killed = lab.exec("switch", &["sh", "-c", &format!("kill -{signal} {pid}")]).unwrap();
     assert!(killed.status.success());
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use socket2::{SockRef, TcpKeepalive};
 
 use super::{Flow, Traffic};
 use crate::backend::{CHUNK, CLIENT_HEADER, DOWNLOAD, ECHO};
@@ -13,6 +14,9 @@ use crate::clock;
 
 const PAUSE: Duration = Duration::from_millis(20);
 const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(200);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The most that Linux allows, so that a flow without answers counts as stalled, and not as ended.
+const KEEPALIVE_PROBES: u32 = 127;
 const SCANNED_PORTS: std::ops::Range<u16> = 10_000..60_000;
 
 /// A handle of the thread. The flow is closed after its next exchange when the handle is dropped.
@@ -75,6 +79,12 @@ impl Client {
 
     fn echo(&self, target: SocketAddr, traffic: Traffic, len: usize) -> io::Result<()> {
         let mut stream = self.connect(target, ECHO)?;
+        if traffic != Traffic::Idle {
+            // After a crash between a request's acknowledgement and its answer, the client sends nothing else that a node could reset.
+            let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
+            SockRef::from(stream.get_ref()).set_tcp_keepalive(&keepalive.with_retries(KEEPALIVE_PROBES))?;
+        }
+
         let mut block = vec![b'.'; len];
         while self.is_open() {
             if traffic != Traffic::Idle || self.flow().is_stalled {
@@ -102,7 +112,7 @@ impl Client {
         while self.is_open() {
             let stream = self.connect(target, ECHO)?;
             // A reset frees the source port at once.
-            socket2::SockRef::from(stream.get_ref()).set_linger(Some(Duration::ZERO))?;
+            SockRef::from(stream.get_ref()).set_linger(Some(Duration::ZERO))?;
             self.count();
         }
         Ok(())

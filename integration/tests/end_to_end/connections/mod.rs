@@ -6,11 +6,12 @@ mod tunnel;
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
+use std::time::Duration;
 
 use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
 use serde_json::Value;
 
-use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, target};
+use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
 
 /// A dual-stack lab whose speakers keep connections, and a client that holds some.
 struct Scene {
@@ -189,7 +190,13 @@ fn a_crash_resets_the_connections_of_its_node_and_no_others() {
     scene.flows.close(before.iter().filter(|flow| flow.backend.as_ref().unwrap().0 == second)).unwrap();
     scene.lab.endpoints_off(&second).unwrap();
 
+    // The clients of a slow backend have nothing to retransmit: its kernel has acknowledged their requests.
+    let slow = format!("backend-{first}");
+    signal_process(&scene.lab, &slow, "STOP");
+    scene.flows.check_within(Duration::from_secs(1)).unwrap();
     scene.lab.kill(&second).unwrap();
+    signal_process(&scene.lab, &slow, "CONT");
+
     let after = scene.flows.check().unwrap();
     for flow in &after {
         let was_carried = scene.flows.carriers(flow).unwrap().contains(&second);

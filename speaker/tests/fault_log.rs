@@ -1,6 +1,7 @@
 //! The log lines of faults. The test is a program of its own, since a process has one subscriber.
 
-#[allow(dead_code, reason = "the test needs only a snapshot")]
+#[expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+#[expect(dead_code, reason = "the test needs only a snapshot")]
 #[path = "decisions/world.rs"]
 mod world;
 

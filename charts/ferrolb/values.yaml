@@ -253,9 +253,12 @@ speaker:
   extraArgs: []
   extraContainers: []
 
-# Read about the risks in docs/node-failure.md before you enable this.
 nodeFailure:
-  # Take the pods of a dead node out of service in about one second instead of 50 s.
+  # The connections that avoid a dead node's pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
+  avoidEndpoints: null
+  # Reset these connections when their pod's node has been dead for this long. 0: never.
+  resetAfterSeconds: 10
+  # Take the pods of a dead node out of service in about one second instead of 50 s. First read the risks in docs/node-failure.md.
   failEndpoints: false
   # Act only if at most this percentage of nodes is unavailable, including the failed node. One node is always allowed.
   maxUnavailable: 34

@@ -42,6 +42,7 @@ pub mod replay;
 pub mod routes;
 pub mod speakers;
 pub mod status;
+pub mod wait;
 pub mod web;
 
 pub use api_server::ApiServerArgs;

@@ -12,7 +12,7 @@ use ferrolb_cli::bgp::BgpCommand;
 use ferrolb_cli::{
     ApiServerArgs, Failure, Format, Invocation, Output, OutputParser, Printer, SpeakerArgs, Speakers, bgp, bundle,
     completions, control_plane, convert, examples, explain, layer2, members, metrics, migrate, moves, offline, plan,
-    pools, relay, remove_routes, replay, routes, status, web,
+    pools, relay, remove_routes, replay, routes, status, wait, web,
 };
 use ferrolb_speaker::admin::DEFAULT_PATH;
 use ferrolb_speaker::plan::{Compat, Options};
@@ -52,6 +52,15 @@ enum Command {
     L2(SpeakerArgs),
     /// Layer 2 addresses that moved to another node, with the cause and the gap of each move.
     Moves(SpeakerArgs),
+    /// Wait until a reboot of a drained node would break no connection to a load balancer; exit status 1 at the deadline.
+    Wait(wait::WaitArgs),
+    /// What a reboot of this node would break, for `wait`.
+    #[command(hide = true)]
+    DrainStatus {
+        /// End the connections.
+        #[arg(long)]
+        reset: bool,
+    },
     /// Serve a live, read-only page on this machine: faults, owners, BGP sessions and moves.
     ///
     /// --socket shows one host, or all speakers whose sockets are in a directory as NODE.sock.
@@ -249,6 +258,8 @@ fn dispatch(
         Command::L2(args) => layer2::l2(Speakers::new(&args, invocation), printer),
         Command::Moves(args) => moves::moves(Speakers::new(&args, invocation), printer),
         Command::Web(args) => web::web(&args, invocation),
+        Command::Wait(args) => wait::wait(&args, invocation, printer),
+        Command::DrainStatus { reset } => wait::drain_status(&invocation.socket, reset, printer),
         Command::Relay => relay::relay(&invocation.socket),
         Command::Explain { service, speakers } => explain::explain(&speakers, invocation, &service, printer),
         Command::ExplainRoute { destination, speakers } => {

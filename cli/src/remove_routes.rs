@@ -192,6 +192,6 @@ fn empty_map() -> ConfigMap {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the edge reads the clock")]
-fn clock() -> std::time::Instant {
+pub(crate) fn clock() -> std::time::Instant {
     std::time::Instant::now()
 }

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 /// Error for a text that is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub(crate) enum DurationError {
+pub enum DurationError {
     /// The text is not of the form number, unit, number, unit, ...
     #[error("not a duration; write a number with a unit, for example 90s, 1m30s or 300ms")]
     Syntax,
@@ -26,7 +26,7 @@ const LONGEST: u128 = i64::MAX.unsigned_abs() as u128;
 ///
 /// # Errors
 /// The text is not a duration, or it is negative or too long.
-pub(crate) fn parse(text: &str) -> Result<Duration, DurationError> {
+pub fn parse(text: &str) -> Result<Duration, DurationError> {
     let (negative, unsigned) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),

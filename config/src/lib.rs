@@ -35,7 +35,7 @@ mod bgp;
 pub mod calico;
 mod change;
 mod copy_on_write;
-mod duration;
+pub mod duration;
 mod in_force;
 mod kinds;
 mod l2;

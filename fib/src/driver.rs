@@ -16,6 +16,7 @@ mod route_filter;
 mod route_message;
 mod sockets;
 mod tunnel;
+mod veth;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
+pub use self::veth::{create_veth_pair, remove_veth_pair};
 
 use crate::links::Links;
 use crate::routes::{Gateway, OtherRoute};

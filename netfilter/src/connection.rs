@@ -1,14 +1,23 @@
 //! A connection that the kernel tracks.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
-/// An open TCP connection or a UDP flow.
+/// A TCP connection that has not ended, or a UDP flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Connection {
+    /// Whether the protocol is TCP.
+    pub is_tcp: bool,
     /// The client.
-    pub source: IpAddr,
-    /// The address that the client sends to.
-    pub destination: IpAddr,
-    /// The port that the client sends to; `None`: the protocol is TCP.
-    pub udp_port: Option<u16>,
+    pub source: SocketAddr,
+    /// The address and port that the client sends to.
+    pub destination: SocketAddr,
+    /// The address that the destination is translated to, if it is.
+    pub endpoint: Option<IpAddr>,
+    /// Whether the server has sent a packet.
+    pub has_reply: bool,
+    /// Time until the entry expires.
+    pub timeout: Duration,
+    /// `ct mark`.
+    pub mark: u32,
 }

@@ -4,11 +4,10 @@
 //! node's own address.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::numbers::{AFTER_DNAT, AFTER_FIREWALL, ARP, BEFORE_CONNTRACK};
-use crate::segment;
 use crate::statement::Field::{
     self, ArpOperation, ConntrackDirection, ConntrackState, Destination, DestinationPort, DestinationType, InputType,
     OriginalZone, OutputType, Protocol, Source,
@@ -169,10 +168,4 @@ fn port_set(ports: &BTreeSet<Port>) -> Set {
         set.elements.insert(vec![protocol, 0, 0, 0, high, low, 0, 0], None);
     }
     set
-}
-
-/// An IP packet with a bare ACK whose sequence numbers are 0. A client that has this connection answers with an ACK (RFC 9293 section
-/// 3.10.7.4), which the new owner resets.
-pub fn ack(server: SocketAddr, client: SocketAddr) -> Vec<u8> {
-    segment::ack(server, client, 64, &[])
 }

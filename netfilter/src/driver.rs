@@ -1,5 +1,6 @@
 //! The kernel's side, by netlink. Everything here needs `CAP_NET_ADMIN`, and probes need `CAP_NET_RAW`.
 
+mod ack_socket;
 mod chains;
 mod conntrack;
 mod expressions;
@@ -11,9 +12,10 @@ mod nftables;
 mod ping_socket;
 mod probe_socket;
 
+pub use self::ack_socket::send_ack;
 pub use self::chains::{has_chain, has_legacy_chain};
 pub use self::conntrack::Conntrack;
-pub use self::features::{can_rewrite, duplication, has_arp_family, translation};
+pub use self::features::{can_repeat, can_rewrite, duplication, has_arp_family, translation};
 pub use self::firewall::dropping_forward_chains;
 pub use self::nftables::Nftables;
 pub use self::ping_socket::PingSocket;

@@ -10,6 +10,7 @@
 //! | [`Probe`](probe::Probe) | a TCP segment and an ICMP echo request that test the way to another node | RFC 792, RFC 4443 |
 //! | [`control_plane`], [`masquerade`] | the tables that deliver the API server's address, and that hide pods behind their node | |
 //! | [`return_path`], [`ping`] | the tables that mark replies with the link of their request, and that answer ping for Services | |
+//! | [`dead_endpoints`], [`reset`] | the table that makes kube-proxy choose another endpoint; the segment that ends a client's connection | |
 //! | `driver::Nftables`, `driver::Conntrack` | the kernel's tables and connections, by netlink | `nfnetlink.h` |
 //!
 //! Without the feature `driver` the crate does no I/O.
@@ -17,6 +18,7 @@
 pub mod change;
 pub mod connection;
 pub mod control_plane;
+pub mod dead_endpoints;
 #[cfg(feature = "driver")]
 pub mod driver;
 pub mod masquerade;
@@ -24,6 +26,7 @@ pub mod numbers;
 pub mod ping;
 pub mod probe;
 pub mod reconciler;
+pub mod reset;
 pub mod return_path;
 pub mod ring;
 mod segment;

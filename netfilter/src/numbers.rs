@@ -1,6 +1,6 @@
 //! The priorities of all chains, and the only mark. `docs/network.md` compares them with those of other programs.
 
-/// Probes of rings, and the translation of the API server's address: before the table `raw` (-300) and conntrack (-200).
+/// Probes of rings, resets, and the translation of the API server's address: before the table `raw` (-300) and conntrack (-200).
 pub const BEFORE_CONNTRACK: i32 = -310;
 /// The return path notes the link of a request: after conntrack, and before a ring passes the packet on.
 pub const REQUESTS: i32 = -195;
@@ -12,8 +12,14 @@ pub const REPLIES: i32 = -140;
 pub const AFTER_DNAT: i32 = -80;
 /// The kernel's ARP for the API server's address.
 pub const ARP: i32 = 0;
+/// firewalld's reverse path check of IPv6 (`filter_PREROUTING`, since 1.0). Repeated packets have a chain on either side of it.
+pub const REVERSE_PATH_CHECK: i32 = 10;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
+/// Repeated packets are counted: after firewalls and network policies, and before any installation repeats them again.
+pub const REPEATED: i32 = 199;
+/// Packets for dead endpoints are repeated, once firewalls and network policies have accepted them from their real interface.
+pub const DEAD_ENDPOINTS: i32 = 200;
 /// Translated packets get their address back: after firewalls (0, 10) and source NAT.
 pub const AFTER_FIREWALL: i32 = 250;
 

@@ -12,17 +12,18 @@ use crate::statement::Field::{
     self, ConntrackDirection, ConntrackMark, ConntrackStatus, Destination, InputInterface, Mark, Protocol, Source,
 };
 use crate::statement::Operator::{AtLeast, AtMost, Equal};
-use crate::statement::Statement::{Compare, CompareBits, In, NotIn, SetBits, Update};
+use crate::statement::Statement::{self, Compare, CompareBits, In, NotIn, SetBits, Update};
 use crate::statement::{ACCEPT, CONFIRMED, REPLY, TCP, UDP, goto, has_bit, interface, is, is_no_syn, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-return-path";
 
-/// The note of a packet's link while the packet goes round a ring: its key, its lifetime, and the number of notes.
+/// The note of a packet's link while the packet goes round a ring or is repeated: its key, its lifetime, and the number of notes.
 const NOTE: &[Field] = &[Source, Destination, ConntrackMark];
 const NOTED_FOR: Duration = Duration::from_millis(200);
 const NOTES: u32 = 65_535;
+pub(crate) const TAKE_NOTE: Statement = Update(NOTE, "notes", NOTED_FOR);
 
 /// The tables of the families that have a gateway. Each gateway comes with the name of its link, and its mark.
 pub fn tables(
@@ -45,7 +46,7 @@ fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusi
     let mut table = Table::default();
     let names = links.iter().map(|(name, _)| interface(name));
     table.sets.insert("links", Set::new(&[InputInterface], SetKind::Plain, names));
-    table.sets.insert("notes", Set::new(NOTE, SetKind::Dynamic(NOTES), []));
+    restore_notes(&mut table, "from-ring", mask, links.iter().map(|(_, mark)| *mark));
 
     table.hook("requests", Hook::Prerouting, REQUESTS);
     table.rule("requests", [has_bit(ConntrackStatus, CONFIRMED), ACCEPT]);
@@ -62,18 +63,15 @@ fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusi
     }
 
     for &(name, mark) in links {
-        let mark_connection = SetBits(ConntrackMark, mask, mark);
-        table.rule("from-link", [is(InputInterface, interface(name)), mark_connection.clone()]);
-        table.rule("from-ring", [mark_connection, In(NOTE, "notes"), ACCEPT]);
+        table.rule("from-link", [is(InputInterface, interface(name)), SetBits(ConntrackMark, mask, mark)]);
 
         let has_mark = CompareBits(ConntrackMark, mask.to_ne_bytes().into(), Equal, mark.to_ne_bytes().into());
         table.rule("replies", [has_mark, SetBits(Mark, mask, mark)]);
     }
 
     for kind in &may_go_round {
-        table.rule("from-link", [kind, &[Update(NOTE, "notes", NOTED_FOR)][..]].concat());
+        table.rule("from-link", [kind, &[TAKE_NOTE][..]].concat());
     }
-    table.rule("from-ring", [SetBits(ConntrackMark, mask, 0)]);
 
     // Endpoints in the host's network reply through the hook `output`.
     for (chain, hook) in [("forwarded-replies", Hook::Prerouting), ("own-replies", Hook::RouteOutput)] {
@@ -81,4 +79,13 @@ fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusi
         table.rule(chain, [is(ConntrackDirection, [REPLY]), goto("replies")]);
     }
     table
+}
+
+/// Adds the set of notes, and a chain that gives a new connection the one of these marks that was noted for it.
+pub(crate) fn restore_notes(table: &mut Table, chain: &str, mask: u32, marks: impl Iterator<Item = u32>) {
+    table.sets.insert("notes", Set::new(NOTE, SetKind::Dynamic(NOTES), []));
+    for mark in marks {
+        table.rule(chain, [SetBits(ConntrackMark, mask, mark), In(NOTE, "notes"), ACCEPT]);
+    }
+    table.rule(chain, [SetBits(ConntrackMark, mask, 0)]);
 }

@@ -19,8 +19,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use self::table::PASSED_CHAIN;
 pub(crate) use self::table::is_passed_on;
+pub use self::table::{DROPPED_CHAIN, PASSED_CHAIN};
+use crate::statement::Statement;
 
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-rings";
@@ -94,6 +95,18 @@ pub enum Duplication {
     Dup,
     /// `TEE` of xtables, through `nft_compat`.
     Tee,
+}
+
+// === impl Duplication ===
+
+impl Duplication {
+    /// The statement that sends a copy to a gateway, through the device with this name and index if there is one.
+    pub(crate) fn to(self, gateway: IpAddr, device: Option<(&str, u32)>) -> Statement {
+        match self {
+            Self::Dup => Statement::Dup(gateway, device.map(|(_, index)| index)),
+            Self::Tee => Statement::Tee(gateway, device.map(|(name, _)| name.to_owned())),
+        }
+    }
 }
 
 // === impl Ring ===

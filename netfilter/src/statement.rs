@@ -50,8 +50,12 @@ pub enum Field {
     ConntrackDirection,
     /// `ct mark`, in the host's byte order.
     ConntrackMark,
+    /// `ct original ip saddr`.
+    OriginalSource,
     /// `ct original ip daddr`.
     OriginalDestination,
+    /// `ct original proto-dst`.
+    OriginalDestinationPort,
     /// `ct original zone`, in the host's byte order.
     OriginalZone,
     /// `meta mark`, in the host's byte order.
@@ -101,7 +105,7 @@ pub enum Statement {
     VerdictMap(Field, &'static str),
     /// `update @SET { FIELD . FIELD timeout TIME }`; fails if the set is full.
     Update(&'static [Field], &'static str, Duration),
-    /// `FIELD set VALUE`. A field of the transport header must be one of ICMP, whose checksum is updated.
+    /// `FIELD set VALUE`. A field of the transport header must be the destination port, or one of ICMP. Checksums are updated.
     Set(Field, Value),
     /// `FIELD set FIELD`.
     SetFrom(Field, Field),
@@ -132,6 +136,8 @@ pub(crate) const UDP: u8 = 17;
 pub(crate) const ICMP_TYPE: Field = Field::Transport { offset: 0, len: 1 };
 /// `IPS_CONFIRMED`: the packet is not the first of its connection.
 pub(crate) const CONFIRMED: u32 = 1 << 3;
+/// `IPS_DST_NAT`.
+pub(crate) const DNAT: u32 = 1 << 5;
 /// `IP_CT_DIR_REPLY`.
 pub(crate) const REPLY: u8 = 1;
 pub(crate) const SYN: u8 = 0x02;
@@ -149,6 +155,10 @@ pub(crate) fn has_bit(field: Field, bit: u32) -> Statement {
 
 pub(crate) fn goto(chain: &str) -> Statement {
     Statement::Verdict(Verdict::Goto(chain.to_owned()))
+}
+
+pub(crate) fn jump(chain: &str) -> Statement {
+    Statement::Verdict(Verdict::Jump(chain.to_owned()))
 }
 
 /// Matches every TCP segment but the first of a connection.

@@ -76,6 +76,8 @@ pub enum Hook {
     Prerouting,
     /// Packets for the node itself.
     Input,
+    /// Packets that the node routes.
+    Forward,
     /// Packets of the node itself.
     Output,
     /// The same, routed again if their mark changes.

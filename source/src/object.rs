@@ -20,7 +20,6 @@ use smallvec::SmallVec;
 
 use crate::calico::CalicoNode;
 use crate::families::{Families, Family, FamilyPolicy};
-use crate::hash::fnv1a;
 
 /// Addresses of a Service, usually one.
 pub type Addresses = SmallVec<[IpAddr; 1]>;
@@ -347,22 +346,17 @@ pub struct Endpoint {
     pub terminating: bool,
     /// Family of the addresses; `None`: they are names.
     pub family: Option<Family>,
-    /// Hash of the first address, which identifies an endpoint across slices; 0: the endpoint is never deduplicated.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub hash: u64,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_zero(hash: &u64) -> bool {
-    *hash == 0
+    /// The first address, which identifies an endpoint across slices. Records up to 0.3.0 have only the family.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
 }
 
 /// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an
 /// endpoint appears in several; it counts once, and as ready if it is ready in any.
 pub(crate) fn merge_endpoints(endpoints: &mut Vec<Endpoint>, more: &[Endpoint]) {
     endpoints.extend_from_slice(more);
-    endpoints.sort_by_key(|endpoint| (endpoint.hash, !endpoint.usable, endpoint.terminating));
-    endpoints.dedup_by(|next, first| next.hash == first.hash && first.hash != 0);
+    endpoints.sort_by_key(|endpoint| (endpoint.address, !endpoint.usable, endpoint.terminating));
+    endpoints.dedup_by(|next, first| next.address == first.address && first.address.is_some());
 }
 
 /// The Service that an EndpointSlice belongs to, and its endpoints.
@@ -373,12 +367,13 @@ pub fn project_endpoints(slice: &EndpointSlice) -> Option<(ObjectKey, Vec<Endpoi
         let conditions = endpoint.conditions.as_ref();
         let ready = conditions.and_then(|conditions| conditions.ready).unwrap_or(true);
         let serving = conditions.and_then(|conditions| conditions.serving).unwrap_or(false);
+        let address = endpoint.addresses.iter().find_map(|address| parse_ip(address));
         Endpoint {
             node: endpoint.node_name.as_deref().map(Arc::from),
             usable: ready || serving,
             terminating: serving && !ready,
-            family: endpoint.addresses.iter().find_map(|address| parse_ip(address)).map(Family::of),
-            hash: endpoint.addresses.first().map_or(0, |address| fnv1a(address)),
+            family: address.map(Family::of),
+            address,
         }
     });
     Some((ObjectKey::new(namespace, service.as_str()), endpoints.collect()))

@@ -18,6 +18,7 @@
 //! | [`Request`](admin::Request), [`Response`](admin::Response) | the protocol of the admin socket | |
 //! | [`Fault`](admin::Fault) | a condition that harms clients, or a remark, as `ferrolb status` lists it; found by [`faults`] | |
 //! | [`Rings`](rings::Rings) | for each address, the other nodes that may have a connection to it | |
+//! | [`Avoidance`](plan::Avoidance), [`Outage`](reachability::Outage) | the endpoints that connections avoid or give up; the reason, for one node | |
 //! | [`ControlPlane`](control_plane::ControlPlane) | the address of the API server, which a speaker can announce in place of Services | kubeadm's `controlPlaneEndpoint` |
 //! | [`Prober`](reachability::Prober) | the part of the `Node` that gives the verdict on each other machine | |
 //!

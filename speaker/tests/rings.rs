@@ -328,7 +328,7 @@ fn an_address_of_more_than_sixteen_nodes_has_no_ring_and_the_others_keep_theirs(
 }
 
 #[test]
-fn resets_are_delayed_only_shortly_after_a_change_and_while_a_node_is_away() {
+fn resets_are_delayed_only_shortly_after_a_change_and_in_the_first_minute_without_a_member() {
     let mut world = World::new(0, 3);
     let is_settled = |world: &World| world.machines[&1].rules.as_ref().unwrap().is_settled;
     world.run(Duration::from_secs(30));
@@ -339,10 +339,12 @@ fn resets_are_delayed_only_shortly_after_a_change_and_while_a_node_is_away() {
     world.changed();
     world.run(Duration::from_secs(30));
     assert!(!is_settled(&world));
+    world.run(Duration::from_secs(30));
+    assert!(is_settled(&world));
     world.machine(2).speaker = Speaker::Absent { is_lost: false };
     world.start(1);
     world.run(Duration::from_secs(30));
-    assert!(!is_settled(&world), "a speaker that has never heard of the lost node");
+    assert!(is_settled(&world), "a Node that was never a member");
 
     world.start(2);
     world.run(Duration::from_secs(4));

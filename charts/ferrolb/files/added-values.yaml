@@ -1,4 +1,6 @@
 # Written by `make docs`: the defaults that were added after 0.1.0.
+nodeFailure.avoidEndpoints: null
+nodeFailure.resetAfterSeconds: 10
 openshift.enabled: false
 prometheus.prometheusRule.addressesUnannounced.enabled: true
 prometheus.prometheusRule.addressesUnannounced.labels: {"severity":"critical"}

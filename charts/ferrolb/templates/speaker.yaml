@@ -153,6 +153,12 @@ spec:
               value: {{ all $routes.enabled (not $routes.compat) | quote }}
             - name: FERROLB_ALLOW_RETURN_PATH
               value: {{ not (empty .Values.returnPath.enabled) | quote }}
+            {{- with .Values.nodeFailure.avoidEndpoints }}
+            - name: FERROLB_AVOID_ENDPOINTS
+              value: {{ . | quote }}
+            {{- end }}
+            - name: FERROLB_RESET_AFTER
+              value: {{ .Values.nodeFailure.resetAfterSeconds | int | quote }}
             {{- if kindIs "bool" $values.ping }}
             - name: FERROLB_PING
               value: {{ $values.ping | quote }}
@@ -219,7 +225,8 @@ spec:
                 # The thread of BFD is given real-time priority.
                 - SYS_NICE
                 {{- end }}
-                {{- if or $values.keepConnections $values.ping .Values.returnPath.enabled $routes.enabled }}
+                {{- $avoids := has .Values.nodeFailure.avoidEndpoints (list "external" "all") }}
+                {{- if or $values.keepConnections $avoids $values.ping .Values.returnPath.enabled $routes.enabled }}
                 # Packet rules and routes are written into the kernel.
                 - NET_ADMIN
                 {{- end }}

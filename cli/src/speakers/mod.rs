@@ -26,6 +26,8 @@ use crate::output::{Failure, Format, Printer, table};
 
 /// Maximum number of nodes that are asked at once: each takes a connection to the API server, and one from there to the kubelet.
 pub(crate) const CONCURRENCY: usize = 32;
+/// The default time for a node to answer.
+pub(crate) const TIMEOUT_SECONDS: u64 = 15;
 
 /// Options of commands that ask speakers through the API server.
 #[derive(Debug, Clone, Args)]
@@ -39,7 +41,7 @@ pub struct SpeakerArgs {
     #[arg(long, short = 'l', global = true, value_name = "LABELS")]
     pub(crate) selector: Option<String>,
     /// Seconds that each node has to answer.
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 15)]
+    #[arg(long, global = true, value_name = "SECONDS", default_value_t = TIMEOUT_SECONDS)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=600))]
     pub(crate) timeout: u64,
 }
@@ -202,6 +204,8 @@ pub(crate) fn command(request: &Request) -> Vec<String> {
         Request::BgpRoutes { peer, direction: Direction::Received } => &["bgp", "routes", "--received", peer],
         Request::BgpDump { .. } | Request::BgpTables { .. } => &["bgp", "dump"],
         Request::KernelRoutes => &["bgp", "fib"],
+        Request::Drain { reset: false } => &["drain-status"],
+        Request::Drain { reset: true } => &["drain-status", "--reset"],
         Request::Takeover => &["bgp", "takeover"],
         Request::ExplainRoute { destination } => &["explain-route", destination],
         Request::Explain { service } => &["explain", service],

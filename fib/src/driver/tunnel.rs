@@ -20,7 +20,7 @@ const VNI: u32 = 179;
 /// The address of the device on every node. Without one, any `rp_filter` drops all that arrives (`__fib_validate_source` in Linux).
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(169, 254, 77, 1);
 /// The value of `rp_filter` that accepts a client's packet although the route to the client has another interface.
-const LOOSE: i32 = 2;
+pub(super) const LOOSE: i32 = 2;
 
 /// The writer of a tunnel device. The device outlives it.
 #[derive(Debug)]

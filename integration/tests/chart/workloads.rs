@@ -147,9 +147,9 @@ fn speakers_that_keep_no_connections_have_net_raw_alone() {
 }
 
 #[test]
-fn ping_and_the_return_path_grant_net_admin() {
+fn ping_the_return_path_and_avoided_endpoints_grant_net_admin() {
     let Some(helm) = helm() else { return };
-    for value in ["speaker.ping=true", "returnPath.enabled=true"] {
+    for value in ["speaker.ping=true", "nodeFailure.avoidEndpoints=external", "returnPath.enabled=true"] {
         let rendered = helm.template(&[], &["speaker.keepConnections=false", value]).unwrap();
         assert_eq!(
             rendered.container("speaker")["securityContext"]["capabilities"]["add"],

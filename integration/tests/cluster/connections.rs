@@ -19,7 +19,7 @@ const SERVICES: [(&str, &str, &str); 4] = [
     ("api", "routed", "Cluster"),
     ("db", "routed", "Local"),
 ];
-const BGP: &str = "
+pub(crate) const BGP: &str = "
 ipAddressPools: [{name: routed, addresses: [10.20.0.0/24, 'fd00:10:20::/112']}]
 bgpAdvertisements: [{name: routed, ipAddressPools: [routed]}]
 bgpPeers:

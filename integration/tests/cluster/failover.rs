@@ -4,9 +4,11 @@
 
 use std::net::SocketAddr;
 
+use ferrolb_lab::Traffic;
 use ferrolb_lab::cluster::web;
 
 use crate::common::{Stage, WEB, say, stage};
+use crate::dead_endpoints::failures;
 use crate::plugin::{self, Installation};
 
 #[test]
@@ -15,21 +17,23 @@ fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_ag
     crash_and_boot(&stage);
 }
 
-/// Crashes the owner of [`WEB`] and boots it again, while the client connects.
+/// Crashes the owner of [`WEB`] with its pod, and boots it before Kubernetes notices, while the client connects.
 pub(crate) fn crash_and_boot(stage: &Stage) {
     let address = stage.address(WEB);
     let first = stage.owner(address);
-    stage.web_on(&stage.others(&first));
+    stage.web_on(&stage.nodes());
     let lab = stage.cluster.lab();
     let report = lab.gap(SocketAddr::new(address, 80), |lab| lab.kill(&first)).unwrap();
     say(&format!(
-        "gap at the owner's crash: {:?} ({} of {} lost)",
-        report.longest_gap(),
+        "failures after the owner's crash: {:?} ({} of {} lost)",
+        report.failing_for(),
         report.failures,
         report.attempts
     ));
     let second = stage.owner_beside(address, &first);
     let identity = stage.identity(&second);
+    let targets: Vec<_> = stage.addresses(WEB).into_iter().map(|address| (address, 80).into()).collect();
+    assert_eq!(failures(lab.flows().unwrap(), &targets, Traffic::Idle), 0);
 
     let report = stage.under_load(address, |stage| {
         stage.cluster.lab().heal(&first).unwrap();

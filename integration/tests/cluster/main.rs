@@ -11,6 +11,7 @@ mod common;
 mod configuration;
 mod connections;
 mod controllers;
+mod dead_endpoints;
 mod failover;
 mod faults;
 mod fixed_addresses;

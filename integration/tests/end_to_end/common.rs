@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use ferrolb_lab::{HostVariant, Lab, Missing, Options, missing_for, skip};
+use ferrolb_lab::{Flow, HostVariant, Lab, Missing, Options, Traffic, missing_for, skip};
 use serde_json::Value;
 
 /// The service of the lab.
@@ -139,4 +139,23 @@ pub(crate) fn start_firewall(lab: &Lab, host: &str, firewall: HostVariant, comma
     let script = format!("{}/firewall.sh", ferrolb_lab::host_tools::SCRIPTS);
     let (code, output) = run(lab, host, &[&script, &firewall.to_string(), commands]);
     assert_eq!(code, Some(0), "{output}");
+}
+
+/// Waits until a node's kernel avoids the endpoints of another in both families.
+pub(crate) fn wait_until_avoided(lab: &Lab, node: &str, dead: &str) {
+    let host = lab.layout().node(dead).unwrap();
+    let addresses = host.pod.as_ref().map_or(&host.addresses, |pod| &pod.addresses);
+    let list = "for family in ip ip6; do nft list set $family ferrolb-dead-endpoints avoided || true; done";
+    let avoids = |lab: &Lab| {
+        let sets = shell(lab, node, list);
+        addresses.iter().all(|address| sets.contains(&format!("{address} "))).then_some(())
+    };
+    lab.wait_for(&format!("{node} avoids {dead}"), avoids).unwrap();
+}
+
+/// Opens 30 flows to each address, and returns those that get no answer.
+pub(crate) fn failed_flows(lab: &Lab, addresses: &[IpAddr], traffic: Traffic) -> Vec<Flow> {
+    let mut flows = lab.flows().unwrap();
+    flows.open(&addresses.iter().copied().map(target).collect::<Vec<_>>(), &[traffic; 30]).unwrap();
+    flows.check().unwrap().into_iter().filter(|flow| !flow.works()).collect()
 }

@@ -10,7 +10,10 @@ use ferrolb_lab::HostVariant::{
 use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, skip};
 use serde_json::Value;
 
-use crate::common::{WEB, can_run, client_is_served, ferrolb, lab_with, nodes, run, settled_owner, shell, target};
+use crate::common::{
+    WEB, beside, can_run, client_is_served, failed_flows, ferrolb, lab_with, nodes, run, settled_owner, shell, target,
+    wait_until_avoided,
+};
 
 /// What every kind of host is asked, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +22,7 @@ enum Question {
     StatusHasNoFault,
     DrainKeepsConnections,
     CrashMovesAddress,
+    DeadPodIsAvoided,
     PulledCableMovesAddress,
 }
 
@@ -70,6 +74,9 @@ impl Scene {
         let owner = self.owner_without_endpoint()?;
         lab.kill(&owner).unwrap();
         self.has_moved(Question::CrashMovesAddress, &owner)?;
+        if can_run(missing_rewriting()) {
+            self.dead_pod_is_avoided(&owner)?;
+        }
         lab.heal(&owner).unwrap();
         lab.wait_for_members().unwrap();
 
@@ -124,6 +131,13 @@ impl Scene {
         }
         self.lab.undrain(&owner).unwrap();
         Ok(())
+    }
+
+    fn dead_pod_is_avoided(&self, dead: &str) -> Result<(), Failure> {
+        self.lab.endpoints_on(&nodes(&self.lab)).unwrap();
+        wait_until_avoided(&self.lab, &beside(&self.lab, dead)[0], dead);
+        let failed = failed_flows(&self.lab, &self.addresses, Traffic::Idle);
+        if failed.is_empty() { Ok(()) } else { Err((Question::DeadPodIsAvoided, format!("{failed:?}"))) }
     }
 
     /// The owner, once the client is served through it by the pod of the other node.

@@ -274,7 +274,7 @@ impl KubernetesState {
                 usable: true,
                 terminating: false,
                 family: Some(Family::of(service.addresses[0])),
-                hash: 0,
+                address: None,
             };
             cluster.endpoints.insert(key.clone(), Arc::new(service.endpoints.iter().map(endpoint).collect()));
         }

@@ -7,6 +7,7 @@
 //!   not drained while others are;
 //! - the client's router sends each address that is announced by BGP to all such nodes, and to no other;
 //! - the client has got answers again within a bound, and a planned move lost no connection;
+//! - a node dies with its endpoints, which stay ready, and new connections stop failing within a bound all the same;
 //! - an established connection breaks only if a node that carries it is down, cut off from the client, or loses its link or address.
 //!
 //! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
@@ -50,6 +51,9 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest stall that gossip tolerates with the default profile. A speaker that gets no processor for longer may be declared
 /// down.
 const TOLERATED: Duration = Duration::from_millis(250);
+/// Longest time from the first failed connection to the last when a node dies, in layer 2: gossip's bound of 0.8 s, a successor that fails to
+/// claim, and tolerated stalls.
+const DEATH_BOUND: Duration = Duration::from_secs(2);
 /// Number of equal checks in a row after which the target has converged.
 const STABLE_CHECKS: u32 = 2;
 
@@ -183,7 +187,9 @@ impl<T: Target> Run<'_, T> {
     /// Injects one fault and waits for convergence; the inner error is the violation.
     fn step(&mut self, fault: &Fault, number: usize) -> Result<Result<Outcome, String>, Error> {
         let alive = self.model.backends(fault);
-        self.target.serve_from(&alive)?;
+        // A kernel that can keep connections can also avoid endpoints.
+        let dying = self.model.dying_backend(fault).filter(|_| self.survival.is_some());
+        self.target.serve_from(&[&alive, dying.as_slice()].concat())?;
         if let Some(survival) = &mut self.survival {
             survival.prepare(number, &alive)?;
         }
@@ -207,7 +213,7 @@ impl<T: Target> Run<'_, T> {
         }
         let rest = began.elapsed();
         let mut recovered = measurement.wait_until_steady(STEADY_AFTER);
-        if recovered.is_ok() && routed && !self.model.is_lossy() {
+        if recovered.is_ok() && (routed || dying.is_some()) && !self.model.is_lossy() {
             recovered = measurement.wait_until_none_fails();
         }
         if let Err(error) = recovered {
@@ -222,7 +228,13 @@ impl<T: Target> Run<'_, T> {
         }
         let connections = seen.connections();
         // The other next hops of a router answer while one is dead. Lost frames make failures that are no outage.
-        let outage = seen.outage.filter(|_| routed && !lossy).map(|outage| outage.duration).unwrap_or_default();
+        let mut outage = seen.outage.filter(|_| routed && !lossy).map(|outage| outage.duration).unwrap_or_default();
+        if dying.is_some() && !lossy && starved.max(seen.longest_pause) <= TOLERATED {
+            outage = seen.failing_for();
+            if !routed && outage > DEATH_BOUND {
+                return Ok(Err(format!("connections to {address} failed for {}", millis(outage))));
+            }
+        }
         let outcome = Outcome {
             fault: fault.clone(),
             address,

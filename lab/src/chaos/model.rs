@@ -173,8 +173,7 @@ impl Model {
         required
     }
 
-    /// Nodes for the endpoints: those that the client's side reaches before and after `fault`, so that a probe measures the
-    /// move of an address and not the loss of a backend.
+    /// The nodes that the client's side reaches before and after `fault`.
     pub(super) fn backends(&self, fault: &Fault) -> Vec<String> {
         let mut after = self.clone();
         after.apply(fault);
@@ -194,6 +193,14 @@ impl Model {
         };
         let fit = |node: &&String| usable(self, node) && usable(&after, node) && touched != Some(node.as_str());
         self.nodes.iter().filter(fit).cloned().collect()
+    }
+
+    /// The node that dies by this fault, if the others can avoid its endpoints. A node without gossip would not learn of the death.
+    pub(super) fn dying_backend(&self, fault: &Fault) -> Option<String> {
+        let (Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node)) = fault else { return None };
+        let is_reached = self.gateway_side.as_ref().is_none_or(|side| !side.contains(node));
+        let all_have_gossip = self.health.values().all(|health| *health != Health::GossipBlocked);
+        (is_reached && all_have_gossip).then(|| node.clone())
     }
 
     fn is(&self, node: &str, health: Health) -> bool {

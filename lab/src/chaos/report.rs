@@ -25,7 +25,8 @@ pub struct Outcome {
     pub address: IpAddr,
     /// Whether that address is announced by BGP.
     pub routed: bool,
-    /// The longest time between two successful connections. By BGP: the longest time for which a next hop did not work.
+    /// The longest time between two successful connections. By BGP: the longest time for which a next hop did not work. If a node
+    /// dies: the time from the first failed connection to the last.
     pub gap: Duration,
     /// Number of failed connections.
     pub lost: u64,

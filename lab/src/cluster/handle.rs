@@ -381,12 +381,26 @@ impl Cluster {
     /// # Errors
     /// [`Error::TimedOut`] when there is none.
     pub fn signal_speaker(&self, node: &str, signal: &str) -> Result<(), Error> {
+        self.signal(node, "ferrolb-speaker", signal)
+    }
+
+    fn signal(&self, node: &str, program: &str, signal: &str) -> Result<(), Error> {
         // With nodes in namespaces, the processes of all nodes are visible here.
-        let script = format!("exec pkill -{signal} --exact --ns $$ --nslist net ferrolb-speaker");
-        self.wait_for(&format!("a speaker runs on {node}"), |cluster| {
+        let script = format!("exec pkill -{signal} --exact --ns $$ --nslist net {program}");
+        self.wait_for(&format!("{program} runs on {node}"), |cluster| {
             let output = cluster.lab().exec(node, &["sh", "-c", &script]).ok()?;
             output.status.success().then_some(())
         })
+    }
+
+    /// Runs `action` while the API server is frozen.
+    ///
+    /// # Errors
+    /// When no API server runs.
+    pub fn without_api_server<T>(&self, action: impl FnOnce() -> T) -> Result<T, Error> {
+        self.signal("control", "kube-apiserver", "STOP")?;
+        let result = action();
+        self.signal("control", "kube-apiserver", "CONT").map(|()| result)
     }
 
     /// Polls until `condition` returns a value, and returns that value.

@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::pods::{self, Target};
-use super::{client_sends_to, control_plane, probe_during, routers};
+use super::{client_sends_to, control_plane, routers};
 use crate::cluster::{Cluster, Options, ProxyMode, web};
 use crate::error::Error;
 use crate::layout::Router;
 use crate::probe::{ProbeOptions, ProbeReport};
-use crate::report::{Report, millis};
+use crate::report::Report;
 use crate::requirements::missing_routers;
 
 /// Typical values of MetalLB's chart, and a pool of the lab's network as a custom resource.
@@ -44,8 +44,6 @@ bgpPeers:
 /// The demo's Service, and the annotation that selects its pool.
 const SERVICE: &str = "web";
 const ASKS_FOR_LAN: &str = "metallb.universe.tf/address-pool: lan";
-/// A crash may take the address away for at most this long.
-const LONGEST_GAP: Duration = Duration::from_secs(1);
 /// Time for which connections must have succeeded before a change.
 const STEADY: Duration = Duration::from_secs(1);
 /// Maximum duration of the probe during an upgrade, and its interval.
@@ -106,15 +104,10 @@ pub(crate) fn demo(proxy: ProxyMode, image: Option<PathBuf>) -> Result<bool, Err
 
 fn crash(report: &mut Report, cluster: &Cluster, vip: IpAddr, first: &str) -> Result<(), Error> {
     report.step(&format!("{first}, the owner, crashes: link down, every process and pod on it killed"))?;
-    report.say("A probe opens a new connection every 2 ms. The pods are on the other two nodes, so that what is")?;
-    report.say("measured is the move of the address and not the death of a pod.")?;
+    report.say("Every node has a pod of the Service. Kubernetes needs most of a minute to notice the dead one.")?;
     let nodes = cluster.lab().layout().node_names();
-    let others: Vec<String> = nodes.iter().filter(|node| *node != first).cloned().collect();
-    cluster.serve_from(&[SERVICE], &others)?;
-    let probed = probe_during(report, cluster.lab(), vip, |lab| lab.kill(first))?;
-    let gap = probed.longest_gap();
-    let seen = format!("{} ({} of {} connections lost)", millis(gap), probed.failures, probed.attempts);
-    report.check("the client is served again within a second", seen, gap < LONGEST_GAP)?;
+    cluster.serve_from(&[SERVICE], &nodes)?;
+    super::crash(report, cluster.lab(), vip, first)?;
     let second = owner(cluster, vip)?;
     let arp = client_sends_to(cluster.lab(), vip)?;
     let seen = format!("{first} -> {second}, {vip} is at {arp}");

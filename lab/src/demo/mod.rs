@@ -68,13 +68,13 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     reach(&mut report, &lab, vip, &first)?;
 
     report.step(&format!("{first}, the owner, crashes: link down, every process killed"))?;
-    report.say("A probe opens a new connection every 2 ms. The endpoints are on the other two nodes, so that")?;
-    report.say("what is measured is the move of the address and not the death of a backend.")?;
-    lab.endpoints_off(&first)?;
-    let probed = probe_during(&report, &lab, vip, |lab| lab.kill(&first))?;
-    let gap = probed.longest_gap();
-    let seen = format!("{} ({} of {} connections lost)", millis(gap), probed.failures, probed.attempts);
-    report.check("the client is served again within a second", seen, gap < LONGEST_GAP)?;
+    if let Some(missing) = crate::missing_rewriting() {
+        report.say(&format!("Its pod is removed first: {missing}"))?;
+        lab.endpoints_off(&first)?;
+    } else {
+        report.say("Every node has a pod of the Service, and the dead pod stays among the endpoints.")?;
+    }
+    crash(&mut report, &lab, vip, &first)?;
 
     let second = lab.wait_for_owner(vip)?;
     report.say(&format!("$ ferrolb explain {WEB}        (asked on {second})"))?;
@@ -126,6 +126,15 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     let all_held = report.summary()?;
     lab.down()?;
     Ok(all_held)
+}
+
+/// Crashes a node while the client connects.
+fn crash(report: &mut Report, lab: &Lab, vip: IpAddr, node: &str) -> Result<(), Error> {
+    report.say("A probe opens a new connection every 2 ms.")?;
+    let probed = probe_during(report, lab, vip, |lab| lab.kill(node))?;
+    let outage = probed.failing_for().max(probed.longest_gap());
+    let seen = format!("{} ({} of {} connections lost)", millis(outage), probed.failures, probed.attempts);
+    report.check("the client is served again within a second", seen, outage < LONGEST_GAP).map(drop)
 }
 
 /// Shows what the operator writes: values, and where they are.

@@ -29,7 +29,16 @@ impl Lab {
     /// # Errors
     /// As [`exec`](Self::exec).
     pub fn flows(&self) -> Result<Flows, Error> {
-        let mut command = self.command("client", &[&binaries::lab()?.to_string_lossy(), "flows-here"])?;
+        self.flows_from("client", &[])
+    }
+
+    /// Starts such a process on any host. `wrapper` is a command that runs it, as `nsenter` does in a pod.
+    ///
+    /// # Errors
+    /// As [`exec`](Self::exec).
+    pub fn flows_from(&self, host: &str, wrapper: &[&str]) -> Result<Flows, Error> {
+        let mut command =
+            self.command(host, &[wrapper, &[&binaries::lab()?.to_string_lossy(), "flows-here"]].concat())?;
         let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(system("start flows"))?;
         Ok(Flows { process, nodes: self.layout().nodes().cloned().collect() })
     }

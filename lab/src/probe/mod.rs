@@ -215,6 +215,11 @@ impl ProbeReport {
         self.gap.map_or(self.ran_for, |gap| gap.duration)
     }
 
+    /// The time from the first failed connection to the last.
+    pub fn failing_for(&self) -> Duration {
+        self.failing.map(|failing| failing.duration).unwrap_or_default()
+    }
+
     /// The figures of the long-lived connections.
     pub fn connections(&self) -> Connections {
         let count = |resets: usize| u64::try_from(resets).unwrap_or(u64::MAX);

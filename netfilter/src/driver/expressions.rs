@@ -121,7 +121,9 @@ fn locate(family: Family, field: Field) -> (Location, u32) {
         Field::ConntrackDirection => (Location::Conntrack(1), 1),
         Field::ConntrackStatus => (Location::Conntrack(2), 4),
         Field::ConntrackMark => (Location::Conntrack(3), 4),
+        Field::OriginalDestinationPort => (Location::Original(12), 2),
         Field::OriginalZone => (Location::Original(17), 2),
+        Field::OriginalSource => (Location::Original(family.select(19, 21)), family.address_len()),
         Field::OriginalDestination => (Location::Original(family.select(20, 22)), family.address_len()),
         Field::DestinationType => (Location::Fib, 4),
         Field::Mark => (Location::Meta(MetaKey::Mark), 4),
@@ -186,7 +188,10 @@ fn store(family: Family, field: Field) -> Expressions {
 
     let mut attributes =
         vec![Payload::SourceRegister(REGISTER), Payload::Base(base), Payload::Offset(offset), Payload::Len(len)];
-    if base == NFT_PAYLOAD_TRANSPORT_HEADER {
+    if field == Field::DestinationPort {
+        // The kernel then finds the checksum itself, and leaves one of UDP that is 0 (`nft_payload_l4csum_update`).
+        attributes.push(Payload::CsumFlags(ChecksumFlags::L4PseudoHeader));
+    } else if base == NFT_PAYLOAD_TRANSPORT_HEADER {
         attributes.extend([Payload::CsumType(ChecksumType::Inet), Payload::CsumOffset(ICMP_CHECKSUM)]);
     } else if base == NFT_PAYLOAD_NETWORK_HEADER && family == Family::Ipv4 {
         attributes.extend([Payload::CsumType(ChecksumType::Inet), Payload::CsumOffset(IPV4_CHECKSUM)]);

@@ -3,6 +3,7 @@
 use super::messages;
 use super::netlink::{Batch, Netlink};
 use crate::change::Change;
+use crate::dead_endpoints::Repeater;
 use crate::ring::Duplication;
 use crate::statement::{Field, Statement};
 use crate::table::{Family, Hook, Translation};
@@ -32,6 +33,13 @@ pub fn translation() -> Translation {
 /// Whether the kernel has `CONFIG_NF_TABLES_ARP`.
 pub fn has_arp_family() -> bool {
     accepts(Family::Arp, &[Change::AddChain("c", Some((Hook::Input, 0)))])
+}
+
+/// Whether the kernel has all that a repeated choice needs. It loads the modules now, and not when a node has died.
+pub fn can_repeat(repeater: &Repeater) -> bool {
+    let restore = Statement::SetFrom(Field::DestinationPort, Field::OriginalDestinationPort);
+    let duplicate = repeater.duplication.to(ADDRESS.into(), Some((&repeater.output, repeater.index)));
+    accepts_rule(&[Statement::RateOver(100), restore, Statement::Counter, duplicate])
 }
 
 fn accepts_rule(rule: &[Statement]) -> bool {

@@ -71,6 +71,7 @@ fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook, i32)>) -> 
             Hook::Output if family == Family::Arp => ("filter", NF_ARP_OUT.into()),
             Hook::Prerouting => ("filter", InetHookNumber::PreRouting),
             Hook::Input => ("filter", InetHookNumber::LocalIn),
+            Hook::Forward => ("filter", InetHookNumber::Forward),
             Hook::Output => ("filter", InetHookNumber::LocalOut),
             Hook::Postrouting => ("filter", InetHookNumber::PostRouting),
             Hook::RouteOutput => ("route", InetHookNumber::LocalOut),
@@ -124,11 +125,11 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
 fn data_type(family: Family, field: Field) -> u32 {
     match field {
         Field::Ttl | Field::Transport { .. } | Field::Addresses | Field::OriginalZone => 4,
-        Field::Source | Field::Destination | Field::OriginalDestination => family.select(7, 8),
+        Field::Source | Field::Destination | Field::OriginalSource | Field::OriginalDestination => family.select(7, 8),
         Field::SourceMac => 9,
         Field::ArpOperation => 11,
         Field::Protocol => 12,
-        Field::SourcePort | Field::DestinationPort => 13,
+        Field::SourcePort | Field::DestinationPort | Field::OriginalDestinationPort => 13,
         Field::Mark | Field::ConntrackMark => 19,
         Field::InputType | Field::OutputType => 21,
         Field::ConntrackState => 26,

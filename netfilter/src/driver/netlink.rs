@@ -80,15 +80,19 @@ impl Netlink {
 
     /// Whether the object of nftables that a request names exists.
     pub(super) fn has(&self, family: Family, request: NfTablesMessage) -> io::Result<bool> {
-        let mut octets = Vec::new();
-        encode(&mut octets, NetfilterMessage::new(header(family.into(), 0), request), 0);
-        self.socket.send(&octets, 0)?;
-
-        match self.receive(drop) {
-            Ok(_) => Ok(true),
+        match self.request(family, request) {
+            Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    /// Sends a request, and discards its answer. The error is `WouldBlock` if there is none.
+    pub(super) fn request(&self, family: Family, request: impl Into<NetfilterMessageInner>) -> io::Result<()> {
+        let mut octets = Vec::new();
+        encode(&mut octets, NetfilterMessage::new(header(family.into(), 0), request), 0);
+        self.socket.send(&octets, 0)?;
+        self.receive(drop).map(drop)
     }
 
     /// Requests a dump. [`receive`](Self::receive) reads it.

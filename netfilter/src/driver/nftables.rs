@@ -48,13 +48,13 @@ impl Nftables {
         Family::ALL.into_iter().any(|family| self.rules(family, name, None).is_ok_and(|rules| !rules.is_empty()))
     }
 
-    /// The sum of the packet counters in a chain, over both families.
+    /// The sum of the packet counters in a chain, over these families.
     ///
     /// # Errors
     /// The rules cannot be read.
-    pub fn packets(&self, name: &str, chain: &str) -> io::Result<u64> {
+    pub fn packets(&self, families: &[Family], name: &str, chain: &str) -> io::Result<u64> {
         let mut sum: u64 = 0;
-        for family in Family::ALL {
+        for &family in families {
             for attribute in self.rules(family, name, Some(chain))?.into_iter().flat_map(|rule| rule.attributes) {
                 if let RuleAttribute::Expressions(expressions) = attribute {
                     sum = expressions.iter().filter_map(counted_packets).fold(sum, u64::wrapping_add);

@@ -19,7 +19,7 @@ use crate::table::Family;
 const LOAD: u16 = 0x20;
 pub(super) const JUMP_IF_EQUAL: u16 = 0x15;
 pub(super) const RETURN: u16 = 0x06;
-const IPPROTO_RAW: i32 = 255;
+pub(super) const IPPROTO_RAW: i32 = 255;
 /// Time after an echo request for which its reply shows that a node has rules.
 const REPLY_WITHIN: Duration = Duration::from_secs(1);
 /// Time for which an unanswered probe is remembered, at least.

@@ -15,12 +15,14 @@ use crate::statement::Field::{
 use crate::statement::Operator::{Above, AtMost, Equal, NotEqual};
 use crate::statement::Statement::{self, Compare, CompareBits, In, NotIn, VerdictMap};
 use crate::statement::{
-    ACCEPT, CONFIRMED, DROP, Field, ICMP_TYPE, TCP, UDP, Verdict, goto, has_bit, interface, is, is_no_syn, octets,
+    ACCEPT, CONFIRMED, DROP, Field, ICMP_TYPE, TCP, UDP, Verdict, goto, has_bit, interface, is, is_no_syn, jump, octets,
 };
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
 /// The chain that counts the packets that are passed on or returned.
 pub const PASSED_CHAIN: &str = "passed";
+/// The chain that counts the packets above [`RATE_LIMIT`].
+pub const DROPPED_CHAIN: &str = "over-limit";
 
 /// TTL of a packet that enters its ring. Each crossing lowers it by one, down to 160. Clients start at 64, 128 or 255, so their packets
 /// do not arrive with these values.
@@ -111,7 +113,8 @@ impl Builder<'_> {
         self.rule("stray", [VerdictMap(Destination, "rings")]);
         self.rule("stray", [goto("unknown")]);
 
-        self.rule(PASSED_CHAIN, [Statement::RateOver(RATE_LIMIT), DROP]);
+        self.rule(PASSED_CHAIN, [Statement::RateOver(RATE_LIMIT), goto(DROPPED_CHAIN)]);
+        self.rule(DROPPED_CHAIN, [Statement::Counter, DROP]);
         self.rule(PASSED_CHAIN, [Statement::Counter]);
 
         let mut udp_ports = Set::new(SERVICE_PORT, SetKind::Plain, []);
@@ -165,13 +168,10 @@ impl Builder<'_> {
         }
 
         let device = self.tunnel.filter(|_| in_tunnel);
-        let duplicate = match self.duplication {
-            Duplication::Dup => Statement::Dup(address, device.map(|device| device.index)),
-            Duplication::Tee => Statement::Tee(address, device.map(|device| device.name.clone())),
-        };
+        let duplicate = self.duplication.to(address, device.map(|device| (device.name.as_str(), device.index)));
         // Probes are neither counted nor limited, or a flood would take members out of the rings.
         let is_no_probe = Compare(Ttl, Above, vec![probe::SEGMENT_TTL]);
-        self.rule(&name, [is_no_probe, Statement::Verdict(Verdict::Jump(PASSED_CHAIN.to_owned()))]);
+        self.rule(&name, [is_no_probe, jump(PASSED_CHAIN)]);
         // The copy is untracked, and the drop frees the unconfirmed entry of the original.
         self.rule(&name, [duplicate, DROP]);
         Verdict::Goto(name)

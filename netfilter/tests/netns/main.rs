@@ -164,7 +164,7 @@ async fn twenty_thousand_addresses_are_written_in_one_transaction() {
 }
 
 #[tokio::test]
-async fn conntrack_is_read_in_slices_and_lists_no_closed_connection() {
+async fn conntrack_is_read_in_slices_without_closed_connections_and_single_entries_are_deleted() {
     let Some(mut nftables) = enter() else { return };
     nftables.write(rules().tables(Duplication::Dup, None)).unwrap();
     let listener = TcpListener::bind("[::1]:80").unwrap();
@@ -183,13 +183,24 @@ async fn conntrack_is_read_in_slices_and_lists_no_closed_connection() {
         slices += 1;
     }
     // A dump repeats an entry if its bucket changes between two slices.
-    connections.sort_by_key(|connection| connection.udp_port);
-    connections.dedup_by(|one, other| one.udp_port.is_some() && one == other);
+    connections.sort_by_key(|connection| (!connection.is_tcp, connection.destination));
+    connections.dedup_by_key(|connection| connection.destination);
 
     assert!(slices > 5, "{slices}");
     assert_eq!(connections.len(), 2_001);
-    assert_eq!(connections[0], Connection { source: ip("::1"), destination: ip("::1"), udp_port: None });
-    assert_eq!(connections[1], Connection { source: ip("127.0.0.2"), destination: ip("127.0.0.3"), udp_port: Some(1) });
+    let summary = |it: &Connection| (it.is_tcp, it.source.ip(), it.destination.to_string(), it.has_reply, it.endpoint);
+    assert_eq!(summary(&connections[0]), (true, ip("::1"), "[::1]:80".to_owned(), true, None));
+    assert_eq!(summary(&connections[1]), (false, ip("127.0.0.2"), "127.0.0.3:1".to_owned(), false, None));
+
+    // The second time, the entries are gone already.
+    let kept = connections.pop().unwrap();
+    for _ in 0..2 {
+        Conntrack::delete(&connections).unwrap();
+    }
+    let mut conntrack = Conntrack::dump().unwrap();
+    let mut left = Vec::new();
+    while conntrack.read_slice(|connection| left.push(connection.destination)).unwrap() {}
+    assert_eq!(left, [kept.destination]);
 }
 
 #[tokio::test]

@@ -7,9 +7,9 @@ use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_netfilter::control_plane::ack;
 use ferrolb_netfilter::driver::ProbeSocket;
 use ferrolb_netfilter::probe::Answer;
+use ferrolb_netfilter::reset::ack;
 use ferrolb_netfilter::ring::{Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
 use ferrolb_netfilter::statement::{Statement, octets};
 use ferrolb_netfilter::table::Family;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use ferrolb_netfilter::control_plane::{self, Port};
+use ferrolb_netfilter::dead_endpoints::{self, Clients, Repeater};
 use ferrolb_netfilter::driver::{duplication, has_arp_family, translation};
 use ferrolb_netfilter::ring::Duplication;
 use ferrolb_netfilter::table::{Family, Table, Translation};
-use ferrolb_netfilter::{masquerade, ping, return_path};
+use ferrolb_netfilter::{masquerade, ping, reset, return_path};
 
 use crate::{enter, host_tools, ip, rules, sh, tables};
 
@@ -30,7 +31,26 @@ fn control_plane(translation: Translation) -> BTreeMap<Family, Table> {
     ])
 }
 
-fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 5] {
+/// IPv4 for external clients, and IPv6 for all.
+fn dead_endpoints() -> BTreeMap<Family, Table> {
+    let repeater =
+        Repeater { duplication: Duplication::Dup, output: "ferrolb-out".into(), index: 7, input: "ferrolb-in".into() };
+    let ipv4 = dead_endpoints::Rules {
+        avoided: [ip("10.244.3.2")].into(),
+        abandoned: [ip("10.244.3.2")].into(),
+        clients: Clients::External { uplinks: ["bond0".to_owned()].into(), addresses: [ip("192.0.2.1")].into() },
+        return_path: Some((0xf0, vec![0x10, 0x30])),
+    };
+    let ipv6 = dead_endpoints::Rules {
+        avoided: [ip("fd00:3::2")].into(),
+        abandoned: [].into(),
+        clients: Clients::All { vrfs: ["red".to_owned()].into() },
+        return_path: None,
+    };
+    [ipv4, ipv6].iter().flat_map(|rules| rules.tables(&repeater)).collect()
+}
+
+fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 7] {
     let networks =
         ["10.244.1.0/24", "fd00:1::/64", "10.244.0.0/24", "192.168.0.0/16"].map(|text| text.parse().unwrap());
     let addresses = [ip("192.0.2.1"), ip("2001:db8::1")].into();
@@ -40,6 +60,8 @@ fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Tab
     [
         ("ring", tables(&rules())),
         ("control_plane", control_plane(translation)),
+        ("dead_endpoints", dead_endpoints()),
+        ("reset", reset::tables([Family::Ipv4])),
         ("masquerade", masquerade::tables(&networks[..2], &networks)),
         ("ping", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")], translation)),
         ("return_path", return_path::tables(&gateways.concat(), 0xf0, &pools)),

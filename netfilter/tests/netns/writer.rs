@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_netfilter::driver::Nftables;
 use ferrolb_netfilter::reconciler::{Desired, Lifetime, Reconciler};
-use ferrolb_netfilter::table::Tables;
+use ferrolb_netfilter::table::{Family, Tables};
 
 pub(crate) struct Writer {
     name: &'static str,
@@ -30,7 +30,7 @@ impl Writer {
     }
 
     pub(crate) fn packets(&self, chain: &str) -> std::io::Result<u64> {
-        self.kernel.packets(self.name, chain)
+        self.kernel.packets(&Family::ALL, self.name, chain)
     }
 
     /// Waits until the reconciler finds the table damaged.

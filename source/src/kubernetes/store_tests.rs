@@ -28,7 +28,7 @@ fn slice(service: &str, nodes: &[&str]) -> Object {
         usable: true,
         terminating: false,
         family: Some(Family::V4),
-        hash: 0,
+        address: None,
     };
     Object::Slice(Slice { service: key(service), endpoints: Arc::new(nodes.iter().map(endpoint).collect()) }.into())
 }

@@ -148,6 +148,8 @@ fault_codes! {
     /// A node [cannot keep connections](connections.md#where-it-does-not-work), because its kernel rejects a request or its tunnel does
     /// not work.
     ConnectionsNotKept: Fault, 3, Each(NodeFault);
+    /// `nodeFailure.avoidEndpoints` is set, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
+    EndpointsNotAvoided: Fault, 10, Each(NodeFault);
     /// With `failEndpoints`: a node answers no probe, so its crash would [not be reported](node-failure.md).
     Unverifiable: Fault, 30, Each(NodeFault);
     /// A node was declared down three times in ten minutes.
@@ -167,6 +169,13 @@ fault_codes! {
     OnLinkPool: Remark, 0;
     /// The network or the data plane of a node is one where [a move resets connections](connections.md#where-it-does-not-work).
     ConnectionsLimited: Remark, 10;
+    /// New connections [avoid the endpoints](node-failure.md) of a node that does not answer, or whose speaker has not returned since.
+    EndpointsAvoided: Remark, 0;
+    /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
+    AvoidanceLimited: Remark, 10;
+    /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
+    /// timer expires.
+    WithoutBfd: Remark, 10;
     /// A kernel rejects learned routes that do not lead to pods, such as a second default route.
     RouteRejected: Remark, 3;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).

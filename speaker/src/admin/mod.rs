@@ -2,6 +2,7 @@
 
 mod bgp;
 mod connections;
+mod drain;
 mod fault;
 mod fault_code;
 mod moves;
@@ -21,6 +22,7 @@ pub use self::bgp::{
     KernelNextHop, KernelRoute, RouteExplanation, RoutePath,
 };
 pub use self::connections::Connections;
+pub use self::drain::Drain;
 pub use self::fault::Fault;
 pub use self::fault_code::{Definition, FaultCode, Sender, Severity};
 pub use self::moves::Move;
@@ -85,6 +87,11 @@ pub enum Request {
     },
     /// Requests a list of [`KernelRoute`]: the routes that the speaker installs.
     KernelRoutes,
+    /// Requests a [`Drain`].
+    Drain {
+        /// Whether to end the counted connections. A node that announces an address ends none.
+        reset: bool,
+    },
     /// Requests a [`Takeover`].
     Takeover,
     /// Requests a [`RouteExplanation`].

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ferrolb_fib::plan::Owner;
 
+use super::AvoidanceState;
 use crate::admin::Bgp;
 use crate::plan::{NodePlan, PodNetworkPlan};
 use crate::rings::{self, Obstacle};
@@ -39,6 +40,8 @@ pub struct DriverState {
     pub rings: Option<Arc<rings::Status>>,
     /// What keeps the rings from running, or fails while they run.
     pub ring_obstacle: Option<Obstacle>,
+    /// The avoidance of dead endpoints.
+    pub avoidance: AvoidanceState,
     /// What pods lack on this node, each with its remedy; `None` without `--cni-conf-dir`.
     pub pod_network: Option<Vec<String>>,
     /// Whether this program's CNI configuration is in force.

@@ -8,6 +8,7 @@
 //! A new fault is a row of [`FaultCode`](crate::admin::FaultCode) and a check in one of these files.
 
 mod addresses;
+mod avoidance;
 mod configuration;
 mod control_plane;
 mod driver_state;
@@ -21,6 +22,7 @@ mod speaker;
 mod subnets;
 
 pub(crate) use self::addresses::in_use;
+pub use self::avoidance::AvoidanceState;
 pub use self::driver_state::{ControlPlaneState, DriverState, Feature, Sysctls};
 pub use self::kernel::{forwarding_off, kernel_settings};
 pub use self::list::FaultList;
@@ -37,6 +39,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     speaker::check(node, drivers, &mut faults);
     configuration::check(node, &mut faults);
     kernel::check(node, drivers, &mut faults);
+    avoidance::check(node, &drivers.avoidance, &mut faults);
     pods::check(node, drivers, &mut faults);
     sessions::check(node, drivers, &mut faults);
     control_plane::check(node, drivers, &mut faults);

@@ -9,6 +9,9 @@ use crate::plan::{Snapshot, Wait, is_given_to_speaker, lacks_daemon};
 pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     faults.extend(of_sessions(&drivers.bgp));
+    if !node.plan().bgp.services.is_empty() && snapshot.cluster.nodes.len() != 1 {
+        faults.extend(drivers.bgp.peers.iter().filter_map(without_bfd));
+    }
     for wait in &node.plan().bgp.waits {
         faults.push(match wait {
             Wait::Bird(port) | Wait::Mesh(port) => Fault::new(FaultCode::OtherDaemon, "Port", port, wait.to_string()),
@@ -72,6 +75,25 @@ fn of_peer(peer: &BgpPeer) -> Option<Fault> {
         peer.remote
     );
     Some(Fault::new(FaultCode::BfdDown, "BGPPeer", &peer.name, message))
+}
+
+/// The remark on a router that only the hold timer tells of a crash.
+fn without_bfd(peer: &BgpPeer) -> Option<Fault> {
+    let session = peer.session.as_ref()?;
+    if peer.node.is_some() || peer.bfd.is_some() || peer.families.iter().all(|family| family.sent == 0) {
+        return None;
+    }
+
+    let time = match session.hold_time {
+        0 => "without a time limit".to_owned(),
+        seconds => format!("for up to {seconds} s"),
+    };
+    let restarts = session.capabilities.iter().any(|capability| capability.contains("restart"));
+    let stale = if restarts { " (longer with graceful restart)" } else { "" };
+    let message = format!(
+        "the session has no BFD, so the router sends clients to a crashed node {time}{stale}; set a bfdProfile"
+    );
+    Some(Fault::new(FaultCode::WithoutBfd, "BGPPeer", &peer.name, message))
 }
 
 fn with_colon(cause: Option<&String>) -> String {

@@ -1,6 +1,7 @@
 //! The metrics of the speaker. Names with `metallb_` are MetalLB's, so that its dashboards work; others begin with `ferrolb_`.
 
 mod addresses;
+mod avoidance;
 mod bgp;
 mod rings;
 
@@ -12,6 +13,7 @@ use ferrolb_gossip::{Counters, View};
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 
 use self::addresses::Addresses;
+pub use self::avoidance::AvoidanceMetrics;
 use self::bgp::Sessions;
 pub use self::rings::RingMetrics;
 use crate::admin::FaultCode;
@@ -29,6 +31,8 @@ pub struct Metrics {
     pub updates: IntCounter,
     /// `metallb_k8s_client_update_errors_total`: statuses or events that could not be written.
     pub update_errors: IntCounter,
+    /// The metrics of dead endpoints.
+    pub avoidance: AvoidanceMetrics,
     /// The metrics of rings.
     pub rings: RingMetrics,
     config_loaded: IntGauge,
@@ -99,6 +103,7 @@ impl Metrics {
             update_errors: counter("metallb_k8s_client_update_errors_total", "Writes that failed")?,
             config_loaded: gauge("metallb_k8s_client_config_loaded_bool", "1 if a configuration is active")?,
             config_stale: gauge("metallb_k8s_client_config_stale_bool", "1 if the newest configuration was rejected")?,
+            avoidance: AvoidanceMetrics::new(registry)?,
             rings: RingMetrics::new(registry)?,
             addresses,
             sessions,

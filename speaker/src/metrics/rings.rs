@@ -10,6 +10,8 @@ use crate::rings::Status;
 pub struct RingMetrics {
     /// `ferrolb_ring_packets_passed_total`.
     pub passed: IntCounter,
+    /// `ferrolb_ring_packets_dropped_total`.
+    pub dropped: IntCounter,
     active: IntGauge,
     held: IntGauge,
     unusable: IntGauge,
@@ -19,6 +21,7 @@ impl RingMetrics {
     pub(super) fn new(registry: &impl Registerer) -> prometheus::Result<Self> {
         let metrics = Self {
             passed: IntCounter::new("ferrolb_ring_packets_passed_total", "Packets passed or returned to other nodes")?,
+            dropped: IntCounter::new("ferrolb_ring_packets_dropped_total", "Packets above the rate limit of rings")?,
             active: IntGauge::new("ferrolb_ring_active", "1 if this node keeps connections when an address moves")?,
             held: IntGauge::new(
                 "ferrolb_ring_connections_held",
@@ -27,6 +30,7 @@ impl RingMetrics {
             unusable: IntGauge::new("ferrolb_ring_nodes_unusable", "Nodes that this node cannot pass packets to")?,
         };
         registry.register(Box::new(metrics.passed.clone()))?;
+        registry.register(Box::new(metrics.dropped.clone()))?;
         for gauge in [&metrics.active, &metrics.held, &metrics.unusable] {
             registry.register(Box::new(gauge.clone()))?;
         }

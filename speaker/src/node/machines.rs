@@ -1,13 +1,14 @@
 //! The verdicts on the machines of other nodes. Probes have a deadline of their own, since most of them change no plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ferrolb_gossip::NodeName;
 
 use super::{Node, Phase};
-use crate::reachability::{Probe, ProbeResult, Prober};
+use crate::plan::Avoidance;
+use crate::reachability::{MachineState, Outage, Probe, ProbeResult, Prober};
 
 impl Node {
     /// Makes the node report dead machines to the controller.
@@ -27,6 +28,12 @@ impl Node {
         &self.prober
     }
 
+    /// The nodes whose pods may not run. Their connections are given up after `reset_after`; `None`: never.
+    pub fn outages(&self, reset_after: Option<Duration>) -> BTreeMap<NodeName, Outage> {
+        let outages = self.prober.outages(reset_after).filter(|(name, address, _)| self.has_address(name, *address));
+        outages.map(|(name, _, outage)| (name.clone(), outage)).collect()
+    }
+
     /// Time at which to call [`Node::poll_probes`].
     pub fn next_probe(&self) -> Option<Instant> {
         self.prober.next_deadline().filter(|_| self.phase == Phase::Working)
@@ -42,6 +49,12 @@ impl Node {
     /// Handles the result of a probe.
     pub fn probed(&mut self, now: Instant, probe: &Probe, result: ProbeResult) {
         self.prober.result(now, probe, result);
+        // Without the API server, a dead node keeps its endpoints for any time.
+        if matches!(self.prober.state(probe.node.as_str()), MachineState::Dead(_))
+            && self.nodes_with_endpoints().any(|name| name == probe.node.as_str())
+        {
+            self.prober.keep(now, &probe.node);
+        }
         self.follow_verdicts();
     }
 
@@ -51,14 +64,30 @@ impl Node {
         self.follow_verdicts();
     }
 
+    /// Probes the nodes that have endpoints and no speaker, once. They may have died before this speaker started.
+    pub(super) fn probe_unknown_nodes(&mut self, now: Instant) {
+        let view = &self.snapshot.view;
+        if self.has_probed_unknown || !view.ready || self.snapshot.cluster.nodes.is_empty() {
+            return;
+        }
+
+        let names: BTreeSet<&str> =
+            self.nodes_with_endpoints().filter(|name| !view.members.contains_key(*name)).collect();
+        let mut unknown = Vec::new();
+        for name in names {
+            let Some(node) = self.snapshot.cluster.nodes.get(name) else { continue };
+            if let Some(address) = node.addresses().find(|address| address.is_ipv4() == view.me.addr.is_ipv4()) {
+                unknown.push((name.into(), (address, view.me.addr.port()).into()));
+            }
+        }
+        self.prober.add_unknown(now, unknown);
+        self.has_probed_unknown = true;
+    }
+
     /// Passes the dead nodes to the plan, the sessions and the controller.
     pub(super) fn follow_verdicts(&mut self) {
-        // Silence at an address that a Node no longer has shows only that it was renumbered.
         let mut dead = self.prober.unreachable();
-        dead.retain(|name, silence| {
-            let object = self.snapshot.cluster.nodes.get(name.as_str());
-            object.is_none_or(|object| object.addresses().any(|address| address == silence.address))
-        });
+        dead.retain(|name, silence| self.has_address(name, silence.address));
 
         let names: BTreeSet<NodeName> = dead.keys().cloned().collect();
         if names != self.links.dead_nodes {
@@ -69,5 +98,32 @@ impl Node {
         }
         // The controller has the Node's Lease as its guard.
         self.reports.health(self.prober.unreachable());
+
+        if !self.has_majority() {
+            self.prober.doubt_deaths();
+        }
+    }
+
+    /// Whether a node still has an address. Silence at a former one shows only that the node was renumbered.
+    fn has_address(&self, name: &NodeName, address: IpAddr) -> bool {
+        let object = self.snapshot.cluster.nodes.get(name.as_str());
+        object.is_none_or(|object| object.addresses().any(|own| own == address))
+    }
+
+    /// Whether the members outnumber the missing nodes. A node does not count if it answers, or if Kubernetes too has given it up.
+    fn has_majority(&self) -> bool {
+        let view = &self.snapshot.view;
+        let mut missing: BTreeSet<&NodeName> = view.lost.keys().collect();
+        missing.extend(self.prober.outages(None).map(|(name, ..)| name));
+        missing.retain(|name| self.prober.state(name.as_str()) != MachineState::WithoutSpeaker);
+        missing.retain(|name| self.snapshot.node(name).is_some_and(|node| node.ready != Some(false)));
+        view.members.len() > missing.len()
+    }
+
+    /// The node of each usable endpoint that would be avoided.
+    fn nodes_with_endpoints(&self) -> impl Iterator<Item = &str> {
+        let services = Avoidance::services(&self.snapshot.options, &self.snapshot.cluster);
+        let endpoints = services.flat_map(|(_, _, endpoints)| endpoints).filter(|endpoint| endpoint.usable);
+        endpoints.filter_map(|endpoint| endpoint.node.as_deref())
     }
 }

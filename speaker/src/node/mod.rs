@@ -144,6 +144,7 @@ pub struct Node {
     kernel: KernelRoutes,
     mesh: Mesh,
     prober: Prober,
+    has_probed_unknown: bool,
     other_daemon: OtherDaemon,
     journal: Journal,
     conflicts: Conflicts,
@@ -208,6 +209,7 @@ impl Node {
             kernel: KernelRoutes::default(),
             mesh: Mesh::default(),
             prober: Prober::default(),
+            has_probed_unknown: false,
             other_daemon: OtherDaemon::default(),
             journal: Journal::default(),
             conflicts: Conflicts::default(),
@@ -284,6 +286,7 @@ impl Node {
             Input::Shutdown => return self.shut_down(now),
         }
         self.decide(now);
+        self.probe_unknown_nodes(instant);
         self.follow_verdicts();
     }
 

@@ -8,6 +8,7 @@
 //! sources::calico  ─┘                                        └─> reasons for routes that are not advertised
 //! ```
 
+mod avoidance;
 mod bgp;
 mod control_plane;
 mod election;
@@ -43,6 +44,7 @@ use ferrolb_source::{Cluster, ObjectKey, Protocol, Service};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+pub use avoidance::{Avoidance, AvoidanceScope};
 pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ferrolb_config::Config;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::return_path::ReturnPath;
+use ferrolb_netfilter::connection::Connection;
 use ferrolb_netfilter::numbers::RETURN_PATH_MASK;
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Tables, Translation};
@@ -76,6 +77,20 @@ pub struct Destinations {
     pub addresses: BTreeSet<IpAddr>,
     /// The UDP ports.
     pub udp_ports: BTreeSet<(IpAddr, u16)>,
+}
+
+impl Destinations {
+    /// Whether a node carries a connection to one of these for another host. `local` has the addresses of the node and of its pods.
+    pub fn is_carried(&self, connection: &Connection, local: &[IpNet]) -> bool {
+        let destination = connection.destination;
+        let is_selected = if connection.is_tcp {
+            // A single ACK of a port scan makes an established entry without a reply.
+            connection.has_reply && self.addresses.contains(&destination.ip())
+        } else {
+            self.udp_ports.contains(&(destination.ip(), destination.port()))
+        };
+        is_selected && !local.iter().any(|network| network.contains(&connection.source.ip()))
+    }
 }
 
 impl TablePlan {

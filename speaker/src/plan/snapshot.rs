@@ -11,7 +11,7 @@ use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::Strategy;
+use super::{AvoidanceScope, Strategy};
 use crate::control_plane::{ControlPlane, LocalState, NOT_READY};
 
 /// The flags that decisions depend on.
@@ -36,6 +36,9 @@ pub struct Options {
     /// Keep established connections when an address moves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_connections: bool,
+    /// The connections that avoid the endpoints of a dead node.
+    #[serde(default)]
+    pub avoid_endpoints: AvoidanceScope,
     /// Answer ping for the addresses of Services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ping: bool,

@@ -23,7 +23,9 @@ use self::members::Members;
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval of checks of a dead node: the routes to its pods return with the first answer. Also longer than that of the rings' probes.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a node that has left gossip is probed; by then Kubernetes has noticed a failure by itself.
+/// Time between the first checks of two nodes that were never members. Each may take an ARP request, whose rate switches limit.
+const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
+/// How long a node that has left gossip is probed, unless it is [kept](Prober::keep); by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// The verdict on another node.
@@ -38,6 +40,19 @@ pub enum MachineState {
     /// The node is no member, and nothing more is known: it is silent as it was before, its first check has not ended, or it has been
     /// gone for over a minute.
     Unverifiable,
+}
+
+/// The reason to doubt that the pods of another node run. It needs less evidence than [`MachineState::Dead`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// Gossip has lost the node, and its first check has not ended.
+    Suspected,
+    /// The node answers no probe.
+    Silent,
+    /// The node has been dead for so long that its connections are given up.
+    Abandoned,
+    /// The node answers again, and its speaker is not back. After a reboot its pods are not back either.
+    Booting,
 }
 
 /// The silence of a dead node.
@@ -59,7 +74,7 @@ pub struct Prober {
     checks: Checks,
 }
 
-/// A node that has left gossip.
+/// A node that has left gossip, perhaps before this speaker started.
 #[derive(Debug, Clone)]
 struct FormerMember {
     address: SocketAddr,
@@ -68,7 +83,12 @@ struct FormerMember {
     state: MachineState,
     /// `None`: a check is running.
     next_check: Option<Instant>,
+    /// Time until which a death is reported; `None`: that time is over, or the node was never a member.
+    reported_until: Option<Instant>,
     forget_at: Instant,
+    outage: Option<Outage>,
+    /// The time for which checks have found the node dead, and the end of the last one.
+    dead_for: Option<(Duration, Instant)>,
 }
 
 // === impl Prober ===
@@ -85,11 +105,10 @@ impl Prober {
         for (name, member) in self.members.remove_missing(view) {
             self.checks.cancel(&name);
             let former = FormerMember {
-                address: member.address,
                 answers: member.answers,
-                state: MachineState::Unverifiable,
-                next_check: Some(now),
-                forget_at: now + FORGET_AFTER,
+                reported_until: Some(now + FORGET_AFTER),
+                outage: view.lost.contains_key(&name).then_some(Outage::Suspected),
+                ..FormerMember::new(now, member.address)
             };
             self.former.insert(name, former);
         }
@@ -105,6 +124,29 @@ impl Prober {
         }
     }
 
+    /// Adds nodes that are no members when gossip becomes ready. Each is probed until it answers.
+    pub fn add_unknown(&mut self, now: Instant, nodes: impl IntoIterator<Item = (NodeName, SocketAddr)>) {
+        let mut at = now;
+        for (name, address) in nodes {
+            self.former.entry(name).or_insert_with(|| FormerMember::new(at, address));
+            at += UNKNOWN_PAUSE;
+        }
+    }
+
+    /// Probes a former member for another minute.
+    pub fn keep(&mut self, now: Instant, name: &NodeName) {
+        if let Some(node) = self.former.get_mut(name) {
+            node.forget_at = now + FORGET_AFTER;
+        }
+    }
+
+    /// Discards the time for which nodes have been dead, since this node may be the one that is cut off.
+    pub fn doubt_deaths(&mut self) {
+        for node in self.former.values_mut() {
+            node.dead_for = None;
+        }
+    }
+
     /// Notes that an address has just answered a probe of the rings.
     ///
     /// That proves life. It does not prove that this machine's probes are answered, since it may have taken the tunnel.
@@ -112,6 +154,9 @@ impl Prober {
         for (name, node) in self.former.iter_mut().filter(|(_, node)| node.address.ip() == address) {
             self.checks.cancel(name);
             node.state = MachineState::WithoutSpeaker;
+            // The node still has its rules, so it has not booted.
+            node.outage = None;
+            node.dead_for = None;
             node.next_check = Some(now + SHORT_INTERVAL);
         }
     }
@@ -119,6 +164,9 @@ impl Prober {
     /// The next probe to send. The result of each must be passed to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
         self.former.retain(|_, node| now < node.forget_at);
+        for node in self.former.values_mut() {
+            node.reported_until.take_if(|until| *until <= now);
+        }
 
         // Nodes that are known to be dead must not delay the verdict on another.
         let due = self.former.iter_mut().filter(|(_, node)| node.next_check.is_some_and(|at| at <= now));
@@ -147,7 +195,7 @@ impl Prober {
     pub fn next_deadline(&self) -> Option<Instant> {
         let has_room = self.checks.has_room();
         let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
-        let ends = self.former.values().map(|node| node.forget_at);
+        let ends = self.former.values().map(|node| node.reported_until.unwrap_or(node.forget_at));
         due.chain(ends).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
     }
 
@@ -159,9 +207,19 @@ impl Prober {
         self.former.get(node).map_or(MachineState::Unverifiable, |node| node.state)
     }
 
-    /// The dead nodes.
+    /// The dead nodes that have left gossip within the last minute.
     pub fn unreachable(&self) -> BTreeMap<NodeName, Unreachable> {
-        self.former.iter().filter_map(|(name, node)| Some((name.clone(), node.silence()?))).collect()
+        let reported = self.former.iter().filter(|(_, node)| node.reported_until.is_some());
+        reported.filter_map(|(name, node)| Some((name.clone(), node.silence()?))).collect()
+    }
+
+    /// The outages, each with its node and the address that is probed. A node is abandoned when it has been dead for `limit`.
+    pub fn outages(&self, limit: Option<Duration>) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
+        self.former.iter().filter_map(move |(name, node)| {
+            let is_abandoned = node.dead_for.zip(limit).is_some_and(|((time, _), limit)| time >= limit);
+            let outage = if is_abandoned { Outage::Abandoned } else { node.outage? };
+            Some((name, node.address.ip(), outage))
+        })
     }
 
     /// The members that have answered no probe for half a minute or more. After a crash they would be unverifiable.
@@ -173,14 +231,34 @@ impl Prober {
 // === impl FormerMember ===
 
 impl FormerMember {
+    fn new(first_check: Instant, address: SocketAddr) -> Self {
+        Self {
+            address,
+            answers: false,
+            state: MachineState::Unverifiable,
+            next_check: Some(first_check),
+            reported_until: None,
+            forget_at: first_check + FORGET_AFTER,
+            outage: None,
+            dead_for: None,
+        }
+    }
+
     const fn silence(&self) -> Option<Unreachable> {
         if let MachineState::Dead(silence) = self.state { Some(silence) } else { None }
     }
 
     fn checked(&mut self, now: Instant, result: ProbeResult) {
+        let dead_before = self.dead_for.take();
         let mut interval = GONE_INTERVAL;
         match result {
-            ProbeResult::Answered => self.state = MachineState::WithoutSpeaker,
+            ProbeResult::Answered => {
+                self.state = MachineState::WithoutSpeaker;
+                self.outage = self.outage.filter(|outage| *outage != Outage::Suspected).and(Some(Outage::Booting));
+                if self.outage.is_none() && self.reported_until.is_none() {
+                    self.forget_at = now;
+                }
+            }
             ProbeResult::Silent if self.answers => {
                 let first = Unreachable { address: self.address.ip(), since: now, checked: now };
                 let mut silence = self.silence().unwrap_or(first);
@@ -188,9 +266,17 @@ impl FormerMember {
                     silence.checked = now;
                 }
                 self.state = MachineState::Dead(silence);
+                self.outage = Some(Outage::Silent);
                 interval = SHORT_INTERVAL;
+
+                // A stall of this node proves nothing about the other.
+                let (sum, last) = dead_before.unwrap_or((Duration::ZERO, now));
+                self.dead_for = Some((sum + (now - last).min(2 * SHORT_INTERVAL), now));
             }
-            ProbeResult::Silent => self.state = MachineState::Unverifiable,
+            ProbeResult::Silent => {
+                self.state = MachineState::Unverifiable;
+                self.outage = Some(Outage::Silent);
+            }
             ProbeResult::Failed => interval = SHORT_INTERVAL,
         }
         self.next_check = Some(now + interval);

@@ -39,6 +39,8 @@ pub const RESET_DELAY: Duration = Duration::from_millis(700);
 const START_DELAY: Duration = Duration::from_secs(5);
 /// Time after a change of the nodes for which resets are delayed.
 const SETTLES_IN: Duration = Duration::from_secs(5);
+/// The same after a member has gone. It may be behind a partition with connections, whose packets come before the news of its return.
+const AWAITED_FOR: Duration = Duration::from_secs(50);
 /// Time for the first probes, during which the rules of an earlier process stay.
 const FIRST_PROBES: Duration = Duration::from_millis(100);
 
@@ -92,6 +94,8 @@ pub struct Rings {
     ready_since: Option<Instant>,
     /// Time from which resets are no longer delayed.
     settles_at: Instant,
+    /// The former members, each with the time until which resets are delayed for it.
+    awaited: BTreeMap<NodeName, Instant>,
     /// Time of the last input or deadline.
     now: Instant,
     /// Whether rules and status have to be computed again.
@@ -113,6 +117,7 @@ impl Rings {
             has_inherited,
             ready_since: None,
             settles_at: now + SETTLES_IN,
+            awaited: BTreeMap::new(),
             now,
             is_dirty: true,
             kernel: None,
@@ -176,6 +181,7 @@ impl Rings {
 
     fn advance(&mut self, now: Instant) {
         self.is_dirty |= self.next_phase().is_some_and(|at| at <= now);
+        self.awaited.retain(|_, until| now < *until);
         self.now = now;
     }
 
@@ -188,7 +194,8 @@ impl Rings {
     /// The next time at which a phase of the start ends, or the rings settle.
     fn next_phase(&self) -> Option<Instant> {
         let since = self.ready_since?;
-        [since + FIRST_PROBES, since + START_DELAY, self.settles_at].into_iter().filter(|at| *at > self.now).min()
+        let phases = [since + FIRST_PROBES, since + START_DELAY, self.settles_at];
+        phases.into_iter().chain(self.awaited.values().copied()).filter(|at| *at > self.now).min()
     }
 
     fn is_ready_for(&self, time: Duration) -> bool {
@@ -209,6 +216,11 @@ impl Rings {
         if spec.view.members != self.spec.view.members || spec.announced != self.spec.announced {
             self.unsettle();
         }
+
+        for name in self.spec.view.members.keys().filter(|name| !spec.view.members.contains_key(*name)) {
+            self.awaited.insert(name.clone(), now + AWAITED_FOR);
+        }
+        self.awaited.retain(|name, _| !spec.view.members.contains_key(name));
 
         self.owners.follow(now, &self.spec, &spec);
         self.holdings.follow(now, &self.spec, &spec);
@@ -248,9 +260,7 @@ impl Rings {
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
             reset_delay: if self.is_ready_for(START_DELAY) { RESET_DELAY } else { START_DELAY },
-            is_settled: self.is_ready_for(START_DELAY)
-                && self.settles_at <= self.now
-                && !self.peers.lack_a_node(&self.spec),
+            is_settled: self.is_ready_for(START_DELAY) && self.settles_at <= self.now && self.awaited.is_empty(),
             delay_generation: 0,
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.

@@ -1,8 +1,8 @@
-//! The reasons for which a node keeps no connections.
+//! The reasons for which a node cannot have packet rules.
 
 use thiserror::Error;
 
-/// The reason why a node has no rings. Its connections are then reset when an address moves.
+/// The reason why a node has no rings, or cannot avoid dead endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Obstacle {
     /// The speaker has not found the link with its gossip address yet.

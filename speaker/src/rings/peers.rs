@@ -203,12 +203,6 @@ impl Peers {
         Some((due.max(self.next_turn), name))
     }
 
-    /// Whether a node is away. It may be behind a partition with connections, whose packets come before the news of its return.
-    pub(super) fn lack_a_node(&self, spec: &Spec) -> bool {
-        self.by_name.values().any(|peer| !peer.has_speaker())
-            || spec.nodes.keys().any(|name| !spec.view.members.contains_key(name))
-    }
-
     /// The ways back to the peers, by the hardware addresses that their packets come from.
     pub(super) fn senders(&self, spec: &Spec) -> BTreeSet<([u8; 6], NextHop)> {
         let mut senders = BTreeSet::new();

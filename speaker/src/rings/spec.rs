@@ -98,12 +98,7 @@ impl Spec {
 
     /// Whether a connection depends on a ring. Those of the node's own pods never pass another node.
     pub fn counts(&self, connection: &Connection) -> bool {
-        let kept = &self.kept_connections;
-        let is_kept = match connection.udp_port {
-            Some(port) => kept.udp_ports.contains(&(connection.destination, port)),
-            None => kept.addresses.contains(&connection.destination),
-        };
-        is_kept && !self.local_clients.iter().any(|network| network.contains(&connection.source))
+        self.kept_connections.is_carried(connection, &self.local_clients)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::control_plane::{self, ControlPlane, ControlPlaneArgs};
 use crate::excluded_interfaces::ExclusionError;
 use crate::metrics::Metrics;
 use crate::node::COMPONENT;
-use crate::plan::{Compat, Options, PartitionPolicy, Strategy};
+use crate::plan::{AvoidanceScope, Compat, Options, PartitionPolicy, Strategy};
 use crate::record::{Recorder, Settings};
 
 /// Flags of `ferrolb-speaker`.
@@ -116,6 +116,14 @@ pub struct SpeakerArgs {
     #[arg(long, env = "FERROLB_REBALANCE", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true")]
     pub rebalance: bool,
+    /// The connections that avoid the endpoints of a dead node: external (from outside to the addresses of load balancers), all (also of
+    /// pods, and to ClusterIPs) or none. Needs NET_ADMIN [default: external].
+    #[arg(long, env = "FERROLB_AVOID_ENDPOINTS", value_name = "CONNECTIONS")]
+    pub avoid_endpoints: Option<AvoidanceScope>,
+    /// Seconds for which a node must be dead before those connections to its endpoints are reset, at most 50; 0: never.
+    #[arg(long, env = "FERROLB_RESET_AFTER", value_name = "SECONDS", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=50))]
+    pub reset_after: u64,
     /// Probe nodes that are gone from gossip, and report unreachable ones, so that the controller fails their endpoints. The controller
     /// needs the flag, too.
     #[arg(long, env = "FERROLB_FAIL_ENDPOINTS", num_args = 0..=1, require_equals = true, default_value_t = false,
@@ -263,6 +271,7 @@ impl SpeakerArgs {
             partition_policy: self.partition_policy,
             rebalance: self.rebalance,
             keep_connections: self.keep_connections,
+            avoid_endpoints: self.avoid_endpoints.unwrap_or(AvoidanceScope::External),
             ping: self.ping,
             labelled_nodes_only: self.compat_labelled_nodes_only,
             control_plane: self.control_plane().unwrap_or_default(),

@@ -67,6 +67,7 @@ impl Speaker {
             refused_tables: self.tables.refused.borrow().clone(),
             ring_obstacle: rings.clone().err().or_else(|| self.rings.failure.borrow().clone()),
             rings: rings.ok(),
+            avoidance: self.avoidance.state.borrow().clone(),
             pod_network: self.pod_network.as_ref().map(PodNetworkThread::problems),
             has_cni_file: self.pod_network.as_ref().is_some_and(PodNetworkThread::has_cni_file),
             leftovers: self.leftovers.found.borrow().clone(),

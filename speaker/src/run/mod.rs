@@ -1,11 +1,14 @@
 //! Runs a speaker: connects the [`Node`] to gossip, links, ARP and NDP, BGP, the API server and the admin socket.
 
 mod args;
+mod avoidance;
 mod bgp;
 mod calico_status;
 mod clock;
 mod control_plane;
 mod daemon_set;
+mod data_plane;
+mod drain;
 mod endpoint;
 mod faults;
 mod felix;
@@ -21,6 +24,7 @@ mod pod_network;
 mod priority;
 mod reachability;
 mod reports;
+mod resets;
 mod responses;
 mod rings;
 mod routes;
@@ -37,6 +41,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use args::{RunError, SpeakerArgs};
+use avoidance::AvoidanceThread;
 use bgp::BgpSpeaker;
 pub use control_plane::{ControlPlaneError, defaults_of_source};
 use daemon_set::DaemonSet;
@@ -118,7 +123,9 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
     let ((l2, addresses_seen), gossip) = (l2?, gossip?);
     let view = Arc::clone(&gossip.view.borrow());
+    let avoidance = AvoidanceThread::spawn(args, address, excluded.clone(), tables.clone(), metrics.avoidance.clone());
     let mut speaker = Speaker {
+        avoidance: avoidance.map_err(RunError::Thread)?,
         node: new_node(args, view).with_address(address).with_excluded_interfaces(excluded),
         recorder: args.recorder(&metrics)?,
         bgp: BgpSpeaker::new(&args.node_name, &args.admin_socket),

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ferrolb_fib::links::Kind;
 use ferrolb_gossip::Identity;
+use ferrolb_source::ObjectKey;
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -17,7 +19,9 @@ use crate::admin::{
 };
 use crate::faults;
 use crate::node::{Node, NodeInterface};
-use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
+use crate::plan::{
+    Announcement, Avoidance, Explanation, explain, explain_control_plane, find_service, unannounced_addresses,
+};
 use crate::reachability::MachineState;
 
 // === impl Speaker ===
@@ -48,6 +52,7 @@ impl Speaker {
                 recording.map(|(peers, messages)| Reply::Dump(Response::Ok(peers.into()), messages))
             }
             Request::KernelRoutes => return self.reply_with_main_table(client, |table| table),
+            Request::Drain { reset } => return self.reply_with_drain(client, reset),
             Request::Takeover => return self.reply_with_takeover(client),
             Request::ExplainRoute { destination } => match parse_destination(&destination) {
                 Ok(destination) => {
@@ -80,6 +85,7 @@ impl Speaker {
         let mut explanation = explanation.ok_or_else(|| format!("there is no Service {key}"))?;
         with_sessions(&mut explanation, &self.bgp.describe(self.node.sessions()).peers);
         self.add_machines(&mut explanation);
+        self.add_avoidance(&key, &mut explanation);
         self.add_warnings(&mut explanation);
         for found in unannounced_addresses(self.node.snapshot(), self.node.plan(), self.node.established()) {
             if found.service == key {
@@ -112,6 +118,23 @@ impl Speaker {
                 explanation.warnings.push(fault.message.clone());
             }
         }
+    }
+
+    /// Adds the endpoints of a Service whose nodes have an outage.
+    fn add_avoidance(&self, key: &ObjectKey, explanation: &mut Explanation) {
+        let snapshot = self.node.snapshot();
+        let mut services = Avoidance::services(&snapshot.options, &snapshot.cluster);
+        let Some((.., endpoints)) = services.find(|(other, ..)| *other == key) else { return };
+
+        let avoidance = Arc::clone(&self.avoidance.state.borrow().avoidance);
+        let mut warnings = BTreeSet::new();
+        for address in endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address) {
+            if let Some((node, _)) = avoidance.endpoints.get(&address) {
+                let verb = if avoidance.avoided.contains(&address) { "avoid" } else { "cannot avoid" };
+                warnings.insert(format!("new connections {verb} the endpoints on {node}, which has failed"));
+            }
+        }
+        explanation.warnings.extend(warnings);
     }
 
     /// Adds the verdict on the machine of each node that has left gossip.

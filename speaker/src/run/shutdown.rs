@@ -88,7 +88,19 @@ impl Speaker {
     /// Stops all threads.
     pub(super) async fn end(self) {
         let Self {
-            gossip, l2, reports, recorder, routes, rings, tables, leftovers, links, daemon_set, endpoint, ..
+            gossip,
+            l2,
+            reports,
+            recorder,
+            routes,
+            avoidance,
+            rings,
+            tables,
+            leftovers,
+            links,
+            daemon_set,
+            endpoint,
+            ..
         } = self;
         // Before BGP, also after an error.
         drop(routes);
@@ -98,6 +110,8 @@ impl Speaker {
             tracing::error!(error = ferrolb_daemon::error_chain(&error), "gossip ended with an error");
         }
         drop(reports);
+
+        tokio::time::timeout(END_TIMEOUT, avoidance.end()).await.ok();
 
         let mut uninstalled = match daemon_set {
             Some(daemon_set) => Box::pin(daemon_set.uninstalled()).await,

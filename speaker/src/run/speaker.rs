@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::args::{RunError, SpeakerArgs};
+use super::avoidance::AvoidanceThread;
 use super::bgp::BgpSpeaker;
 use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
@@ -71,6 +72,7 @@ pub(super) struct Speaker {
     /// The task that closes the BGP sessions; `None` before the node orders that.
     pub(super) bgp_end: Option<JoinHandle<()>>,
     pub(super) routes: Routes,
+    pub(super) avoidance: AvoidanceThread,
     pub(super) rings: RingThread,
     pub(super) tables: TableThread,
     pub(super) leftovers: Leftovers,
@@ -138,6 +140,7 @@ impl Speaker {
         self.cluster_changed().await?;
         loop {
             turns.fetch_add(1, Ordering::Relaxed);
+            self.set_avoidance();
             self.set_rings();
             let deadline = self.node.next_deadline();
             let next_probe = self.node.next_probe();
@@ -364,6 +367,8 @@ impl Speaker {
         self.metrics.view(&view);
         self.l2.peers(l2_peers(&view));
         self.handle(Some(Input::View(view)));
+        // Before the addresses of a lost member are announced.
+        self.set_avoidance();
     }
 
     async fn cluster_changed(&mut self) -> Result<(), RunError> {

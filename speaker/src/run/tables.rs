@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use ferrolb_fib::links::Links;
 use ferrolb_netfilter::driver::{Nftables, translation};
 use ferrolb_netfilter::reconciler::{Desired, Reconciler};
+use ferrolb_netfilter::table::Family;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::clock::{now, sleep_until};
@@ -39,6 +40,28 @@ struct Worker {
     links: watch::Receiver<Arc<Links>>,
     requests: mpsc::Receiver<Request>,
     refused: watch::Sender<BTreeMap<String, String>>,
+}
+
+/// The packet counters of a chain.
+#[derive(Debug)]
+pub(super) struct ChainCounter {
+    chain: &'static str,
+    last: u64,
+}
+
+// === impl ChainCounter ===
+
+impl ChainCounter {
+    pub(super) const fn new(chain: &'static str) -> Self {
+        Self { chain, last: 0 }
+    }
+
+    /// The number of packets since the last call. The counters start again when a table is replaced.
+    pub(super) fn take(&mut self, families: &[Family], table: &str) -> io::Result<u64> {
+        let packets = Nftables::default().packets(families, table, self.chain)?;
+        let before = std::mem::replace(&mut self.last, packets);
+        Ok(packets.checked_sub(before).unwrap_or(packets))
+    }
 }
 
 // === impl TableThread ===

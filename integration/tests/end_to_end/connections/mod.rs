@@ -1,8 +1,10 @@
 //! Established connections survive moves, judged by the client's own sockets.
 
+mod dead_endpoints;
 mod networks;
 mod obstacles;
 mod tunnel;
+mod wait;
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
@@ -130,6 +132,14 @@ impl Scene {
             self.lab.wait_for("the last probes are forgotten", is_forgotten).unwrap();
         }
         self.lab.rolling().unwrap();
+    }
+
+    /// Waits for this number of established connections. Unlike a check of the flows, that makes no idle client send.
+    fn wait_until_client_has(&self, count: usize) {
+        let open = |lab: &Lab| shell(lab, "client", "ss --no-header --tcp --numeric state established").lines().count();
+        self.lab
+            .wait_for(&format!("the client has {count} connections"), |lab| (open(lab) == count).then_some(()))
+            .unwrap();
     }
 
     fn wait_for_tables(&self, node: &str, count: usize) {

@@ -3,13 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 
 use ferrolb_lab::control_plane::ADDRESSES;
-use ferrolb_lab::{Lab, Options, RouteMode, Router};
+use ferrolb_lab::{Lab, Options, RouteMode, Router, Traffic};
 
 use super::rings::drain_under_traffic;
 use super::{
     ask, assert_in_guest, one_node, pool, sh, two_nodes, wait_for, wait_for_addresses, wait_for_ping, wait_until_served,
 };
-use crate::common::{WEB, binary, nodes};
+use crate::common::{WEB, binary, failed_flows, nodes, wait_until_avoided};
 
 /// A pool for layer 2, and one for BIRD, with BFD.
 const POOLS: &str = "
@@ -77,7 +77,7 @@ fn services_answer_in_layer_2_and_by_bgp_after_a_drain_and_a_crash() {
 
 #[test]
 #[ignore = "needs Debian's kernel: make test-kernel"]
-fn the_pod_network_the_return_path_and_the_tunnel_carry_packets() {
+fn the_pod_network_the_return_path_and_the_tunnel_carry_packets_and_a_dead_pod_is_avoided() {
     assert_in_guest();
     let flags = ["--tunnel-port=7948", "--cni-conf-dir=/run/lab/cni/{node}", "--cni-bin-dir=/run/lab/cni"];
     let speaker_flags = flags.map(str::to_owned).into();
@@ -100,7 +100,12 @@ fn the_pod_network_the_return_path_and_the_tunnel_carry_packets() {
     wait_until_no_faults(&lab);
 
     // With a tunnel, rings use no other way.
-    drain_under_traffic(&lab);
+    let [dead, owner] = drain_under_traffic(&lab);
+
+    lab.endpoints_on(&nodes(&lab)).unwrap();
+    lab.kill(dead).unwrap();
+    wait_until_avoided(&lab, owner, dead);
+    assert_eq!(failed_flows(&lab, &wait_for_addresses(&lab, WEB), Traffic::Idle), []);
 }
 
 #[test]

@@ -119,10 +119,11 @@ impl<'a> Installation<'a> {
         })
     }
 
-    /// Boots the crashed owner, and waits until its speaker has joined the others.
+    /// Boots the crashed owner, and waits until its speaker has joined the others and its pod answers.
     pub(super) fn restore(&self, owner: &str) -> Result<(), Error> {
         self.cluster.lab().heal(owner)?;
-        self.wait_for_return(owner)
+        self.wait_for_return(owner)?;
+        self.serve_from(&self.nodes)
     }
 
     /// Waits until the speakers have accepted a former owner again. MetalLB shows this by moving the address back.

@@ -6,7 +6,6 @@ mod connections;
 mod crashes;
 mod installation;
 mod memory;
-mod node_failures;
 mod services;
 
 use std::net::IpAddr;
@@ -44,11 +43,11 @@ configInline:
 enum ClusterPart {
     /// The time to an address, for Services that are created one after the other.
     Addresses,
-    /// The owner crashes, with the endpoints beside it.
+    /// The owner crashes, with an endpoint on every node.
     Crashes,
-    /// The owner crashes with an endpoint on it, which `nodeFailure.failEndpoints` takes out.
+    /// A node crashes with an endpoint on it, which `nodeFailure.failEndpoints` takes out.
     NodeFailures,
-    /// The owner crashes with an endpoint on it, with default settings.
+    /// The owner crashes with an endpoint on it, while the API server is frozen.
     DeadPods,
     /// Open and new connections during an upgrade and a drain.
     Connections,
@@ -66,7 +65,7 @@ pub(crate) struct ClusterBench {
     /// Measurements to run.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "addresses,crashes,node-failures,updates,services")]
     parts: Vec<ClusterPart>,
-    /// Also measure MetalLB, in the parts crashes, dead-pods, connections and memory.
+    /// Also measure MetalLB, in the parts crashes, connections and memory.
     #[arg(long)]
     metallb: bool,
     /// Number of worker nodes. Crashes need at least three.
@@ -87,7 +86,7 @@ pub(crate) struct ClusterBench {
     /// Number of crashes of the owner.
     #[arg(long, default_value_t = 10)]
     crashes: usize,
-    /// Number of crashes of an owner that also has an endpoint.
+    /// Number of crashes in each case of the part node-failures.
     #[arg(long, default_value_t = 3)]
     failures: usize,
     /// Number of Services.
@@ -133,7 +132,8 @@ fn with_traffic(
     options: &ClusterBench,
 ) -> Result<bool, Error> {
     let mut outages = Outages::new();
-    let mut failures = Table::new(node_failures::HEADINGS);
+    let mut failures = Outages::new();
+    let mut moves = Outages::new();
     let mut broken = Table::new(connections::HEADINGS);
 
     let mut kept = true;
@@ -145,13 +145,13 @@ fn with_traffic(
             connections::measure(report, &installation, &mut broken)?;
         }
         if options.parts.contains(&ClusterPart::Crashes) {
-            kept &= crashes::measure(report, &installation, options.crashes, &mut outages)?;
+            kept &= crashes::by_default(report, &installation, options.crashes, &mut outages, &mut moves)?;
         }
-        if options.parts.contains(&ClusterPart::DeadPods) {
-            node_failures::by_default(report, &installation, options.failures, &mut failures)?;
+        if is_ferrolb && options.parts.contains(&ClusterPart::DeadPods) {
+            kept &= crashes::without_api_server(report, &installation, options.crashes, &mut failures)?;
         }
         if is_ferrolb && options.parts.contains(&ClusterPart::NodeFailures) {
-            kept &= node_failures::with_fail_endpoints(report, &installation, options.failures, &mut failures)?;
+            kept &= crashes::with_fail_endpoints(report, &installation, options.failures, &mut failures)?;
         }
         if is_ferrolb && options.parts.contains(&ClusterPart::Updates) {
             kept &= update(report, cluster, installation.address)?;
@@ -165,6 +165,7 @@ fn with_traffic(
     }
 
     outages.print("crashes")?;
+    moves.print("moves")?;
     failures.print("dead-pods")?;
     broken.print("connections")?;
     Ok(kept)

@@ -12,7 +12,11 @@ pub(super) struct Part {
 
 /// All parts, the most important first.
 pub(super) const PARTS: &[Part] = &[
-    Part { name: "crashes", command: "lab cluster bench --metallb --parts crashes --crashes 5", tables: &["crashes"] },
+    Part {
+        name: "crashes",
+        command: "lab cluster bench --metallb --parts crashes --crashes 10",
+        tables: &["crashes", "moves"],
+    },
     Part { name: "connections", command: "lab cluster bench --metallb --parts connections", tables: &["connections"] },
     Part { name: "services", command: "lab apibench --metallb", tables: &["all-at-once", "one-by-one"] },
     Part {
@@ -22,7 +26,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "dead-pods",
-        command: "lab cluster bench --metallb --parts dead-pods,node-failures --failures 2",
+        command: "lab cluster bench --parts dead-pods,node-failures --crashes 10 --failures 2",
         tables: &["dead-pods"],
     },
     Part {

@@ -10,6 +10,7 @@ use ferrolb_config::{Config, Peer, RouteDistribution, RouteMode};
 use ferrolb_fib::plan::{NodeAddress, StaticRoute};
 use ipnet::IpNet;
 
+use crate::plan::AvoidanceScope;
 use crate::plan::router::{Exports, Neighbor, Origin, OriginCause, PodNetwork, Router};
 use crate::plan::{PeerType, PodNetworks, PodNode, RouterId, Snapshot, Wait, other_daemon};
 
@@ -129,10 +130,10 @@ pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetw
     // be gone when the cut ends.
     let removes_dead = mode == RouteMode::Mesh && snapshot.view.members.len() > 1;
     for (name, node) in pods.others() {
-        if removes_dead && snapshot.is_dead(name) {
-            continue;
-        }
         for network in &node.networks {
+            if removes_dead && snapshot.is_dead(name) && !needs_route(snapshot, network) {
+                continue;
+            }
             let address = match (node.next_hop(network), mode) {
                 (Some(address), RouteMode::Mesh) => NodeAddress::Routed(address),
                 (Some(address), RouteMode::HostGateway) => NodeAddress::OnLink(address),
@@ -142,4 +143,10 @@ pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetw
         }
     }
     routes
+}
+
+/// Whether the network of a dead node needs its route. Without any, a packet is refused before kube-proxy can choose again.
+fn needs_route(snapshot: &Snapshot, network: &IpNet) -> bool {
+    let has_default = snapshot.links.gateways.iter().any(|gateway| gateway.is_ipv4() == network.addr().is_ipv4());
+    snapshot.options.avoid_endpoints != AvoidanceScope::None && !has_default
 }

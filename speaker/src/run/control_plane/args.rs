@@ -50,6 +50,7 @@ pub fn defaults_of_source(mut command: Command) -> Command {
         ("gossip_key_file", KEY_FILE),
         ("keep_connections", "false"),
         ("ping", "false"),
+        ("avoid_endpoints", "none"),
         // Speakers that advertise by BGP do not probe, and learn only from these frames that the address is taken.
         ("gratuitous_arp_interval", "3"),
     ] {

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use ferrolb_gossip::discovery::Answer;
-use ferrolb_netfilter::control_plane::{Port, ack};
+use ferrolb_netfilter::control_plane::Port;
+use ferrolb_netfilter::driver::send_ack;
 use ferrolb_source::kubernetes::readyz::Readyz;
-use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -27,7 +27,6 @@ const OWNER_INTERVAL: Duration = Duration::from_secs(10);
 const ANSWER_VALID: Duration = Duration::from_secs(10);
 /// Pauses before the rounds of ACKs, from the first gratuitous ARP. Linux answers one such ACK in 500 ms (`tcp_invalid_ratelimit`).
 const RESET_PAUSES: [Duration; 3] = [Duration::from_millis(20), Duration::from_millis(200), Duration::from_millis(900)];
-const IPPROTO_RAW: i32 = 255;
 
 /// The results of the tasks.
 #[derive(Debug, Default)]
@@ -151,11 +150,7 @@ fn listeners(assumed: Vec<SocketAddr>) -> Listeners {
 
 async fn send_acks(server: SocketAddr, clients: &[SocketAddr]) -> io::Result<()> {
     for (number, client) in clients.iter().filter(|client| client.is_ipv4() == server.is_ipv4()).enumerate() {
-        // Packets that wait for ARP count against their socket, so dead clients would fill a common one.
-        let socket =
-            Socket::new(Domain::for_address(server), Type::RAW.nonblocking(), Some(Protocol::from(IPPROTO_RAW)))?;
-        // A client without a route cannot be helped.
-        socket.send_to(&ack(server, *client), &SocketAddr::new(client.ip(), 0).into()).ok();
+        send_ack(server, *client, 0)?;
         if number % 64 == 63 {
             tokio::task::yield_now().await;
         }

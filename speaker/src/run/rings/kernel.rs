@@ -10,13 +10,14 @@ use ferrolb_fib::routes::Family;
 use ferrolb_fib::tunnel::{Tunnel, TunnelRoutes};
 use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
-use ferrolb_netfilter::ring::{Duplication, NextHop, PASSED_CHAIN, Rules, TABLE, TunnelDevice};
-use ferrolb_netfilter::table::Tables;
+use ferrolb_netfilter::ring::{DROPPED_CHAIN, Duplication, NextHop, PASSED_CHAIN, Rules, TABLE, TunnelDevice};
+use ferrolb_netfilter::table::{self, Tables};
 use tokio::sync::watch;
 
+use crate::metrics::RingMetrics;
 use crate::plan::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, table_name};
 use crate::rings::Obstacle;
-use crate::run::tables::TableThread;
+use crate::run::tables::{ChainCounter, TableThread};
 
 /// The owners of the kernel's tables and routes, and the names that the rings of one installation have there.
 #[derive(Debug, Clone)]
@@ -37,8 +38,8 @@ pub(super) struct Kernel {
     desired: Option<(Arc<Rules>, Option<Tunnel>)>,
     index: Option<u32>,
     pub(super) probes: ProbeSocket,
-    /// The last value of the tables' counters.
-    packets: u64,
+    /// The packets that were passed on, and those that were dropped.
+    counters: [ChainCounter; 2],
     /// The last write has failed in this way.
     pub(super) failure: Option<Obstacle>,
 }
@@ -47,8 +48,7 @@ pub(super) struct Kernel {
 
 impl Writers {
     pub(in crate::run) fn new(instance: u16, tables: TableThread, routes: watch::Sender<TunnelRoutes>) -> Self {
-        let number = if instance == DEFAULT_INSTANCE { 0 } else { instance };
-        Self { tables, routes, table: table_name(TABLE, instance), device: format!("ferrolb{number}") }
+        Self { tables, routes, table: table_name(TABLE, instance), device: tunnel_device(instance) }
     }
 
     /// Removes the tunnel's device, and returns what removes its policy rules.
@@ -74,13 +74,16 @@ impl Writers {
 
 impl Kernel {
     pub(super) fn open(instance: u16, writers: Writers) -> Result<Self, Obstacle> {
-        let packets = Nftables::default().packets(&writers.table, PASSED_CHAIN).map_err(failed("use nftables"))?;
+        let mut counters = [PASSED_CHAIN, DROPPED_CHAIN].map(ChainCounter::new);
+        for counter in &mut counters {
+            counter.take(&table::Family::ALL, &writers.table).map_err(failed("use nftables"))?;
+        }
         if !can_rewrite() {
             return Err(Obstacle::NoRewriting);
         }
 
         Ok(Self {
-            packets,
+            counters,
             duplication: duplication().ok_or(Obstacle::NoDuplication)?,
             tunnel: TunnelWriter::new(&writers.device),
             probes: ProbeSocket::open(instance, &writers.device).map_err(failed("open a socket for probes"))?,
@@ -153,14 +156,20 @@ impl Kernel {
         }
     }
 
-    /// The number of packets that were passed on since the last call. The counters start again when a table is replaced.
-    pub(super) fn take_packets(&mut self) -> u64 {
-        let packets = Nftables::default().packets(&self.writers.table, PASSED_CHAIN).unwrap_or(self.packets);
-        let before = std::mem::replace(&mut self.packets, packets);
-        packets.checked_sub(before).unwrap_or(packets)
+    /// Adds the packets that were passed on and dropped since the last call.
+    pub(super) fn count_packets(&mut self, metrics: &RingMetrics) {
+        for (counter, metric) in self.counters.iter_mut().zip([&metrics.passed, &metrics.dropped]) {
+            metric.inc_by(counter.take(&table::Family::ALL, &self.writers.table).unwrap_or_default());
+        }
     }
 }
 
-pub(super) fn failed(action: &'static str) -> impl FnOnce(io::Error) -> Obstacle {
+/// The name of the tunnel's device in the installation with this gossip port.
+pub(in crate::run) fn tunnel_device(instance: u16) -> String {
+    let number = if instance == DEFAULT_INSTANCE { 0 } else { instance };
+    format!("ferrolb{number}")
+}
+
+pub(in crate::run) fn failed(action: &'static str) -> impl FnOnce(io::Error) -> Obstacle {
     move |error| Obstacle::Failed(action, error.to_string())
 }

@@ -1,7 +1,6 @@
 //! Connects the speaker to the thread of its [rings](crate::rings). The thread's end removes no rule: the kernel passes packets on while a
 //! speaker restarts.
 
-mod data_plane;
 mod kernel;
 mod worker;
 
@@ -17,7 +16,7 @@ use ferrolb_source::Cluster;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-pub(super) use self::kernel::Writers;
+pub(super) use self::kernel::{Writers, failed, tunnel_device};
 use self::worker::Worker;
 pub(super) use self::worker::{Knowledge, Settings, State};
 use super::args::SpeakerArgs;

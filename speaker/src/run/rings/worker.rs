@@ -15,7 +15,6 @@ use ferrolb_netfilter::reconciler::REPAIR_PAUSE;
 use ferrolb_source::{Cluster, Location};
 use tokio::sync::{mpsc, watch};
 
-use super::data_plane::DataPlane;
 use super::kernel::{Kernel, Writers, failed};
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::metrics::RingMetrics;
@@ -23,6 +22,7 @@ use crate::plan::NodePlan;
 use crate::rings::{Input, LocalNode, Obstacle, Output, Rings, Spec, Status};
 use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
+use crate::run::data_plane::DataPlane;
 use crate::run::host::has_net_admin;
 
 /// Interval in which data plane and tunnel are checked and the counters are read; also the pause after an obstacle.
@@ -161,7 +161,7 @@ impl Worker {
 
     async fn run_rings(&mut self) -> Result<Infallible, Obstacle> {
         let spec = self.next_spec().await;
-        self.data_plane.check(&self.links, &spec.local)?;
+        self.data_plane.suits_rings(&self.links, &spec.local)?;
         let mut kernel = Kernel::open(spec.instance(), self.writers.clone())?;
 
         let mut has_rules = kernel.has_rules();
@@ -198,10 +198,10 @@ impl Worker {
                 }
                 () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
-                    self.data_plane.check(&self.links, &rings.spec().local)?;
+                    self.data_plane.suits_rings(&self.links, &rings.spec().local)?;
                     kernel.repair().await;
                     reading = reading.or_else(|_| Reading::start().map(Some));
-                    self.settings.metrics.passed.inc_by(kernel.take_packets());
+                    kernel.count_packets(&self.settings.metrics);
                     next_check = now() + CHECK_INTERVAL;
                 }
                 spec = self.next_spec() => {
@@ -274,7 +274,7 @@ impl Reading {
     fn read_slice(&mut self, spec: &Spec) -> Result<bool, Obstacle> {
         let has_more = self.conntrack.read_slice(|connection| {
             if spec.counts(&connection) {
-                *self.counts.entry(connection.destination).or_default() += 1;
+                *self.counts.entry(connection.destination.ip()).or_default() += 1;
             }
         });
         has_more.map_err(failed("read conntrack (module nf_conntrack_netlink)"))

@@ -1,4 +1,4 @@
-//! Finds out whether rings suit the node's data plane. They need one that keeps its connections in the host's conntrack.
+//! Finds out whether the node's data plane suits rings and the avoidance of endpoints. Both need one that keeps its connections in the host's conntrack.
 
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl DataPlane {
         Self { is_known: is_plain_host, has_kube_proxy: false }
     }
 
-    pub(super) fn check(&mut self, links: &Links, local: &LocalNode) -> Result<(), Obstacle> {
+    pub(super) fn uses_conntrack(&mut self, links: &Links, local: &LocalNode) -> Result<(), Obstacle> {
         if links.by_name(IPVS_DEVICE).is_some() {
             return Err(Obstacle::Ipvs);
         }
@@ -53,6 +53,11 @@ impl DataPlane {
         if !self.is_known {
             return Err(Obstacle::UnknownDataPlane);
         }
+        Ok(())
+    }
+
+    pub(super) fn suits_rings(&mut self, links: &Links, local: &LocalNode) -> Result<(), Obstacle> {
+        self.uses_conntrack(links, local)?;
 
         // With several uplinks, the route to a client may have another one than the packets of other nodes.
         let has_ipv4_subnet =

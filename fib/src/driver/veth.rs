@@ -1,0 +1,62 @@
+//! A veth pair with both ends on the node. A packet that leaves by one end arrives at the other as if a client had sent it.
+
+use std::io::{self, ErrorKind};
+use std::net::Ipv4Addr;
+
+use rtnetlink::packet_route::RouteNetlinkMessage::{DelLink, NewAddress, NewLink, SetLink};
+use rtnetlink::packet_route::address::AddressScope;
+use rtnetlink::packet_route::link::{
+    AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoKind, InfoVeth, LinkAttribute,
+};
+use rtnetlink::{AddressMessageBuilder, LinkMessageBuilder, LinkUnspec, LinkVeth};
+
+use super::netlink::Netlink;
+use super::tunnel::LOOSE;
+
+/// The hardware address of both ends: without ARP, a device sends to its own.
+const MAC: [u8; 6] = [0x02, 0xfe, 0, 0, 0, 1];
+/// The address of the receiving end. Without one, any `rp_filter` drops all that arrives.
+const ADDRESS: Ipv4Addr = Ipv4Addr::new(169, 254, 77, 3);
+const MTU: u32 = 65_535;
+
+/// Creates the pair unless it exists, and restores its settings. Returns the index of `output`.
+///
+/// # Errors
+/// The process lacks `CAP_NET_ADMIN`, or the kernel veth.
+pub fn create_veth_pair(output: &str, input: &str) -> io::Result<u32> {
+    let mut netlink = Netlink::open()?;
+    // udev replaces an address that was not given at creation.
+    let peer = LinkUnspec::new_with_name(input).address(MAC.into()).build();
+    let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth).name(output.to_owned());
+    let pair = pair.address(MAC.into()).set_info_data(InfoData::Veth(InfoVeth::Peer(peer)));
+    netlink.create(NewLink(pair.build()))?;
+
+    let output = netlink.link(output)?.ok_or(ErrorKind::NotFound)?.header.index;
+    let input = netlink.link(input)?.ok_or(ErrorKind::NotFound)?.header.index;
+
+    // `/proc/sys` is read-only in a container.
+    let mut settings = InetDevConf::default();
+    settings.forwarding = 1;
+    settings.rp_filter = LOOSE;
+    settings.accept_local = 1;
+    let settings = LinkAttribute::AfSpecUnspec(vec![AfSpecUnspec::Inet(vec![AfSpecInet::DevConfRequest(settings)])]);
+    for end in [LinkUnspec::new_with_index(input).append_extra_attribute(settings), LinkUnspec::new_with_index(output)]
+    {
+        netlink.request(SetLink(end.mtu(MTU).arp(false).up().build()), 0)?;
+    }
+
+    let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(input).address(ADDRESS, 32).build();
+    address.header.scope = AddressScope::Host;
+    netlink.create(NewAddress(address))?;
+    Ok(output)
+}
+
+/// Removes the pair with this end, if it exists.
+///
+/// # Errors
+/// The process lacks `CAP_NET_ADMIN`.
+pub fn remove_veth_pair(end: &str) -> io::Result<()> {
+    let mut netlink = Netlink::open()?;
+    let Some(link) = netlink.link(end)? else { return Ok(()) };
+    netlink.request(DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
+}

@@ -1,0 +1,133 @@
+//! A node dies, and its endpoints stay ready.
+
+use ferrolb_lab::{Lab, Options, RouteMode, Traffic};
+
+use super::Scene;
+use crate::common::{WEB, beside, failed_flows, kill_process, nodes, shell, wait_until_avoided};
+
+impl Scene {
+    fn with_pods(nodes: u8, networks: u8, flags: &[&str]) -> Option<Self> {
+        let scene =
+            Self::with(Options { nodes, networks, routes: Some(RouteMode::Mesh), ..Options::default() }, flags)?;
+        scene.owner_beside("");
+        scene.none_fails(Traffic::Idle);
+        Some(scene)
+    }
+
+    /// Crashes another node than the owner. Returns the owner, once it avoids that node, and the node.
+    fn crash_beside_owner(&self) -> (String, String) {
+        let owner = self.owner_beside("");
+        let dead = beside(&self.lab, &owner).remove(0);
+        self.lab.kill(&dead).unwrap();
+        wait_until_avoided(&self.lab, &owner, &dead);
+        (owner, dead)
+    }
+
+    #[track_caller]
+    fn none_fails(&self, traffic: Traffic) {
+        assert_eq!(failed_flows(&self.lab, &self.lab.service_addresses(WEB).unwrap(), traffic), []);
+    }
+
+    fn wait_until_gone(&self, node: &str, command: &str, text: &str) {
+        let is_gone = |lab: &Lab| (!shell(lab, node, command).contains(text)).then_some(());
+        self.lab.wait_for(&format!("{node} has no {text}"), is_gone).unwrap();
+    }
+}
+
+#[test]
+fn new_connections_avoid_a_dead_pod_and_only_its_clients_are_reset_also_with_a_return_path() {
+    let Some(mut scene) = Scene::with_pods(3, 2, &["--reset-after=2"]) else { return };
+    scene.open(&[[Traffic::Idle, Traffic::Busy]; 10].concat());
+    let (owner, dead) = scene.crash_beside_owner();
+    scene.none_fails(Traffic::Idle);
+    scene.says(&owner, &["status"], "new connections avoid its 2 endpoints");
+    scene.says(&owner, &["explain", WEB], &format!("avoid the endpoints on {dead}"));
+    scene.says(&owner, &["metrics"], "ferrolb_endpoints_avoided 2\n");
+
+    for flow in scene.flows.check().unwrap() {
+        assert_eq!(
+            (flow.error.is_some(), flow.is_stalled),
+            (flow.backend.as_ref().unwrap().0 == dead, false),
+            "{flow:?}"
+        );
+    }
+
+    scene.lab.heal(&dead).unwrap();
+    scene.wait_until_gone(&owner, "nft list tables", "ferrolb-dead");
+    scene.lab.stop(&owner).unwrap();
+    scene.wait_until_gone(&owner, "ip link", "ferrolb");
+}
+
+#[test]
+fn idle_clients_of_the_only_pod_are_reset() {
+    let Some(mut scene) = Scene::new(3, &["--reset-after=1"]) else { return };
+    let dead = beside(&scene.lab, &scene.owner_beside("")).remove(0);
+    scene.lab.endpoints_on(&[&dead]).unwrap();
+    scene.open(&[Traffic::Idle; 3]);
+    scene.lab.kill(&dead).unwrap();
+    scene.wait_until_client_has(0);
+}
+
+#[test]
+fn udp_flows_avoid_and_leave_a_dead_pod_with_and_without_a_checksum_and_a_default_route() {
+    let Some(mut scene) = Scene::with_pods(3, 1, &["--reset-after=1"]) else { return };
+    for file in ["web.yaml", "web-endpoints.yaml"] {
+        scene.lab.apply(file, &scene.lab.read(file).unwrap().unwrap().replace("TCP", "UDP")).unwrap();
+    }
+    for node in nodes(&scene.lab) {
+        let has_rule = |lab: &Lab| shell(lab, &node, "nft list table ip6 kube-proxy").contains("to_udp_").then_some(());
+        scene.lab.wait_for("the Service has UDP", has_rule).unwrap();
+        shell(&scene.lab, &node, "ip route delete default; ip -6 route delete default");
+    }
+    scene.open(&[Traffic::Datagrams; 15]);
+
+    let (_, dead) = scene.crash_beside_owner();
+    for flow in scene.flows.check().unwrap() {
+        let has_moved = flow.error.as_ref().is_some_and(|error| error.contains("the answer now is"));
+        assert_eq!((has_moved, flow.is_stalled), (flow.backend.as_ref().unwrap().0 == dead, false), "{flow:?}");
+    }
+
+    scene.none_fails(Traffic::Datagrams);
+    let rule = "type filter hook output priority 0; udp dport 80 @th,48,16 set 0";
+    shell(&scene.lab, "client", &format!("nft 'table ip no-checksum {{ chain c {{ {rule}; }}; }}'"));
+    scene.none_fails(Traffic::Datagrams);
+    // A flow would survive the loss of its first datagram.
+    for pod in ["pod-1", "pod-2", "pod-3"].into_iter().filter(|pod| pod.replace("pod", "node") != dead) {
+        let errors = shell(&scene.lab, pod, "nstat --ignore --noupdate UdpInCsumErrors Udp6InCsumErrors");
+        assert!(!errors.contains("Csum"), "{errors}");
+    }
+}
+
+#[test]
+fn two_dead_nodes_stay_avoided_through_a_killed_speaker_and_deleted_devices_until_a_firewall_drops_the_repeats() {
+    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=external"]) else { return };
+    let (lab, owner) = (&scene.lab, &scene.owner_beside(""));
+    let dead = beside(lab, owner);
+    let are_avoided = || {
+        dead.iter().for_each(|node| wait_until_avoided(lab, owner, node));
+        scene.none_fails(Traffic::Idle);
+    };
+    dead.iter().for_each(|node| lab.kill(node).unwrap());
+    are_avoided();
+
+    kill_process(lab, &format!("speaker-{owner}"));
+    scene.wait_until_gone(owner, "nft list set ip ferrolb-dead-endpoints avoided", "elements");
+    lab.start(owner).unwrap();
+    are_avoided();
+
+    let rule = shell(lab, owner, "nft --stateless list chain ip ferrolb-dead-endpoints sent");
+    shell(lab, owner, "ip link delete ferrolb-in");
+    scene.wait_until_gone(owner, "nft --stateless list chain ip ferrolb-dead-endpoints sent", &rule);
+    are_avoided();
+
+    shell(
+        lab,
+        owner,
+        "nft 'table ip wall { chain c { type filter hook forward priority 0; iifname ferrolb-in drop; }; }'",
+    );
+    let mut flows = lab.flows().unwrap();
+    flows.open(&scene.targets[..1], &[Traffic::Idle; 150]).unwrap();
+    scene.says(owner, &["status"], "repeated IPv4 packets were lost");
+    scene.wait_until_gone(owner, "nft list tables", "ip ferrolb-dead");
+    assert_eq!(failed_flows(lab, &[scene.targets[1].ip()], Traffic::Idle), []);
+}

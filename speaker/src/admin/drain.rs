@@ -1,0 +1,23 @@
+//! What a reboot of a node would break, for `ferrolb wait`.
+
+use serde::{Deserialize, Serialize};
+
+/// The traffic of load balancers that still depends on a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Drain {
+    /// The node.
+    pub node: String,
+    /// Whether the node is draining.
+    pub draining: bool,
+    /// Number of addresses that the node announces.
+    pub addresses: usize,
+    /// The Services whose endpoints on the node get connections from other nodes, as `namespace/name`.
+    pub services: Vec<String>,
+    /// Number of connections that the node carries, and that have had a packet in the last 10 s.
+    pub active: u64,
+    /// Number of the other connections that the node carries.
+    pub idle: u64,
+    /// Whether these connections were ended.
+    pub reset: bool,
+}

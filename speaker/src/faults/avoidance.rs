@@ -1,0 +1,59 @@
+//! The nodes whose endpoints are avoided, and the reasons why this node cannot avoid them.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ferrolb_netfilter::table::Family;
+
+use crate::admin::{Fault, FaultCode};
+use crate::node::Node;
+use crate::plan::Avoidance;
+use crate::rings::Obstacle;
+
+/// The observations of the thread that avoids dead endpoints.
+#[derive(Debug, Clone, Default)]
+pub struct AvoidanceState {
+    /// Whether the speaker has `--avoid-endpoints`.
+    pub is_requested: bool,
+    /// The avoidance in force.
+    pub avoidance: Arc<Avoidance>,
+    /// What keeps the node from avoiding any endpoint.
+    pub obstacle: Option<Obstacle>,
+    /// The families in which repeated packets were lost at the last attempt.
+    pub lost: Vec<Family>,
+    /// An avoided endpoint that the kernel has no route to.
+    pub without_route: Option<IpAddr>,
+    /// The error of the last attempt to end connections.
+    pub reset_error: Option<String>,
+}
+
+pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>) {
+    for (name, count) in state.avoidance.nodes() {
+        let endpoints = if count == 1 { "its endpoint".to_owned() } else { format!("its {count} endpoints") };
+        faults.push(Fault::new(
+            FaultCode::EndpointsAvoided,
+            "Node",
+            name,
+            format!("new connections avoid {endpoints}"),
+        ));
+    }
+
+    let mut reasons: Vec<String> = state.obstacle.iter().map(ToString::to_string).collect();
+    for family in &state.lost {
+        reasons.push(format!(
+            "repeated {} packets were lost at the last attempt; the firewall must let untracked packets leave by ferrolb-out, and accept \
+             them from ferrolb-in without a strict reverse path check",
+            family.select("IPv4", "IPv6"),
+        ));
+    }
+    reasons.extend(state.without_route.map(|address| format!("there is no route to {address}; add a default route")));
+
+    let code = if state.is_requested { FaultCode::EndpointsNotAvoided } else { FaultCode::AvoidanceLimited };
+    let mut add = |message| faults.push(Fault::new(code, "Node", &node.snapshot().me, message));
+    for reason in reasons {
+        add(format!("new connections cannot avoid a dead node's endpoints: {reason}"));
+    }
+    if let Some(error) = &state.reset_error {
+        add(format!("connections to a dead node's endpoints were not reset; load nf_conntrack_netlink: {error}"));
+    }
+}

@@ -1,0 +1,299 @@
+//! The thread that carries out an [`Avoidance`] on the kernel.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ferrolb_fib::driver::{create_veth_pair, remove_veth_pair};
+use ferrolb_fib::links::{Kind, Links};
+use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, INPUT_PREFIX, Repeater, Rules, SENT_CHAIN, TABLE};
+use ferrolb_netfilter::driver::{can_repeat, can_rewrite, duplication};
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::table::{Family, Tables};
+use ferrolb_source::Location;
+use socket2::{Domain, Socket, Type};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::Knowledge;
+use super::repeats::Repeats;
+use crate::excluded_interfaces::ExcludedInterfaces;
+use crate::faults::AvoidanceState;
+use crate::metrics::AvoidanceMetrics;
+use crate::plan::{Avoidance, AvoidanceScope, DEFAULT_INSTANCE, Options, table_name};
+use crate::reachability::Outage;
+use crate::rings::{LocalNode, Obstacle};
+use crate::run::args::SpeakerArgs;
+use crate::run::clock::{now, sleep_until};
+use crate::run::data_plane::DataPlane;
+use crate::run::host::has_net_admin;
+use crate::run::resets::{self, Resets};
+use crate::run::rings::{failed, tunnel_device};
+use crate::run::tables::{ChainCounter, TableThread};
+
+/// Interval in which data plane, devices and routes are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval in which the counters are read during an outage; also the least time between two repairs of the devices.
+const COUNT_INTERVAL: Duration = Duration::from_millis(100);
+/// Time for the first probes, during which the table of a killed process stays.
+const FIRST_PROBES: Duration = Duration::from_secs(2);
+
+/// The state of the thread.
+pub(super) struct Worker {
+    options: Options,
+    is_plain_host: bool,
+    gossip: SocketAddr,
+    excluded: ExcludedInterfaces,
+    tables: TableThread,
+    metrics: AvoidanceMetrics,
+    pub(super) resets: Resets,
+    pub(super) state: watch::Sender<AvoidanceState>,
+    /// The last one that had the gossip address.
+    local: LocalNode,
+    data_plane: DataPlane,
+    repeater: Result<Repeater, Obstacle>,
+    /// The last check of those.
+    checked: Instant,
+    ready_since: Option<Instant>,
+    /// `None`: the kernel may have the tables of an earlier process.
+    written: Option<Arc<Tables>>,
+    /// For each family: the sent and the arrived packets, and what follows from them.
+    repeats: BTreeMap<Family, (ChainCounter, ChainCounter, Repeats)>,
+    /// The tasks that end connections.
+    endings: JoinSet<io::Result<()>>,
+}
+
+impl Worker {
+    pub(super) fn new(
+        args: &SpeakerArgs,
+        gossip: SocketAddr,
+        excluded: ExcludedInterfaces,
+        tables: TableThread,
+        metrics: AvoidanceMetrics,
+    ) -> Self {
+        let repeats = || (ChainCounter::new(SENT_CHAIN), ChainCounter::new(ARRIVED_CHAIN), Repeats::default());
+        let state = AvoidanceState { is_requested: args.avoid_endpoints.is_some(), ..AvoidanceState::default() };
+        Self {
+            options: args.options(),
+            is_plain_host: !matches!(args.source.parse(), Ok(Location::Kubernetes)),
+            resets: Resets::new(gossip.port(), tables.clone(), metrics.reset.clone()),
+            gossip,
+            excluded,
+            tables,
+            metrics,
+            state: watch::Sender::new(state),
+            local: LocalNode::default(),
+            data_plane: DataPlane::new(false),
+            repeater: Err(Obstacle::Starting),
+            checked: now(),
+            ready_since: None,
+            written: None,
+            repeats: Family::ALL.map(|family| (family, repeats())).into(),
+            endings: JoinSet::new(),
+        }
+    }
+
+    /// Runs until the speaker drops its handle.
+    pub(super) async fn run(mut self, mut knowledge: watch::Receiver<Knowledge>) {
+        self.resets.clear().await.ok();
+        let mut is_running = self.options.avoid_endpoints != AvoidanceScope::None
+            && knowledge.wait_for(|known| !known.links.is_empty()).await.is_ok();
+        while is_running {
+            let known = knowledge.borrow_and_update().clone();
+            let next_check = self.check(&known);
+            self.apply(known).await;
+            is_running = self.wait(&mut knowledge, next_check).await;
+        }
+
+        // The rules go before the device that they send to.
+        self.write(Tables::new()).await.ok();
+        remove_veth_pair(&self.devices().0).ok();
+    }
+
+    /// Waits until the table may have to change. Returns `false` if the speaker has ended.
+    async fn wait(&mut self, knowledge: &mut watch::Receiver<Knowledge>, next_check: Instant) -> bool {
+        loop {
+            let has_table = self.written.as_ref().is_some_and(|tables| !tables.is_empty());
+            tokio::select! {
+                changed = knowledge.changed() => return changed.is_ok(),
+                () = sleep_until(Some(next_check)) => return true,
+                () = tokio::time::sleep(COUNT_INTERVAL), if has_table => if self.count() { return true },
+                Some(Ok(result)) = self.endings.join_next() => {
+                    self.state.send_modify(|state| state.reset_error = result.err().map(|error| error.to_string()));
+                }
+            }
+        }
+    }
+
+    /// Checks the data plane and restores the devices, if that is due. Returns the time at which it is due next.
+    fn check(&mut self, known: &Knowledge) -> Instant {
+        let is_excluded = |name: &str| self.excluded.contains(name);
+        if let Some(local) = LocalNode::new(self.gossip.ip(), &[], &known.links, &known.gateways, is_excluded) {
+            self.local = local;
+        }
+        if known.is_ready {
+            self.ready_since.get_or_insert_with(now);
+        }
+
+        let is_urgent = match &self.repeater {
+            Ok(repeater) => !is_intact(repeater, &known.links),
+            // kube-proxy may have started after the speaker.
+            Err(Obstacle::UnknownDataPlane) => !known.outages.is_empty() && !self.is_plain_host,
+            Err(_) => false,
+        };
+        let interval = if is_urgent { COUNT_INTERVAL } else { CHECK_INTERVAL };
+        if self.repeater == Err(Obstacle::Starting) || self.checked + interval <= now() {
+            self.repeater = self.open_repeater(&known.links);
+            self.checked = now();
+        }
+        self.checked + interval
+    }
+
+    fn open_repeater(&mut self, links: &Links) -> Result<Repeater, Obstacle> {
+        self.data_plane.uses_conntrack(links, &self.local)?;
+        if !has_net_admin() {
+            return Err(Obstacle::NoCapability);
+        }
+        match &self.repeater {
+            Ok(repeater) if is_intact(repeater, links) => return Ok(repeater.clone()),
+            Err(Obstacle::NoRewriting) => return Err(Obstacle::NoRewriting),
+            Ok(_) | Err(_) => {}
+        }
+
+        if !can_rewrite() {
+            return Err(Obstacle::NoRewriting);
+        }
+        let duplication = duplication().ok_or(Obstacle::NoDuplication)?;
+        let (output, input) = self.devices();
+        let index = create_veth_pair(&output, &input).map_err(failed("create its veth pair"))?;
+
+        let repeater = Repeater { duplication, output, index, input };
+        if !can_repeat(&repeater) {
+            return Err(Obstacle::Failed("repeat packets", "load nft_ct, nft_limit and nft_numgen".to_owned()));
+        }
+        Ok(repeater)
+    }
+
+    /// The names of the veth pair, of at most 15 characters.
+    fn devices(&self) -> (String, String) {
+        match self.gossip.port() {
+            DEFAULT_INSTANCE => ("ferrolb-out".to_owned(), INPUT_PREFIX.to_owned()),
+            port => (format!("ferrolb-o{port}"), format!("{INPUT_PREFIX}{port}")),
+        }
+    }
+
+    /// Writes the table, ends connections, and publishes the state.
+    async fn apply(&mut self, known: Knowledge) {
+        self.count();
+        let before = Arc::clone(&self.state.borrow().avoidance);
+        let mut avoidance = Avoidance::default();
+        if self.repeater.is_ok() {
+            avoidance = Avoidance::new(&self.options, &known.cluster, &known.outages, &before);
+        }
+        for (family, _) in self.repeats.iter().filter(|(_, (.., repeats))| repeats.stands_back(now())) {
+            avoidance.avoided.retain(|address| Family::of(*address) != *family);
+        }
+
+        let rules = self.rules(&known, &avoidance);
+        let tables = self.repeater.as_ref().map(|repeater| rules.tables(repeater)).unwrap_or_default();
+        let has_probed = self.ready_since.is_some_and(|since| since + FIRST_PROBES <= now());
+        // A refused table is a fault of its own.
+        if (has_probed || self.written.is_some() || !tables.is_empty()) && self.write(tables).await.is_err() {
+            avoidance.avoided.clear();
+        }
+
+        let avoidance = Arc::new(avoidance);
+        if avoidance.ends_more_than(&before) {
+            let mask = rules.return_path.map_or(0, |(mask, _)| mask);
+            self.endings.spawn(end_connections(self.resets.clone(), Arc::clone(&avoidance), mask));
+        }
+        self.publish(avoidance);
+    }
+
+    fn rules(&self, known: &Knowledge, avoidance: &Avoidance) -> Rules {
+        let links = &known.links;
+        let clients = if let Some(addresses) = avoidance.addresses.clone() {
+            let mut uplinks = self.local.uplinks.clone();
+            uplinks.insert(tunnel_device(self.gossip.port()));
+            Clients::External { uplinks, addresses }
+        } else {
+            let vrfs = links.iter().filter(|link| link.kind == Kind::Vrf || links.vrf_of(link).is_some());
+            Clients::All { vrfs: vrfs.map(|link| link.name.clone()).collect() }
+        };
+
+        let return_path = known.tables.return_path.as_ref().filter(|path| !path.gateways.is_empty());
+        Rules {
+            avoided: avoidance.avoided.clone(),
+            abandoned: avoidance.with_outage(Outage::Abandoned).collect(),
+            clients,
+            return_path: return_path
+                .map(|path| (path.mask, path.routes(links).0.iter().map(|route| route.mark).collect())),
+        }
+    }
+
+    async fn write(&mut self, tables: Tables) -> io::Result<()> {
+        let name = table_name(TABLE, self.gossip.port());
+        for (family, (sent, arrived, repeats)) in &mut self.repeats {
+            if tables.get(family).is_none_or(|table| !table.chains.contains_key(SENT_CHAIN)) {
+                *sent = ChainCounter::new(SENT_CHAIN);
+                *arrived = ChainCounter::new(ARRIVED_CHAIN);
+                repeats.rest();
+            }
+        }
+
+        self.written = Some(Arc::new(tables));
+        self.tables.write(Desired { name, lifetime: Lifetime::Process, tables: self.written.clone() }).await
+    }
+
+    /// Reads the counters. Returns whether the speaker has to stand back in a family.
+    fn count(&mut self) -> bool {
+        let name = table_name(TABLE, self.gossip.port());
+        let mut is_lost = false;
+        for (&family, (sent, arrived, repeats)) in &mut self.repeats {
+            if self.written.as_ref().is_some_and(|tables| tables.contains_key(&family))
+                && let (Ok(sent), Ok(arrived)) = (sent.take(&[family], &name), arrived.take(&[family], &name))
+            {
+                self.metrics.sent.inc_by(sent);
+                self.metrics.arrived.inc_by(arrived);
+                is_lost |= repeats.counted(now(), sent, arrived);
+            }
+        }
+        is_lost
+    }
+
+    fn publish(&self, avoidance: Arc<Avoidance>) {
+        // Without kube-proxy, a plain host chooses no endpoints.
+        let is_needed = !self.is_plain_host || self.repeater != Err(Obstacle::UnknownDataPlane);
+        let lost = self.repeats.iter().filter(|(_, (.., repeats))| repeats.were_lost(now()));
+        let without_route = avoidance.avoided.iter().copied().find(|address| !has_route(*address));
+
+        self.metrics.avoided.set(avoidance.avoided.len().try_into().unwrap_or(i64::MAX));
+        self.state.send_modify(|state| {
+            state.obstacle = self.repeater.clone().err().filter(|_| is_needed);
+            state.lost = lost.map(|(family, _)| *family).collect();
+            state.without_route = without_route;
+            state.avoidance = avoidance;
+        });
+    }
+}
+
+async fn end_connections(resets: Resets, avoidance: Arc<Avoidance>, mask: u32) -> io::Result<()> {
+    let connections = resets::find(|connection| avoidance.ends(connection)).await?;
+    resets.end(connections, mask).await
+}
+
+/// Whether no other program has deleted a device, taken it down, or removed its address.
+fn is_intact(repeater: &Repeater, links: &Links) -> bool {
+    let Some(input) = links.by_name(&repeater.input) else { return false };
+    let has_address = input.addresses.iter().any(|address| address.addr().is_ipv4());
+    has_address && input.up && links.get(repeater.index).is_some_and(|output| output.up)
+}
+
+/// Whether the kernel would route a packet. Connecting a UDP socket sends none.
+fn has_route(address: IpAddr) -> bool {
+    let address = SocketAddr::new(address, 9);
+    let Ok(socket) = Socket::new(Domain::for_address(address), Type::DGRAM, None) else { return true };
+    socket.connect(&address.into()).is_ok()
+}

@@ -1,0 +1,121 @@
+//! Counts the connections that a reboot would break, and ends them on request.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolb_netfilter::connection::Connection;
+use ferrolb_source::TrafficPolicy;
+use ipnet::IpNet;
+use tokio::sync::oneshot;
+
+use super::resets;
+use super::responses::{json, send};
+use super::speaker::Speaker;
+use crate::admin::{Drain, Reply};
+use crate::rings::Obstacle;
+
+/// Time without a packet after which a connection is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(10);
+
+/// The timeouts that a packet gives to the entry of an open connection, by protocol.
+struct Timeouts {
+    tcp: Vec<Duration>,
+    udp: Vec<Duration>,
+}
+
+// === impl Speaker ===
+
+impl Speaker {
+    /// Reads conntrack in the background, and replies with a [`Drain`].
+    pub(super) fn reply_with_drain(&self, client: oneshot::Sender<Reply>, reset: bool) {
+        // A speaker that starts announces nothing, while routers may still have its routes.
+        if let Some(awaited) = self.node.waits_for() {
+            return send(client, Err(format!("the speaker waits for {awaited}")));
+        }
+
+        let mut drain = self.drain();
+        // Without rings, the move has already broken the connections. After a failure, earlier rules may still keep them.
+        if !matches!(*self.rings.state.borrow(), Ok(_) | Err(Obstacle::Starting | Obstacle::Failed(..))) {
+            return send(client, json(drain));
+        }
+        drain.reset = reset && drain.addresses == 0;
+
+        let destinations = Arc::clone(&self.node.plan().kept_connections);
+        let mask = self.node.plan().tables.return_path.as_ref().map_or(0, |path| path.mask);
+        let local = self.local_clients();
+        let resets = self.avoidance.resets.clone();
+        let count = async move {
+            let timeouts = Timeouts::read();
+            let to_end = resets::find(|connection| {
+                let is_carried = destinations.is_carried(connection, &local);
+                let count = if timeouts.is_active(connection) { &mut drain.active } else { &mut drain.idle };
+                *count += u64::from(is_carried);
+                is_carried && drain.reset
+            });
+            resets.end(to_end.await?, mask).await?;
+            io::Result::Ok(drain)
+        };
+        self.io.spawn(async move {
+            let drain =
+                count.await.map_err(|error| format!("cannot use conntrack (module nf_conntrack_netlink): {error}"));
+            send(client, drain.and_then(json));
+        });
+    }
+
+    /// The drain without its connections.
+    fn drain(&self) -> Drain {
+        let snapshot = self.node.snapshot();
+        let me = snapshot.me.as_str();
+        let announced = self.node.plan().verdicts.iter().filter(|verdict| verdict.announce);
+        let addresses: BTreeSet<IpAddr> = announced.map(|verdict| verdict.address).collect();
+
+        let mut services = Vec::new();
+        for (key, endpoints) in snapshot.cluster.endpoints.iter() {
+            if endpoints.iter().any(|endpoint| endpoint.usable && endpoint.node.as_deref() == Some(me))
+                && let Some(service) = snapshot.cluster.services.get(key)
+                && service.is_ours(snapshot.options.class.as_deref())
+                && service.traffic_policy == TrafficPolicy::Cluster
+            {
+                services.push(key.to_string());
+            }
+        }
+        Drain {
+            node: me.to_owned(),
+            draining: snapshot.is_drained(),
+            addresses: addresses.len(),
+            services,
+            ..Drain::default()
+        }
+    }
+
+    /// The addresses of this node and of its pods.
+    fn local_clients(&self) -> Vec<IpNet> {
+        let snapshot = self.node.snapshot();
+        let mut local = snapshot.node(&snapshot.me).map(|node| node.pod_cidrs.clone()).unwrap_or_default();
+        local.extend(snapshot.links.networks.iter().map(|network| IpNet::from(network.addr())));
+        local
+    }
+}
+
+// === impl Timeouts ===
+
+impl Timeouts {
+    fn read() -> Self {
+        let read = |name| {
+            let text = std::fs::read_to_string(format!("/proc/sys/net/netfilter/nf_conntrack_{name}")).ok()?;
+            text.trim().parse().ok().map(Duration::from_secs)
+        };
+        let tcp = ["tcp_timeout_established", "tcp_timeout_unacknowledged", "tcp_timeout_close_wait"];
+        let udp = ["udp_timeout", "udp_timeout_stream"];
+        Self { tcp: tcp.into_iter().filter_map(read).collect(), udp: udp.into_iter().filter_map(read).collect() }
+    }
+
+    /// Whether a packet has recently set the timeout. conntrack has no other record of that.
+    fn is_active(&self, connection: &Connection) -> bool {
+        let timeouts = if connection.is_tcp { &self.tcp } else { &self.udp };
+        timeouts.iter().filter_map(|full| full.checked_sub(connection.timeout)).any(|age| age <= IDLE_AFTER)
+    }
+}

@@ -143,8 +143,8 @@ pub(crate) fn start_firewall(lab: &Lab, host: &str, firewall: HostVariant, comma
 
 /// Waits until a node's kernel avoids the endpoints of another in both families.
 pub(crate) fn wait_until_avoided(lab: &Lab, node: &str, dead: &str) {
-    let host = lab.layout().node(dead).unwrap();
-    let addresses = host.pod.as_ref().map_or(&host.addresses, |pod| &pod.addresses);
+    let number = dead.trim_start_matches("node-");
+    let addresses = [format!("10.244.{number}.2"), format!("fd00:10:244:{number}::2")];
     let list = "for family in ip ip6; do nft list set $family ferrolb-dead-endpoints avoided || true; done";
     let avoids = |lab: &Lab| {
         let sets = shell(lab, node, list);

@@ -19,6 +19,8 @@ use crate::rings::Obstacle;
 
 /// Time without a packet after which a connection is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(10);
+/// Time for which the reply waits for resets. Most clients have got theirs by then, and the command has not timed out.
+const RESET_WAIT: Duration = Duration::from_secs(3);
 
 /// The timeouts that a packet gives to the entry of an open connection, by protocol.
 struct Timeouts {
@@ -47,6 +49,7 @@ impl Speaker {
         let mask = self.node.plan().tables.return_path.as_ref().map_or(0, |path| path.mask);
         let local = self.local_clients();
         let resets = self.avoidance.resets.clone();
+        let tasks = self.io.clone();
         let count = async move {
             let timeouts = Timeouts::read();
             let to_end = resets::find(|connection| {
@@ -55,7 +58,12 @@ impl Speaker {
                 *count += u64::from(is_carried);
                 is_carried && drain.reset
             });
-            resets.end(to_end.await?, mask).await?;
+            let to_end = to_end.await?;
+
+            let ending = tasks.spawn(async move { resets.end(to_end, mask).await });
+            if let Ok(result) = tokio::time::timeout(RESET_WAIT, ending).await {
+                result??;
+            }
             io::Result::Ok(drain)
         };
         self.io.spawn(async move {

@@ -17,8 +17,8 @@ use tokio::task::yield_now;
 use super::tables::TableThread;
 use crate::plan::table_name;
 
-/// Pauses before the rounds of ACKs. A ring may drop the first answer for [`RESET_DELAY`](crate::rings::RESET_DELAY), and any may be lost.
-const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(1), Duration::from_secs(1)];
+/// Seconds before each round of ACKs. A ring may drop the answers for 0.7 s, or for 5 s if its speaker has just started.
+const PAUSES: [u64; 4] = [0, 1, 1, 4];
 /// Connections that are handled before the thread's other tasks run.
 const SLICE: usize = 64;
 
@@ -41,7 +41,7 @@ impl Resets {
         self.write(&self.table.lock().await, Tables::new()).await
     }
 
-    /// Ends connections, which takes two seconds. `mask` selects the bits of the return path in their marks.
+    /// Ends connections, which takes six seconds. `mask` selects the bits of the return path in their marks.
     pub(super) async fn end(&self, mut connections: Vec<Connection>, mask: u32) -> io::Result<()> {
         for slice in connections.chunks(SLICE) {
             Conntrack::delete(slice)?;
@@ -87,7 +87,7 @@ pub(super) async fn find(mut is_selected: impl FnMut(&Connection) -> bool) -> io
 
 async fn send_acks(connections: &[Connection], mask: u32) -> io::Result<()> {
     for pause in PAUSES {
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(Duration::from_secs(pause)).await;
         for slice in connections.chunks(SLICE) {
             for connection in slice {
                 send_ack(connection.destination, connection.source, connection.mark & mask)?;

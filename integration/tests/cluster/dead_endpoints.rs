@@ -33,7 +33,7 @@ const SERVICES: [(&str, &str, &str); 8] = [
 const SILENCE: &str = "nft 'table inet silence { chain input { type filter hook input priority -300
     icmp type echo-request drop; icmpv6 type echo-request drop; udp dport 7946 drop; tcp dport { 179, 10250 } drop; }; }'";
 /// A policy that denies a pod's connections by its interface, as Calico's rules do.
-const POLICY: &str = "nft 'table inet policy { chain forward { type filter hook forward priority 0
+const POLICY: &str = "nft 'table inet egress { chain forward { type filter hook forward priority 0
     iifname cni0 ct state new drop; }; }'";
 
 /// Opens flows to each target, and returns the number of those that get no answer.
@@ -65,7 +65,12 @@ impl Scene {
 
         let scene = Self { stage: Stage::new(cluster) };
         scene.install("null");
-        scene.stage.cluster.serve_from(&["plain", "host"], &scene.stage.nodes()).unwrap();
+        scene.stage.cluster.serve_from(&["web", "hosted"], &scene.stage.nodes()).unwrap();
+        for (name, ..) in SERVICES.iter().filter(|(name, ..)| *name != "single") {
+            for target in scene.external(name) {
+                scene.stage.cluster.proxies_have(target.ip()).unwrap();
+            }
+        }
         Some(scene)
     }
 
@@ -123,7 +128,7 @@ impl Scene {
         cluster.without_api_server(cut).unwrap();
         self.stage.heal();
         self.stage.speakers_are_whole();
-        cluster.serve_from(&["plain", "host"], &self.stage.nodes()).unwrap();
+        cluster.serve_from(&["web", "hosted"], &self.stage.nodes()).unwrap();
     }
 
     fn with_default_values(&self) {
@@ -188,7 +193,7 @@ impl Scene {
 
             shell(&self.stage, &owner, POLICY);
             assert_eq!(failures(denied, &internal, Idle), 2 * FLOWS, "a denied pod");
-            shell(&self.stage, &owner, "nft delete table inet policy");
+            shell(&self.stage, &owner, "nft delete table inet egress");
         });
     }
 

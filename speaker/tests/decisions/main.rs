@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a helper of tests may fail the test")]
 
+mod avoidance;
 mod bgp;
 mod bgp_options;
 mod bgp_properties;

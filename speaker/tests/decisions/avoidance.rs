@@ -1,0 +1,221 @@
+//! Outages in virtual time, and the endpoints that follow from them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ferrolb_gossip::{Identity, LostMember};
+use ferrolb_netfilter::connection::Connection;
+use ferrolb_speaker::Node;
+use ferrolb_speaker::node::Input;
+use ferrolb_speaker::plan::{Avoidance, AvoidanceScope};
+use ferrolb_speaker::reachability::Outage::{self, Abandoned, Booting, Silent, Suspected};
+use ferrolb_speaker::reachability::ProbeResult;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use crate::world::{World, endpoints, name, start, vip, web};
+
+const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
+const RESET_AFTER: u32 = 10;
+
+/// The speaker of node-a, in a cluster with a pod on each node.
+struct Scene {
+    world: World,
+    node: Node,
+    now: Instant,
+    /// The nodes that answer no probe.
+    silent: Vec<&'static str>,
+}
+
+fn identity(node: &str) -> Identity {
+    Identity::new(node, ([192, 0, 2, node.as_bytes()[5]], 7946).into(), 1)
+}
+
+fn pod(number: u8) -> IpAddr {
+    [10, 244, 0, number].into()
+}
+
+/// A world with these pods: the number of the address, the node, and whether the pod is ready.
+fn with_pods(pods: &[(u8, &str, bool)]) -> World {
+    let mut world = World::new();
+    world.options.avoid_endpoints = AvoidanceScope::External;
+    for node in NODES {
+        world.view.members.insert(name(node), identity(node));
+        world.node(node, |object| object.internal_ips = vec![identity(node).addr.ip()]);
+    }
+
+    let mut list = Vec::new();
+    for &(number, node, ready) in pods {
+        list.push(format!("{{addresses: [{}], nodeName: {node}, conditions: {{ready: {ready}}}}}", pod(number)));
+    }
+    world.cluster.endpoints.insert(web(), Arc::new(endpoints(&format!("[{}]", list.join(",")))));
+    world
+}
+
+impl Scene {
+    fn new() -> Self {
+        let world = with_pods(&[(1, "node-a", true), (2, "node-b", true), (3, "node-c", true)]);
+        let now = start();
+        let mut scene = Self { node: world.machine("node-a", now).0, world, now, silent: Vec::new() };
+        scene.world.send_view(&mut scene.node, now);
+        scene.run(1);
+        scene
+    }
+
+    fn lose(&mut self, node: &'static str) {
+        self.silent.push(node);
+        self.world.view.members.remove(node);
+        self.world.view.lost.insert(name(node), LostMember::default());
+        self.world.send_view(&mut self.node, self.now);
+    }
+
+    fn rejoin(&mut self, node: &str) {
+        self.silent.retain(|other| *other != node);
+        self.world.view.members.insert(name(node), identity(node));
+        self.world.view.lost.remove(node);
+        self.world.send_view(&mut self.node, self.now);
+    }
+
+    fn send_cluster(&mut self) {
+        self.node.handle(self.now, Input::Cluster(Arc::new(self.world.cluster.clone())));
+    }
+
+    /// Lets seconds pass, and returns the outage of node-c.
+    fn run(&mut self, seconds: u32) -> Option<Outage> {
+        for _ in 0..seconds * 10 {
+            self.now += Duration::from_millis(100);
+            for probe in self.node.poll_probes(self.now) {
+                let is_silent = self.silent.contains(&probe.node.as_str());
+                self.node.probed(self.now, &probe, if is_silent { ProbeResult::Silent } else { ProbeResult::Answered });
+            }
+        }
+        self.node.outages(Some(Duration::from_secs(RESET_AFTER.into()))).remove("node-c")
+    }
+}
+
+#[test]
+fn an_outage_begins_at_once_and_lasts_for_as_long_as_the_node_has_endpoints() {
+    let mut scene = Scene::new();
+    scene.lose("node-c");
+    assert_eq!([0, 10, 2, 600].map(|seconds| scene.run(seconds)), [Suspected, Silent, Abandoned, Abandoned].map(Some));
+    assert_eq!(scene.node.outages(None)["node-c"], Silent);
+    assert!(scene.node.machines().unreachable().is_empty(), "reports end after a minute");
+
+    scene.world.cluster = with_pods(&[(3, "node-c", false)]).cluster;
+    scene.send_cluster();
+    assert_eq!([55, 10].map(|seconds| scene.run(seconds)), [Some(Abandoned), None]);
+}
+
+#[test]
+fn an_answer_ends_a_suspicion_at_once_and_a_death_when_the_speaker_is_back_or_after_a_minute() {
+    for (silence, outage) in [(0, None), (5, Some(Booting))] {
+        let mut scene = Scene::new();
+        for rejoins in [true, false] {
+            scene.lose("node-c");
+            scene.run(silence);
+            scene.silent.clear();
+            assert_eq!(scene.run(2), outage);
+            if rejoins {
+                scene.rejoin("node-c");
+            }
+            assert_eq!(scene.run(if rejoins { 0 } else { 60 }), None);
+        }
+    }
+}
+
+#[test]
+fn a_minority_resets_only_after_kubernetes_has_given_the_nodes_up() {
+    let mut scene = Scene::new();
+    scene.lose("node-b");
+    scene.lose("node-c");
+    assert_eq!(scene.run(300), Some(Silent));
+
+    for node in ["node-b", "node-c"] {
+        scene.world.node(node, |node| node.ready = Some(false));
+    }
+    scene.send_cluster();
+    assert_eq!(scene.run(15), Some(Abandoned));
+}
+
+#[test]
+fn a_stall_of_this_node_does_not_count_as_the_silence_of_another() {
+    let mut scene = Scene::new();
+    scene.lose("node-c");
+    scene.run(1);
+    scene.now += Duration::from_secs(30);
+    assert_eq!(scene.run(1), Some(Silent));
+}
+
+#[test]
+fn a_new_speaker_avoids_a_silent_node_for_a_minute_and_resets_nobody() {
+    let mut scene = Scene::new();
+    scene.lose("node-c");
+    scene.node = scene.world.machine("node-a", scene.now).0;
+    assert_eq!([1, 50, 10].map(|seconds| scene.run(seconds)), [Some(Silent), Some(Silent), None]);
+}
+
+#[test]
+fn a_deleted_endpoint_is_avoided_until_its_address_appears_on_a_living_node() {
+    let outages = [(name("node-c"), Silent)].into();
+    let mut avoidance = Avoidance::default();
+    for (second, expected) in [((3, "node-c", true), 1), ((2, "node-b", true), 1), ((3, "node-b", false), 0)] {
+        let world = with_pods(&[(1, "node-a", true), second]);
+        avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &avoidance);
+        assert_eq!((avoidance.avoided.len(), avoidance.endpoints.len()), (expected, expected));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(54), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_node_is_abandoned_only_after_the_whole_time_of_silence_seen_by_a_majority(
+        steps in vec((select(&NODES[1..]), 0..16_u32), 1..12),
+    ) {
+        let mut scene = Scene::new();
+        for (node, seconds) in steps {
+            if scene.silent.contains(&node) { scene.rejoin(node) } else { scene.lose(node) }
+            let outage = scene.run(seconds);
+
+            prop_assert_eq!(outage.is_some(), scene.silent.contains(&"node-c"));
+            if scene.silent != ["node-c"] || seconds <= RESET_AFTER {
+                prop_assert_ne!(outage, Some(Abandoned));
+            } else if seconds > RESET_AFTER + 2 {
+                prop_assert_eq!(outage, Some(Abandoned));
+            }
+        }
+    }
+
+    #[test]
+    fn only_endpoints_with_a_living_alternative_are_avoided_and_only_abandoned_ones_lose_answered_connections(
+        pods in vec((0..8_u8, select(&NODES[..]), any::<bool>()), 0..8),
+        outage in select(&[Suspected, Silent, Abandoned, Booting][..]),
+    ) {
+        let world = with_pods(&pods);
+        let outages = BTreeMap::from([(name("node-c"), outage)]);
+        let avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default());
+
+        let is_dead = |number| pods.iter().all(|(other, node, _)| *other != number || *node == "node-c");
+        let has_living = pods.iter().any(|(number, _, is_ready)| *is_ready && !is_dead(*number));
+        for &(number, ..) in &pods {
+            prop_assert_eq!(avoidance.avoided.contains(&pod(number)), is_dead(number) && has_living);
+
+            let answered = Connection {
+                is_tcp: true,
+                source: ([198, 51, 100, 1], 1024).into(),
+                destination: (vip(), 80).into(),
+                endpoint: Some(pod(number)),
+                has_reply: true,
+                timeout: Duration::ZERO,
+                mark: 0,
+            };
+            prop_assert_eq!(avoidance.ends(&answered), is_dead(number) && outage == Abandoned);
+            let to_cluster_ip = Connection { destination: ([10, 96, 0, 1], 80).into(), ..answered };
+            prop_assert!(!avoidance.ends(&to_cluster_ip));
+        }
+    }
+}

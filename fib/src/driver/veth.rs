@@ -21,9 +21,11 @@ const MTU: u32 = 65_535;
 
 /// Creates the pair unless it exists, and restores its settings. Returns the index of `output`.
 ///
+/// A host without IPv4 gets no address, which its routing daemon might take for a router ID, and its resolver for a sign of IPv4.
+///
 /// # Errors
 /// The process lacks `CAP_NET_ADMIN`, or the kernel veth.
-pub fn create_veth_pair(output: &str, input: &str) -> io::Result<u32> {
+pub fn create_veth_pair(output: &str, input: &str, has_ipv4: bool) -> io::Result<u32> {
     let mut netlink = Netlink::open()?;
     // udev replaces an address that was not given at creation.
     let peer = LinkUnspec::new_with_name(input).address(MAC.into()).build();
@@ -45,9 +47,11 @@ pub fn create_veth_pair(output: &str, input: &str) -> io::Result<u32> {
         netlink.request(SetLink(end.mtu(MTU).arp(false).up().build()), 0)?;
     }
 
-    let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(input).address(ADDRESS, 32).build();
-    address.header.scope = AddressScope::Host;
-    netlink.create(NewAddress(address))?;
+    if has_ipv4 {
+        let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(input).address(ADDRESS, 32).build();
+        address.header.scope = AddressScope::Host;
+        netlink.create(NewAddress(address))?;
+    }
     Ok(output)
 }
 

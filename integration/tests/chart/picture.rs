@@ -49,9 +49,9 @@ fn the_picture_of_a_crash_is_current() {
     let height = 80.0 + HEIGHT * f64::from(u32::try_from(bars.len()).unwrap());
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" font-size=\"15\" role=\"img\">\n\
-         <title>Layer 2 failover time after a node crash</title>\n\
+         <title>Time with failed connections after a node crash</title>\n\
          <rect width=\"{WIDTH}\" height=\"{height}\" rx=\"8\" fill=\"#fff\"/>\n\
-         <text x=\"16\" y=\"30\" font-weight=\"bold\">Layer 2 failover time after a node crash (lower is better)</text>\n"
+         <text x=\"16\" y=\"30\" font-weight=\"bold\">Time with failed connections after a node crash (lower is better)</text>\n"
     );
     let mut y = 48.0;
     for Bar { name, median, longest } in bars {
@@ -72,7 +72,7 @@ fn the_picture_of_a_crash_is_current() {
     }
     let (y, note) = (
         y + 12.0,
-        "The node has no pods of the Service. The dark bar is the median, and the pale bar is the longest time.",
+        "Every node has a pod of the Service. The dark bar is the median, and the pale bar is the longest time.",
     );
     writeln!(svg, "<text x=\"16\" y=\"{y}\" font-size=\"12\">{note}</text>\n</svg>").unwrap();
     current(PATH, &svg);

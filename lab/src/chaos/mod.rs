@@ -212,8 +212,10 @@ impl<T: Target> Run<'_, T> {
             return Ok(Err(violation));
         }
         let rest = began.elapsed();
+        // The other next hops or endpoints answer while one is dead.
+        let fails_in_part = routed || dying.is_some();
         let mut recovered = measurement.wait_until_steady(STEADY_AFTER);
-        if recovered.is_ok() && (routed || dying.is_some()) && !self.model.is_lossy() {
+        if recovered.is_ok() && fails_in_part && !self.model.is_lossy() {
             recovered = measurement.wait_until_none_fails();
         }
         if let Err(error) = recovered {
@@ -227,8 +229,9 @@ impl<T: Target> Run<'_, T> {
             }
         }
         let connections = seen.connections();
-        // The other next hops of a router answer while one is dead. Lost frames make failures that are no outage.
-        let mut outage = seen.outage.filter(|_| routed && !lossy).map(|outage| outage.duration).unwrap_or_default();
+        // Lost frames make failures that are no outage.
+        let mut outage =
+            seen.outage.filter(|_| fails_in_part && !lossy).map(|outage| outage.duration).unwrap_or_default();
         if dying.is_some() && !lossy && starved.max(seen.longest_pause) <= TOLERATED {
             outage = seen.failing_for();
             if !routed && outage > DEATH_BOUND {

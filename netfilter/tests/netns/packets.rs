@@ -10,7 +10,7 @@ use std::time::Duration;
 use ferrolb_netfilter::driver::ProbeSocket;
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::reset::ack;
-use ferrolb_netfilter::ring::{Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
+use ferrolb_netfilter::ring::{DROPPED_CHAIN, Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
 use ferrolb_netfilter::statement::{Statement, octets};
 use ferrolb_netfilter::table::Family;
 use nix::errno::Errno;
@@ -239,7 +239,7 @@ async fn after_the_lease_nothing_is_passed_on() {
 }
 
 #[tokio::test]
-async fn a_flood_is_passed_on_only_up_to_the_rate_limit() {
+async fn a_flood_is_passed_on_only_up_to_the_rate_limit_and_the_drops_are_counted() {
     let Some(mut network) = Network::new(Duplication::Dup) else { return };
     // A limit that a slow machine reaches: 10 in a second.
     let mut tables = rules(1, 2).tables(Duplication::Dup, None);
@@ -253,6 +253,7 @@ async fn a_flood_is_passed_on_only_up_to_the_rate_limit() {
     }
     let passed = network.node.packets(PASSED_CHAIN).unwrap();
     assert!((1..=10 * (began.elapsed().as_secs() + 2)).contains(&passed), "{passed}");
+    assert!(network.node.packets(DROPPED_CHAIN).unwrap() > 0);
 }
 
 #[tokio::test]

@@ -168,7 +168,7 @@ fn addresses_with_outage<'a>(
         addresses.extend(node.internal_ips.iter().map(|address| (*address, (name, outage))));
     }
 
-    let endpoints = || cluster.endpoints.iter().flat_map(|(_, endpoints)| endpoints.iter());
+    let endpoints = || cluster.endpoints.values().flat_map(|endpoints| endpoints.iter());
     for endpoint in endpoints() {
         let outage = endpoint.node.as_deref().and_then(|name| outages.get_key_value(name));
         addresses.extend(endpoint.address.zip(outage));

@@ -103,7 +103,8 @@ impl Speaker {
     fn local_clients(&self) -> Vec<IpNet> {
         let snapshot = self.node.snapshot();
         let mut local = snapshot.node(&snapshot.me).map(|node| node.pod_cidrs.clone()).unwrap_or_default();
-        local.extend(snapshot.links.networks.iter().map(|network| IpNet::from(network.addr())));
+        let own = self.node.links().all().iter().flat_map(|link| &link.addresses);
+        local.extend(own.map(|network| IpNet::from(network.addr())));
         local
     }
 }

@@ -94,8 +94,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let mut requests = admin::listen(&args.admin_socket, tasks, shutdown.clone()).await?;
     let (source, daemon_set) =
         open(args, &mut key_source, &io, &end, registry.clone(), &probes, (tasks, &shutdown)).await?;
-    let help = "Failures to read the source";
-    registry.register(observable_counter(WATCH_FAILURES, help, source.failure_count())?)?;
+    registry.register(observable_counter(WATCH_FAILURES, "Failures to read the source", source.failure_count())?)?;
     other_daemon::load_modules().await;
     let felix_rules = felix::follow(args, &io, end.clone()).await;
     let (node, ready) = (args.node_name.as_str(), &probes.ready);
@@ -122,11 +121,10 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         || (ferrolb_l2::driver::spawn(l2_config), spawn_gossip(args, address, cluster_id.clone(), profile, &keys));
     let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
     let ((l2, addresses_seen), gossip) = (l2?, gossip?);
-    let view = Arc::clone(&gossip.view.borrow());
     let avoidance = AvoidanceThread::spawn(args, address, excluded.clone(), tables.clone(), metrics.avoidance.clone());
     let mut speaker = Speaker {
         avoidance: avoidance.map_err(RunError::Thread)?,
-        node: new_node(args, view).with_address(address).with_excluded_interfaces(excluded),
+        node: new_node(args, &gossip).with_address(address).with_excluded_interfaces(excluded),
         recorder: args.recorder(&metrics)?,
         bgp: BgpSpeaker::new(&args.node_name, &args.admin_socket),
         bgp_end: None,
@@ -173,7 +171,8 @@ fn log_ignored_flags(args: &SpeakerArgs) {
     }
 }
 
-fn new_node(args: &SpeakerArgs, view: Arc<gossip::View>) -> Node {
+fn new_node(args: &SpeakerArgs, gossip: &gossip::Handle) -> Node {
+    let view = Arc::clone(&gossip.view.borrow());
     let proc_uptime = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     let node =
         Node::new(NodeName::from(args.node_name.as_str()), args.options(), view).with_uptime(uptime(&proc_uptime));

@@ -104,10 +104,14 @@ fn two_dead_nodes_stay_avoided_through_a_killed_speaker_and_deleted_devices_unti
     let (lab, owner) = (&scene.lab, &scene.owner_beside(""));
     let dead = beside(lab, owner);
     let are_avoided = || {
-        dead.iter().for_each(|node| wait_until_avoided(lab, owner, node));
+        for node in &dead {
+            wait_until_avoided(lab, owner, node);
+        }
         scene.none_fails(Traffic::Idle);
     };
-    dead.iter().for_each(|node| lab.kill(node).unwrap());
+    for node in &dead {
+        lab.kill(node).unwrap();
+    }
     are_avoided();
 
     kill_process(lab, &format!("speaker-{owner}"));

@@ -167,7 +167,7 @@ impl Worker {
         }
         let duplication = duplication().ok_or(Obstacle::NoDuplication)?;
         let (output, input) = self.devices();
-        let index = create_veth_pair(&output, &input).map_err(failed("create its veth pair"))?;
+        let index = create_veth_pair(&output, &input, has_ipv4(links)).map_err(failed("create its veth pair"))?;
 
         let repeater = Repeater { duplication, output, index, input };
         if !can_repeat(&repeater) {
@@ -288,7 +288,12 @@ async fn end_connections(resets: Resets, avoidance: Arc<Avoidance>, mask: u32) -
 fn is_intact(repeater: &Repeater, links: &Links) -> bool {
     let Some(input) = links.by_name(&repeater.input) else { return false };
     let has_address = input.addresses.iter().any(|address| address.addr().is_ipv4());
-    has_address && input.up && links.get(repeater.index).is_some_and(|output| output.up)
+    (has_address || !has_ipv4(links)) && input.up && links.get(repeater.index).is_some_and(|output| output.up)
+}
+
+fn has_ipv4(links: &Links) -> bool {
+    let mut addresses = links.iter().flat_map(|link| &link.addresses);
+    addresses.any(|address| address.addr().is_ipv4() && !address.addr().is_loopback())
 }
 
 /// Whether the kernel would route a packet. Connecting a UDP socket sends none.

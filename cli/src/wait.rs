@@ -57,9 +57,10 @@ pub fn wait(args: &WaitArgs, invocation: &Invocation, printer: Printer) -> Resul
     let began = clock();
     let mut last = None;
     loop {
-        let left = args.timeout.saturating_sub(began.elapsed());
         let mut answer = ask(speakers, node, false);
-        if args.reset && left.is_zero() && answer.as_ref().is_ok_and(|drain| new_traffic(drain, args).is_none()) {
+        let left = args.timeout.saturating_sub(began.elapsed());
+        let can_reset = answer.as_ref().is_ok_and(|drain| new_traffic(drain, args).is_none());
+        if args.reset && can_reset && left.is_zero() {
             answer = ask(speakers, node, true);
         }
 
@@ -73,7 +74,8 @@ pub fn wait(args: &WaitArgs, invocation: &Invocation, printer: Printer) -> Resul
             Err(failure) => format!("cannot be checked: {failure}"),
         };
         if left.is_zero() {
-            return Err(Failure::Failed(format!("timed out: {node} {awaited}")));
+            let remedy = if can_reset && !args.reset { "; --reset would end them" } else { "" };
+            return Err(Failure::Failed(format!("timed out: {node} {awaited}{remedy}")));
         }
         if last.as_ref() != Some(&awaited) {
             remark(format_args!("{:>3} s: {node} {awaited}", began.elapsed().as_secs()));

@@ -14,6 +14,8 @@ pub struct Connection {
     pub destination: SocketAddr,
     /// The address that the destination is translated to, if it is.
     pub endpoint: Option<IpAddr>,
+    /// Source and destination as the endpoint sees them, if the source is translated.
+    pub masqueraded: Option<(SocketAddr, SocketAddr)>,
     /// Whether the server has sent a packet.
     pub has_reply: bool,
     /// Time until the entry expires.

@@ -44,7 +44,7 @@ pub fn create_veth_pair(output: &str, input: &str, has_ipv4: bool) -> io::Result
     let settings = LinkAttribute::AfSpecUnspec(vec![AfSpecUnspec::Inet(vec![AfSpecInet::DevConfRequest(settings)])]);
     for end in [LinkUnspec::new_with_index(input).append_extra_attribute(settings), LinkUnspec::new_with_index(output)]
     {
-        netlink.request(SetLink(end.mtu(MTU).arp(false).up().build()), 0)?;
+        netlink.request(SetLink(end.address(MAC.into()).mtu(MTU).arp(false).up().build()), 0)?;
     }
 
     if has_ipv4 {

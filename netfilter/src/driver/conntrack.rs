@@ -85,14 +85,15 @@ fn connection(attributes: &[ConntrackAttribute]) -> Option<Connection> {
         return None;
     };
     let mut connection = of_tuple(original)?;
-    let server = of_tuple(reply)?.source.ip();
+    let reply = of_tuple(reply)?;
 
     let mut is_open = !connection.is_tcp;
     for attribute in others {
         match attribute {
             ConntrackAttribute::CtaStatus(status) => {
                 connection.has_reply = status.contains(Status::SeenReply);
-                connection.endpoint = status.contains(Status::DstNat).then_some(server);
+                connection.endpoint = status.contains(Status::DstNat).then_some(reply.source.ip());
+                connection.masqueraded = status.contains(Status::SrcNat).then_some((reply.destination, reply.source));
             }
             ConntrackAttribute::CtaTimeout(seconds) => connection.timeout = Duration::from_secs((*seconds).into()),
             ConntrackAttribute::CtaMark(mark) => connection.mark = *mark,
@@ -120,6 +121,7 @@ fn of_tuple(tuple: &[Tuple]) -> Option<Connection> {
         source: (source, *from).into(),
         destination: (destination, *to).into(),
         endpoint: None,
+        masqueraded: None,
         has_reply: false,
         timeout: Duration::ZERO,
         mark: 0,

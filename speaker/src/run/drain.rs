@@ -11,7 +11,7 @@ use ferrolb_source::TrafficPolicy;
 use ipnet::IpNet;
 use tokio::sync::oneshot;
 
-use super::resets;
+use super::resets::{self, Cause};
 use super::responses::{json, send};
 use super::speaker::Speaker;
 use crate::admin::{Drain, Reply};
@@ -60,7 +60,7 @@ impl Speaker {
             });
             let to_end = to_end.await?;
 
-            let ending = tasks.spawn(async move { resets.end(to_end, mask).await });
+            let ending = tasks.spawn(async move { resets.end(to_end, mask, Cause::Drain).await });
             if let Ok(result) = tokio::time::timeout(RESET_WAIT, ending).await {
                 result??;
             }

@@ -22,6 +22,15 @@ const PAUSES: [u64; 4] = [0, 1, 1, 4];
 /// Connections that are handled before the thread's other tasks run.
 const SLICE: usize = 64;
 
+/// The reason to end connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// Their endpoint is on a dead node.
+    DeadEndpoint,
+    /// `ferrolb wait --reset`.
+    Drain,
+}
+
 /// The means to end connections.
 #[derive(Debug, Clone)]
 pub(super) struct Resets {
@@ -42,7 +51,7 @@ impl Resets {
     }
 
     /// Ends connections, which takes six seconds. `mask` selects the bits of the return path in their marks.
-    pub(super) async fn end(&self, mut connections: Vec<Connection>, mask: u32) -> io::Result<()> {
+    pub(super) async fn end(&self, mut connections: Vec<Connection>, mask: u32, cause: Cause) -> io::Result<()> {
         for slice in connections.chunks(SLICE) {
             Conntrack::delete(slice)?;
             yield_now().await;
@@ -51,7 +60,7 @@ impl Resets {
         // The other clients send again by themselves.
         connections.retain(|connection| connection.has_reply);
         if !connections.is_empty() {
-            tracing::info!(connections = connections.len(), "resetting connections");
+            tracing::info!(connections = connections.len(), ?cause, "resetting connections");
             self.metric.inc_by(connections.len() as u64);
         }
         connections.retain(|connection| connection.is_tcp);
@@ -64,7 +73,7 @@ impl Resets {
         let name = self.table.lock().await;
         let mut result = self.write(&name, reset::tables(families)).await;
         if result.is_ok() {
-            result = send_acks(&connections, mask).await;
+            result = send_acks(&connections, mask, cause).await;
         }
         result.and(self.write(&name, Tables::new()).await)
     }
@@ -85,12 +94,16 @@ pub(super) async fn find(mut is_selected: impl FnMut(&Connection) -> bool) -> io
     Ok(found)
 }
 
-async fn send_acks(connections: &[Connection], mask: u32) -> io::Result<()> {
+async fn send_acks(connections: &[Connection], mask: u32, cause: Cause) -> io::Result<()> {
     for pause in PAUSES {
         tokio::time::sleep(Duration::from_secs(pause)).await;
         for slice in connections.chunks(SLICE) {
             for connection in slice {
                 send_ack(connection.destination, connection.source, connection.mark & mask)?;
+                // This node resets the pod's answer. A socket left there could capture a later connection that gets the same port.
+                if let Some((node, pod)) = connection.masqueraded.filter(|_| cause == Cause::Drain) {
+                    send_ack(node, pod, 0)?;
+                }
             }
             yield_now().await;
         }

@@ -128,9 +128,12 @@ impl Speaker {
 
         let avoidance = Arc::clone(&self.avoidance.state.borrow().avoidance);
         let mut warnings = BTreeSet::new();
-        for address in endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address) {
+        let addresses = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
+        // Another Service may be the reason why a pod is avoided.
+        let has_living = addresses.clone().any(|address| !avoidance.endpoints.contains_key(&address));
+        for address in addresses {
             if let Some((node, _)) = avoidance.endpoints.get(&address) {
-                let verb = if avoidance.avoided.contains(&address) { "avoid" } else { "cannot avoid" };
+                let verb = if has_living && avoidance.avoided.contains(&address) { "avoid" } else { "cannot avoid" };
                 warnings.insert(format!("new connections {verb} the endpoints on {node}, which has failed"));
             }
         }

@@ -209,6 +209,7 @@ proptest! {
                 source: ([198, 51, 100, 1], 1024).into(),
                 destination: (vip(), 80).into(),
                 endpoint: Some(pod(number)),
+                masqueraded: None,
                 has_reply: true,
                 timeout: Duration::ZERO,
                 mark: 0,

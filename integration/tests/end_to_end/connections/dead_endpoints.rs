@@ -122,6 +122,8 @@ fn two_dead_nodes_stay_avoided_through_a_killed_speaker_and_deleted_devices_unti
     let rule = shell(lab, owner, "nft --stateless list chain ip ferrolb-dead-endpoints sent");
     shell(lab, owner, "ip link delete ferrolb-in");
     scene.wait_until_gone(owner, "nft --stateless list chain ip ferrolb-dead-endpoints sent", &rule);
+    shell(lab, owner, "ip link set ferrolb-in address 02:11:11:11:11:11");
+    scene.wait_until_gone(owner, "ip link show ferrolb-in", "02:11");
     are_avoided();
 
     shell(

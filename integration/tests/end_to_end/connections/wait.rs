@@ -1,14 +1,16 @@
 //! `ferrolb wait`.
 
-use ferrolb_lab::Traffic;
+use ferrolb_lab::{Lab, Traffic};
 
 use super::Scene;
-use crate::common::{binary, run};
+use crate::common::{beside, binary, nodes, run, shell};
 
 #[test]
 fn wait_names_what_a_reboot_would_break_and_resets_the_rest_only_when_asked() {
     let Some(mut scene) = Scene::new(2, &[]) else { return };
+    scene.lab.endpoints_off(&scene.owner_beside("")).unwrap();
     let owner = scene.open(&[Traffic::Idle, Traffic::Busy, Traffic::Download]);
+    scene.lab.endpoints_on(&nodes(&scene.lab)).unwrap();
     let wait = |arguments: &str| {
         let script = format!("{} --socket /run/lab/{owner}.sock wait {arguments}", binary("ferrolb").display());
         run(&scene.lab, &owner, &["sh", "-c", &script])
@@ -32,4 +34,9 @@ fn wait_names_what_a_reboot_would_break_and_resets_the_rest_only_when_asked() {
     scene.wait_until_client_has(0);
     says("--ignore-endpoints", 0, "carries no connections");
     scene.all_are_reset();
+
+    let other = &beside(&scene.lab, &owner)[0];
+    let is_closed =
+        |lab: &Lab| shell(lab, other, "ss --no-header --tcp state established sport 8080").is_empty().then_some(());
+    scene.lab.wait_for("the pod has no connection", is_closed).unwrap();
 }

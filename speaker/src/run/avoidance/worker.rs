@@ -29,7 +29,7 @@ use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
 use crate::run::data_plane::DataPlane;
 use crate::run::host::has_net_admin;
-use crate::run::resets::{self, Resets};
+use crate::run::resets::{self, Cause, Resets};
 use crate::run::rings::{failed, tunnel_device};
 use crate::run::tables::{ChainCounter, TableThread};
 
@@ -209,6 +209,9 @@ impl Worker {
             let mask = rules.return_path.map_or(0, |(mask, _)| mask);
             self.endings.spawn(end_connections(self.resets.clone(), Arc::clone(&avoidance), mask));
         }
+        if avoidance.avoided.is_empty() && !before.avoided.is_empty() {
+            tracing::info!("no endpoint is avoided any more");
+        }
         self.publish(avoidance);
     }
 
@@ -281,14 +284,14 @@ impl Worker {
 
 async fn end_connections(resets: Resets, avoidance: Arc<Avoidance>, mask: u32) -> io::Result<()> {
     let connections = resets::find(|connection| avoidance.ends(connection)).await?;
-    resets.end(connections, mask).await
+    resets.end(connections, mask, Cause::DeadEndpoint).await
 }
 
-/// Whether no other program has deleted a device, taken it down, or removed its address.
+/// Whether no other program has deleted a device, taken it down, or changed its addresses.
 fn is_intact(repeater: &Repeater, links: &Links) -> bool {
-    let Some(input) = links.by_name(&repeater.input) else { return false };
+    let (Some(input), Some(output)) = (links.by_name(&repeater.input), links.get(repeater.index)) else { return false };
     let has_address = input.addresses.iter().any(|address| address.addr().is_ipv4());
-    (has_address || !has_ipv4(links)) && input.up && links.get(repeater.index).is_some_and(|output| output.up)
+    (has_address || !has_ipv4(links)) && input.up && output.up && !output.arp && input.mac == output.mac
 }
 
 fn has_ipv4(links: &Links) -> bool {

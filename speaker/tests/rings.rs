@@ -119,6 +119,7 @@ impl World {
             [OWNED, ROUTED].into_iter().filter(|it| self.announcers(*it).contains(&me)).collect();
         let subnets = vec!["10.0.0.0/24".parse().unwrap()];
         Spec {
+            is_in_minority: false,
             view: Arc::new(view),
             nodes: self.machines.keys().map(|node| (name(*node), vec![address(*node)])).collect(),
             kept_connections: Arc::new(kept_connections),

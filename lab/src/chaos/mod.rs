@@ -54,6 +54,8 @@ const TOLERATED: Duration = Duration::from_millis(250);
 /// Longest time from the first failed connection to the last when a node dies, in layer 2: gossip's bound of 0.8 s, a successor that fails to
 /// claim, and tolerated stalls.
 const DEATH_BOUND: Duration = Duration::from_secs(2);
+/// The end of a longer partition may reset connections, since a majority awaits lost nodes for only 50 s. The rest is for the fault's start.
+const LONG_PARTITION: Duration = Duration::from_secs(40);
 /// Number of equal checks in a row after which the target has converged.
 const STABLE_CHECKS: u32 = 2;
 
@@ -101,6 +103,8 @@ struct Run<'a, T> {
     survival: Option<Survival>,
     /// The sum of the connections that each fault had to leave intact.
     survived: usize,
+    /// Start of the last partition.
+    partitioned: Instant,
 }
 
 /// Injects faults into `target` until the plan's limit is reached or an invariant is violated. `progress` receives a line for
@@ -126,6 +130,7 @@ pub fn run<T: Target>(
         converged: Observation::default(),
         survival: None,
         survived: 0,
+        partitioned: clock::now(),
     };
     run.model.has_second_network = target.has_second_network();
     if let Err(violation) = run.wait_for_convergence()? {
@@ -191,7 +196,11 @@ impl<T: Target> Run<'_, T> {
         let dying = self.model.dying_backend(fault).filter(|_| self.survival.is_some());
         self.target.serve_from(&[&alive, dying.as_slice()].concat())?;
         if let Some(survival) = &mut self.survival {
-            survival.prepare(number, &alive)?;
+            let is_awaited = *fault != Fault::Reunite || self.partitioned.elapsed() < LONG_PARTITION;
+            survival.prepare(number, if is_awaited { &alive } else { &[] })?;
+        }
+        if matches!(fault, Fault::Partition(..)) {
+            self.partitioned = clock::now();
         }
         let address = self.watched(fault, number);
         let routed = self.converged.next_hops.contains_key(&address);

@@ -260,7 +260,9 @@ impl Rings {
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
             reset_delay: if self.is_ready_for(START_DELAY) { RESET_DELAY } else { START_DELAY },
-            is_settled: self.is_ready_for(START_DELAY) && self.settles_at <= self.now && self.awaited.is_empty(),
+            is_settled: self.is_ready_for(START_DELAY) && self.settles_at <= self.now && self.awaited.is_empty()
+ // When the cut ends, the packets of other nodes' connections come before their gossip.
+ && !self.spec.is_in_minority,
             delay_generation: 0,
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.

@@ -23,6 +23,8 @@ pub struct Spec {
     pub view: Arc<View>,
     /// The InternalIPs of all Nodes.
     pub nodes: BTreeMap<NodeName, Vec<IpAddr>>,
+    /// Whether this node may be cut off: gossip has lost at least half of the nodes, not counting those that Kubernetes has given up.
+    pub is_in_minority: bool,
     /// The destinations whose connections are kept.
     pub kept_connections: Arc<Destinations>,
     /// The node that announces each address in layer 2.
@@ -78,7 +80,10 @@ impl Spec {
 
         let mut local_clients: Vec<IpNet> = local.addresses.iter().copied().map(IpNet::from).collect();
         local_clients.extend(cluster.nodes.get(view.me.name.as_str()).iter().flat_map(|node| &node.pod_cidrs));
+        let is_ready =
+            |name: &&NodeName| cluster.nodes.get(name.as_str()).is_some_and(|node| node.ready != Some(false));
         Self {
+            is_in_minority: view.lost.keys().filter(is_ready).count() >= view.members.len(),
             nodes: cluster.nodes.iter().map(|(name, node)| (name.as_str().into(), node.internal_ips.clone())).collect(),
             kept_connections: Arc::clone(&plan.kept_connections),
             routers: view.facts.get(&view.me.name).map_or(0, |facts| facts.established.len()),

@@ -12,6 +12,7 @@ use ferrolb_speaker::node::Input;
 use ferrolb_speaker::plan::{Avoidance, AvoidanceScope};
 use ferrolb_speaker::reachability::Outage::{self, Abandoned, Booting, Silent, Suspected};
 use ferrolb_speaker::reachability::ProbeResult;
+use ferrolb_speaker::rings::{LocalNode, Output, Rings, Spec};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -139,6 +140,28 @@ fn a_minority_resets_only_after_kubernetes_has_given_the_nodes_up() {
     }
     scene.send_cluster();
     assert_eq!(scene.run(15), Some(Abandoned));
+}
+
+#[test]
+fn the_rings_of_a_node_that_may_be_cut_off_delay_resets_until_kubernetes_has_given_the_others_up() {
+    let settles = |Scene { world, now, .. }: &Scene| {
+        let spec = Spec::new(Arc::new(world.view.clone()), &world.cluster, &world.plan("node-a"), LocalNode::default());
+        let mut rings = Rings::new(*now, spec, false);
+        for minutes in 1..5 {
+            rings.handle_deadline(*now + Duration::from_secs(60 * minutes));
+        }
+        std::iter::from_fn(|| rings.poll()).any(|output| matches!(output, Output::Kernel(rules, _) if rules.is_settled))
+    };
+
+    let mut scene = Scene::new();
+    scene.lose("node-b");
+    assert!(settles(&scene));
+    scene.lose("node-c");
+    assert!(!settles(&scene));
+    for node in ["node-b", "node-c"] {
+        scene.world.node(node, |node| node.ready = Some(false));
+    }
+    assert!(settles(&scene));
 }
 
 #[test]

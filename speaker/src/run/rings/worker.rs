@@ -97,9 +97,10 @@ impl Settings {
 // === impl Knowledge ===
 
 impl Knowledge {
-    /// Whether the spec is the same. A change of the cluster matters only through the plan.
+    /// Whether the spec is the same. A change of the cluster matters only through the plan, unless half of the nodes are lost.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.view, &other.view)
+            && (self.view.lost.len() < self.view.members.len() || Arc::ptr_eq(&self.cluster, &other.cluster))
             && Arc::ptr_eq(&self.plan, &other.plan)
             && Arc::ptr_eq(&self.links, &other.links)
             && Arc::ptr_eq(&self.gateways, &other.gateways)

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use crate::numbers::{DEAD_ENDPOINTS, REPEATED, REQUESTS, REVERSE_PATH_CHECK};
+use crate::numbers::{AFTER_REVERSE_PATH, BEFORE_REVERSE_PATH, DEAD_ENDPOINTS, REPEATED, REQUESTS};
 use crate::return_path::{TAKE_NOTE, restore_notes};
 use crate::ring::Duplication;
 use crate::statement::Field::{
@@ -182,8 +182,8 @@ impl Rules {
         // The original has passed the check on its real interface. IPv6 has no `rp_filter` with which the device could be exempted.
         if family == Family::Ipv6 {
             for (chain, priority, set_source) in [
-                ("before-reverse-path", REVERSE_PATH_CHECK - 1, Statement::Set(Source, octets(IPV6_GATEWAY))),
-                ("after-reverse-path", REVERSE_PATH_CHECK + 1, SetFrom(Source, OriginalSource)),
+                ("before-reverse-path", BEFORE_REVERSE_PATH, Statement::Set(Source, octets(IPV6_GATEWAY))),
+                ("after-reverse-path", AFTER_REVERSE_PATH, SetFrom(Source, OriginalSource)),
             ] {
                 table.hook(chain, Hook::Prerouting, priority);
                 table.rule(chain, [is_copy.clone(), has_bit(ConntrackStatus, DNAT), set_source]);

@@ -12,8 +12,10 @@ pub const REPLIES: i32 = -140;
 pub const AFTER_DNAT: i32 = -80;
 /// The kernel's ARP for the API server's address.
 pub const ARP: i32 = 0;
-/// firewalld's reverse path check of IPv6 (`filter_PREROUTING`, since 1.0). Repeated packets have a chain on either side of it.
-pub const REVERSE_PATH_CHECK: i32 = 10;
+/// Repeated packets hide their source from firewalld's reverse path check of IPv6 (10, `filter_PREROUTING` since 1.0).
+pub const BEFORE_REVERSE_PATH: i32 = 9;
+/// Repeated packets get their source back.
+pub const AFTER_REVERSE_PATH: i32 = 11;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
 /// Repeated packets are counted: after firewalls and network policies, and before any installation repeats them again.

@@ -163,6 +163,7 @@ fn a_violation_names_the_unexpected_answerer() {
     let mut run = Run {
         survival: None,
         survived: 0,
+        partitioned: clock::now(),
         target: &fake,
         model: Model::new(fake.nodes()),
         addresses: fake.addresses().unwrap(),
@@ -184,6 +185,7 @@ fn a_router_must_use_every_node_that_can_serve_and_no_other() {
     let mut run = Run {
         survival: None,
         survived: 0,
+        partitioned: clock::now(),
         target: &fake,
         model: Model::new(fake.nodes()),
         addresses: Vec::new(),

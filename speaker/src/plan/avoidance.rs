@@ -2,28 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::str::FromStr;
 
 use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, Service, TrafficPolicy};
-use serde::{Deserialize, Serialize};
 
-use super::Options;
+use super::{AvoidanceScope, Options};
 use crate::reachability::Outage;
-
-/// The connections that avoid the endpoints of a dead node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum AvoidanceScope {
-    /// No connection, as in the releases up to 0.3.0.
-    #[default]
-    None,
-    /// Those from outside the cluster to the addresses of this load balancer.
-    External,
-    /// All that kube-proxy translates.
-    All,
-}
 
 /// The endpoints of the nodes that have an outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,23 +20,6 @@ pub struct Avoidance {
     /// The addresses of their Services; `None`: connections to any address are concerned.
     pub addresses: Option<BTreeSet<IpAddr>>,
 }
-
-// === impl AvoidanceScope ===
-
-impl FromStr for AvoidanceScope {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "none" => Ok(Self::None),
-            "external" => Ok(Self::External),
-            "all" => Ok(Self::All),
-            other => Err(format!("unknown value {other:?}; use external, all or none")),
-        }
-    }
-}
-
-// === impl Avoidance ===
 
 impl Avoidance {
     /// The avoidance in a cluster with these outages.

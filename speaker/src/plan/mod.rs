@@ -9,6 +9,7 @@
 //! ```
 
 mod avoidance;
+mod avoidance_scope;
 mod bgp;
 mod control_plane;
 mod election;
@@ -44,7 +45,8 @@ use ferrolb_source::{Cluster, ObjectKey, Protocol, Service};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-pub use avoidance::{Avoidance, AvoidanceScope};
+pub use avoidance::Avoidance;
+pub use avoidance_scope::AvoidanceScope;
 pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,

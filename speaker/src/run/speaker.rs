@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::args::{RunError, SpeakerArgs};
-use super::avoidance::AvoidanceThread;
+use super::avoidance::{self, AvoidanceThread};
 use super::bgp::BgpSpeaker;
 use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
@@ -305,6 +305,18 @@ impl Speaker {
         let (before, now) = (before.ip(), now.ip());
         let usable = before.is_ipv4() == now.is_ipv4() && !self.node.links().is_gone(now);
         if now != before && usable { Err(RunError::Renumbered { before, now }) } else { Ok(()) }
+    }
+
+    fn set_avoidance(&self) {
+        let reset_after = Some(Duration::from_secs(self.args.reset_after)).filter(|time| !time.is_zero());
+        self.avoidance.set(avoidance::Knowledge {
+            is_ready: self.node.snapshot().view.ready,
+            outages: self.node.outages(reset_after),
+            cluster: Arc::clone(&self.node.snapshot().cluster),
+            tables: Arc::clone(&self.node.plan().tables),
+            links: Arc::clone(&self.links.borrow()),
+            gateways: Arc::clone(&self.gateways.borrow()),
+        });
     }
 
     fn set_rings(&self) {

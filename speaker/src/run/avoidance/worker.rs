@@ -8,21 +8,22 @@ use std::time::{Duration, Instant};
 
 use ferrolb_fib::driver::{create_veth_pair, remove_veth_pair};
 use ferrolb_fib::links::{Kind, Links};
+use ferrolb_fib::routes::Gateway;
+use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, INPUT_PREFIX, Repeater, Rules, SENT_CHAIN, TABLE};
 use ferrolb_netfilter::driver::{can_repeat, can_rewrite, duplication};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
-use ferrolb_source::Location;
+use ferrolb_source::{Cluster, Location};
 use socket2::{Domain, Socket, Type};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::Knowledge;
 use super::repeats::Repeats;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
-use crate::plan::{Avoidance, AvoidanceScope, DEFAULT_INSTANCE, Options, table_name};
+use crate::plan::{Avoidance, AvoidanceScope, DEFAULT_INSTANCE, Options, TablePlan, table_name};
 use crate::reachability::Outage;
 use crate::rings::{LocalNode, Obstacle};
 use crate::run::args::SpeakerArgs;
@@ -39,6 +40,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for the first probes, during which the table of a killed process stays.
 const FIRST_PROBES: Duration = Duration::from_secs(2);
+
+/// What the speaker knows. The thread finds the endpoints itself, so that no takeover waits for that.
+#[derive(Debug, Clone, Default)]
+pub(in crate::run) struct Knowledge {
+    pub(in crate::run) is_ready: bool,
+    pub(in crate::run) outages: BTreeMap<NodeName, Outage>,
+    pub(in crate::run) cluster: Arc<Cluster>,
+    pub(in crate::run) tables: Arc<TablePlan>,
+    pub(in crate::run) links: Arc<Links>,
+    pub(in crate::run) gateways: Arc<Vec<Gateway>>,
+}
 
 /// The state of the thread.
 pub(super) struct Worker {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::net::IpAddr;
+use std::num::NonZeroU64;
 use std::slice;
 use std::sync::Arc;
 
@@ -346,9 +347,12 @@ pub struct Endpoint {
     pub terminating: bool,
     /// Family of the addresses; `None`: they are names.
     pub family: Option<Family>,
-    /// The first address, which identifies an endpoint across slices. Records up to 0.3.0 have only the family.
+    /// The first address, which identifies an endpoint across slices. Records up to 0.3.0 lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
+    /// The hash of the address in those records. A replay must be able to write their lines again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash: Option<NonZeroU64>,
 }
 
 /// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an
@@ -374,6 +378,7 @@ pub fn project_endpoints(slice: &EndpointSlice) -> Option<(ObjectKey, Vec<Endpoi
             terminating: serving && !ready,
             family: address.map(Family::of),
             address,
+            hash: None,
         }
     });
     Some((ObjectKey::new(namespace, service.as_str()), endpoints.collect()))

@@ -275,6 +275,7 @@ impl KubernetesState {
                 terminating: false,
                 family: Some(Family::of(service.addresses[0])),
                 address: None,
+                hash: None,
             };
             cluster.endpoints.insert(key.clone(), Arc::new(service.endpoints.iter().map(endpoint).collect()));
         }

@@ -37,7 +37,7 @@ pub struct Options {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_connections: bool,
     /// The connections that avoid the endpoints of a dead node.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "AvoidanceScope::is_none")]
     pub avoid_endpoints: AvoidanceScope,
     /// Answer ping for the addresses of Services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

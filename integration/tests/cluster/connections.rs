@@ -26,7 +26,7 @@ bgpPeers:
 - {name: v4, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, holdTime: 9s}
 - {name: v6, myASN: 64512, peerASN: 64601, peerAddress: 'fd00:10:10::4', holdTime: 9s}
 ";
-const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+pub(crate) const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
 /// A cluster with the Services, and a client.
 struct Scene {

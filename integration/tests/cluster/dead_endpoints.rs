@@ -3,21 +3,18 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use ferrolb_lab::Traffic::{self, Busy, Datagrams, Idle};
+use ferrolb_lab::Traffic::{Busy, Datagrams, Idle};
 use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
 use ferrolb_lab::{Family, Flow, Flows, Router};
 
-use crate::common::{Stage, VALUES, can_run, say};
-use crate::connections::BGP;
+use crate::cni::POD_NETWORK;
+use crate::common::{Stage, VALUES, WEB, can_run, say};
+use crate::connections::{BGP, EXCLUDED};
+use crate::failover::{FLOWS, crash_and_boot, failures};
 use crate::pods::in_pod;
 use crate::routes::shell;
 
-/// Flows to each target.
-const FLOWS: usize = 30;
-/// Time in which a flow must be answered: shorter than that after which Kubernetes or a reset would help.
-const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 /// Name, annotations and further spec of each Service.
 const SERVICES: [(&str, &str, &str); 8] = [
     ("plain", "", "selector: {app: web}"),
@@ -35,12 +32,6 @@ const SILENCE: &str = "nft 'table inet silence { chain input { type filter hook 
 /// A policy that denies a pod's connections by its interface, as Calico's rules do.
 const POLICY: &str = "nft 'table inet egress { chain forward { type filter hook forward priority 0
     iifname cni0 ct state new drop; }; }'";
-
-/// Opens flows to each target, and returns the number of those that get no answer.
-pub(crate) fn failures(mut flows: Flows, targets: &[SocketAddr], traffic: Traffic) -> usize {
-    flows.open(targets, &[traffic; FLOWS]).unwrap();
-    flows.check_within(ANSWER_WITHIN).unwrap().iter().filter(|flow| !flow.works()).count()
-}
 
 struct Scene {
     stage: Stage,
@@ -242,4 +233,54 @@ fn dead_endpoints_are_avoided_with_iptables() {
 #[ignore = "takes minutes: make soak"]
 fn dead_endpoints_are_avoided_with_nftables() {
     every_way(ProxyMode::Nftables);
+}
+
+/// Drains the owner of [`WEB`], and lets `kubectl ferrolb wait` end its connections.
+fn wait_for_drained_owner(stage: &Stage, targets: &[SocketAddr]) {
+    let cluster = &stage.cluster;
+    let owner = stage.owner(stage.address(WEB));
+    let says = |flags: &[&str], code, text: &str| {
+        let output = cluster.ferrolb(&[&["wait", &owner], flags].concat()).unwrap();
+        assert!(output.status.code() == Some(code) && format!("{output:?}").contains(text), "{output:?}");
+    };
+
+    stage.web_on(&stage.others(&owner));
+    let mut flows = cluster.lab().flows().unwrap();
+    flows.open(targets, &[Idle, Busy]).unwrap();
+    assert!(flows.check().unwrap().iter().all(Flow::works));
+    says(&["--timeout=0"], 1, "is not cordoned");
+
+    cluster.kubectl(&["cordon", &owner]).unwrap();
+    cluster.kubectl(&["label", "node", &owner, &format!("{EXCLUDED}=")]).unwrap();
+    stage.owner_beside(stage.address(WEB), &owner);
+    says(&["--timeout=15s", "--ignore-endpoints"], 1, "2 active, 2 idle");
+    says(&["--timeout=1s", "--ignore-endpoints", "--reset"], 0, "has reset its connections");
+    assert!(flows.check().unwrap().iter().all(|flow| flow.error.is_some()));
+    says(&[], 0, "carries no connections");
+
+    cluster.kubectl(&["uncordon", &owner]).unwrap();
+    cluster.kubectl(&["label", "node", &owner, &format!("{EXCLUDED}-")]).unwrap();
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn with_the_own_pod_network_a_drained_node_is_awaited_and_a_crashed_one_avoided() {
+    if !can_run() {
+        return;
+    }
+    let stage = Stage::new(Cluster::up(&Options { family: Family::Dual, ..Options::default() }).unwrap());
+    for node in stage.cluster.speaker_nodes() {
+        shell(&stage, &node, &format!("rm {}/10-lab.conflist", Cluster::cni_folder(&node).display()));
+    }
+    stage.cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
+    stage.speakers_are_whole();
+    stage.cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
+    stage.web_on(&stage.nodes());
+
+    let targets: Vec<SocketAddr> = stage.addresses(WEB).into_iter().map(|address| (address, 80).into()).collect();
+    for target in &targets {
+        stage.cluster.proxies_have(target.ip()).unwrap();
+    }
+    wait_for_drained_owner(&stage, &targets);
+    crash_and_boot(&stage);
 }

@@ -3,13 +3,24 @@
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use ferrolb_lab::Traffic;
 use ferrolb_lab::cluster::web;
+use ferrolb_lab::{Flows, Traffic};
 
 use crate::common::{Stage, WEB, say, stage};
-use crate::dead_endpoints::failures;
 use crate::plugin::{self, Installation};
+
+/// Flows to each target.
+pub(crate) const FLOWS: usize = 30;
+/// Time in which a flow must be answered: shorter than that after which Kubernetes or a reset would help.
+const ANSWER_WITHIN: Duration = Duration::from_secs(8);
+
+/// Opens flows to each target, and returns the number of those that get no answer.
+pub(crate) fn failures(mut flows: Flows, targets: &[SocketAddr], traffic: Traffic) -> usize {
+    flows.open(targets, &[traffic; FLOWS]).unwrap();
+    flows.check_within(ANSWER_WITHIN).unwrap().iter().filter(|flow| !flow.works()).count()
+}
 
 #[test]
 fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_again() {

@@ -67,7 +67,7 @@ fn sum_of_gaps(lab: &Lab, nodes: &[&String]) -> f64 {
 #[test]
 fn after_a_crash_page_journal_event_histogram_and_bundle_have_the_same_gap() {
     let options = Options { speaker_flags: vec!["--port=9120".to_owned()], ..Options::default() };
-    let Some((lab, _site, browser, address)) = watch(options) else { return };
+    let Some((lab, site, browser, address)) = watch(options) else { return };
     let first = lab.wait_for_owner(address).unwrap();
     browser.shows(".owner", &first);
     let others: Vec<_> = lab.layout().nodes().map(|node| &node.name).filter(|node| **node != first).collect();
@@ -85,6 +85,11 @@ fn after_a_crash_page_journal_event_histogram_and_bundle_have_the_same_gap() {
     };
     let probed = lab.gap(SocketAddr::new(address, 80), crash).unwrap().longest_gap().as_secs_f64();
     assert_eq!(lab.wait_for_owner(address).unwrap(), second);
+    lab.endpoints_on(&[&first, &second]).unwrap();
+    browser.shows("h1", "remark");
+    browser.follow("a[href$=faults]");
+    browser.shows("#remarks", "new connections avoid its");
+    browser.open(&site.url);
 
     let moves = wait(|| lab.ferrolb(&second, &["moves", "--output", "json"]).unwrap(), |moves| moves.contains("crash"));
     let gap = serde_json::from_str::<Vec<Move>>(&moves).unwrap().last().unwrap().gap_seconds.unwrap();

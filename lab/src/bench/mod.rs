@@ -2,6 +2,7 @@
 //! a router, and what many addresses cost. keepalived crashes in the same run.
 
 mod announcement;
+mod avoidance;
 mod cluster;
 mod control_plane;
 mod crashes;
@@ -11,6 +12,7 @@ mod memory;
 mod moves;
 mod outages;
 mod page;
+mod rates;
 mod rings;
 mod route;
 mod takeover;
@@ -51,6 +53,8 @@ enum Part {
     Kernel,
     /// Throughput, crashes and memory, with and without the rules that keep connections.
     Rings,
+    /// Throughput and memory, with and without avoiding the endpoints of dead nodes.
+    Avoidance,
     /// The owner of the API server's address crashes; keepalived's, too.
     ControlPlane,
 }
@@ -63,7 +67,7 @@ pub(crate) struct BenchOptions {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "crashes,moves,announcement,route,takeover,memory,kernel,rings,control-plane"
+        default_value = "crashes,moves,announcement,route,takeover,memory,kernel,rings,avoidance,control-plane"
     )]
     parts: Vec<Part>,
     /// Number of crashes of the owner.
@@ -120,6 +124,9 @@ pub(crate) fn bench(options: &BenchOptions) -> Result<bool, Error> {
     }
     if options.parts.contains(&Part::Rings) {
         rings::measure(&mut report, options)?;
+    }
+    if options.parts.contains(&Part::Avoidance) {
+        avoidance::measure(&mut report)?;
     }
     if options.parts.contains(&Part::ControlPlane) {
         kept &= control_plane::measure(&mut report, options)?;

@@ -1,5 +1,7 @@
 //! The faults of BGP and BFD, and of other BGP daemons on the node.
 
+use ferrolb_source::Protocol;
+
 use super::driver_state::DriverState;
 use super::speaker::waiting;
 use crate::admin::{Bgp, BgpPeer, Fault, FaultCode};
@@ -9,7 +11,9 @@ use crate::plan::{Snapshot, Wait, is_given_to_speaker, lacks_daemon};
 pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     faults.extend(of_sessions(&drivers.bgp));
-    if !node.plan().bgp.services.is_empty() && snapshot.cluster.nodes.len() != 1 {
+
+    let advertises = node.plan().verdicts.iter().any(|verdict| verdict.protocol == Protocol::Bgp && verdict.announce);
+    if advertises && snapshot.cluster.nodes.len() != 1 {
         faults.extend(drivers.bgp.peers.iter().filter_map(without_bfd));
     }
     for wait in &node.plan().bgp.waits {

@@ -8,13 +8,15 @@ use ferrolb_api::EventReason;
 use ferrolb_fib::links::{Change, Link, Links};
 use ferrolb_gossip::{BgpFamilies, Facts};
 use ferrolb_source::{Event, ObjectKey};
-use ferrolb_speaker::admin::{BfdSession, Bgp, BgpPeer, BgpSession, Fault, FaultCode};
+use ferrolb_speaker::admin::{BfdSession, Bgp, BgpFamily, BgpPeer, BgpSession, Fault, FaultCode};
 use ferrolb_speaker::faults::{self, DriverState, FaultList, Sysctls};
 use ferrolb_speaker::node::{Node, Observation, Time};
 use ferrolb_speaker::plan::{explain, find_service, unannounced_addresses};
 use proptest::prelude::*;
+use serde_json::json;
 
 use crate::bgp::{self, TOR};
+use crate::sources::{calico_tor, cluster, tor};
 use crate::world::{VIP, World, name, service, start, web};
 
 const IPV4: BgpFamilies = BgpFamilies { ipv4: true, ipv6: false };
@@ -165,6 +167,26 @@ fn sessions_with_routers_with_nodes_and_of_bfd_are_different_faults() {
     let codes: Vec<FaultCode> = found.iter().map(|fault| fault.code).collect();
     assert_eq!(codes, [FaultCode::SessionDown, FaultCode::SessionDown, FaultCode::BfdDown]);
     assert_eq!(found[1].object, "Node node-b");
+}
+
+#[test]
+fn a_router_without_bfd_is_a_remark_if_it_gets_services_from_any_source() {
+    let remark = |world: &World, bfd| {
+        let session = Some(BgpSession { hold_time: 90, ..BgpSession::default() });
+        let families = vec![BgpFamily { sent: 1, ..BgpFamily::default() }];
+        let peers = vec![BgpPeer { session, families, bfd, ..BgpPeer::default() }];
+        let drivers = DriverState { bgp: Bgp { peers, ..Bgp::default() }, ..DriverState::default() };
+        let found = faults::of_node(at(0), &world.machine("node-a", start()).0, &drivers);
+        found.into_iter().find(|fault| fault.code == FaultCode::WithoutBfd).map(|fault| fault.message)
+    };
+
+    let ranges = ("BGPConfiguration", "default", json!({ "serviceLoadBalancerIPs": [{ "cidr": "10.0.0.0/22" }] }));
+    let advertisement = json!({ "bgpPeers": [tor()], "bgpAdvertisements": [{ "name": "all" }] });
+    for world in [cluster(&advertisement, &[]), cluster(&json!({}), &[calico_tor(&[]), ranges])] {
+        assert!(remark(&world, None).unwrap().contains("for up to 90 s"));
+        assert_eq!(remark(&world, Some(BfdSession::default())), None);
+    }
+    assert_eq!(remark(&cluster(&json!({}), &[calico_tor(&[])]), None), None, "it gets only pod networks");
 }
 
 #[test]

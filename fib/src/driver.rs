@@ -9,6 +9,7 @@ mod gateways;
 mod kernel;
 mod links;
 mod local_route;
+mod neighbours;
 mod netlink;
 mod notifications;
 mod other_routes;
@@ -30,6 +31,7 @@ pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
+pub use self::neighbours::neighbour_mac;
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
 pub use self::veth::{create_veth_pair, remove_veth_pair};

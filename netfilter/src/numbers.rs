@@ -6,6 +6,8 @@ pub const BEFORE_CONNTRACK: i32 = -310;
 pub const REQUESTS: i32 = -195;
 /// Rings: before any filter of kube-proxy (-110) or Calico (-150).
 pub const RINGS: i32 = -190;
+/// Rings see each packet a second time while a speaker starts.
+pub const RINGS_AT_START: i32 = -189;
 /// The return path marks replies: after the table `mangle` (-150), whose rules may set a whole mark.
 pub const REPLIES: i32 = -140;
 /// Ping and the API server's address get what is left by the destination NAT of kube-proxy (-100) and firewalld (-90).

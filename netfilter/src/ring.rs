@@ -71,6 +71,8 @@ pub struct Rules {
     /// Whether no member is expected to join this node's rings. Resets are then not delayed, which would cost an idle connection a whole
     /// keepalive interval.
     pub is_settled: bool,
+    /// Whether these rules may replace the table of an earlier process.
+    pub is_starting: bool,
     /// A number whose change grants every connection the delay again.
     pub delay_generation: u64,
 }

@@ -210,6 +210,7 @@ impl World {
                 Output::Probe(_, next_hop) => {
                     if let Some(answer) = self.answer(node, node_at(next_hop.address)) {
                         rings.handle(now, Input::Answer(next_hop, answer));
+                        rings.handle(now, Input::Neighbour(next_hop, [node_at(next_hop.address); 6]));
                     }
                 }
                 Output::ReadConntrack => {
@@ -266,6 +267,8 @@ impl World {
                 let has_rules =
                     machine.rules.is_some() || machine.lost_rules.is_some_and(|at| self.now < at + NOTICED_WITHIN);
                 assert!(has_rules || !members.contains(other), "{}, and {other} has no rules", context());
+                let is_returned = machine.rules.is_none() || self.answer(*other, node) == Some(Answer::TwoWay);
+                assert!(is_returned, "seed {}: node {node} drops the packets that {other} passes", self.seed);
 
                 if machine.connections.contains(&service)
                     && !(is_one_way(other) && (is_full || self.has_recent_crash()))

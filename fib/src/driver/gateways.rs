@@ -11,13 +11,14 @@ use std::pin::pin;
 
 use futures::StreamExt as _;
 use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::LinkFlags;
 use rtnetlink::packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteVia};
-use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::{Handle, MulticastGroup};
 
 use super::follow::Table;
+use super::neighbours::{hardware_address, neighbour_request};
 use crate::routes::Gateway;
 
 impl Table for Vec<Gateway> {
@@ -79,20 +80,7 @@ fn set_mac(table: &mut [Gateway], neighbour: &NeighbourMessage, mac: Option<[u8;
 /// Hardware address of one neighbour, if the kernel knows it. A kernel before Linux 5.0 does not answer; there notifications
 /// are the only source.
 async fn get(mut handle: Handle, index: u32, address: IpAddr) -> Result<Option<[u8; 6]>, rtnetlink::Error> {
-    let mut message = NeighbourMessage::default();
-    message.header.ifindex = index;
-    let destination = match address {
-        IpAddr::V4(address) => {
-            message.header.family = AddressFamily::Inet;
-            NeighbourAddress::Inet(address)
-        }
-        IpAddr::V6(address) => {
-            message.header.family = AddressFamily::Inet6;
-            NeighbourAddress::Inet6(address)
-        }
-    };
-    message.attributes.push(NeighbourAttribute::Destination(destination));
-    let mut request = NetlinkMessage::from(RouteNetlinkMessage::GetNeighbour(message));
+    let mut request = NetlinkMessage::from(neighbour_request(index, address));
     request.header.flags = NLM_F_REQUEST;
     let mut answers = pin!(handle.request(request)?);
     while let Some(answer) = answers.next().await {
@@ -101,14 +89,6 @@ async fn get(mut handle: Handle, index: u32, address: IpAddr) -> Result<Option<[
         }
     }
     Ok(None)
-}
-
-/// Hardware address of a neighbour, if it is of Ethernet's size. A neighbour that has not answered has none.
-fn hardware_address(neighbour: &NeighbourMessage) -> Option<[u8; 6]> {
-    neighbour.attributes.iter().find_map(|attribute| match attribute {
-        NeighbourAttribute::LinkLayerAddress(address) => address.as_slice().try_into().ok(),
-        _ => None,
-    })
 }
 
 fn is_default(route: &RouteMessage) -> bool {

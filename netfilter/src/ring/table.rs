@@ -1,4 +1,7 @@
 //! [`Rules`] as a table of nftables. `tests/netns/ring.nft` shows one.
+//!
+//! A packet that is under way during a transaction may find a chain empty, or miss an element of a map (`nft_do_chain` of Linux 6.12 reads
+//! the generation once, and each lookup reads it again). Such a packet is dropped, since kube-proxy would reset its connection.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -6,7 +9,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
-use crate::numbers::{BEFORE_CONNTRACK, RINGS};
+use crate::numbers::{BEFORE_CONNTRACK, RINGS, RINGS_AT_START};
 use crate::probe::{self, Answer};
 use crate::statement::Field::{
     ConntrackState, ConntrackStatus, Destination, DestinationPort, InputInterface, InputType, Protocol, Source,
@@ -91,16 +94,10 @@ impl Rules {
 
 impl Builder<'_> {
     fn stray_packets(&mut self) {
-        // Destination unreachable, packet too big and time exceeded.
-        let icmp_errors = self.family.select::<&[u8]>(&[3, 11], &[1, 2, 3]);
-        self.table.hook("prerouting", Hook::Prerouting, RINGS);
-        self.rule("prerouting", [has_bit(ConntrackStatus, CONFIRMED), ACCEPT]);
-        self.rule("prerouting", [NotIn(&[Destination], "addresses"), ACCEPT]);
-        self.rule("prerouting", [has_bit(ConntrackState, UNTRACKED), ACCEPT]);
-        self.rule("prerouting", [is(Protocol, [TCP]), is_no_syn(), goto("stray")]);
-        self.rule("prerouting", [is(Protocol, [UDP]), In(SERVICE_PORT, "udp-ports"), goto("stray")]);
-        for kind in icmp_errors {
-            self.rule("prerouting", [self.family.is_icmp(), is(ICMP_TYPE, [*kind]), goto("stray")]);
+        self.base_chain("prerouting", RINGS);
+        // A packet may pass the new base chain just before a table is replaced, and the old one just after. Both are empty then.
+        if self.rules.is_starting {
+            self.base_chain("prerouting-again", RINGS_AT_START);
         }
 
         self.rule("stray", [Compare(Ttl, AtMost, vec![FINAL_TTL]), ACCEPT]);
@@ -111,7 +108,7 @@ impl Builder<'_> {
         self.rule("stray", [Compare(Ttl, AtMost, vec![CLIENT_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [Compare(Ttl, Above, vec![FIRST_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [VerdictMap(Destination, "rings")]);
-        self.rule("stray", [goto("unknown")]);
+        self.rule("stray", [DROP]);
 
         self.rule(PASSED_CHAIN, [Statement::RateOver(RATE_LIMIT), goto(DROPPED_CHAIN)]);
         self.rule(DROPPED_CHAIN, [Statement::Counter, DROP]);
@@ -129,10 +126,25 @@ impl Builder<'_> {
         self.address_set("addresses", self.rules.rings.keys());
     }
 
+    /// Adds a base chain that finds the stray packets.
+    fn base_chain(&mut self, name: &str, priority: i32) {
+        self.table.hook(name, Hook::Prerouting, priority);
+        self.rule(name, [has_bit(ConntrackStatus, CONFIRMED), ACCEPT]);
+        self.rule(name, [NotIn(&[Destination], "addresses"), ACCEPT]);
+        self.rule(name, [has_bit(ConntrackState, UNTRACKED), ACCEPT]);
+        self.rule(name, [is(Protocol, [TCP]), is_no_syn(), goto("stray")]);
+        self.rule(name, [is(Protocol, [UDP]), In(SERVICE_PORT, "udp-ports"), goto("stray")]);
+
+        // Destination unreachable, packet too big and time exceeded.
+        for kind in self.family.select::<&[u8]>(&[3, 11], &[1, 2, 3]) {
+            self.rule(name, [self.family.is_icmp(), is(ICMP_TYPE, [*kind]), goto("stray")]);
+        }
+    }
+
     fn rings(&mut self) {
         let mut rings = Set::new(&[Destination], SetKind::VerdictMap, []);
         for (address, ring) in &self.rules.rings {
-            if self.has_family(*address) && ring.next_hops().next().is_some() {
+            if self.has_family(*address) {
                 rings.elements.insert(octets(*address), Some(self.ring(ring)));
             }
         }
@@ -141,9 +153,13 @@ impl Builder<'_> {
 
     /// Adds the chain of a ring, which all addresses with the same members share.
     fn ring(&mut self, ring: &Ring) -> Verdict {
+        if ring.next_hops().next().is_none() {
+            return Verdict::Jump("unknown".to_owned());
+        }
+
         let name = format!("ring-{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(ring));
         if self.table.chains.contains_key(&name) {
-            return Verdict::Goto(name);
+            return Verdict::Jump(name);
         }
 
         let ttls = (0..=FIRST_TTL).rev().step_by(2).take(MAX_MEMBERS - 1);
@@ -157,14 +173,14 @@ impl Builder<'_> {
         } else {
             self.rule(&name, [goto("unknown")]);
         }
-        Verdict::Goto(name)
+        Verdict::Jump(name)
     }
 
     /// Adds the chain that sends packets to another node.
     fn next_hop(&mut self, NextHop { address, in_tunnel }: NextHop) -> Verdict {
         let name = format!("{}-{address}", if in_tunnel { "tunnel" } else { "link" }).replace(':', "_");
         if self.table.chains.contains_key(&name) {
-            return Verdict::Goto(name);
+            return Verdict::Jump(name);
         }
 
         let device = self.tunnel.filter(|_| in_tunnel);
@@ -174,7 +190,7 @@ impl Builder<'_> {
         self.rule(&name, [is_no_probe, jump(PASSED_CHAIN)]);
         // The copy is untracked, and the drop frees the unconfirmed entry of the original.
         self.rule(&name, [duplicate, DROP]);
-        Verdict::Goto(name)
+        Verdict::Jump(name)
     }
 
     fn senders(&mut self) {
@@ -201,7 +217,7 @@ impl Builder<'_> {
         let delay = Statement::Update(CLIENT, "delayed", self.rules.reset_delay);
         self.rule("unknown", [is(Protocol, [TCP]), NotIn(CLIENT, "seen"), remember, delay]);
         self.rule("unknown", [is(Protocol, [TCP]), In(CLIENT, "delayed"), DROP]);
-        self.rule("unknown", [set_ttl(FINAL_TTL)]);
+        self.rule("unknown", [set_ttl(FINAL_TTL), ACCEPT]);
 
         let clients = Set::new(CLIENT, SetKind::Dynamic(DELAYED_CONNECTIONS), []);
         for name in ["seen", "delayed"] {

@@ -86,6 +86,7 @@ fn rules() -> Rules {
         senders: [([2, 0, 0, 0, 0, 2], on_link("10.0.0.2")), ([2, 0, 0, 0, 0, 2], on_link("fd00::2"))].into(),
         uplinks: ["bond0".to_owned()].into(),
         reset_delay: Duration::from_millis(700),
+        is_starting: true,
         ..Rules::default()
     }
 }
@@ -160,7 +161,7 @@ async fn twenty_thousand_addresses_are_written_in_one_transaction() {
     let address = |host| Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, host).into();
     let rings = (0..20_000).map(|host| (address(host), Arc::clone(&ring))).collect();
     nftables.write(tables(&Rules { rings, ..rules() })).unwrap();
-    assert_eq!(sh("nft list map ip6 t rings").matches("goto").count(), 20_000);
+    assert_eq!(sh("nft list map ip6 t rings").matches("jump").count(), 20_000);
 }
 
 #[tokio::test]

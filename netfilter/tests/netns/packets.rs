@@ -17,7 +17,7 @@ use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::{DEADLINE, enter, ip, on_link, sh};
+use crate::{DEADLINE, Writer, enter, ip, on_link, sh};
 
 /// The Service's address, the node's, the member's and the client's, in each family.
 const ADDRESSES: [[&str; 4]; 2] =
@@ -28,8 +28,8 @@ const RST: u8 = 0x04;
 
 /// Three namespaces on one link. The thread ends up in the node's.
 struct Network {
-    node: crate::Writer,
-    member: crate::Writer,
+    node: Writer,
+    member: Writer,
     client: File,
     at_member: File,
     here: File,
@@ -344,4 +344,46 @@ async fn a_settled_node_resets_an_unknown_connection_at_its_first_packet() {
     let mut reply = [0; 40];
     UdpSocket::from(replies).recv(&mut reply).unwrap();
     assert_eq!((reply[33], network.crossings()), (RST, 30));
+}
+
+#[tokio::test]
+async fn no_packet_skips_its_ring_while_the_ring_changes_or_a_new_process_replaces_the_table() {
+    let Some(mut network) = Network::new(Duplication::Dup) else { return };
+    let [service, .., client] = ADDRESSES[0];
+    // These members keep every packet.
+    sh("for n in 4 5; do ip neighbour add 10.0.0.$n lladdr 02:00:00:00:00:0$n dev eth0; done");
+    sh("nft 'table ip proxy { chain c { type filter hook prerouting priority -100; udp dport 443 counter drop; }; }'");
+    let tables = |round: u32, is_starting| {
+        let ring = Ring { members: vec![on_link(&format!("10.0.0.{}", 4 + round % 2))], last: None };
+        let rings = [(ip(service), Arc::new(ring))].into();
+        Rules { rings, is_starting, local_addresses: vec![ip("10.0.0.1")], ..rules(1, 2) }
+            .tables(Duplication::Dup, None)
+    };
+    network.node.write(tables(1, false)).unwrap();
+
+    let socket = Arc::new(network.on_client(|| UdpSocket::bind((client, 2_000)).unwrap()));
+    socket.connect((service, PORT)).unwrap();
+    socket.send(b"").unwrap();
+    let flooding = Arc::downgrade(&socket);
+    let flood = std::thread::spawn(move || {
+        while let Some(socket) = flooding.upgrade() {
+            socket.send(b"").unwrap();
+        }
+    });
+
+    let skipped = || Writer::new("proxy").packets("c").unwrap();
+    for round in 0..2_000 {
+        network.node.write(tables(round, false)).unwrap();
+    }
+    let at_changes = skipped();
+    assert!(network.crossings() > 0);
+
+    for round in 0..300 {
+        let mut writer = Writer::new("t");
+        writer.write(tables(round, true)).unwrap();
+        writer.write(tables(round, false)).unwrap();
+    }
+    drop(socket);
+    flood.join().unwrap();
+    assert_eq!((at_changes, skipped() - at_changes), (0, 0));
 }

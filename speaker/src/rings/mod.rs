@@ -51,6 +51,8 @@ pub enum Input {
     Spec(Box<Spec>),
     /// The answer to a probe.
     Answer(NextHop, Answer),
+    /// The hardware address of a node that has answered, from the kernel's neighbour table.
+    Neighbour(NextHop, [u8; 6]),
     /// The result of [`Output::ReadConntrack`]: the number of connections to each address, and the time that the reading took.
     Connections(BTreeMap<IpAddr, u64>, Duration),
 }
@@ -142,6 +144,7 @@ impl Rings {
                     self.unsettle();
                 }
             }
+            Input::Neighbour(next_hop, mac) => self.is_dirty |= self.peers.set_neighbour(next_hop, mac),
             Input::Connections(counts, took) => self.is_dirty |= self.holdings.counted(now, &counts, took),
         }
     }
@@ -252,6 +255,10 @@ impl Rings {
     }
 
     fn rules(&self, members: &BTreeMap<IpAddr, Arc<Members>>) -> Rules {
+        let is_starting = !self.is_ready_for(START_DELAY);
+        // When a cut ends, the packets of other nodes' connections come before their gossip.
+        let awaits_members = !self.awaited.is_empty() || self.spec.is_in_minority;
+
         let mut rules = Rules {
             instance: self.spec.instance(),
             local_addresses: self.spec.local.addresses.clone(),
@@ -259,10 +266,9 @@ impl Rings {
             udp_ports: self.spec.kept_connections.udp_ports.clone(),
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
-            reset_delay: if self.is_ready_for(START_DELAY) { RESET_DELAY } else { START_DELAY },
-            is_settled: self.is_ready_for(START_DELAY) && self.settles_at <= self.now && self.awaited.is_empty()
- // When the cut ends, the packets of other nodes' connections come before their gossip.
- && !self.spec.is_in_minority,
+            reset_delay: if is_starting { START_DELAY } else { RESET_DELAY },
+            is_settled: !is_starting && !awaits_members && self.settles_at <= self.now,
+            is_starting,
             delay_generation: 0,
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.

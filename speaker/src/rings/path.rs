@@ -22,6 +22,8 @@ const WITHOUT_SPEAKER: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(super) struct Path {
     pub(super) next_hop: NextHop,
+    /// The hardware address in the kernel's neighbour table, at the last answer.
+    pub(super) mac: Option<[u8; 6]>,
     /// Number of probes for which the last [`Answer::TwoWay`] still counts.
     two_way: u8,
     /// The same for that answer or [`Answer::OneWay`].
@@ -37,7 +39,7 @@ pub(super) struct Path {
 
 impl Path {
     pub(super) const fn new(now: Instant, next_hop: NextHop) -> Self {
-        Self { next_hop, two_way: 0, one_way: 0, lost: 0, unanswered: 0, next_probe: now, is_stable: false }
+        Self { next_hop, mac: None, two_way: 0, one_way: 0, lost: 0, unanswered: 0, next_probe: now, is_stable: false }
     }
 
     /// The best answer that still counts.

@@ -150,6 +150,16 @@ impl Peers {
         is_changed
     }
 
+    /// Notes the hardware address of a next hop. Returns whether the senders may have changed.
+    pub(super) fn set_neighbour(&mut self, next_hop: NextHop, mac: [u8; 6]) -> bool {
+        let mut is_changed = false;
+        for peer in self.by_name.values_mut() {
+            let Some(path) = peer.paths.iter_mut().find(|path| path.next_hop == next_hop) else { continue };
+            is_changed |= path.mac.replace(mac) != Some(mac) && !peer.has_speaker();
+        }
+        is_changed
+    }
+
     /// Handles deadlines, and adds the probes to send to `due`. Returns whether anything has changed.
     pub(super) fn expire(&mut self, now: Instant, due: &mut Vec<NextHop>) -> bool {
         let count = self.by_name.len();
@@ -214,6 +224,11 @@ impl Peers {
                 if peer.remote(&spec.local).is_some() {
                     senders.insert((tunnel_mac(name), NextHop { address, in_tunnel: true }));
                 }
+            }
+
+            // A node outside gossip may still get the packets of clients. Its facts are missing after a restart here, or are old.
+            for path in peer.paths.iter().filter(|_| !peer.has_speaker()) {
+                senders.extend(path.mac.map(|mac| (mac, path.next_hop)));
             }
         }
         senders

@@ -46,6 +46,8 @@ pub struct Spec {
 pub struct LocalNode {
     /// The gossip address, and at most one of the other family on the same link.
     pub addresses: Vec<IpAddr>,
+    /// Index of that link.
+    pub index: u32,
     /// Hardware address of that link; `None`: it is no Ethernet.
     pub mac: Option<[u8; 6]>,
     /// The subnets of that link.
@@ -141,6 +143,7 @@ impl LocalNode {
         let mtu = uplinks.iter().filter_map(|name| Some(links.by_name(name)?.mtu)).max().unwrap_or(ETHERNET_MTU);
         Some(Self {
             addresses: [gossip].into_iter().chain(other).collect(),
+            index: link.index,
             mac: link.mac.filter(|_| link.arp && !link.loopback),
             subnets: link.addresses.iter().map(IpNet::trunc).collect(),
             carrier: link.carrier,

@@ -325,3 +325,27 @@ fn connections_survive_moves_to_and_from_a_speaker_of_0_3_0() {
     speaker.kill().unwrap();
     speaker.wait().unwrap();
 }
+
+#[test]
+fn speakers_that_restart_go_on_returning_the_packets_of_an_owner_without_gossip() {
+    let Some(mut scene) = Scene::new(3, &[]) else { return };
+    let first = scene.open(&[Traffic::Busy]);
+    let second = scene.drain(&first);
+    scene.open(&[Traffic::Busy]);
+    let owner = scene.drain(&second);
+
+    for hook in ["input", "output"] {
+        let chain = format!("chain c-{hook} {{ type filter hook {hook} priority 0; udp dport 7946 drop; }}");
+        shell(&scene.lab, &owner, &format!("nft 'table inet wall {{ {chain}; }}'"));
+    }
+    scene.lab.wait_for("the owner is alone", |lab| lab.members(&owner).filter(|members| members.len() == 1)).unwrap();
+
+    for node in [first, second] {
+        let handle = |lab: &Lab| shell(lab, &node, "nft --handle list table ip ferrolb-rings | sed --quiet 1p");
+        let before = handle(&scene.lab);
+        scene.lab.stop(&node).unwrap();
+        scene.lab.start(&node).unwrap();
+        scene.lab.wait_for("the new speaker has its own rules", |lab| (handle(lab) != before).then_some(())).unwrap();
+    }
+    scene.all_work("the restarts");
+}

@@ -7,11 +7,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolb_fib::driver::neighbour_mac;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
+use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::reconciler::REPAIR_PAUSE;
+use ferrolb_netfilter::ring::NextHop;
 use ferrolb_source::{Cluster, Location};
 use tokio::sync::{mpsc, watch};
 
@@ -191,12 +194,7 @@ impl Worker {
             let deadline = rings.next_deadline();
             tokio::select! {
                 biased;
-                (next_hop, answer) = kernel.probes.receive() => {
-                    if rings.spec().view.members.values().all(|member| member.addr.ip() != next_hop.address) {
-                        self.answers.try_send(next_hop.address).ok();
-                    }
-                    rings.handle(now(), Input::Answer(next_hop, answer));
-                }
+                (next_hop, answer) = kernel.probes.receive() => self.answered(&mut rings, next_hop, answer),
                 () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
                     self.data_plane.suits_rings(&self.links, &rings.spec().local)?;
@@ -217,6 +215,19 @@ impl Worker {
             if let Ok(Some(running)) = reading {
                 reading = running.advance(&mut rings);
             }
+        }
+    }
+
+    fn answered(&self, rings: &mut Rings, next_hop: NextHop, answer: Answer) {
+        if rings.spec().view.members.values().all(|member| member.addr.ip() != next_hop.address) {
+            self.answers.try_send(next_hop.address).ok();
+        }
+        rings.handle(now(), Input::Answer(next_hop, answer));
+
+        if !next_hop.in_tunnel
+            && let Some(mac) = neighbour_mac(rings.spec().local.index, next_hop.address)
+        {
+            rings.handle(now(), Input::Neighbour(next_hop, mac));
         }
     }
 

@@ -102,7 +102,7 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
         // The kernel demands an ID, although rules find the set by its name.
         SetAttribute::Id(0),
     ];
-    if set.key == [Field::InputInterface] {
+    if matches!(set.key, [Field::InputInterface | Field::InputType]) {
         // `NFTNL_UDATA_SET_KEYBYTEORDER` is `BYTEORDER_HOST_ENDIAN`.
         attributes.push(SetAttribute::UserData([&[0, 4], &1_u32.to_ne_bytes()[..]].concat()));
     }

@@ -103,7 +103,7 @@ impl Builder<'_> {
         self.rule("stray", [Compare(Ttl, AtMost, vec![FINAL_TTL]), ACCEPT]);
         // Also after the lease: other nodes need a moment to notice its end.
         self.rule("stray", [CompareBits(Ttl, vec![AT_MEMBER.0], Equal, vec![AT_MEMBER.1]), goto("to-sender")]);
-        self.rule("stray", [NotIn(&[InputInterface], "uplinks"), ACCEPT]);
+        self.rule("stray", [NotIn(&[InputInterface], "uplinks"), goto("other-link")]);
         self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), goto("unknown")]);
         self.rule("stray", [Compare(Ttl, AtMost, vec![CLIENT_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [Compare(Ttl, Above, vec![FIRST_TTL]), set_ttl(FIRST_TTL)]);
@@ -213,11 +213,18 @@ impl Builder<'_> {
             self.rule("unknown", [Compare(Ttl, NotEqual, vec![AT_LAST_MEMBER]), set_ttl(FINAL_TTL), ACCEPT]);
         }
 
+        self.rule("unknown", [jump("delay")]);
+        self.rule("unknown", [set_ttl(FINAL_TTL), ACCEPT]);
+
+        // The link may be an uplink that has just got another name. The set only ends this rule with the lease.
+        self.rule("other-link", [In(&[InputType], "link-types"), jump("delay")]);
+        let link_types = Set::new(&[InputType], SetKind::Lease(LEASE), [ETHERNET.to_ne_bytes().into()]);
+        self.table.sets.insert("link-types", link_types);
+
         let remember = Statement::Update(CLIENT, "seen", DELAYED_ONCE_IN);
         let delay = Statement::Update(CLIENT, "delayed", self.rules.reset_delay);
-        self.rule("unknown", [is(Protocol, [TCP]), NotIn(CLIENT, "seen"), remember, delay]);
-        self.rule("unknown", [is(Protocol, [TCP]), In(CLIENT, "delayed"), DROP]);
-        self.rule("unknown", [set_ttl(FINAL_TTL), ACCEPT]);
+        self.rule("delay", [is(Protocol, [TCP]), NotIn(CLIENT, "seen"), remember, delay]);
+        self.rule("delay", [is(Protocol, [TCP]), In(CLIENT, "delayed"), DROP]);
 
         let clients = Set::new(CLIENT, SetKind::Dynamic(DELAYED_CONNECTIONS), []);
         for name in ["seen", "delayed"] {

@@ -387,3 +387,22 @@ async fn no_packet_skips_its_ring_while_the_ring_changes_or_a_new_process_replac
     flood.join().unwrap();
     assert_eq!((at_changes, skipped() - at_changes), (0, 0));
 }
+
+#[tokio::test]
+async fn resets_are_delayed_at_an_uplink_whose_new_name_the_rules_lack_but_not_after_the_lease() {
+    let Some(mut network) = Network::new(Duplication::Dup) else { return };
+    let uplinks = ["old0".to_owned()].into();
+    network.node.write(Rules { uplinks, is_settled: true, ..rules(1, 2) }.tables(Duplication::Dup, None)).unwrap();
+    let [service, .., client] = ADDRESSES[0];
+    let replies = network.on_client(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::TCP)).unwrap());
+    replies.set_read_timeout(Some(DEADLINE)).unwrap();
+
+    network.send_raw(service, Protocol::TCP, &ack((ip(client), 2_000).into(), (ip(service), PORT).into())[20..]);
+    sh("for try in $(seq 600); do nft list set ip t seen | grep ' . 2000' && exit; sleep 0.1; done; false");
+    sh("nft flush set ip t link-types");
+    network.send_raw(service, Protocol::TCP, &ack((ip(client), 2_001).into(), (ip(service), PORT).into())[20..]);
+
+    let mut reply = [0; 40];
+    UdpSocket::from(replies).recv(&mut reply).unwrap();
+    assert_eq!((reply[33], u16::from_be_bytes([reply[22], reply[23]])), (RST, 2_001));
+}

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use nix::sys::signal::{SigSet, Signal};
+use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
@@ -107,6 +108,8 @@ async fn respond(mut stream: TcpStream, response: Vec<u8>) {
     if head.starts_with(ECHO) {
         echo(stream).await;
     } else if head.starts_with(DOWNLOAD) {
+        // Not the machine's default: after heavy loss, BBR can pause for half a minute between two packets. Every kernel permits Reno.
+        SockRef::from(&stream).set_tcp_congestion(b"reno").ok();
         while stream.write_all(&[b'.'; CHUNK]).await.is_ok() {
             sleep(CHUNK_INTERVAL).await;
         }

@@ -1,6 +1,6 @@
 //! BGP with the real daemons on both sides: routes at FRR and BIRD and in their kernels, and a client behind them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
 use std::net::IpAddr;
 use std::process::Stdio;
@@ -122,6 +122,21 @@ pub(crate) fn sessions(lab: &Lab, node: &str) -> Vec<Value> {
     bgp["peers"].as_array().unwrap().clone()
 }
 
+/// The number of times that each session of a node has been established, once all are.
+///
+/// A busy FRR 8.4 sometimes closes its first session before it has taken any route, so tests compare with the numbers after that.
+pub(crate) fn times_established(lab: &Lab, node: &str) -> BTreeMap<String, u64> {
+    let count = |peer: &Value| {
+        let times = peer["established"].as_u64().filter(|_| peer["state"] == "Established")?;
+        Some((peer["name"].as_str()?.to_owned(), times))
+    };
+    lab.wait_for("all sessions are established", |lab| {
+        let counts: BTreeMap<String, u64> = sessions(lab, node).iter().map(count).collect::<Option<_>>()?;
+        (!counts.is_empty()).then_some(counts)
+    })
+    .unwrap()
+}
+
 fn all_but(lab: &Lab, node: &str) -> Vec<String> {
     nodes(lab).into_iter().filter(|other| other != node).collect()
 }
@@ -134,6 +149,8 @@ fn routers_have_ecmp_over_all_nodes_until_the_service_goes_and_bfd_removes_a_dea
     for vip in vips(&lab) {
         client_is_served(&lab, vip);
     }
+    let established = times_established(&lab, "node-2");
+
     // FRR begins with BFD when the session is there.
     let peers = lab.wait_for("all sessions are watched by BFD", |lab| {
         let peers: Vec<Vec<Value>> = nodes(lab).iter().map(|node| sessions(lab, node)).collect();
@@ -171,8 +188,7 @@ fn routers_have_ecmp_over_all_nodes_until_the_service_goes_and_bfd_removes_a_dea
 
     service(&lab, "Cluster", &[]);
     routed_to(&lab, &[]);
-    let kept = sessions(&lab, "node-2");
-    assert!(kept.iter().all(|peer| peer["state"] == "Established" && peer["established"] == 1), "{kept:?}");
+    assert_eq!(times_established(&lab, "node-2"), established);
 }
 
 /// Records sessions and routes while a Service goes and comes; other programs read the files.
@@ -255,6 +271,7 @@ fn a_drained_node_leaves_its_routes_to_others_without_a_lost_connection_and_keep
     client_is_served(&lab, vip);
     let summary = "announced over BGP from node-1 to 4 of 4 peers";
     lab.wait_for(summary, |lab| (explained(lab, "node-1")["summary"] == summary).then_some(())).unwrap();
+    let established = times_established(&lab, "node-1");
     record_updates(&lab);
     assert!(!received_graceful_shutdown(&lab), "no node is draining yet");
 
@@ -298,8 +315,7 @@ fn a_drained_node_leaves_its_routes_to_others_without_a_lost_connection_and_keep
     probe.wait_until_steady(Duration::from_millis(500)).unwrap();
     let report = probe.finish().unwrap();
     assert_eq!(report.failures, 0, "{report:?}");
-    let kept = sessions(&lab, "node-1");
-    assert!(kept.iter().all(|peer| peer["state"] == "Established" && peer["established"] == 1), "{kept:?}");
+    assert_eq!(times_established(&lab, "node-1"), established);
 }
 
 fn knows_that_it_is_drained(lab: &Lab, node: &str) {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ferrolb_lab::{Lab, Options};
 use serde_json::Value;
 
-use crate::bgp::{lab_without_bfd, sessions, vtysh};
-use crate::common::{ferrolb, nodes};
+use crate::bgp::{lab_without_bfd, times_established, vtysh};
+use crate::common::ferrolb;
 
 const VIP: &str = "10.20.0.0/32";
 
@@ -82,11 +82,8 @@ fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
     service(&lab, &[("node-1", 3), ("node-2", 1)]);
     let both = |first: u64, second: u64| BTreeMap::from([("node-1".to_owned(), first), ("node-2".to_owned(), second)]);
     lab.wait_for("the nodes are next hops alike", |lab| (weights(lab) == both(1, 1)).then_some(())).unwrap();
-    lab.wait_for("the speakers report all sessions", |lab| {
-        let peers = nodes(lab).into_iter().flat_map(|node| sessions(lab, &node));
-        (peers.filter(|peer| peer["state"] == "Established").count() == 4).then_some(())
-    })
-    .unwrap();
+    let counts = || ["node-1", "node-2"].map(|node| (node, times_established(&lab, node)));
+    let established = counts();
 
     lab.apply("options.yaml", OPTIONS).unwrap();
     // FRR 8.4 scales the weights to a sum of 100, and 10.3 to a maximum of 254.
@@ -104,23 +101,19 @@ fn routers_connect_to_a_passive_speaker_and_give_each_node_its_share() {
         (shown.matches("BGP.med: 50").count() == 2 && shown.matches("(rt, 64512, 7)").count() == 2).then_some(())
     })
     .unwrap();
-    let of = |node: &str, name: &str| sessions(&lab, node).into_iter().find(|peer| peer["name"] == name).unwrap();
-    for node in nodes(&lab) {
-        for name in ["one", "two"] {
-            assert_eq!(of(&node, name)["established"], 1, "no option of these ends a session: {node} {name}");
-        }
-    }
+    assert_eq!(counts(), established, "no option of these ends a session");
 
     // From now on the router opens the connection.
     vtysh(&lab, &["configure terminal", "router bgp 64601", "no neighbor nodes passive"]);
     vtysh(&lab, &["clear bgp *"]);
-    for node in nodes(&lab) {
+    for (node, before) in established {
+        let once_more = format!("established {} times", before["one"] + 1);
         lab.wait_for(&format!("the router has connected to {node}"), |lab| {
-            let details = ferrolb(lab, &node, &["bgp", "peers", "one"]).ok()?;
-            (details.contains(":179 - 10.10.0.4:") && details.contains("established 2 times")).then_some(())
+            let details = ferrolb(lab, node, &["bgp", "peers", "one"]).ok()?;
+            (details.contains(":179 - 10.10.0.4:") && details.contains(&once_more)).then_some(())
         })
         .unwrap();
-        assert_eq!(of(&node, "two")["established"], 1, "{node}");
+        assert_eq!(times_established(&lab, node)["two"], before["two"], "{node}");
     }
     lab.wait_for("the shares are as before", |lab| three_to_one.contains(&weights(lab)).then_some(())).unwrap();
 }

@@ -3,7 +3,7 @@
 use ferrolb_lab::{Family, Lab, Options};
 use serde_json::Value;
 
-use crate::bgp::{lab, service, sessions, vtysh};
+use crate::bgp::{lab, service, sessions, times_established, vtysh};
 use crate::common::{ferrolb, nodes};
 
 /// The routers' own configuration expects the nodes in AS 64512: the first peer stays down until FRR's configuration changes.
@@ -74,6 +74,7 @@ fn a_router_is_met_inside_the_as_at_an_interface_and_as_if_it_were_far_away() {
         (inside && path["locPrf"] == 250).then_some(())
     })
     .unwrap();
+    let established = times_established(&lab, "node-1")["inside"];
 
     let expect = [
         "configure terminal",
@@ -112,5 +113,8 @@ fn a_router_is_met_inside_the_as_at_an_interface_and_as_if_it_were_far_away() {
     let of = |name: &str| sessions(&lab, "node-1").into_iter().find(|peer| peer["name"] == name);
     lab.wait_for("BFD watches over several hops", |_| (of("far")?["bfd"]["state"] == "Up").then_some(())).unwrap();
     let inside = of("inside").unwrap();
-    assert!(inside["state"] == "Established" && inside["established"] == 1, "a new peer is no concern of it: {inside}");
+    assert!(
+        inside["state"] == "Established" && inside["established"] == established,
+        "a new peer is no concern of it: {inside}"
+    );
 }

@@ -13,6 +13,8 @@ use crate::lab::Flows;
 const LIFETIME: usize = 6;
 /// Time for which a check waits while frames are lost on purpose. TCP may back off for minutes then, which is no violation.
 const TIMEOUT_WITH_LOSS: Duration = Duration::from_secs(2);
+/// The same otherwise. An earlier loss may have raised TCP's retransmission timeout to its limit of 120 s.
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The connections of a run.
 pub(super) struct Survival {
@@ -47,14 +49,13 @@ impl Survival {
 
     /// Checks the connections after a fault, and returns their number; the inner error is the violation.
     pub(super) fn check(&mut self, is_lossy: bool) -> Result<Result<usize, String>, Error> {
-        self.open = if is_lossy { self.flows.check_within(TIMEOUT_WITH_LOSS)? } else { self.flows.check()? };
+        self.open = self.flows.check_within(if is_lossy { TIMEOUT_WITH_LOSS } else { TIMEOUT })?;
 
         let mut broken = Vec::new();
         for flow in self.open.iter().filter(|flow| flow.error.is_some() || (flow.is_stalled && !is_lossy)) {
-            let Flow { id, traffic, target, .. } = flow;
             let nodes = self.flows.carriers(flow).unwrap_or_default().join(" and ");
             let error = flow.error.as_deref().unwrap_or("no answer");
-            broken.push(format!("{traffic:?} connection {id} to {target} through {nodes}: {error}"));
+            broken.push(format!("through {nodes}: {error} ({flow:?})"));
         }
         if broken.is_empty() {
             return Ok(Ok(self.open.len()));

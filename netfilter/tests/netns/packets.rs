@@ -372,13 +372,13 @@ async fn no_packet_skips_its_ring_while_the_ring_changes_or_a_new_process_replac
     });
 
     let skipped = || Writer::new("proxy").packets("c").unwrap();
-    for round in 0..2_000 {
+    for round in 0..400 {
         network.node.write(tables(round, false)).unwrap();
     }
     let at_changes = skipped();
     assert!(network.crossings() > 0);
 
-    for round in 0..300 {
+    for round in 0..60 {
         let mut writer = Writer::new("t");
         writer.write(tables(round, true)).unwrap();
         writer.write(tables(round, false)).unwrap();

@@ -1,6 +1,6 @@
 //! [`Rules`] as a table of nftables. `tests/netns/ring.nft` shows one.
 //!
-//! A packet that is under way during a transaction may find a chain empty, or miss an element of a map (`nft_do_chain` of Linux 6.12 reads
+//! A packet that is under way during a transaction may find a chain empty, or miss an element of a map (Linux's `nft_do_chain` reads
 //! the generation once, and each lookup reads it again). Such a packet is dropped, since kube-proxy would reset its connection.
 
 use std::collections::BTreeMap;

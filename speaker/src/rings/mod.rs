@@ -37,6 +37,8 @@ pub use self::spec::{LocalNode, Spec};
 pub const RESET_DELAY: Duration = Duration::from_millis(700);
 /// The delay of a reset until gossip has been ready for this time: routers may send packets before the other nodes are known.
 const START_DELAY: Duration = Duration::from_secs(5);
+/// The delay of a reset while this node's own link is cut off: every member is silent then, but packets of clients may still arrive.
+const CUT_OFF_DELAY: Duration = Duration::from_secs(30);
 /// Time after a change of the nodes for which resets are delayed.
 const SETTLES_IN: Duration = Duration::from_secs(5);
 /// The same after a member has gone. It may be behind a partition with connections, whose packets come before the news of its return.
@@ -257,7 +259,14 @@ impl Rings {
     fn rules(&self, members: &BTreeMap<IpAddr, Arc<Members>>) -> Rules {
         let is_starting = !self.is_ready_for(START_DELAY);
         // When a cut ends, the packets of other nodes' connections come before their gossip.
-        let awaits_members = !self.awaited.is_empty() || self.spec.is_in_minority;
+        let awaits_members = !self.awaited.is_empty() || self.spec.is_in_minority || self.spec.local.is_cut_off;
+        let reset_delay = if self.spec.local.is_cut_off {
+            CUT_OFF_DELAY
+        } else if is_starting {
+            START_DELAY
+        } else {
+            RESET_DELAY
+        };
 
         let mut rules = Rules {
             instance: self.spec.instance(),
@@ -266,14 +275,15 @@ impl Rings {
             udp_ports: self.spec.kept_connections.udp_ports.clone(),
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
-            reset_delay: if is_starting { START_DELAY } else { RESET_DELAY },
+            reset_delay,
             is_settled: !is_starting && !awaits_members && self.settles_at <= self.now,
             is_starting,
             delay_generation: 0,
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.
         if let Some((before, _)) = &self.kernel {
-            rules.delay_generation = before.delay_generation + u64::from(has_new_member(before, &rules));
+            let delays_again = has_new_member(before, &rules) || reset_delay > before.reset_delay;
+            rules.delay_generation = before.delay_generation + u64::from(delays_again);
         }
         rules
     }

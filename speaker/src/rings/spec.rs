@@ -54,8 +54,8 @@ pub struct LocalNode {
     pub subnets: Vec<IpNet>,
     /// MTU of that link, which is the size of probes.
     pub link_mtu: u16,
-    /// Whether that link has a carrier.
-    pub carrier: bool,
+    /// Whether that link has lost its carrier or the gossip address.
+    pub is_cut_off: bool,
     /// Names of the links at which packets of clients arrive.
     pub uplinks: BTreeSet<String>,
     /// The largest MTU of those.
@@ -146,7 +146,7 @@ impl LocalNode {
             index: link.index,
             mac: link.mac.filter(|_| link.arp && !link.loopback),
             subnets: link.addresses.iter().map(IpNet::trunc).collect(),
-            carrier: link.carrier,
+            is_cut_off: !link.carrier,
             // The link may be the loopback.
             link_mtu: link.mtu.min(mtu).try_into().unwrap_or(u16::MAX),
             mtu,

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
+use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
 use serde_json::Value;
 
 use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
@@ -348,4 +348,25 @@ fn speakers_that_restart_go_on_returning_the_packets_of_an_owner_without_gossip(
         scene.lab.wait_for("the new speaker has its own rules", |lab| (handle(lab) != before).then_some(())).unwrap();
     }
     scene.all_work("the restarts");
+}
+
+#[test]
+fn the_last_speaker_resets_no_moved_connection_while_it_lacks_its_own_address() {
+    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    let first = scene.owner_beside("");
+    scene.lab.endpoints_on(std::slice::from_ref(&first)).unwrap();
+    scene.open(&[Traffic::Busy]);
+    scene.lab.stop(&first).unwrap();
+    let owner = scene.owner_beside(&first);
+
+    // IPv6 keeps its default route, by which a reset would reach the client.
+    shell(&scene.lab, &owner, "ip -4 address flush dev eth0; ip -6 address flush dev eth0 scope global");
+    // The length of the fault: several retransmissions after the last probe has failed.
+    scene.flows.check_within(Duration::from_secs(8)).unwrap();
+
+    // IPv6 first: a gossip link without an address of a family has no rings for it.
+    let ipv6 = scene.lab.layout().node(&owner).unwrap().addresses[1];
+    shell(&scene.lab, &owner, &format!("ip address add {ipv6}/64 dev eth0 nodad"));
+    scene.lab.carrier(&owner, Carrier::Up).unwrap();
+    scene.all_work("the return of the address");
 }

@@ -243,6 +243,8 @@ impl Worker {
                 LocalNode::new(gossip.ip(), internal_ips, &links, &gateways, |name| excluded.contains(name))
             {
                 self.local = Some(LocalNode { tunnel_port, ..local });
+            } else if let Some(local) = &mut self.local {
+                local.is_cut_off = true;
             }
             self.links = links;
             if let Some(local) = self.local.clone() {

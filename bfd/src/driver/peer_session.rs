@@ -78,6 +78,25 @@ impl PeerSession {
         }
     }
 
+    /// Whether the remote system cannot tell this session from one with `other`: one names the source address that the kernel
+    /// selects for the other.
+    pub(super) fn has_path_of(&self, other: &Peer) -> bool {
+        let Endpoint { peer, interface, .. } = &self.endpoint;
+        if peer.address != other.address || peer.interface != other.interface || peer.vrf != other.vrf {
+            return false;
+        }
+
+        let source = Sender::source(peer, *interface);
+        source.is_some() && source == Sender::source(other, *interface)
+    }
+
+    /// Continues the session as that of a peer with the same path. Its counters start at zero, as for any new peer.
+    pub(super) fn set_peer(&mut self, peer: Peer) {
+        self.endpoint.peer = Arc::new(peer);
+        self.sender = None;
+        self.session.clear_counters();
+    }
+
     pub(super) fn end(&mut self, now: Instant) {
         self.ending = true;
         self.session.handle(now, Input::Disable);

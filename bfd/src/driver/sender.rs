@@ -10,7 +10,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::error::SocketError;
 use super::peer::Peer;
-use crate::wire::{LEN, TTL};
+use crate::wire::{LEN, SINGLE_HOP_PORT, TTL};
 
 /// Source ports: 49152 to 65535.
 const FIRST_PORT: u16 = 49152;
@@ -61,6 +61,15 @@ impl Sender {
         }
         let port = bind(&socket, peer, scope, used_ports, start)?;
         Ok(Self { socket, target, port })
+    }
+
+    /// The source address that packets to a peer get now; `None`: none can be sent.
+    pub(super) fn source(peer: &Peer, scope: Option<u32>) -> Option<IpAddr> {
+        let Self { socket, mut target, .. } = Self::open(peer, scope, &BTreeSet::new(), 0).ok()?;
+        target.set_port(SINGLE_HOP_PORT);
+        // Connecting a UDP socket selects the source address, and sends nothing.
+        socket.connect(&target.into()).ok()?;
+        Some(socket.local_addr().ok()?.as_socket()?.ip())
     }
 
     /// Sends a packet to a port of the peer. After an error the socket must be reopened. `Ok(false)`: the packet was

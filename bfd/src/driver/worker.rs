@@ -166,12 +166,26 @@ impl Worker {
         }
         self.changed = true;
         let mut missing: BTreeMap<&Peer, &Parameters> = sessions.iter().collect();
+        let mut removed = Vec::new();
         for session in self.sessions.values_mut() {
             match missing.remove(&*session.endpoint.peer) {
                 Some(parameters) => session.configure(now, *parameters),
+                None => removed.push(session),
+            }
+        }
+
+        // A peer has one session for each path (RFC 5881 section 3). AdminDown from an old session would bring the new one down.
+        for session in removed {
+            let same_path = missing.keys().copied().find(|peer| session.has_path_of(peer));
+            match same_path.and_then(|peer| missing.remove_entry(peer)) {
+                Some((peer, parameters)) => {
+                    session.set_peer(peer.clone());
+                    session.configure(now, *parameters);
+                }
                 None => session.end(now),
             }
         }
+
         for (peer, parameters) in missing {
             let discriminator = self.fresh_discriminator();
             let session = Session::new(now, parameters.session, discriminator, rand::rng().random());

@@ -156,6 +156,11 @@ impl Session {
         self.state == State::AdminDown && self.signal_until.is_none()
     }
 
+    /// Sets all counters to zero.
+    pub fn clear_counters(&mut self) {
+        self.counters = Counters::default();
+    }
+
     /// Status of the session.
     pub fn status(&self) -> Status {
         let known = self.knows_peer();

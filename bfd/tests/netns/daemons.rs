@@ -48,6 +48,7 @@ const FEATURES: &[Feature] = &[
     row("A directly connected router uses multihop BFD: ferrolb does too", multihop),
     row("Intervals of ferrolb changed while the session is up (Poll Sequence): no flap", local_intervals_changed),
     row("Intervals of the router changed while the session is up: no flap", remote_intervals_changed),
+    row("`sourceAddress` is set to the address in use, and removed again: no flap", source_named),
     row("The router is suspended: down; resumed: up again", suspended),
     row("The router is killed: down; restarted: up again", restarted),
     row("Packets of ferrolb are lost: the router signals Down; up again after that", lost),
@@ -224,6 +225,20 @@ fn remote_intervals_changed(kind: Kind) {
         if let Daemon::Frr(bfdd) = daemon {
             assert!(!bfdd.log().contains("up -> down"), "nor did bfdd see one");
         }
+    });
+}
+
+fn source_named(kind: Kind) {
+    run(needs(kind), async {
+        let Setup { daemon, ours, .. } = &setup(kind).await;
+        let before = ours.up(&peer()).await.status;
+        // The new interval shows that packets still pass in both directions.
+        for (peer, interval) in [(Peer::new(peer().address), 150), (peer(), 100)] {
+            ours.watch(&peer, interval);
+            let status = ours.agreed(&peer, interval, interval).await.status;
+            assert_eq!((status.discriminator, status.since), (before.discriminator, before.since));
+        }
+        daemon.wait_up().await;
     });
 }
 

@@ -166,3 +166,27 @@ fn stop_ends_at_once_without_a_peer_to_signal() {
     fixture.desired.send_modify(|desired| desired.stop = true);
     assert!(!fixture.worker.turn(), "a peer that wants no packets gets none");
 }
+
+#[test]
+fn session_continues_with_new_counters_only_if_its_source_address_stays_the_same() {
+    for (source, continues) in [(Ipv4Addr::LOCALHOST, true), (Ipv4Addr::new(127, 0, 0, 3), false)] {
+        let mut fixture = Fixture::up();
+        for state in [State::Down, State::Init] {
+            fixture.send(state);
+            assert!(fixture.worker.turn());
+        }
+        let before = fixture.status().expect("a session").status;
+        assert_eq!((before.state, before.counters.failures), (State::Up, 1));
+
+        let peer = Peer::new(PEER.into()).from(source.into());
+        fixture.desired.send_modify(|desired| {
+            desired.sessions = Arc::new(desired.sessions.values().map(|same| (peer.clone(), *same)).collect());
+        });
+        assert!(fixture.worker.turn());
+
+        let after = fixture.observed.borrow().sessions[&peer].status;
+        assert_eq!(after.state == State::Up, continues, "{source}");
+        assert_eq!(after.discriminator == before.discriminator, continues, "{source}");
+        assert_eq!(after.counters.failures, 0, "BGP would take an old failure for a new one");
+    }
+}

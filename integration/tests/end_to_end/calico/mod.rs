@@ -197,7 +197,12 @@ fn received(lab: &Lab, router: &str) -> [u32; 2] {
 /// The node's address and port in a router's BGP connection.
 fn connection(lab: &Lab, router: &str) -> String {
     let sockets = shell(lab, router, "ss --no-header --tcp --numeric state established sport = :179");
-    sockets.split_whitespace().nth(3).unwrap().to_owned()
+    let Some(node) = sockets.split_whitespace().nth(3) else {
+        let logs =
+            ["speaker-node-1", &format!("bird-{router}")].map(|name| lab.logs(name).unwrap().unwrap_or_default());
+        panic!("{router} has no BGP connection:\n{}", logs.concat());
+    };
+    node.to_owned()
 }
 
 #[test]

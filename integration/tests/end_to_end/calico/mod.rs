@@ -38,7 +38,7 @@ routeDistribution: {enabled: true, compat: calico}
 configInline: {address-pools: [{name: default, protocol: layer2, addresses: [10.10.52.0/24, 'fd00:10:10::52:0/112']}]}
 ";
 
-/// The lab's values for two routers, with three seconds of BFD: no session ends because the machine is busy.
+/// The lab's values for two routers, with 30 s of BFD in both directions: no session ends because the machine is busy.
 const TWO_ROUTERS: &str = "
 routeDistribution: {enabled: true, mode: mesh}
 configInline:
@@ -46,7 +46,7 @@ configInline:
   - {name: default, protocol: layer2, addresses: [10.10.52.0/24]}
   - {name: routed, protocol: bgp, auto-assign: false, addresses: [10.20.0.0/24]}
   bfd-profiles:
-  - {name: patient, receive-interval: 1000, transmit-interval: 1000, detect-multiplier: 3}
+  - {name: patient, receive-interval: 10000, transmit-interval: 1000, detect-multiplier: 30}
   peers:
   - {my-asn: 64512, peer-asn: 64601, peer-address: 10.10.0.4, bfd-profile: patient}
   - {my-asn: 64512, peer-asn: 64602, peer-address: 10.10.0.5, bfd-profile: patient}

@@ -40,7 +40,7 @@ configInline: {address-pools: [{name: default, protocol: layer2, addresses: [10.
 
 /// The lab's values for two routers, with 30 s of BFD in both directions: no session ends because the machine is busy.
 const TWO_ROUTERS: &str = "
-routeDistribution: {enabled: true, mode: mesh}
+routeDistribution: {enabled: true, compat: calico}
 configInline:
   address-pools:
   - {name: default, protocol: layer2, addresses: [10.10.52.0/24]}
@@ -195,14 +195,9 @@ fn received(lab: &Lab, router: &str) -> [u32; 2] {
 }
 
 /// The node's address and port in a router's BGP connection.
-fn connection(lab: &Lab, router: &str) -> String {
+fn connection(lab: &Lab, router: &str) -> Option<String> {
     let sockets = shell(lab, router, "ss --no-header --tcp --numeric state established sport = :179");
-    let Some(node) = sockets.split_whitespace().nth(3) else {
-        let logs =
-            ["speaker-node-1", &format!("bird-{router}")].map(|name| lab.logs(name).unwrap().unwrap_or_default());
-        panic!("{router} has no BGP connection:\n{}", logs.concat());
-    };
-    node.to_owned()
+    sockets.split_whitespace().nth(3).map(str::to_owned)
 }
 
 #[test]
@@ -213,15 +208,16 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
     let options = Options {
         nodes: 1,
         routers: vec![Router::Bird; 2],
-        values: Some(TWO_ROUTERS.to_owned()),
+        values: Some(VALUES.to_owned()),
         routes: Some(RouteMode::Mesh),
         speaker_flags: vec!["--compat=calico".to_owned()],
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
     felix::program(&lab, 1);
-    let values = lab.read("values.yaml").unwrap().unwrap();
-    lab.apply("values.yaml", &values.replacen("mode: mesh", "compat: calico", 1)).unwrap();
+    // The first sessions start with the whole configuration, so that the routers count nothing of an earlier one.
+    lab.stop("node-1").unwrap();
+    lab.apply("values.yaml", TWO_ROUTERS).unwrap();
     lab.apply("nodes.yaml", &nodes(&lab, &[None])).unwrap();
     let resources = |actions: [&str; 2]| {
         let of_router = |(number, action): (u8, &str)| {
@@ -236,24 +232,28 @@ fn a_change_of_a_filter_or_a_peer_costs_the_sessions_with_other_routers_no_messa
         let services = "{asNumber: 64512, serviceClusterIPs: [{cidr: 10.96.0.0/12}]}";
         RESOURCES.replace("{asNumber: 64512}", services) + &(1..).zip(actions).map(of_router).collect::<String>()
     };
+    let has_route = |router: &str| shell(&lab, router, "ip route show 10.244.1.0/24").contains("via 10.10.0.11");
     // The routers count, not the speaker: its metrics trail its messages.
     let has_received = |router: &str, expected: [u32; 2], reaches_pods: bool| {
         lab.wait_for(&format!("{router} has received {expected:?}"), |lab| {
-            let has_route = shell(lab, router, "ip route show 10.244.1.0/24").contains("via 10.10.0.11");
-            (received(lab, router) == expected && has_route == reaches_pods).then_some(())
+            (received(lab, router) == expected && has_route(router) == reaches_pods).then_some(())
         })
         .unwrap_or_else(|error| panic!("{error}: {:?}", received(&lab, router)));
-        connection(&lab, router)
+        connection(&lab, router).unwrap()
     };
     // The second route is the network of Services, which shows that Calico's resources are in force.
     lab.apply("calico.yaml", &resources(["Accept", "Accept"])).unwrap();
+    lab.start("node-1").unwrap();
     let [first, second] = ["tor-1", "tor-2"].map(|router| has_received(router, [2, 0], true));
     lab.apply("calico.yaml", &resources(["Reject", "Accept"])).unwrap();
     assert_eq!(has_received("tor-1", [2, 1], false), first, "a filter costs one withdrawal, and no session");
     lab.apply("calico.yaml", &resources(["Reject", "Accept"]).replace("filters: [to-1]", "maxRestartTime: 30s"))
         .unwrap();
-    assert_ne!(has_received("tor-1", [2, 0], true), first, "the restart time is part of the OPEN");
-    assert_eq!((received(&lab, "tor-2"), connection(&lab, "tor-2")), ([2, 0], second), "the other router");
+    // BIRD keeps its counters if it accepts the new connection before it has read the NOTIFICATION on the old one.
+    let has_new_session = |lab: &Lab| (connection(lab, "tor-1")? != first && has_route("tor-1")).then_some(());
+    lab.wait_for("a new session has the restart time in its OPEN", has_new_session).unwrap();
+    let logs = || ["speaker-node-1", "bird-tor-2"].map(|name| lab.logs(name).unwrap().unwrap_or_default()).concat();
+    assert_eq!((received(&lab, "tor-2"), connection(&lab, "tor-2")), ([2, 0], Some(second)), "{}", logs());
 
     // The network of Services is advertised, too. What a router sends to an address without one does not go back.
     let from_router = |address: &str| {

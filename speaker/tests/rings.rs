@@ -206,7 +206,10 @@ impl World {
         let mut facts = before.clone();
         while let Some(output) = rings.poll() {
             match output {
-                Output::Kernel(rules, _) => self.machine(node).rules = Some(rules),
+                Output::Kernel(rules, _) => {
+                    self.check_packets_under_way(node, &rules);
+                    self.machine(node).rules = Some(rules);
+                }
                 Output::Probe(_, next_hop) => {
                     if let Some(answer) = self.answer(node, node_at(next_hop.address)) {
                         rings.handle(now, Input::Answer(next_hop, answer));
@@ -225,6 +228,20 @@ impl World {
         self.machine(node).speaker = Speaker::Running(rings, facts);
         if has_new_facts {
             self.changed();
+        }
+    }
+
+    /// Checks that a packet which begins its round under a node's rules, and ends it under `after`, passes each member or is delayed.
+    fn check_packets_under_way(&self, node: u8, after: &Rules) {
+        let Some(before) = &self.machines[&node].rules else { return };
+        let is_delayed = after.is_starting || (!after.is_settled && after.delay_generation != before.delay_generation);
+        for (service, old) in &before.rings {
+            let new = &after.rings[service];
+            for passed in 1..=old.members.len() {
+                let round: Vec<_> = old.members[..passed].iter().chain(new.members.iter().skip(passed)).collect();
+                let is_complete = new.members.iter().all(|member| round.contains(&member));
+                assert!(is_complete || is_delayed, "seed {}: node {node} goes from {old:?} to {new:?}", self.seed);
+            }
         }
     }
 

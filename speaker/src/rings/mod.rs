@@ -238,7 +238,12 @@ impl Rings {
         self.peers.set_in_use(self.now, &members::in_use(&self.spec, &members));
 
         if !self.has_inherited || self.is_ready_for(FIRST_PROBES) {
-            let kernel = (Arc::new(self.rules(&members)), self.peers.tunnel(&self.spec));
+            let may_skip_member = self.kernel.as_ref().is_some_and(|(before, _)| may_skip_member(before, &members));
+            if may_skip_member {
+                self.settles_at = self.now + SETTLES_IN;
+            }
+
+            let kernel = (Arc::new(self.rules(&members, may_skip_member)), self.peers.tunnel(&self.spec));
             if self.kernel.as_ref() != Some(&kernel) {
                 self.outputs.push_front(Output::Kernel(Arc::clone(&kernel.0), kernel.1.clone()));
                 self.kernel = Some(kernel);
@@ -256,7 +261,7 @@ impl Rings {
         self.outputs.push_back(Output::Status(Arc::new(status)));
     }
 
-    fn rules(&self, members: &BTreeMap<IpAddr, Arc<Members>>) -> Rules {
+    fn rules(&self, members: &BTreeMap<IpAddr, Arc<Members>>, may_skip_member: bool) -> Rules {
         let is_starting = !self.is_ready_for(START_DELAY);
         // When a cut ends, the packets of other nodes' connections come before their gossip.
         let awaits_members = !self.awaited.is_empty() || self.spec.is_in_minority || self.spec.local.is_cut_off;
@@ -282,19 +287,22 @@ impl Rings {
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.
         if let Some((before, _)) = &self.kernel {
-            let delays_again = has_new_member(before, &rules) || reset_delay > before.reset_delay;
+            let delays_again = may_skip_member || reset_delay > before.reset_delay;
             rules.delay_generation = before.delay_generation + u64::from(delays_again);
         }
         rules
     }
 }
 
-fn has_new_member(before: &Rules, after: &Rules) -> bool {
-    for (address, ring) in &after.rings {
-        if let Some(known) = before.rings.get(address).filter(|known| *known != ring)
-            && ring.next_hops().any(|member| known.next_hops().all(|other| other != member))
-        {
-            return true;
+/// Whether a ring has a member that is new, or has moved forward. A packet that is under way continues at the position that its TTL
+/// names, so it may miss that member.
+fn may_skip_member(before: &Rules, after: &BTreeMap<IpAddr, Arc<Members>>) -> bool {
+    for (address, members) in after {
+        let Some(known) = before.rings.get(address).filter(|known| **known != members.ring) else { continue };
+        for (position, member) in members.ring.next_hops().enumerate() {
+            if known.next_hops().take(position + 1).all(|other| other != member) {
+                return true;
+            }
         }
     }
     false

@@ -9,6 +9,7 @@ mod gateways;
 mod kernel;
 mod links;
 mod local_route;
+mod lookup;
 mod neighbours;
 mod netlink;
 mod notifications;
@@ -31,10 +32,11 @@ pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
+pub use self::lookup::takes_default_route;
 pub use self::neighbours::neighbour_mac;
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
-pub use self::veth::{create_veth_pair, remove_veth_pair};
+pub use self::veth::{create_veth_pair, remove_veth_pair, route_to_veth};
 
 use crate::links::Links;
 use crate::routes::{Gateway, OtherRoute};

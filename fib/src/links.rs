@@ -2,7 +2,8 @@
 
 mod announcing;
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
@@ -41,6 +42,8 @@ pub struct Link {
     pub mtu: u32,
     /// Addresses with their prefix lengths, in order.
     pub addresses: Vec<IpNet>,
+    /// Prefixes and metrics of the link's default routes and on-link routes in the main table.
+    pub routes: BTreeSet<(IpNet, u32)>,
 }
 
 /// Kind of a link (`IFLA_INFO_KIND`).
@@ -66,12 +69,35 @@ pub enum Kind {
 }
 
 impl Link {
-    /// The addresses that give the link a subnet: not those of a single host, nor link-local ones.
+    /// The addresses that give the link a subnet. One without a prefix, as from DHCPv6, has that of its on-link route (RFC 5942).
     pub fn subnets(&self) -> impl Iterator<Item = IpNet> {
-        self.addresses.iter().copied().filter(|address| match address {
-            IpNet::V4(net) => net.prefix_len() < 32 && !net.addr().is_link_local(),
-            IpNet::V6(net) => net.prefix_len() < 128 && !net.addr().is_unicast_link_local(),
-        })
+        let mut subnets: Vec<IpNet> = self.addresses.iter().copied().filter(is_subnet).collect();
+        for (prefix, _) in self.routes.iter().rev().filter(|(prefix, _)| is_subnet(prefix)) {
+            for address in self.addresses.iter().map(IpNet::addr).filter(|address| prefix.contains(address)) {
+                if !subnets.iter().any(|subnet| subnet.contains(&address)) {
+                    subnets.extend(IpNet::new(address, prefix.prefix_len()));
+                }
+            }
+        }
+        subnets.into_iter()
+    }
+
+    /// The prefixes of the link's subnets and on-link routes, each with its lowest metric.
+    pub fn on_link(&self) -> BTreeMap<IpNet, u32> {
+        let mut prefixes: BTreeMap<IpNet, u32> = self.subnets().map(|subnet| (subnet.trunc(), u32::MAX)).collect();
+        prefixes.extend(self.routes.iter().rev().copied().filter(|(prefix, _)| is_subnet(prefix)));
+        prefixes
+    }
+
+    /// Whether a host with this address would be a neighbour on the link.
+    pub fn is_on_link(&self, address: IpAddr) -> bool {
+        let routes = self.routes.iter().map(|(prefix, _)| prefix);
+        self.addresses.iter().chain(routes).any(|prefix| is_subnet(prefix) && prefix.contains(&address))
+    }
+
+    /// The lowest metric of the link's default routes.
+    pub fn default_metric(&self) -> Option<u32> {
+        self.routes.iter().filter(|(prefix, _)| prefix.prefix_len() == 0).map(|(_, metric)| *metric).min()
     }
 
     /// An Ethernet device that is up and has no address yet.
@@ -91,6 +117,7 @@ impl Link {
             parent: None,
             mtu: 1500,
             addresses: Vec::new(),
+            routes: BTreeSet::new(),
         }
     }
 
@@ -106,7 +133,7 @@ impl Link {
 /// A change of a link or of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// A link was added or has new properties. [`Link::addresses`] is ignored: addresses have changes of their own.
+    /// A link was added or has new properties. Its addresses and routes are ignored: they have changes of their own.
     Link(Link),
     /// The link of this index was removed.
     LinkRemoved(u32),
@@ -116,6 +143,15 @@ pub enum Change {
         index: u32,
         /// The address.
         address: IpNet,
+    },
+    /// A link got one of its [routes](Link::routes), or lost it.
+    Route {
+        /// Index of the link.
+        index: u32,
+        /// Prefix and metric.
+        route: (IpNet, u32),
+        /// Whether the route exists now.
+        exists: bool,
     },
     /// A link lost an address.
     AddressRemoved {
@@ -153,6 +189,26 @@ impl Links {
         self.get(link.master?).filter(|master| master.kind == Kind::Vrf)
     }
 
+    /// Whether `link` is a bridge without a default route, all of whose ports are those of containers.
+    pub fn is_container_bridge(&self, link: &Link) -> bool {
+        let is_of_container =
+            |port: &Link| matches!(&port.kind, Kind::Other(kind) if kind == "veth" || kind == "netkit");
+        link.kind == Kind::Bridge
+            && link.default_metric().is_none()
+            && self.iter().filter(|port| port.master == Some(link.index)).all(is_of_container)
+    }
+
+    /// The link by which the kernel reaches a neighbour with this address, with or without carrier.
+    pub fn to_neighbour(&self, address: IpAddr) -> Option<&Link> {
+        let mut found = Vec::new();
+        for link in self.iter().filter(|link| link.up && !link.loopback) {
+            for (prefix, metric) in link.on_link().into_iter().filter(|(prefix, _)| prefix.contains(&address)) {
+                found.push((Reverse(prefix.prefix_len()), metric, link.index));
+            }
+        }
+        self.get(found.into_iter().min()?.2)
+    }
+
     /// All links, by index.
     pub fn iter(&self) -> impl Iterator<Item = &Link> {
         self.by_index.values()
@@ -173,6 +229,11 @@ impl Links {
     pub fn apply(&mut self, change: Change) -> bool {
         match change {
             Change::Link(link) => self.set(link),
+            Change::Route { index, route, exists } => match self.by_index.get_mut(&index) {
+                Some(link) if exists => link.routes.insert(route),
+                Some(link) => link.routes.remove(&route),
+                None => false,
+            },
             Change::LinkRemoved(index) => self.by_index.remove(&index).is_some(),
             Change::Address { index, address } => self.by_index.get_mut(&index).is_some_and(|link| {
                 let at = link.addresses.binary_search(&address);
@@ -194,6 +255,8 @@ impl Links {
     fn set(&mut self, mut link: Link) -> bool {
         let known = self.by_index.get_mut(&link.index);
         link.addresses = known.as_ref().map_or_else(Vec::new, |known| known.addresses.clone());
+        // The kernel removes the IPv4 routes of a link that goes down, and does not notify of them.
+        link.routes = known.as_ref().filter(|_| link.up).map(|known| known.routes.clone()).unwrap_or_default();
         match known {
             Some(known) if *known == link => false,
             Some(known) => {
@@ -214,6 +277,15 @@ impl FromIterator<Change> for Links {
         }
         links
     }
+}
+
+/// Whether a prefix is that of a subnet: neither a default route, nor one host, nor link-local.
+pub(crate) fn is_subnet(prefix: &IpNet) -> bool {
+    let is_link_local = match prefix.addr() {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    (1..prefix.max_prefix_len()).contains(&prefix.prefix_len()) && !is_link_local && !prefix.addr().is_multicast()
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl ReturnPath {
                 gateway: *gateway,
                 index: link.index,
                 interface: link.name.clone(),
-                subnets: link.subnets().filter(|subnet| has_family(subnet.addr())).map(|net| net.trunc()).collect(),
+                subnets: link.on_link().into_keys().filter(|subnet| has_family(subnet.addr())).collect(),
                 mark: place.wrapping_shl(self.mask.trailing_zeros()),
                 table: RETURN_PATH_TABLES.start() + place - 1,
             };
@@ -68,8 +68,8 @@ fn link_of<'a>(gateway: IpAddr, interface: Option<&str>, links: &'a Links) -> Op
     let mut found = Vec::new();
     for link in links.iter().filter(|link| link.up && link.carrier && !link.loopback && links.vrf_of(link).is_none()) {
         if interface.is_none_or(|name| name == link.name) {
-            found
-                .extend(link.addresses.iter().filter(|net| net.contains(&gateway)).map(|net| (net.prefix_len(), link)));
+            let prefixes = link.addresses.iter().copied().chain(link.on_link().into_keys());
+            found.extend(prefixes.filter(|net| net.contains(&gateway)).map(|net| (net.prefix_len(), link)));
         }
     }
     found.into_iter().max_by_key(|(len, _)| *len).map(|(_, link)| link)

@@ -36,6 +36,11 @@ const SUBNETS: u8 = 7;
 /// Tag of the impairments: one item, also for none. Each is an item itself, whose tag is the cause: a byte of flags, with bit 0 for
 /// "confirmed", then a prefix as in [`SUBNETS`], or a zero byte for all addresses.
 const IMPAIRMENTS: u8 = 8;
+/// Tag of the checks without a result: one byte for each.
+const UNCHECKED: u8 = 9;
+/// Tags of the node's own addresses, and of those that other hosts use: host prefixes as in [`SUBNETS`].
+const ADDRESSES: u8 = 10;
+const IN_USE: u8 = 11;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +90,15 @@ pub struct Facts {
     /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not know this fact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairments: Option<BTreeSet<Impairment>>,
+    /// The checks that are not known to pass, so that they move no address to the node.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unchecked: BTreeSet<ImpairmentCause>,
+    /// The node's addresses, by which other members check their links; at most [`Facts::MAX_ADDRESSES`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub addresses: BTreeSet<IpAddr>,
+    /// The addresses that the node owns and leaves to a host outside the cluster; at most [`Facts::MAX_ADDRESSES`].
+    #[serde(default, rename = "inUse", skip_serializing_if = "BTreeSet::is_empty")]
+    pub in_use: BTreeSet<IpAddr>,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -118,7 +132,11 @@ impl Facts {
 
     /// Maximum number of impairments in the facts of a node; the first ones by cause and scope are kept.
     pub const MAX_IMPAIRMENTS: usize = 16;
+    /// Maximum number of addresses in each list; the lowest ones are kept.
+    pub const MAX_ADDRESSES: usize = 16;
 
+    /// Longest encoding in bytes, with some room in the fragments for later versions.
+    const MAX_LEN: usize = 3_980;
     /// Longest version in bytes.
     pub const MAX_VERSION_LEN: usize = 64;
 
@@ -134,7 +152,16 @@ impl Facts {
         self.ring = self.ring.map(RingFacts::bounded);
         self.subnets = self.subnets.filter(|subnets| subnets.len() <= Self::MAX_SUBNETS);
         self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
+        self.unchecked = self.unchecked.into_iter().take(Self::MAX_IMPAIRMENTS).collect();
+        self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.in_use = self.in_use.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.version.truncate(truncate(&self.version, Self::MAX_VERSION_LEN).len());
+
+        // Released versions accept no more than this, and the other facts can fill it.
+        if self.encode().len() > Self::MAX_LEN {
+            self.addresses.clear();
+            self.in_use.clear();
+        }
         self
     }
 
@@ -165,6 +192,15 @@ impl Facts {
         if let Some(impairments) = &self.impairments {
             tlv::write(&mut out, IMPAIRMENTS, &encode_impairments(impairments));
         }
+        if !self.unchecked.is_empty() {
+            let causes: Vec<u8> = self.unchecked.iter().map(|cause| cause.0).collect();
+            tlv::write(&mut out, UNCHECKED, &causes);
+        }
+        for (tag, addresses) in [(ADDRESSES, &self.addresses), (IN_USE, &self.in_use)] {
+            if !addresses.is_empty() {
+                tlv::write(&mut out, tag, &encode_subnets(&addresses.iter().copied().map(IpNet::from).collect()));
+            }
+        }
         if !self.version.is_empty() {
             tlv::write(&mut out, VERSION, self.version.as_bytes());
         }
@@ -192,6 +228,9 @@ impl Facts {
                 RING => facts.ring = Some(RingFacts::decode(item)),
                 SUBNETS => facts.subnets = decode_subnets(item),
                 IMPAIRMENTS => facts.impairments = Some(tlv::items(item).filter_map(decode_impairment).collect()),
+                UNCHECKED => facts.unchecked = item.iter().copied().map(ImpairmentCause).collect(),
+                ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
+                IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -285,6 +324,9 @@ mod tests {
             ring: Some(RingFacts::default()),
             subnets: Some(BTreeSet::new()),
             impairments: Some(BTreeSet::new()),
+            unchecked: [ImpairmentCause::LINK_LOSSY].into(),
+            addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
+            in_use: [[10, 0, 0, 2].into()].into(),
             version: "0.1.0".to_owned(),
         }
     }
@@ -339,13 +381,16 @@ mod tests {
             }),
             subnets: Some((0..16_u8).map(|number| IpNet::new_assert([number; 16].into(), 127).trunc()).collect()),
             impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),
+            unchecked: (0..100).map(ImpairmentCause).collect(),
+            addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
+            in_use: (0..100_u8).map(|number| [number; 16].into()).collect(),
             version: "v".repeat(100),
         };
         let bounded = facts.bounded();
         assert_eq!(bounded.interfaces.len(), Facts::MAX_INTERFACES);
         assert_eq!(bounded.established.len(), Facts::MAX_PEERS);
         assert_eq!(bounded.version.len(), Facts::MAX_VERSION_LEN);
-        assert!(bounded.encode().len() <= MAX_LEN - 40, "later versions need room too");
+        assert!(bounded.encode().len() <= MAX_LEN - 20, "later versions need room too");
         assert_eq!(Facts::decode(&bounded.encode()), bounded);
     }
 

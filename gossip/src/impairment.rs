@@ -19,7 +19,7 @@ pub struct Impairment {
     pub is_confirmed: bool,
 }
 
-/// A check, by its number on the wire. Numbers of later versions rank a node like the known ones, so that all members agree.
+/// A check, by its number on the wire. A lower number is graver. Numbers of later versions rank a node too, so that all members agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ImpairmentCause(pub u8);
 
@@ -41,6 +41,18 @@ impl ImpairmentCause {
 
     /// The kernel does not forward packets.
     pub const FORWARDING_OFF: Self = Self(2);
+    /// No neighbour answers on a link.
+    pub const LINK_DEAD: Self = Self(3);
+    /// A packet for a Service would not reach an endpoint.
+    pub const DRY_RUN_FAILS: Self = Self(4);
+    /// Strict reverse path filtering drops the requests that need a return path.
+    pub const REVERSE_PATH: Self = Self(5);
+    /// The gateway of a link does not answer, although other neighbours do.
+    pub const GATEWAY_SILENT: Self = Self(6);
+    /// A link loses frames.
+    pub const LINK_LOSSY: Self = Self(7);
+    /// The speaker does not reach the API server, so the node's kube-proxy may be stale too.
+    pub const API_SERVER_UNREACHABLE: Self = Self(8);
 }
 
 /// A clause about the node.
@@ -49,6 +61,12 @@ impl fmt::Display for ImpairmentCause {
         match *self {
             Self::API_SERVER_NOT_READY => f.write_str("its API server is not ready"),
             Self::FORWARDING_OFF => f.write_str("its IP forwarding is off"),
+            Self::LINK_DEAD => f.write_str("no neighbour answers on its link"),
+            Self::DRY_RUN_FAILS => f.write_str("a dry run through its kernel fails"),
+            Self::REVERSE_PATH => f.write_str("its rp_filter drops requests"),
+            Self::GATEWAY_SILENT => f.write_str("its gateway does not answer"),
+            Self::LINK_LOSSY => f.write_str("its link loses frames"),
+            Self::API_SERVER_UNREACHABLE => f.write_str("it does not reach the API server"),
             Self(number) => write!(f, "it fails check {number} of a later version"),
         }
     }

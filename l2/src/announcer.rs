@@ -12,6 +12,7 @@
 //!    └───────────────────────────────────────┴─────┘ down: Close
 //! ```
 
+mod checks;
 mod conflict_detection;
 mod control_plane;
 mod defence;
@@ -33,6 +34,7 @@ use std::time::Instant;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
+pub use self::checks::Checks;
 pub use self::io::{
     AddressClaim, AddressInUse, Announcement, Config, Counters, Input, InterfaceCounters, Output, Peers, Purpose,
     SocketEvent, Transmit, VipStatus,
@@ -43,7 +45,7 @@ use self::interface_state::{InterfaceState, SocketState};
 use self::io::Vip;
 use crate::interface::{Gateway, Interface, InterfaceNames};
 use crate::wire::Family;
-use crate::wire::control_plane::mark;
+use crate::wire::mark::{CONTROL_PLANE, CUT_OFF, mark};
 
 /// State machine that answers for addresses and announces them, on all interfaces of a node.
 #[derive(Debug)]
@@ -55,6 +57,9 @@ pub struct Announcer {
     watched: Arc<BTreeSet<IpAddr>>,
     reservations: BTreeMap<IpAddr, Reservation>,
     peers: Peers,
+    checks: Checks,
+    /// Earliest time of the next request to a witness.
+    next_request: Option<Instant>,
     /// Addresses that this node announced when it stalled. They do not count as fresh: no other host had them before.
     announced_before_stall: BTreeSet<IpAddr>,
     gateways: BTreeMap<u32, Vec<Gateway>>,
@@ -76,6 +81,8 @@ impl Announcer {
             watched: Arc::default(),
             reservations: BTreeMap::new(),
             peers: Peers::default(),
+            checks: Checks::default(),
+            next_request: None,
             announced_before_stall: BTreeSet::new(),
             gateways: BTreeMap::new(),
             silent: false,
@@ -100,6 +107,10 @@ impl Announcer {
                 }
                 self.set_peers(now, peers);
             }
+            Input::Checks(checks) => {
+                self.checks = checks;
+                self.revision += 1;
+            }
             Input::Gateways(gateways) => return self.set_gateways(gateways),
             Input::Frame { index, bytes } => return self.receive(now, index, bytes),
             Input::Socket { index, family, event } => {
@@ -121,6 +132,7 @@ impl Announcer {
                 self.silent = false;
                 self.revision += 1;
             }
+            Input::Sent(transmit) | Input::Dropped(transmit) if transmit.purpose == Purpose::Check => return,
             Input::Sent(transmit) => return self.sent(now, transmit),
             Input::Dropped(transmit) => {
                 self.activity += 1;
@@ -137,6 +149,7 @@ impl Announcer {
     /// Sends what is due. An early call is harmless.
     pub fn handle_deadline(&mut self, now: Instant) {
         self.expire_reservations(now);
+        self.run_checks(now);
         self.emit(now);
     }
 
@@ -147,16 +160,21 @@ impl Announcer {
             [schedule.next_deadline(limits), detection.next_deadline(limits), defences.next_deadline()]
         };
         let reservations = self.reservations.values().map(|reservation| reservation.until);
-        self.interfaces.values().flat_map(of).flatten().chain(reservations).min()
+        self.interfaces.values().flat_map(of).flatten().chain(reservations).chain(self.checks_deadline()).min()
     }
 
     /// The next request to the driver, until `None`.
     pub fn poll(&mut self) -> Option<Output> {
         let mut output = self.outputs.pop_front()?;
-        if self.config.is_control_plane
-            && let Output::Send(transmit) = &mut output
+        if let Output::Send(transmit) = &mut output
+            && transmit.purpose != Purpose::Check
         {
-            mark(&mut transmit.frame);
+            match (self.config.is_control_plane, self.yields()) {
+                (true, true) => mark(&mut transmit.frame, &[CONTROL_PLANE, CUT_OFF]),
+                (true, false) => mark(&mut transmit.frame, &[CONTROL_PLANE]),
+                (false, true) => mark(&mut transmit.frame, &[CUT_OFF]),
+                (false, false) => {}
+            }
         }
         Some(output)
     }
@@ -213,6 +231,7 @@ impl Announcer {
     pub fn is_current(&self, transmit: &Transmit) -> bool {
         let Transmit { index, vip, purpose, .. } = transmit;
         match purpose {
+            Purpose::Check => true,
             Purpose::Probe => self.interfaces.get(index).is_some_and(|state| state.detection.is_probing(*vip)),
             Purpose::Answer | Purpose::Announce | Purpose::GratuitousReply | Purpose::Gateway | Purpose::Defence => {
                 self.announces(*index, *vip)
@@ -232,11 +251,15 @@ impl Announcer {
             outputs.extend(Family::BOTH.into_iter().filter(open).map(|family| Output::Close { index, family }));
             keep
         });
+        let macs: BTreeSet<_> =
+            desired.values().filter(|interface| interface.up).map(|interface| interface.mac).collect();
         for (index, interface) in desired {
             let state = interfaces.entry(index).or_insert_with(|| InterfaceState::new(interface.clone(), &self.config));
             if state.interface.mac != interface.mac {
                 state.schedule.restart(now);
+                state.check = None;
             }
+            state.same_segment.retain(|mac| macs.contains(mac));
             state.interface = interface;
         }
         *revision += 1;
@@ -279,6 +302,15 @@ impl Announcer {
     }
 
     fn set_peers(&mut self, now: Instant, peers: Peers) {
+        let has_lost = !peers.lost.is_subset(&self.peers.lost);
+        if (has_lost || peers.members.is_empty() != self.peers.members.is_empty())
+            && let Some(index) = self.checks.gossip_link
+            && let Some(check) = self.interfaces.get_mut(&index).and_then(|state| state.check.as_mut())
+        {
+            check.restart();
+            self.revision += 1;
+        }
+
         self.peers = peers;
         let mut changed = false;
         for state in self.interfaces.values_mut() {
@@ -318,6 +350,7 @@ impl Announcer {
             let counter = match transmit.purpose {
                 Purpose::Answer => &mut counters.responses_sent,
                 Purpose::Announce | Purpose::GratuitousReply => &mut counters.gratuitous_sent,
+                Purpose::Check => return,
                 Purpose::Gateway => &mut counters.gateway_sent,
                 Purpose::Probe => &mut counters.probes_sent,
                 Purpose::Defence => {

@@ -64,13 +64,15 @@ pub(crate) struct Filter {
     pub(crate) targets: Vec<Range>,
     /// Addresses from which every ARP packet and every advertisement is accepted.
     pub(crate) senders: Vec<Range>,
+    /// Whether all replies and advertisements are accepted, for the check of the link.
+    pub(crate) answers: bool,
 }
 
 impl Filter {
     /// Smallest budget that [`program`](Self::program) can keep: two single ranges and the fixed instructions.
     pub(crate) fn min_budget(family: Family) -> usize {
         match family {
-            Family::Ipv4 => 16,
+            Family::Ipv4 => 18,
             Family::Ipv6 => 48,
         }
     }
@@ -86,8 +88,12 @@ impl Filter {
         let budget = budget.max(Self::min_budget(self.family));
         let mut limit = self.targets.len().max(self.senders.len());
         loop {
-            let program =
-                assemble(self.index, &Range::cover(&self.targets, limit), &Range::cover(&self.senders, limit));
+            let program = assemble(
+                self.index,
+                &Range::cover(&self.targets, limit),
+                &Range::cover(&self.senders, limit),
+                self.answers,
+            );
             if program.len() <= budget || limit <= 1 {
                 return program;
             }

@@ -1,14 +1,16 @@
 //! Interfaces on which addresses are announced, and the routers behind them.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use pnet_base::MacAddr;
 use smallvec::SmallVec;
 
 /// An interface on which addresses may be announced.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Interface {
     /// Name in this network namespace, for example `eth0`.
     pub name: String,
@@ -21,12 +23,24 @@ pub struct Interface {
     /// Link-local IPv6 address, from which unsolicited advertisements are sent. Without one they are sent from the address
     /// that they are about, which neighbours accept as well.
     pub link_local: Option<Ipv6Addr>,
+    /// The prefixes that the kernel reaches through the interface, with their metrics: those on the link, and default routes.
+    pub routes: BTreeMap<IpNet, u32>,
+}
+
+impl Interface {
+    /// The rank of the interface for an address; the smallest is the one that replies would take.
+    pub(crate) fn rank(&self, vip: IpAddr) -> impl Ord + use<> {
+        let matching = self.routes.iter().filter(|(prefix, _)| prefix.contains(&vip));
+        let best = matching.map(|(prefix, metric)| (prefix.prefix_len(), Reverse(*metric))).max();
+        let has_family = self.routes.keys().any(|prefix| prefix.addr().is_ipv4() == vip.is_ipv4());
+        Reverse((best, has_family))
+    }
 }
 
 /// Selection of the interfaces on which an address is announced. Copies share the names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Interfaces {
-    /// Every interface of the announcer.
+    /// One interface on each segment.
     All,
     /// Interfaces of exactly these names. A name without an interface is no error.
     Named(Arc<BTreeSet<String>>),

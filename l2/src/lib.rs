@@ -13,13 +13,14 @@
 //! | burst, round | the gratuitous frames for a new address: seven rounds within 5 s, then periodic refreshes | |
 //! | lost node | a node that gossip has declared down; it may still announce its addresses | |
 //! | defence | announcement against an [`AddressClaim`] | RFC 5227 §2.4 (b) |
+//! | witness, [`LinkHealth`] | a neighbour whose answers show that a link works; the results | Linux bonding's `arp_ip_target` |
 //! | [`BpfInstruction`] | part of a filter that drops frames about other addresses in the kernel | `SO_ATTACH_FILTER` |
 //! | [`SysctlWarning`] | kernel setting with which an announced address is not reached | Linux `ip-sysctl.rst` |
 //!
 //! | layer | module |
 //! | --- | --- |
 //! | bytes | [`wire`]: ARP and NDP frames; `filter`: classic BPF programs |
-//! | decisions | `announcer` |
+//! | decisions | `announcer`, `link_check` |
 //! | edges | `driver`: an `AF_PACKET` socket per interface and family, on a thread of its own |
 //!
 //! The first two never read a clock, open a socket or draw an unseeded random number; they build without the feature
@@ -29,16 +30,18 @@ mod announcer;
 pub mod driver;
 mod filter;
 mod interface;
+mod link_check;
 mod sysctl;
 pub mod wire;
 
 pub use pnet_base::MacAddr;
 
 pub use self::announcer::{
-    AddressClaim, AddressInUse, Announcement, Announcer, Config, Counters, Input, InterfaceCounters, Output, Peers,
-    Purpose, SocketEvent, Transmit, VipStatus,
+    AddressClaim, AddressInUse, Announcement, Announcer, Checks, Config, Counters, Input, InterfaceCounters, Output,
+    Peers, Purpose, SocketEvent, Transmit, VipStatus,
 };
 pub use self::filter::BpfInstruction;
 pub use self::interface::{Gateway, Interface, InterfaceNames, Interfaces};
+pub use self::link_check::{CheckResult, CheckedLink, LinkHealth};
 pub use self::sysctl::{IPVS_DEVICE, SysctlKind, SysctlWarning, sysctl_warnings};
 pub use self::wire::Family;

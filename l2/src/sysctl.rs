@@ -51,7 +51,12 @@ pub fn sysctl_warnings(
     number: impl Fn(&str) -> Option<u32>,
 ) -> Vec<SysctlWarning> {
     let ipvs = number(&format!("ipv4/conf/{IPVS_DEVICE}/arp_ignore")).is_some();
-    let several = interfaces.len() > 1;
+    // Two interfaces in one subnet are one way to the clients, and a spare port is none.
+    let subnets: BTreeSet<_> = interfaces
+        .iter()
+        .filter_map(|interface| interface.routes.keys().rfind(|prefix| prefix.addr().is_ipv4()))
+        .collect();
+    let several = subnets.len() > 1;
     let mut found = BTreeSet::new();
     for Interface { name, .. } in interfaces {
         let mut warn = |kind, message| {
@@ -150,7 +155,15 @@ mod tests {
     use super::*;
 
     fn interface(name: &str) -> Interface {
-        Interface { name: name.into(), index: 2, mac: MacAddr(2, 0, 0, 0, 0, 1), up: true, link_local: None }
+        let subnet = ipnet::IpNet::new_assert([10, name.bytes().last().unwrap(), 0, 0].into(), 16);
+        Interface {
+            name: name.into(),
+            index: 2,
+            mac: MacAddr(2, 0, 0, 0, 0, 1),
+            up: true,
+            link_local: None,
+            routes: [(subnet, 0)].into(),
+        }
     }
 
     /// Warnings for eth0, and for eth1 if there is one, when `changed` has another value than recommended.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 pub mod arp;
-pub mod control_plane;
+pub mod mark;
 pub mod ndp;
 
 /// Length in bytes of an Ethernet header.

@@ -55,6 +55,7 @@ mod clock;
 pub mod cluster;
 pub mod consistency;
 pub mod control_plane;
+mod defect;
 mod demo;
 mod error;
 mod flows;
@@ -84,6 +85,7 @@ mod variant;
 
 pub use self::binaries::lab as program;
 pub use self::clock::polling_interval;
+pub use self::defect::Defect;
 pub use self::error::Error;
 pub use self::flows::{Flow, Traffic};
 pub use self::lab::{Capture, Flows, Lab, Packets, Ping, Probe};

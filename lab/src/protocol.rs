@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::binaries::Binaries;
 use crate::cluster;
+use crate::defect::Defect;
 use crate::layout::{Family, Host, Layout, Mac, RouteMode};
 use crate::options::Options;
 
@@ -95,6 +96,13 @@ pub enum Fault {
     Heal {
         /// The node; all when not given, and partition and loss end too.
         node: Option<String>,
+    },
+    /// Let a node half-die while its speaker runs.
+    Impair {
+        /// The node.
+        node: String,
+        /// The defect.
+        defect: Defect,
     },
     /// End a node's speaker with SIGTERM and wait until it has ended.
     Stop {
@@ -293,7 +301,7 @@ pub struct HostState {
 impl HostState {
     /// Whether the host has its carrier and is not cut off.
     pub(crate) fn is_connected(&self) -> bool {
-        self.link_up && !self.faults.iter().any(|fault| fault == "cut off")
+        self.link_up && !self.faults.iter().any(|fault| fault == "cut off" || fault.starts_with("impaired"))
     }
 }
 

@@ -103,21 +103,6 @@ impl HostVariant {
             },
         }
     }
-
-    /// What ferrolb is known to do wrong on a host of these kinds. Their test is expected to fail, and chaos runs do not draw them.
-    pub fn known_defect(variants: &[Self]) -> Option<&'static str> {
-        const DEFECTS: [(&[HostVariant], &str); 4] = [
-            (&[HostVariant::SecondInterface], "a second interface on the LAN prevents failover"),
-            (&[HostVariant::SparePort], "a spare port takes a Service off the network"),
-            (
-                &[HostVariant::Docker, HostVariant::StrictRpFilter],
-                "a Docker network turns off the keeping of connections",
-            ),
-            (&[HostVariant::Dhcpv6], "a node with a DHCPv6 address is in no subnet"),
-        ];
-        let (_, defect) = DEFECTS.iter().find(|(causes, _)| causes.iter().all(|cause| variants.contains(cause)))?;
-        Some(defect)
-    }
 }
 
 impl fmt::Display for HostVariant {

@@ -11,6 +11,7 @@
 //! | [`control_plane`], [`masquerade`] | the tables that deliver the API server's address, and that hide pods behind their node | |
 //! | [`return_path`], [`ping`] | the tables that mark replies with the link of their request, and that answer ping for Services | |
 //! | [`dead_endpoints`], [`reset`] | the table that makes kube-proxy choose another endpoint; the segment that ends a client's connection | |
+//! | [`dry_run`] | a packet that shows what the node would do with a client's, and its table | |
 //! | `driver::Nftables`, `driver::Conntrack` | the kernel's tables and connections, by netlink | `nfnetlink.h` |
 //!
 //! Without the feature `driver` the crate does no I/O.
@@ -21,6 +22,7 @@ pub mod control_plane;
 pub mod dead_endpoints;
 #[cfg(feature = "driver")]
 pub mod driver;
+pub mod dry_run;
 pub mod masquerade;
 pub mod numbers;
 pub mod ping;

@@ -1,5 +1,7 @@
 //! The priorities of all chains, and the only mark. `docs/network.md` compares them with those of other programs.
 
+/// A dry run gets its addresses, and is noted: before all other rules.
+pub const DRY_RUN_START: i32 = -320;
 /// Probes of rings, resets, and the translation of the API server's address: before the table `raw` (-300) and conntrack (-200).
 pub const BEFORE_CONNTRACK: i32 = -310;
 /// The return path notes the link of a request: after conntrack, and before a ring passes the packet on.
@@ -18,6 +20,8 @@ pub const ARP: i32 = 0;
 pub const BEFORE_REVERSE_PATH: i32 = 9;
 /// Repeated packets get their source back.
 pub const AFTER_REVERSE_PATH: i32 = 11;
+/// A dry run is noted, and dropped: after firewalls (0, 10), and before IPVS (98) and source NAT.
+pub const DRY_RUN_END: i32 = 90;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
 /// Repeated packets are counted: after firewalls and network policies, and before any installation repeats them again.

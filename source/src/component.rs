@@ -60,8 +60,10 @@ impl Component {
         }
         let used = |key| Some((key, annotations::get(&service.annotations, key)?));
         let annotations = [ALLOW_SHARED_IP, KEEP_UDP_FLOWS].into_iter().filter_map(used).collect();
-        let ports = if service.keeps_udp_flows() == Ok(true) { service.ports } else { Box::default() };
-        let Service { version, labels, load_balancer, class, traffic_policy, ingress, .. } = service;
+
+        let Service {
+            version, labels, load_balancer, class, traffic_policy, ports, ingress, has_source_ranges, ..
+        } = service;
         // Events name the object by its UID.
         let version = Version { uid: version.uid, ..Version::default() };
         Service {
@@ -73,6 +75,7 @@ impl Component {
             traffic_policy,
             ports,
             ingress,
+            has_source_ranges,
             ..Service::default()
         }
     }

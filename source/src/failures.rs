@@ -15,6 +15,7 @@ pub(crate) struct Failures(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     count: u64,
+    has_refusal: bool,
     last: Option<(Instant, String)>,
 }
 
@@ -26,6 +27,16 @@ impl Failures {
         if let Some(error) = error {
             state.last = Some((now(), error));
         }
+    }
+
+    /// Notes that the API server has answered the watch of EndpointSlices with an error.
+    pub(crate) fn add_refusal(&self) {
+        self.0.lock().has_refusal = true;
+    }
+
+    /// Whether it has done so since the last call.
+    pub(crate) fn take_refusal(&self) -> bool {
+        std::mem::take(&mut self.0.lock().has_refusal)
     }
 
     pub(crate) fn count(&self) -> u64 {

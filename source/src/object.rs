@@ -200,6 +200,9 @@ pub struct Service {
     pub ingress: Addresses,
     /// Whether the ingress has more than addresses: names, modes or ports that another load balancer wrote.
     pub ingress_has_more: bool,
+    /// Whether only some clients are admitted, by `spec.loadBalancerSourceRanges`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_source_ranges: bool,
 }
 
 impl Service {
@@ -282,6 +285,7 @@ impl Service {
             external_ips: spec.external_ips.iter().flatten().filter_map(|ip| parse_ip(ip)).collect(),
             ingress: service.status.as_ref().map(ingress).unwrap_or_default(),
             ingress_has_more: service.status.as_ref().is_some_and(has_more),
+            has_source_ranges: spec.load_balancer_source_ranges.as_ref().is_some_and(|ranges| !ranges.is_empty()),
         }
     }
 }

@@ -32,6 +32,7 @@ pub mod admin;
 #[cfg(feature = "driver")]
 mod cni;
 pub mod control_plane;
+pub mod dry_run;
 mod excluded_interfaces;
 pub mod faults;
 mod learned_routes;

@@ -33,7 +33,7 @@ impl CompetingRoutes {
                 routes.set(route.prefix, Some((route.metric, text.to_owned())));
             }
         };
-        RouteFilter::NotOf([protocol; 2]).for_each(add).await?;
+        RouteFilter::NotOf(&[protocol; 2]).for_each(add).await?;
         Ok(Self(routes))
     }
 

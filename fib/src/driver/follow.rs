@@ -55,7 +55,7 @@ pub(super) trait Table: Clone + Default + PartialEq + Send + Sync + 'static {
     /// Multicast groups that notify of changes.
     const GROUPS: &'static [MulticastGroup];
     /// The routes of interest, where the groups notify of routes.
-    const ROUTES: RouteFilter = RouteFilter::Default;
+    const ROUTES: RouteFilter<'static> = RouteFilter::Default;
 
     /// The table as the kernel has it now.
     fn dump(handle: &Handle) -> impl Future<Output = io::Result<Self>> + Send;

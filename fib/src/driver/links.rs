@@ -1,9 +1,10 @@
-//! Links and their addresses from rtnetlink messages.
+//! Links, their addresses and their on-link routes from rtnetlink messages.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "enums of rtnetlink grow with the kernel; other messages and attributes do not matter here"
 )]
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -12,16 +13,28 @@ use futures::TryStreamExt as _;
 use ipnet::IpNet;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
 use rtnetlink::packet_route::link::{InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkMessage, State};
+use rtnetlink::packet_route::route::{RouteHeader, RouteMessage, RouteType};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::{Handle, MulticastGroup};
 
 use super::follow::Table;
-use crate::links::{Change, Kind, Link, Links};
+use super::route_filter::RouteFilter;
+use super::route_message::{metric, next_hops, prefix};
+use crate::links::{Change, Kind, Link, Links, is_subnet};
+
+/// The protocols of the host's own routes: `kernel`, `boot`, `static`, `ra` and `dhcp`. A routing daemon may have a million.
+const HOST_PROTOCOLS: &[u8] = &[2, 3, 4, 9, 16];
 
 impl Table for Links {
     const NAME: &'static str = "links";
-    const GROUPS: &'static [MulticastGroup] =
-        &[MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr, MulticastGroup::Ipv6Ifaddr];
+    const GROUPS: &'static [MulticastGroup] = &[
+        MulticastGroup::Link,
+        MulticastGroup::Ipv4Ifaddr,
+        MulticastGroup::Ipv6Ifaddr,
+        MulticastGroup::Ipv4Route,
+        MulticastGroup::Ipv6Route,
+    ];
+    const ROUTES: RouteFilter<'static> = RouteFilter::Of(HOST_PROTOCOLS);
 
     /// Links first, then addresses: the kernel runs one dump at a time for a socket, and an address needs its link.
     async fn dump(handle: &Handle) -> io::Result<Self> {
@@ -34,14 +47,36 @@ impl Table for Links {
         while let Some(message) = addresses.try_next().await.map_err(io::Error::other)? {
             Table::apply(&mut table, RouteNetlinkMessage::NewAddress(message));
         }
+        Self::ROUTES.for_each(|route| apply_route(&mut table, &route, true)).await?;
         Ok(table)
     }
 
     fn apply(&mut self, notification: RouteNetlinkMessage) -> bool {
+        let mut needs_dump = false;
+        match &notification {
+            RouteNetlinkMessage::NewRoute(route) => apply_route(self, route, true),
+            RouteNetlinkMessage::DelRoute(route) => apply_route(self, route, false),
+            // The kernel removes IPv4 routes with their address and does not notify of them.
+            RouteNetlinkMessage::DelAddress(address) if address.header.family == AddressFamily::Inet => {
+                needs_dump = self.get(address.header.index).is_some_and(|link| !link.routes.is_empty());
+            }
+            _ => {}
+        }
+
         if let Some(change) = change(notification) {
             Self::apply(self, change);
         }
-        false
+        needs_dump
+    }
+}
+
+fn apply_route(links: &mut Links, message: &RouteMessage, exists: bool) {
+    let is_main = message.header.table == RouteHeader::RT_TABLE_MAIN && message.header.kind == RouteType::Unicast;
+    let Some(prefix) = prefix(message).filter(|_| is_main) else { return };
+    for hop in next_hops(message).unwrap_or_default() {
+        if prefix.prefix_len() == 0 || hop.gateway.is_none() && is_subnet(&prefix) {
+            links.apply(Change::Route { index: hop.interface, route: (prefix, metric(message)), exists });
+        }
     }
 }
 
@@ -112,6 +147,7 @@ fn link(message: LinkMessage) -> Option<Link> {
         parent: parent.filter(|_| !parent_elsewhere),
         mtu,
         addresses: Vec::new(),
+        routes: BTreeSet::new(),
     })
 }
 

@@ -59,7 +59,7 @@ impl LocalRoutes {
     /// Makes an address local for the next 10 s. The node's own connections to it come from `source`.
     pub fn renew(&self, address: IpAddr, source: IpAddr) -> io::Result<()> {
         let mut netlink = Netlink::open()?;
-        let mut route = route(address);
+        let mut route = local_table_route(address, METRIC);
         if address.is_ipv6() {
             // A host may turn IPv6 off for new devices.
             route.attributes.extend([RouteAttribute::Oif(LOOPBACK_INDEX), RouteAttribute::Expires(LIFETIME_SECONDS)]);
@@ -82,14 +82,14 @@ impl LocalRoutes {
 
     /// Removes the route of an address, if there is one.
     pub fn remove(address: IpAddr) -> io::Result<()> {
-        match Netlink::open()?.request(RouteNetlinkMessage::DelRoute(route(address)), 0) {
+        match Netlink::open()?.request(RouteNetlinkMessage::DelRoute(local_table_route(address, METRIC)), 0) {
             Err(error) if error.raw_os_error() == Some(ESRCH) || error.kind() == ErrorKind::Unsupported => Ok(()),
             result => result,
         }
     }
 }
 
-fn route(address: IpAddr) -> RouteMessage {
+pub(super) fn local_table_route(address: IpAddr, metric: u32) -> RouteMessage {
     let mut route = RouteMessage::default();
     route.header.address_family = family_of(address);
     route.header.destination_prefix_length = ipnet::IpNet::from(address).prefix_len();
@@ -97,7 +97,7 @@ fn route(address: IpAddr) -> RouteMessage {
     route.header.protocol = RouteProtocol::Static;
     route.header.scope = RouteScope::Host;
     route.header.kind = RouteType::Local;
-    route.attributes = vec![RouteAttribute::Destination(address.into()), RouteAttribute::Priority(METRIC)];
+    route.attributes = vec![RouteAttribute::Destination(address.into()), RouteAttribute::Priority(metric)];
     route
 }
 

@@ -21,7 +21,7 @@ impl Table for BTreeSet<OtherRoute> {
     const NAME: &'static str = "routes of other programs";
     const GROUPS: &'static [MulticastGroup] =
         &[MulticastGroup::Ipv4Route, MulticastGroup::Ipv6Route, MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr];
-    const ROUTES: RouteFilter = RouteFilter::NotOf([PROTOCOL, BIRD]);
+    const ROUTES: RouteFilter<'static> = RouteFilter::NotOf(&[PROTOCOL, BIRD]);
 
     async fn dump(_: &Handle) -> io::Result<Self> {
         Ok(Self::ROUTES.dump().await?.iter().filter_map(other_route).collect())

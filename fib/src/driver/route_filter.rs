@@ -22,20 +22,23 @@ const PROTOCOL: u8 = 21;
 
 /// Selection of routes by their header.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum RouteFilter {
+pub(super) enum RouteFilter<'a> {
     /// Default routes.
     Default,
     /// Routes of other protocol numbers than these.
-    NotOf([u8; 2]),
+    NotOf(&'a [u8]),
+    /// Routes of these protocol numbers.
+    Of(&'a [u8]),
 }
 
 // === impl RouteFilter ===
 
-impl RouteFilter {
-    /// Offset of an octet, two values, and whether a selected route has one of them there.
-    fn test(self) -> (u8, [u8; 2], bool) {
+impl<'a> RouteFilter<'a> {
+    /// Offset of an octet, some values, and whether a selected route has one of them there.
+    fn test(self) -> (u8, &'a [u8], bool) {
         match self {
-            Self::Default => (PREFIX_LENGTH, [0; 2], true),
+            Self::Default => (PREFIX_LENGTH, &[0], true),
+            Self::Of(protocols) => (PROTOCOL, protocols, true),
             Self::NotOf(protocols) => (PROTOCOL, protocols, false),
         }
     }
@@ -47,20 +50,21 @@ impl RouteFilter {
         const LOAD_OCTET: u16 = 0x30;
         const JUMP_IF_EQUAL: u16 = 0x15;
         const RETURN: u16 = 0x06;
-        let (offset, [first, second], selected) = self.test();
+        let (offset, values, selected) = self.test();
         let verdict = |passes| SockFilter::new(RETURN, 0, 0, if passes { u32::MAX } else { 0 });
-        SockRef::from(socket).attach_filter(&[
+        let mut program = vec![
             // Netlink has the byte order of the host, a filter reads that of the network.
             SockFilter::new(LOAD_HALF, 0, 0, TYPE.into()),
             SockFilter::new(JUMP_IF_EQUAL, 2, 0, RTM_NEWROUTE.to_be().into()),
             SockFilter::new(JUMP_IF_EQUAL, 1, 0, RTM_DELROUTE.to_be().into()),
             verdict(true),
             SockFilter::new(LOAD_OCTET, 0, 0, offset.into()),
-            SockFilter::new(JUMP_IF_EQUAL, 2, 0, first.into()),
-            SockFilter::new(JUMP_IF_EQUAL, 1, 0, second.into()),
-            verdict(!selected),
-            verdict(selected),
-        ])
+        ];
+        for value in values {
+            program.extend([SockFilter::new(JUMP_IF_EQUAL, 0, 1, (*value).into()), verdict(selected)]);
+        }
+        program.push(verdict(!selected));
+        SockRef::from(socket).attach_filter(&program)
     }
 
     /// Whether a message of a dump is a selected route, or no route at all.

@@ -1,15 +1,17 @@
 //! A veth pair with both ends on the node. A packet that leaves by one end arrives at the other as if a client had sent it.
 
 use std::io::{self, ErrorKind};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use rtnetlink::packet_route::RouteNetlinkMessage::{DelLink, NewAddress, NewLink, SetLink};
+use rtnetlink::packet_route::RouteNetlinkMessage::{DelLink, NewAddress, NewLink, NewRoute, SetLink};
 use rtnetlink::packet_route::address::AddressScope;
 use rtnetlink::packet_route::link::{
     AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoKind, InfoVeth, LinkAttribute,
 };
+use rtnetlink::packet_route::route::{RouteAttribute, RouteScope, RouteType};
 use rtnetlink::{AddressMessageBuilder, LinkMessageBuilder, LinkUnspec, LinkVeth};
 
+use super::local_route::local_table_route;
 use super::netlink::Netlink;
 use super::tunnel::LOOSE;
 
@@ -53,6 +55,22 @@ pub fn create_veth_pair(output: &str, input: &str, has_ipv4: bool) -> io::Result
         netlink.create(NewAddress(address))?;
     }
     Ok(output)
+}
+
+/// Routes an address to the end with this name, so that packets from that address pass every reverse path check there. The route is in
+/// the table `local`, which no routing daemon exports, and goes with the device.
+///
+/// # Errors
+/// The device is down, or lacks the address family.
+pub fn route_to_veth(address: IpAddr, end: &str) -> io::Result<()> {
+    let mut netlink = Netlink::open()?;
+    let index = netlink.link(end)?.ok_or(ErrorKind::NotFound)?.header.index;
+
+    let mut route = local_table_route(address, index);
+    route.header.scope = RouteScope::Link;
+    route.header.kind = RouteType::Unicast;
+    route.attributes.push(RouteAttribute::Oif(index));
+    netlink.create(NewRoute(route))
 }
 
 /// Removes the pair with this end, if it exists.

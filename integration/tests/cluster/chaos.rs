@@ -12,7 +12,7 @@ fn twenty_faults_at_random_leave_one_owner_of_each_address_and_planned_ones_lose
     let _load = heavy_load();
     let Some(stage) = stage() else { return };
     // Tests on the lab have the others.
-    let without = ClusterTarget::WITHOUT.into_iter().chain(["address", "log", "gossip", "key"]);
+    let without = ClusterTarget::WITHOUT.into_iter().chain(["address", "log", "gossip", "key", "impair"]);
     let without = without.map(str::to_owned).collect();
     let target = ClusterTarget::in_layer_2(&stage.cluster).unwrap();
     let plan = Plan { seed: SEED, limit: Limit::Faults(20), without };

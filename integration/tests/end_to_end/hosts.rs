@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolb_lab::HostVariant::{
     self, Dhcpv6, Docker, Firewalld, Plain, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
 };
-use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, skip};
+use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting};
 use serde_json::Value;
 
 use crate::common::{
@@ -34,13 +34,13 @@ struct Scene {
     addresses: Vec<IpAddr>,
 }
 
-/// Asks all questions. With a known defect, `failing` is the first one that has to fail.
-fn check(hosts: &[HostVariant], failing: Option<Question>) {
+/// Asks all questions.
+fn check(hosts: &[HostVariant]) {
     let options = Options {
         hosts: hosts.to_vec(),
         nodes: 2,
         family: Family::Dual,
-        // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink, like Docker's bridge.
+        // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink.
         routes: (!hosts.contains(&StrictRpFilter)).then_some(RouteMode::Mesh),
         // No node is declared down because the machine is busy.
         profile: Some("relaxed".to_owned()),
@@ -50,14 +50,8 @@ fn check(hosts: &[HostVariant], failing: Option<Question>) {
     let scene = Scene { addresses: lab.service_addresses(WEB).unwrap(), lab };
     assert_eq!(scene.addresses.len(), 2);
 
-    match (scene.ask_all(), HostVariant::known_defect(hosts)) {
-        (Ok(()), None) => {}
-        (Ok(()), Some(defect)) => panic!("no longer true, so remove it from `known_defect`: {defect}"),
-        (Err((question, seen)), Some(defect)) if Some(question) == failing => {
-            println!("{seen}");
-            skip(format!("expected to fail, and fails at {question:?}: {defect}"));
-        }
-        (Err((question, seen)), _) => panic!("{question:?}: {seen}"),
+    if let Err((question, seen)) = scene.ask_all() {
+        panic!("{question:?}: {seen}");
     }
 }
 
@@ -195,12 +189,12 @@ impl Scene {
 
 #[test]
 fn clients_are_served_by_plain_hosts() {
-    check(&[Plain], None);
+    check(&[Plain]);
 }
 
 #[test]
 fn clients_are_served_behind_firewalld() {
-    check(&[Firewalld], None);
+    check(&[Firewalld]);
 }
 
 #[test]
@@ -212,42 +206,42 @@ fn clients_of_a_second_network_are_served_behind_firewalld() {
 
 #[test]
 fn clients_are_served_behind_ufw() {
-    check(&[Ufw], None);
+    check(&[Ufw]);
 }
 
 #[test]
 fn clients_are_served_beside_docker() {
-    check(&[Docker], None);
+    check(&[Docker]);
 }
 
 #[test]
 fn clients_are_served_with_strict_rp_filter() {
-    check(&[StrictRpFilter], None);
+    check(&[StrictRpFilter]);
 }
 
 #[test]
 fn clients_are_served_beside_docker_with_strict_rp_filter() {
-    check(&[Docker, StrictRpFilter], Some(Question::StatusHasNoFault));
+    check(&[Docker, StrictRpFilter]);
 }
 
 #[test]
 fn clients_are_served_with_a_spare_port() {
-    check(&[SparePort], Some(Question::ServicesAnswer));
+    check(&[SparePort]);
 }
 
 #[test]
 fn clients_are_served_with_a_second_interface() {
-    check(&[SecondInterface], Some(Question::PulledCableMovesAddress));
+    check(&[SecondInterface]);
 }
 
 #[test]
 fn clients_are_served_with_an_address_from_dhcpv6() {
-    check(&[Dhcpv6], Some(Question::DrainKeepsConnections));
+    check(&[Dhcpv6]);
 }
 
 #[test]
 fn clients_are_served_although_they_keep_arp_entries_for_hours() {
-    check(&[RouterClient], None);
+    check(&[RouterClient]);
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use ferrolb_lab::{Family, Lab, Options, RouteMode, skip};
+use ferrolb_lab::{Family, Lab, Options, RouteMode, missing_rewriting, skip};
 use serde_json::Value;
 
-use crate::common::{ferrolb, lab_with, run, shell};
+use crate::common::{can_run, ferrolb, lab_with, run, shell};
 use crate::routes::reaches;
 
 const FILE: &str = "/run/lab/cni/node-1/99-ferrolb.conflist";
@@ -108,11 +108,12 @@ fn what_a_node_lacks_is_named_and_the_remedy_ends_the_fault() {
     shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local");
     status(&lab, "not forwarded to pods: set sysctl net.ipv6.conf.all.forwarding=1", true);
 
-    let remedy =
-        "nft add rule inet wall through iifname cni0 accept; nft add rule inet wall through oifname cni0 accept";
-    status(&lab, remedy, true);
-    shell(&lab, "node-1", remedy);
-    status(&lab, "wall", false);
+    if can_run(missing_rewriting()) {
+        let closed = "the firewall drops packets to the pods in 10.244.1.0/24";
+        status(&lab, closed, true);
+        shell(&lab, "node-1", "nft add rule inet wall through ip daddr 10.244.0.0/16 accept");
+        status(&lab, closed, false);
+    }
 
     shell(&lab, "node-1", &format!("test ! -e {FILE}; rm {other}; ip link set eth0 mtu 1400"));
     succeeds(&lab, &format!("grep '\"mtu\": 1400' {FILE}"));

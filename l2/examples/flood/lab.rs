@@ -56,7 +56,7 @@ impl Lab {
         let config = Config { stall_tolerance: Some(TOLERANCE), ..Config::default() };
         let (handle, _claims) = within(&self.inside, || spawn(config)).expect("an announcer");
         let interface =
-            Interface { name: "eth0".into(), index: index(&self.inside), mac: MAC, up: true, link_local: None };
+            Interface { name: "eth0".into(), index: index(&self.inside), mac: MAC, up: true, ..Interface::default() };
         handle.interfaces(vec![interface]);
         handle
     }

@@ -29,7 +29,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut now = Instant::now();
     let mut announcer = Announcer::new(Config::default());
     let mac = MacAddr(2, 0, 0, 0, 0, 1);
-    let eth0 = Interface { name: "eth0".into(), index: 2, mac, up: true, link_local: None };
+    let eth0 = Interface { name: "eth0".into(), index: 2, mac, up: true, ..Interface::default() };
     announcer.handle(now, Input::Interfaces(vec![eth0]));
     let fresh = VIPS.map(|vip| Announcement { fresh: true, ..Announcement::everywhere(vip) });
     announcer.handle(now, Input::Announce(fresh.to_vec()));

@@ -37,6 +37,7 @@ use rand::rngs::StdRng;
 use super::io::{Peers, Vip};
 use super::rate_limit::RateLimits;
 use super::timers::Timers;
+use crate::interface::Interfaces;
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -77,6 +78,19 @@ const LOST_NODE_STEPS: &[(Duration, Step)] = &[
     (MS.saturating_mul(5_180), Step::Clear),
 ];
 
+/// Steps for an address that a node with another gossip key may have. Its speaker answers more slowly than a kernel.
+const UNKNOWN_NODE_STEPS: &[(Duration, Step)] = &[
+    (Duration::ZERO, Step::Probe),
+    (MS.saturating_mul(100), Step::Probe),
+    (MS.saturating_mul(250), Step::Clear),
+    (MS.saturating_mul(400), Step::Probe),
+    (MS.saturating_mul(600), Step::Clear),
+];
+
+/// Steps on an interface that is not the best one for the address. The probe shows whether both are on one segment.
+const SECOND_INTERFACE_STEPS: &[(Duration, Step)] =
+    &[(Duration::ZERO, Step::Probe), (MS.saturating_mul(20), Step::Clear)];
+
 /// Steps before the refresh of an address that a lost node may still have.
 const REFRESH_STEPS: &[(Duration, Step)] = &[(Duration::ZERO, Step::Probe), (MS.saturating_mul(200), Step::Clear)];
 
@@ -115,6 +129,14 @@ enum ConflictingHosts {
     Lost,
     /// Lost nodes whose process is older than this one. This node announces the address too.
     Older,
+}
+
+/// The other nodes that may have an address.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Neighbours<'a> {
+    pub(super) peers: &'a Peers,
+    /// [`Checks::has_unknown_nodes`](super::Checks::has_unknown_nodes).
+    pub(super) has_unknown_nodes: bool,
 }
 
 /// An address that is probed or in use.
@@ -176,7 +198,8 @@ impl ConflictDetection {
         &mut self,
         now: Instant,
         desired: &BTreeMap<IpAddr, &Vip>,
-        peers: &Peers,
+        Neighbours { peers, has_unknown_nodes }: Neighbours<'_>,
+        is_second: impl Fn(IpAddr) -> bool,
         announced: impl Fn(IpAddr) -> bool,
     ) -> bool {
         let mut changed = self.retain(|vip| desired.contains_key(&vip));
@@ -185,8 +208,14 @@ impl ConflictDetection {
             let &Vip { reasserted, fresh, .. } = desired;
             let (steps, conflicting) = match self.addresses.get(vip) {
                 None if announced(vip) || self.free.contains(&vip) => continue,
+                None if has_unknown_nodes && (fresh || peers.members.is_empty()) => {
+                    (UNKNOWN_NODE_STEPS, ConflictingHosts::Any)
+                }
                 None if fresh => (FRESH_STEPS, ConflictingHosts::Any),
                 None if !peers.lost.is_empty() => (LOST_NODE_STEPS, ConflictingHosts::Lost),
+                None if desired.interfaces == Interfaces::All && is_second(vip) => {
+                    (SECOND_INTERFACE_STEPS, ConflictingHosts::Lost)
+                }
                 Some(entry) if entry.reasserted != reasserted && entry.steps.is_none() => {
                     (REPROBE_STEPS, entry.conflicting)
                 }
@@ -335,6 +364,34 @@ impl ConflictDetection {
             }
             Some((ConflictingHosts::Any, _)) => self.conflict(now, vip, mac, rng),
             Some((ConflictingHosts::Lost | ConflictingHosts::Older, _)) => false,
+        }
+    }
+
+    /// Leaves `vip` to the lost node `mac`, for as long as that answers.
+    pub(super) fn yield_to(&mut self, now: Instant, (vip, reasserted): (IpAddr, u32), mac: MacAddr, rng: &mut StdRng) {
+        let due = now + self.reprobe_interval(rng);
+        let conflicting = ConflictingHosts::Lost;
+        self.free.remove(&vip);
+        self.addresses.insert(vip, Entry { due, steps: None, reasserted, silent: true, owner: Some(mac), conflicting });
+    }
+
+    /// Ends the wait for the lost node `mac`, which yields `vip`. Returns whether this node has waited.
+    pub(super) fn take_from(&mut self, vip: IpAddr, mac: MacAddr) -> bool {
+        let has_waited = self.addresses.get(vip).is_some_and(|entry| entry.owner == Some(mac));
+        if has_waited {
+            self.addresses.remove(vip);
+        }
+        has_waited
+    }
+
+    /// Probes the addresses that lost nodes use again, now.
+    pub(super) fn probe_lost_nodes(&mut self, now: Instant) {
+        for (vip, _) in self.in_use().collect::<Vec<_>>() {
+            self.addresses.change(vip, |entry| {
+                if entry.steps.is_none() && entry.conflicting == ConflictingHosts::Lost {
+                    entry.due = now;
+                }
+            });
         }
     }
 

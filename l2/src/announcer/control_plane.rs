@@ -1,4 +1,4 @@
-//! Addresses of API servers, as their [marked](crate::wire::control_plane) frames show them. No Service is announced at such an address,
+//! Addresses of API servers, as their [marked](crate::wire::mark) frames show them. No Service is announced at such an address,
 //! whichever came first: a cluster without its API server cannot even be repaired.
 
 use std::net::IpAddr;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use pnet_base::MacAddr;
+
 /// Shortest time between two defences of an address (`DEFEND_INTERVAL`, RFC 5227 §1.1).
 const DEFEND_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -14,6 +16,11 @@ const DEFEND_INTERVAL: Duration = Duration::from_secs(10);
 /// them, so that neighbours do not overwrite it at once.
 const DEFEND_DELAY: Duration = Duration::from_millis(350);
 
+/// Longest time from a node's probe to the announcement that follows it.
+const PROBE_TO_ANNOUNCEMENT: Duration = Duration::from_millis(250);
+/// Time from the announcement of a lost node that receives nothing to the defence: after the rest of its round, and before its next.
+const REPEAT_DELAY: Duration = Duration::from_millis(20);
+
 /// Defences on one interface: recent ones and pending ones.
 #[derive(Debug, Default)]
 pub(super) struct Defences {
@@ -21,6 +28,8 @@ pub(super) struct Defences {
     last: BTreeMap<IpAddr, Instant>,
     /// For each address to defend, the time at which the defence is sent.
     due: BTreeMap<IpAddr, Instant>,
+    /// For each address, the last request of another node that was answered.
+    answered: BTreeMap<IpAddr, (MacAddr, Instant)>,
 }
 
 impl Defences {
@@ -30,7 +39,7 @@ impl Defences {
         let permitted = last.is_none_or(|last| now.saturating_duration_since(*last) >= DEFEND_INTERVAL);
         if permitted {
             self.last.insert(vip, now);
-            self.due.insert(vip, now + DEFEND_DELAY);
+            self.due.entry(vip).or_insert(now + DEFEND_DELAY);
         }
         permitted
     }
@@ -41,6 +50,24 @@ impl Defences {
     /// interval itself, so there is no flood.
     pub(super) fn show_mark(&mut self, now: Instant, vip: IpAddr) {
         self.due.entry(vip).or_insert(now + DEFEND_DELAY);
+    }
+
+    /// Notes that a request of the node `mac` for `vip` was answered.
+    pub(super) fn answered(&mut self, now: Instant, vip: IpAddr, mac: MacAddr) {
+        self.answered.insert(vip, (mac, now));
+    }
+
+    /// Handles an announcement of the node `mac`. If that has ignored the answer to its probe, it receives nothing, and must not have the
+    /// last word.
+    ///
+    /// Deviation: this ignores [`DEFEND_INTERVAL`]. No probe precedes a defence, so one never causes another.
+    pub(super) fn node_announced(&mut self, now: Instant, vip: IpAddr, mac: MacAddr, is_member: bool) {
+        if self.answered.remove(&vip).is_some_and(|(node, at)| node == mac && now < at + PROBE_TO_ANNOUNCEMENT) {
+            // A member may be the new owner, whose claim is under way.
+            let at = now + if is_member { DEFEND_DELAY } else { REPEAT_DELAY };
+            let due = self.due.entry(vip).or_insert(at);
+            *due = at.min(*due);
+        }
     }
 
     /// Removes and returns an address whose defence is due.
@@ -57,6 +84,7 @@ impl Defences {
     /// Removes the addresses for which `keep` returns false.
     pub(super) fn retain(&mut self, keep: impl Fn(IpAddr) -> bool) {
         self.last.retain(|vip, _| keep(*vip));
+        self.answered.retain(|vip, _| keep(*vip));
         self.due.retain(|vip, _| keep(*vip));
     }
 }

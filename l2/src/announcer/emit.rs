@@ -9,20 +9,21 @@ use super::interface_state::InterfaceState;
 use super::io::{Output, Purpose, Transmit};
 use super::schedule::Stage;
 use crate::interface::{Gateway, Interface};
+use crate::link_check::LinkCheck;
 use crate::wire::{arp, ndp};
 
 impl Announcer {
     /// Sends what is due, as far as the rate limits allow.
     pub(super) fn emit(&mut self, now: Instant) {
-        let Self { interfaces, vips, gateways, outputs, rng, revision, peers, .. } = self;
+        let Self { interfaces, vips, gateways, outputs, rng, revision, peers, checks, .. } = self;
         for (&index, state) in interfaces.iter_mut() {
-            let InterfaceState { interface, schedule, detection, defences, limits, .. } = state;
+            let InterfaceState { interface, schedule, detection, defences, limits, check, .. } = state;
             let interface = &*interface;
             let mut send = |vip, purpose, frame| {
                 outputs.push_back(Output::Send(Transmit { index, vip, purpose, frame }));
             };
             while let Some(vip) = defences.next(now) {
-                if schedule.contains(vip) {
+                if schedule.contains(vip) && vips.get(&vip).is_some_and(|desired| !desired.handing_over) {
                     send(vip, Purpose::Defence, announcement(interface, vip));
                 }
             }
@@ -53,7 +54,13 @@ impl Announcer {
                 let to_all = if vip.is_ipv4() { 2 } else { 1 };
                 u32::try_from(to_gateways(vip).count()).unwrap_or(u32::MAX).saturating_add(to_all)
             };
+            // A node that receives nothing takes all others for dead, and would draw their clients.
+            let is_deaf = checks.may_move && peers.members.is_empty() && check.as_ref().is_some_and(LinkCheck::is_deaf);
             while let Some((vip, stage)) = schedule.next(now, limits, frames, rng) {
+                if is_deaf {
+                    *revision += u64::from(schedule.confirm(vip));
+                    continue;
+                }
                 if stage != Stage::Rest {
                     send(vip, Purpose::Announce, announcement(interface, vip));
                 }

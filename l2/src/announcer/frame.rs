@@ -77,6 +77,15 @@ impl Frame {
         }
     }
 
+    /// Whether the frame answers a request of `mac`.
+    pub(super) fn is_answer_to(&self, mac: MacAddr) -> bool {
+        let is_answer = match self {
+            Self::Arp(frame) => frame.operation == ArpOperations::Reply,
+            Self::Ndp(frame) => matches!(frame.message, Message::Advertisement { solicited: true, .. }),
+        };
+        is_answer && self.is_unicast_to(mac)
+    }
+
     /// Target address of a request or solicitation that was sent by broadcast, by multicast or to `mac`. A probe
     /// counts: its answer defends the address (RFC 5227 §2.1.1, RFC 4862 §5.4.3). An ARP Announcement has the form of a
     /// request but does not count (RFC 5227 §2.3).

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 
+use pnet_base::MacAddr;
+
 use super::conflict_detection::ConflictDetection;
 use super::defence::Defences;
 use super::io::{Config, InterfaceCounters};
@@ -10,6 +12,7 @@ use super::rate_limit::RateLimits;
 use super::schedule::Schedule;
 use crate::filter::{BpfInstruction, Filter, MAX_INSTRUCTIONS};
 use crate::interface::Interface;
+use crate::link_check::LinkCheck;
 use crate::wire::Family;
 
 /// State of one interface.
@@ -20,6 +23,9 @@ pub(super) struct InterfaceState {
     pub(super) detection: ConflictDetection,
     pub(super) defences: Defences,
     pub(super) limits: RateLimits,
+    pub(super) check: Option<LinkCheck>,
+    /// Hardware addresses of this node's other interfaces whose frames have arrived here.
+    pub(super) same_segment: BTreeSet<MacAddr>,
     pub(super) counters: InterfaceCounters,
     pub(super) arp: Socket,
     pub(super) ndp: Socket,
@@ -35,6 +41,8 @@ impl InterfaceState {
             detection: ConflictDetection::new(config.announce_in_use),
             defences: Defences::default(),
             limits: RateLimits::new(),
+            check: None,
+            same_segment: BTreeSet::new(),
             counters: InterfaceCounters::default(),
             arp: Socket::default(),
             ndp: Socket::default(),

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use pnet_base::MacAddr;
 
+use super::checks::Checks;
 use crate::filter::BpfInstruction;
 use crate::interface::{Gateway, Interface, InterfaceNames, Interfaces};
 use crate::wire::Family;
@@ -28,7 +29,7 @@ pub struct Config {
     /// declare a silent node down. After a longer one the driver reports [`Input::Stalled`]. Default `None`: stalls are
     /// ignored.
     pub stall_tolerance: Option<Duration>,
-    /// Whether the addresses are those of an API server. Every frame then has the [mark](crate::wire::control_plane), to which other
+    /// Whether the addresses are those of an API server. Every frame then has the [mark](crate::wire::mark), to which other
     /// announcers yield. Default false.
     pub is_control_plane: bool,
 }
@@ -102,6 +103,8 @@ pub enum Input<'a> {
     Watch(Arc<BTreeSet<IpAddr>>),
     /// The other announcers of this cluster.
     Peers(Peers),
+    /// The links to check.
+    Checks(Checks),
     /// Routers that get a frame of their own in each round of announcements.
     Gateways(Vec<Gateway>),
     /// The process stalled for longer than [`Config::stall_tolerance`]: its addresses may have another owner by now.
@@ -204,6 +207,8 @@ pub enum Purpose {
     Defence,
     /// Probe whether another host uses the address.
     Probe,
+    /// Request to a witness of the link.
+    Check,
 }
 
 /// A conflict that probing found: another host uses an address that was to be announced for the first time.

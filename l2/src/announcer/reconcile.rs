@@ -5,15 +5,18 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Instant;
 
 use super::Announcer;
+use super::conflict_detection::Neighbours;
 use super::interface_state::{InterfaceState, SocketState};
-use super::io::{Output, Peers, Vip};
+use super::io::{Output, Vip};
 use crate::filter::{Filter, ranges};
+use crate::interface::{Interface, Interfaces};
 use crate::wire::Family;
 use crate::wire::ndp::solicited_node;
 
 impl Announcer {
     /// Reconciles all interfaces. Filters come first, so that what is announced can also be answered.
     pub(super) fn reconcile(&mut self, now: Instant) {
+        self.reconcile_checks(now);
         let addresses: BTreeSet<IpAddr> =
             self.vips.keys().chain(&*self.watched).chain(self.reservations.keys()).copied().collect();
         let senders = Family::BOTH.map(|family| (family, ranges(family, addresses.iter().copied())));
@@ -26,21 +29,33 @@ impl Announcer {
                 IpAddr::V6(address) => Some(solicited_node(address)),
             })
             .collect();
-        let Self { interfaces, vips, outputs, revision, silent, peers, reservations, .. } = self;
+        let open = self.interfaces.values().filter(|state| state.interface.up && state.arp.is_open());
+        let open: Vec<Interface> = open.map(|state| state.interface.clone()).collect();
+        let Self { interfaces, vips, outputs, revision, silent, peers, reservations, checks, .. } = self;
+        let neighbours = Neighbours { peers, has_unknown_nodes: checks.has_unknown_nodes };
         for (&index, state) in interfaces {
+            let checked = state.check.as_ref().map(|check| Family::of(check.link.source));
             for family in Family::BOTH {
-                let needed = family == Family::Ipv4 || !groups.is_empty();
+                let needed = family == Family::Ipv4 || !groups.is_empty() || checked == Some(family);
                 *revision += u64::from(open_or_close(index, state, family, needed, outputs));
             }
             let here = vips.iter().filter(|(_, vip)| !*silent && vip.interfaces.contains(&state.interface.name));
             let here = here.filter(|(vip, _)| !reservations.contains_key(vip));
+            let here = here.filter(|(vip, desired)| {
+                desired.interfaces != Interfaces::All || is_first_on_segment(state, &open, **vip)
+            });
             let desired: BTreeMap<IpAddr, &Vip> = here.map(|(vip, desired)| (*vip, desired)).collect();
             for (family, senders) in &senders {
                 let socket = state.socket(*family);
                 let targets = ranges(*family, desired.keys().copied());
                 if socket.state != SocketState::Closed
-                    && let Some(program) =
-                        socket.set_filter(Filter { index, family: *family, targets, senders: senders.clone() })
+                    && let Some(program) = socket.set_filter(Filter {
+                        index,
+                        family: *family,
+                        targets,
+                        senders: senders.clone(),
+                        answers: checked == Some(*family),
+                    })
                 {
                     outputs.push_back(Output::Filter { index, family: *family, program });
                 }
@@ -49,16 +64,29 @@ impl Announcer {
                 state.groups.clone_from(&groups);
                 outputs.push_back(Output::Groups { index, groups: groups.clone() });
             }
-            *revision += u64::from(assign(now, state, desired, peers));
+            *revision += u64::from(assign(now, state, desired, neighbours, &open));
         }
     }
 }
 
+/// Whether no better interface for `vip` is known on the same segment. Neighbours keep the last hardware address that they see.
+fn is_first_on_segment(state: &InterfaceState, open: &[Interface], vip: IpAddr) -> bool {
+    let order = |interface: &Interface| (interface.rank(vip), interface.index);
+    !open.iter().any(|other| state.same_segment.contains(&other.mac) && order(other) < order(&state.interface))
+}
+
 /// Announces the desired addresses as far as possible and permitted. Returns whether anything changed.
-fn assign(now: Instant, state: &mut InterfaceState, mut desired: BTreeMap<IpAddr, &Vip>, peers: &Peers) -> bool {
+fn assign(
+    now: Instant,
+    state: &mut InterfaceState,
+    mut desired: BTreeMap<IpAddr, &Vip>,
+    neighbours: Neighbours<'_>,
+    open: &[Interface],
+) -> bool {
     desired.retain(|vip, _| state.socket(Family::of(*vip)).is_open());
-    let InterfaceState { schedule, detection, defences, .. } = state;
-    let probed = detection.assign(now, &desired, peers, |vip| schedule.contains(vip));
+    let InterfaceState { interface, schedule, detection, defences, .. } = state;
+    let is_second = |vip| open.iter().any(|other| other.mac != interface.mac && other.rank(vip) < interface.rank(vip));
+    let probed = detection.assign(now, &desired, neighbours, is_second, |vip| schedule.contains(vip));
     desired.retain(|vip, desired| !desired.expected && detection.permits(*vip));
     defences.retain(|vip| desired.contains_key(&vip));
     let desired = desired.into_iter().map(|(vip, desired)| (vip, desired.reasserted)).collect();

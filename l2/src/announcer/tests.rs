@@ -55,6 +55,7 @@ pub(super) fn interface(index: u32) -> Interface {
         mac: mac(index),
         up: true,
         link_local: Some(link_local(index)),
+        routes: BTreeMap::new(),
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::observed::ObservedState;
-use crate::announcer::{Announcement, Peers};
+use crate::announcer::{Announcement, Checks, Peers};
 use crate::interface::{Gateway, Interface};
 
 /// Desired state. Parts are shared so that the worker can tell which changed without comparing them.
@@ -19,6 +19,7 @@ pub(super) struct Spec {
     pub(super) announcements: Arc<Vec<Announcement>>,
     pub(super) watched: Arc<BTreeSet<IpAddr>>,
     pub(super) peers: Arc<Peers>,
+    pub(super) checks: Arc<Checks>,
     pub(super) gateways: Arc<Vec<Gateway>>,
     /// Number of the last stall after which ownership was confirmed.
     pub(super) confirmed: u64,
@@ -79,6 +80,11 @@ impl Handle {
             }
             changed
         });
+    }
+
+    /// Sets the links to check.
+    pub fn checks(&self, checks: Checks) {
+        self.desired.send_modify(|desired| desired.checks = Arc::new(checks));
     }
 
     /// Sets the routers that get a frame of their own in each round; see [`Input::Gateways`](crate::Input::Gateways).

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::error::SocketError;
 use crate::announcer::{AddressInUse, InterfaceCounters, VipStatus};
+use crate::link_check::LinkHealth;
 
 /// Observed state of an announcer. A change is published within 20 ms plus 10 µs per address; a change of counters
 /// alone within 1 s plus 1 ms per address.
@@ -22,6 +23,10 @@ pub struct ObservedState {
     pub in_use: Vec<AddressInUse>,
     /// Addresses that have turned out to be those of an API server.
     pub control_plane_addresses: Vec<IpAddr>,
+    /// The results of the checks, by index.
+    pub links: BTreeMap<u32, LinkHealth>,
+    /// Whether the link to the other nodes is dead.
+    pub is_cut_off: bool,
     /// Stalls of this process that were longer than [`Config::stall_tolerance`](crate::Config::stall_tolerance), and
     /// calls of [`Handle::silencer`](super::Handle::silencer)'s function.
     pub stalls: u64,

@@ -252,6 +252,8 @@ impl PacketSocket {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 // The device's queue is full, and nothing signals when it has room again.
                 Err(error) if error.raw_os_error() == Some(libc::ENOBUFS) => (&mut *dropped, None),
+                // The MTU has shrunk since a large request was made.
+                Err(error) if error.raw_os_error() == Some(libc::EMSGSIZE) => (&mut *dropped, None),
                 Err(error) => (&mut *dropped, Some(error)),
             };
             done.extend(self.queue.pop_front());

@@ -169,6 +169,9 @@ impl Worker {
         if !Arc::ptr_eq(&applied.peers, &desired.peers) {
             self.announcer.handle(now, Input::Peers((*desired.peers).clone()));
         }
+        if !Arc::ptr_eq(&applied.checks, &desired.checks) {
+            self.announcer.handle(now, Input::Checks((*desired.checks).clone()));
+        }
         if !Arc::ptr_eq(&applied.gateways, &desired.gateways) {
             self.announcer.handle(now, Input::Gateways((*desired.gateways).clone()));
         }
@@ -324,6 +327,8 @@ impl Worker {
             claims_dropped: self.claims_dropped,
             in_use: self.announcer.in_use(),
             control_plane_addresses: self.announcer.control_plane_addresses(),
+            links: self.announcer.link_health(),
+            is_cut_off: self.announcer.is_cut_off(),
             stalls: self.stalls,
             stalled: self.stalls > self.applied.confirmed,
         }));

@@ -4,6 +4,7 @@
 //! packet type is "other host"      -> drop   (foreign VLAN, or promiscuous mode)
 //! frame of another interface       -> drop   (VLAN device or macvlan on this one)
 //! ethertype is not ARP             -> drop
+//! reply, with `answers`            -> accept (a witness answers)
 //! sender address in `senders`      -> accept (another host uses an address that is announced or watched here)
 //! operation is not request         -> drop
 //! target address in `targets`      -> accept (request for an address that is announced here)
@@ -21,11 +22,12 @@ const TARGET_IP: u32 = 38;
 
 const ETHER_TYPE_ARP: u32 = 0x0806;
 const REQUEST: u32 = 1;
+const REPLY: u32 = 2;
 
-pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range]) -> Vec<BpfInstruction> {
+pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range], answers: bool) -> Vec<BpfInstruction> {
     let mut program = Assembler::default();
     let mut drop = program.ret(0);
-    if targets.is_empty() && senders.is_empty() {
+    if targets.is_empty() && senders.is_empty() && !answers {
         return program.finish();
     }
     let mut accept = program.ret(ARP_SNAP_LEN);
@@ -39,6 +41,10 @@ pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range]) -> Vec<
     if !senders.is_empty() {
         let tree = decide(&mut program, senders, &mut accept, &mut next);
         next = program.load(code::LOAD_WORD, SENDER_IP, tree);
+    }
+    if answers {
+        let reply = program.branch(code::JUMP_EQUAL, REPLY, &mut accept, &mut next);
+        next = program.load(code::LOAD_HALF, OPERATION, reply);
     }
     let is_arp = program.branch(code::JUMP_EQUAL, ETHER_TYPE_ARP, &mut next, &mut drop);
     let mut ether_type = program.load(code::LOAD_HALF, ETHER_TYPE, is_arp);

@@ -4,6 +4,7 @@
 //! packet type is "other host"        -> drop   (foreign VLAN, or promiscuous mode)
 //! frame of another interface         -> drop   (VLAN device or macvlan on this one)
 //! not IPv6, ICMPv6, hop limit 255    -> drop
+//! advertisement, with `answers`      -> accept (a witness answers)
 //! advertisement, target in `senders` -> accept (another host uses an address that is announced or watched here)
 //! solicitation, target in `targets`  -> accept (solicitation for an address that is announced here)
 //!                                    -> drop
@@ -41,10 +42,10 @@ pub(super) fn fold(address: Ipv6Addr) -> u32 {
     words.into_iter().fold(0_u32, |sum, word| sum.wrapping_mul(FACTOR).wrapping_add(word))
 }
 
-pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range]) -> Vec<BpfInstruction> {
+pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range], answers: bool) -> Vec<BpfInstruction> {
     let mut program = Assembler::default();
     let mut drop = program.ret(0);
-    if targets.is_empty() && senders.is_empty() {
+    if targets.is_empty() && senders.is_empty() && !answers {
         return program.finish();
     }
     let mut accept = program.ret(NDP_SNAP_LEN);
@@ -53,7 +54,13 @@ pub(super) fn assemble(index: u32, targets: &[Range], senders: &[Range]) -> Vec<
         load_folded(program, tree)
     };
     let mut solicitation = if targets.is_empty() { drop } else { lookup(&mut program, targets, &mut drop) };
-    let mut advertisement = if senders.is_empty() { drop } else { lookup(&mut program, senders, &mut drop) };
+    let mut advertisement = if answers {
+        accept
+    } else if senders.is_empty() {
+        drop
+    } else {
+        lookup(&mut program, senders, &mut drop)
+    };
     let mut is_advertisement = program.branch(code::JUMP_EQUAL, ADVERTISEMENT, &mut advertisement, &mut drop);
     let is_solicitation = program.branch(code::JUMP_EQUAL, SOLICITATION, &mut solicitation, &mut is_advertisement);
     let mut next = program.load(code::LOAD_BYTE, TYPE, is_solicitation);

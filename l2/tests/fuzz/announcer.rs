@@ -93,7 +93,7 @@ fn fuzzed(seed: u64) -> Target {
         index: 2 + n,
         mac: OWN[usize::from(n == 1)],
         up: true,
-        link_local: None,
+        ..Interface::default()
     };
     fuzzed.handle(Input::Interfaces(vec![interface(0), interface(1)]));
     let lost = BTreeSet::from([LOST]);

@@ -198,7 +198,14 @@ impl Host {
 
     /// `eth0` as an announcer gets it.
     pub(crate) fn interface(&self) -> Interface {
-        Interface { name: "eth0".into(), index: self.index(), mac: self.mac, up: true, link_local: self.link_local() }
+        Interface {
+            name: "eth0".into(),
+            index: self.index(),
+            mac: self.mac,
+            up: true,
+            link_local: self.link_local(),
+            ..Interface::default()
+        }
     }
 
     fn link_local(&self) -> Option<Ipv6Addr> {

@@ -34,7 +34,7 @@ fn process_under_test() {
     let (index, mac) = (index.parse().expect("an index"), mac.parse::<MacAddr>().expect("an address"));
     let config = Config { stall_tolerance: Some(TOLERANCE), ..Config::default() };
     let (handle, _claims) = spawn(config).expect("an announcer");
-    handle.interfaces(vec![Interface { name: "eth0".into(), index, mac, up: true, link_local: None }]);
+    handle.interfaces(vec![Interface { name: "eth0".into(), index, mac, up: true, ..Interface::default() }]);
     handle.announce(vec![Announcement::everywhere(VIP.into())]);
     let observed = handle.observed();
     for line in std::io::stdin().lines() {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use crate::defect::Defect;
 use crate::layout::Mac;
 
 /// A fault that is injected into a target, or the repair of one.
@@ -13,6 +14,8 @@ pub enum Fault {
     Kill(String),
     /// The node's link drops all frames, while its carrier stays up.
     Cut(String),
+    /// The node half-dies, and is healed next.
+    Impair(String, Defect),
     /// The node loses its carrier.
     Unplug(String),
     /// The node loses its carrier for a moment.
@@ -71,6 +74,7 @@ impl Fault {
         match self {
             Self::Kill(_) => "kill",
             Self::Cut(_) => "cut",
+            Self::Impair(..) => "impair",
             Self::Unplug(_) => "unplug",
             Self::Flap(_) => "flap",
             Self::Pause(_) => "pause",
@@ -102,6 +106,7 @@ impl Fault {
     pub fn node(&self) -> Option<&str> {
         if let Self::Kill(node)
         | Self::Cut(node)
+        | Self::Impair(node, _)
         | Self::Unplug(node)
         | Self::Flap(node)
         | Self::Pause(node)
@@ -142,7 +147,13 @@ impl Fault {
 
     /// The longest gap that clients may see; generous enough for a slow machine.
     pub(super) fn bound(&self) -> Duration {
-        if self.is_planned() { Duration::from_secs(2) } else { Duration::from_secs(6) }
+        if matches!(self, Self::Impair(..)) {
+            Duration::from_secs(10)
+        } else if self.is_planned() {
+            Duration::from_secs(2)
+        } else {
+            Duration::from_secs(6)
+        }
     }
 }
 
@@ -154,6 +165,7 @@ impl fmt::Display for Fault {
             Self::Stall(node, time) | Self::LoseAddress(node, time) | Self::UnplugSecond(node, time) => {
                 write!(f, " {node} for {time:?}")
             }
+            Self::Impair(node, defect) => write!(f, " {node} {defect}"),
             Self::ReplaceKey(_, pause) => write!(f, " every {pause:?}"),
             Self::Rename(node, name) => write!(f, " {node} to {name}"),
             Self::ChangeMac(node, mac) => write!(f, " {node} to {mac}"),

@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::options::Options;
 use crate::variant::HostVariant;
 
-/// Draws kinds of host that suit a lab with these options, and on which ferrolb has no known defect.
+/// Draws kinds of host that suit a lab with these options.
 pub fn draw_hosts(seed: u64, options: &Options) -> Vec<HostVariant> {
     // A generator of its own leaves a seed's faults as they are.
     let mut random = StdRng::seed_from_u64(!seed);
@@ -23,7 +23,7 @@ pub fn draw_hosts(seed: u64, options: &Options) -> Vec<HostVariant> {
             continue;
         }
         drawn.hosts.push(variant);
-        if drawn.check().is_err() || HostVariant::known_defect(&drawn.hosts).is_some() {
+        if drawn.check().is_err() {
             drawn.hosts.pop();
         }
     }
@@ -36,14 +36,14 @@ mod tests {
     use crate::layout::Family;
 
     #[test]
-    fn every_kind_without_a_known_defect_is_drawn() {
+    fn every_kind_is_drawn() {
         let options = Options { family: Family::Dual, ..Options::default() };
         let runs: Vec<Vec<HostVariant>> = (0..200).map(|seed| draw_hosts(seed, &options)).collect();
-        assert!(runs.iter().all(|hosts| HostVariant::known_defect(hosts).is_none()));
+
         assert!(runs.iter().any(Vec::is_empty));
         for variant in HostVariant::value_variants().iter().filter(|variant| **variant != HostVariant::Plain) {
             let is_drawn = runs.iter().any(|hosts| hosts.contains(variant));
-            assert_eq!(is_drawn, HostVariant::known_defect(&[*variant]).is_none(), "{variant}");
+            assert!(is_drawn, "{variant}");
         }
     }
 }

@@ -15,6 +15,7 @@ use super::in_lab::{self, LabMeasurement, LabTarget};
 use super::model::Vantage;
 use super::target::Target;
 use crate::cluster::{Cluster, NAMESPACE, web};
+use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::Flows;
 
@@ -226,6 +227,19 @@ impl Target for ClusterTarget<'_> {
         self.lab.nodes()
     }
 
+    fn defects(&self) -> Vec<Defect> {
+        // A run waits for every kube-proxy to follow the pods, so it draws no defect of kube-proxy here.
+        vec![
+            Defect::Deaf,
+            Defect::PodLink,
+            Defect::ApiServer,
+            Defect::Vlan,
+            Defect::ForwardDrop,
+            Defect::Forwarding,
+            Defect::Lossy,
+        ]
+    }
+
     fn addresses(&self) -> Result<Vec<IpAddr>, Error> {
         let of_each = IN_LAYER_2.iter().map(|service| self.cluster.addresses("default", service));
         Ok(of_each.collect::<Result<Vec<_>, _>>()?.concat())
@@ -242,6 +256,7 @@ impl Target for ClusterTarget<'_> {
                 crate::clock::pause(*time);
                 self.cluster.signal_speaker(node, "CONT")
             }
+            Fault::Impair(node, defect) => self.cluster.lab().impair(node, *defect),
             Fault::Crash(node) => self.crash_speaker(node),
             Fault::Restart(node) => self.replace_speaker(node),
             Fault::Rolling(nodes) => nodes.iter().try_for_each(|node| self.replace_speaker(node)),

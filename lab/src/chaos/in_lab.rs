@@ -1,17 +1,22 @@
 //! The lab as a target.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use clap::ValueEnum as _;
+
 use super::fault::Fault;
 use super::model::Vantage;
 use super::starvation::Starvation;
 use super::target::{Measurement, Target};
+use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::{Flows, Lab, Probe};
 use crate::layout::second_port;
+
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
 use crate::requirements::missing_rewriting;
@@ -63,6 +68,8 @@ pub(super) const LOG_LINES: usize = 40;
 pub struct LabTarget<'a> {
     lab: &'a Lab,
     services: usize,
+    /// Whether the last fault has impaired a node.
+    was_impaired: Cell<bool>,
 }
 
 // === impl LabTarget ===
@@ -70,7 +77,7 @@ pub struct LabTarget<'a> {
 impl<'a> LabTarget<'a> {
     /// A target for a lab with that number of Services ([`Options::services`](crate::Options::services)).
     pub fn new(lab: &'a Lab, services: u16) -> Self {
-        Self { lab, services: usize::from(services) }
+        Self { lab, services: usize::from(services), was_impaired: Cell::new(false) }
     }
 
     fn crash_speaker(&self, node: &str) -> Result<(), Error> {
@@ -115,6 +122,18 @@ impl<'a> LabTarget<'a> {
         let nodes = self.lab.read(NODES)?.unwrap_or_default();
         self.lab.apply(NODES, &reordered(&nodes, node))?;
         self.lab.restart(node)
+    }
+
+    /// Impairs a node, and waits until a speaker names the cause.
+    fn impair(&self, node: &str, defect: Defect) -> Result<(), Error> {
+        self.lab.impair(node, defect)?;
+        // A stale kube-proxy shows only when pods move.
+        if defect != Defect::StaleProxy {
+            self.lab.wait_for_fault(&self.nodes(), defect.fault_code())?;
+        }
+
+        self.was_impaired.set(!matches!(defect, Defect::Mtu | Defect::ForeignHost));
+        if defect == Defect::Mtu { self.lab.heal(node) } else { Ok(()) }
     }
 
     fn flap(&self, node: &str) -> Result<(), Error> {
@@ -170,6 +189,16 @@ impl Target for LabTarget<'_> {
         self.lab.layout().firewall().is_some()
     }
 
+    fn defects(&self) -> Vec<Defect> {
+        let has_api_server = self.lab.state().is_ok_and(|state| state.api_server.is_some());
+        let mut defects = Defect::value_variants().to_vec();
+        defects.retain(|defect| {
+            defect.requirement(self.lab.layout(), has_api_server).is_none()
+                && (defect.fault_code() != "dryRunFailed" || missing_rewriting().is_none())
+        });
+        defects
+    }
+
     fn addresses(&self) -> Result<Vec<IpAddr>, Error> {
         let per_service = self.lab.layout().gateways().len();
         self.lab.wait_for("every service has its addresses", |lab| {
@@ -188,6 +217,7 @@ impl Target for LabTarget<'_> {
         match fault {
             Fault::Kill(node) => lab.kill(node),
             Fault::Cut(node) => lab.cut(node),
+            Fault::Impair(node, defect) => self.impair(node, *defect),
             Fault::Unplug(node) => lab.carrier(node, Carrier::Down),
             Fault::Flap(node) => self.flap(node),
             Fault::Pause(node) => lab.pause(node),
@@ -225,7 +255,14 @@ impl Target for LabTarget<'_> {
             Fault::Heal(node) => {
                 let script = [ADMIT_GOSSIP, FIND_READERS, CONTINUE].concat();
                 self.shell(node, &script, &[])?;
-                lab.heal(node)
+                let was_impaired = self.was_impaired.take();
+                lab.heal(node)?;
+                // This ends the hold-down, which would grow to ten minutes during a run.
+                if was_impaired {
+                    lab.wait_for("the node is a member", |lab| lab.members(node).filter(|members| members.len() > 1))?;
+                    lab.restart(node)?;
+                }
+                Ok(())
             }
             Fault::RestartController => lab.restart_controller(),
         }

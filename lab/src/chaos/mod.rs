@@ -40,6 +40,7 @@ pub use self::report::{Outcome, Report};
 use self::survival::Survival;
 pub use self::target::{Measurement, Target};
 use crate::clock;
+use crate::defect::Defect;
 use crate::error::Error;
 use crate::report::millis;
 
@@ -133,6 +134,9 @@ pub fn run<T: Target>(
         partitioned: clock::now(),
     };
     run.model.has_second_network = target.has_second_network();
+    if !without.contains("impair") {
+        run.model.defects = target.defects();
+    }
     if let Err(violation) = run.wait_for_convergence()? {
         report.violation = Some(format!("before any fault: {violation}"));
         return Ok(report);
@@ -216,6 +220,10 @@ impl<T: Target> Run<'_, T> {
             // For example, a speaker that does not come back.
             Err(error @ Error::TimedOut { .. }) => return Ok(Err(error.to_string())),
             injected => injected?,
+        }
+        if let Fault::Impair(node, Defect::StaleProxy) = fault {
+            // The other nodes get a new endpoint, and the old ones go.
+            self.target.serve_from(std::slice::from_ref(node))?;
         }
         if let Err(violation) = self.wait_for_convergence()? {
             return Ok(Err(violation));

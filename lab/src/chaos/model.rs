@@ -11,6 +11,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::fault::Fault;
+use crate::defect::Defect;
 use crate::layout::Mac;
 
 /// State of a node. It has one fault at a time.
@@ -64,6 +65,9 @@ pub(super) struct Model {
     gateway_side: Option<BTreeSet<String>>,
     loss: u8,
     pub(super) has_second_network: bool,
+    /// The defects that may be drawn, and the node that has one.
+    pub(super) defects: Vec<Defect>,
+    impaired: Option<String>,
     /// Number of interface changes so far; makes each new name and address unique.
     changes: u8,
     /// Number of faults so far, and at the last change of the gossip key.
@@ -85,6 +89,8 @@ impl Model {
             gateway_side: None,
             loss: 0,
             has_second_network: false,
+            defects: Vec::new(),
+            impaired: None,
             changes: 0,
             faults: 0,
             key_replaced: None,
@@ -98,6 +104,11 @@ impl Model {
 
     /// Draws the next fault, of a kind that is not in `without`.
     pub(super) fn draw(&self, rng: &mut StdRng, without: &BTreeSet<String>) -> Fault {
+        // Which of two sick nodes serves is the business of the simulation.
+        if let Some(node) = &self.impaired {
+            return Fault::Heal(node.clone());
+        }
+
         loop {
             let repairs = self.repairs();
             // The more faults are present, the likelier is a repair.
@@ -112,12 +123,19 @@ impl Model {
     /// Updates the model with an injected fault.
     pub(super) fn apply(&mut self, fault: &Fault) {
         self.faults += 1;
+        self.impaired = None;
         let mut set = |node: &String, health| {
             self.health.insert(node.clone(), health);
         };
         match fault {
             Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node) => set(node, Health::Unreachable),
             Fault::Pause(node) | Fault::Stop(node) => set(node, Health::SpeakerDown),
+            // This one is only named, and the target heals it then.
+            Fault::Impair(_, Defect::Mtu) => {}
+            Fault::Impair(node, _) => {
+                set(node, Health::Unreachable);
+                self.impaired = Some(node.clone());
+            }
             Fault::FillLog(node) => set(node, Health::LogBlocked),
             Fault::BlockGossip(node) => set(node, Health::GossipBlocked),
             Fault::Heal(node) => {
@@ -181,6 +199,7 @@ impl Model {
             matches!(
                 fault,
                 Fault::Flap(_)
+                    | Fault::Impair(..)
                     | Fault::Rename(..)
                     | Fault::ChangeMac(..)
                     | Fault::LoseAddress(..)
@@ -230,6 +249,17 @@ impl Model {
         let away = Duration::from_millis(rng.random_range(300..=8_000));
         let percent = rng.random_range(1..=10);
         let bits: u64 = rng.random();
+
+        let is_calm = self.gateway_side.is_none()
+            && self.loss == 0
+            && self.health.values().all(|health| *health != Health::GossipBlocked);
+        if is_calm
+            && bits.is_multiple_of(4)
+            && !self.drained.contains(&node)
+            && let Some(defect) = self.defects.choose(rng)
+        {
+            return Some(Fault::Impair(node, *defect));
+        }
         Some(match number {
             0 | 1 => Fault::Kill(node),
             2 => Fault::Cut(node),

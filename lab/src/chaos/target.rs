@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::fault::Fault;
 use super::model::Vantage;
+use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::Flows;
 use crate::probe::ProbeReport;
@@ -21,6 +22,11 @@ pub trait Target {
     /// Whether the addresses are in a second network.
     fn has_second_network(&self) -> bool {
         false
+    }
+
+    /// The defects that a node can have.
+    fn defects(&self) -> Vec<Defect> {
+        Vec::new()
     }
 
     /// The addresses that are announced in layer 2, once they are assigned.

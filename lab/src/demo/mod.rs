@@ -1,5 +1,6 @@
 //! `lab demo`: from values to a client that reaches the address, through the owner's crash and return.
 
+mod checks;
 pub(crate) mod cluster;
 mod connections;
 mod control_plane;
@@ -122,6 +123,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     routers::demo(&mut report, &lab, &missing)?;
     pods::wait_for_routes(&lab)?;
     connections::demo(&mut report, &lab, vip)?;
+    checks::demo(&mut report, &lab, vip)?;
     pods::demo(&mut report, &lab, &pods::OF_THE_LAB)?;
     let all_held = report.summary()?;
     lab.down()?;

@@ -21,6 +21,7 @@ impl Lab {
     pub fn inject(&self, fault: Fault) -> Result<(), Error> {
         match fault {
             Fault::Rolling => self.rolling(),
+            Fault::Impair { node, defect } => self.impair(&node, defect),
             Fault::Stop { node } => self.stop(&node).map(drop),
             Fault::Pause { node, duration: Some(duration) } => self.pause_for(&node, duration),
             fault => self.done(&Request::Fault(fault)),

@@ -4,6 +4,7 @@
 //! separate processes.
 
 mod background;
+mod defects;
 mod faults;
 mod flows;
 mod observe;

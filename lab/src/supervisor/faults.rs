@@ -11,8 +11,10 @@ use super::cables::Cables;
 use super::processes::Phase;
 use super::{Supervisor, cluster, daemons, defaults, neighbours, topology};
 use crate::clock;
+use crate::defect::Defect;
 use crate::error::Error;
 use crate::layout::{Host, INTERFACE, Mac, SWITCH};
+use crate::options::Api;
 use crate::protocol::{Carrier, Exit};
 
 /// The faults that are not repaired yet, except for those of processes, which `Processes` tracks.
@@ -21,6 +23,7 @@ pub(super) struct ActiveFaults {
     cables: Cables,
     /// Machines that have crashed and not booted since.
     crashed: BTreeSet<String>,
+    defects: BTreeMap<String, BTreeSet<Defect>>,
     drained: BTreeSet<String>,
     /// Interfaces that are not called `eth0` any more.
     interfaces: BTreeMap<String, String>,
@@ -34,6 +37,7 @@ impl ActiveFaults {
     /// Present faults of a host, as text.
     pub(super) fn at(&self, host: &str) -> Vec<String> {
         let mut words = self.cables.at(host);
+        words.extend(self.defects.get(host).into_iter().flatten().map(|defect| format!("impaired: {defect}")));
         words.extend(self.drained.contains(host).then(|| "drained".to_owned()));
         words.extend(self.interfaces.get(host).map(|name| format!("interface {name}")));
         words
@@ -70,6 +74,22 @@ impl Supervisor {
         let host = self.machine(node)?;
         self.repair(&[host]).await?;
         self.events.fault(format!("{node} is back: link up, processes run")).await;
+        Ok(())
+    }
+
+    /// Gives a node a defect.
+    pub(super) async fn impair(&self, node: &str, defect: Defect) -> Result<(), Error> {
+        let _one_at_a_time = self.one_fault.lock().await;
+        let host = self.node(node)?;
+        let has_api_server = self.setup.cluster.is_some() || self.setup.options.api == Api::Kube;
+        if let Some(needed) = defect.requirement(&self.layout, has_api_server) {
+            return Err(Error::Refused { reason: format!("the defect {defect} needs {needed}") });
+        }
+
+        if self.active.lock().defects.entry(node.to_owned()).or_default().insert(defect) {
+            self.apply_defect(host, defect).await?;
+            self.events.fault(format!("{node} is impaired: {defect}")).await;
+        }
         Ok(())
     }
 
@@ -270,6 +290,10 @@ impl Supervisor {
             self.apply_drained(drained).await?;
         }
         for host in hosts {
+            let defects = self.active.lock().defects.remove(&host.name).unwrap_or_default();
+            for defect in defects {
+                self.repair_defect(&host.name, defect).await?;
+            }
             if self.active.lock().crashed.contains(&host.name) {
                 self.boot(host).await?;
                 self.active.lock().crashed.remove(&host.name);
@@ -313,7 +337,7 @@ impl Supervisor {
         topology::remove_host(&self.runner, &self.layout, &host.name).await?;
         topology::add_host(&self.runner, &self.layout, &host, &interface).await?;
 
-        if let Some(rules) = proxy_rules.get(&host.name) {
+        if let Some(rules) = proxy_rules.rules.get(&host.name) {
             self.runner.nft(&host.name, rules).await?;
         }
         Ok(())

@@ -9,6 +9,7 @@ mod cluster;
 mod command;
 mod daemons;
 mod defaults;
+mod defects;
 mod events;
 mod faults;
 mod kind;
@@ -338,6 +339,7 @@ impl Supervisor {
             Fault::Kill { node } => self.kill_node(&node).await?,
             Fault::Heal { node: Some(node) } => self.heal_node(&node).await?,
             Fault::Heal { node: None } => self.heal_all().await?,
+            Fault::Impair { node, defect } => self.impair(&node, defect).await?,
             Fault::Cut { host } => self.cut(&host, true).await?,
             Fault::Uncut { host } => self.cut(&host, false).await?,
             Fault::Partition { groups } => self.partition(groups.0).await?,

@@ -23,7 +23,7 @@ const NFTA_CT_KEY: u16 = 2;
 const NFTA_CT_DIRECTION: u16 = 3;
 const NFTA_CT_SREG: u16 = 4;
 const NFT_LOOKUP_F_INV: u32 = 1;
-pub(super) const NF_DROP: u32 = 0;
+const NF_DROP: u32 = 0;
 const NF_ACCEPT: u32 = 1;
 
 /// Offsets of the checksums in the headers of IPv4 and of ICMP.
@@ -349,6 +349,6 @@ fn long_number(kind: u16, value: u64) -> DefaultNla {
     DefaultNla::new(kind, value.to_be_bytes().into())
 }
 
-pub(super) fn text(kind: u16, value: &str) -> DefaultNla {
+fn text(kind: u16, value: &str) -> DefaultNla {
     DefaultNla::new(kind, [value.as_bytes(), &[0]].concat())
 }

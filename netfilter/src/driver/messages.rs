@@ -141,7 +141,7 @@ fn data_type(family: Family, field: Field) -> u32 {
 }
 
 /// A list of elements of a set; an empty one stands for all.
-fn elements(table: &str, set: &str, list: Vec<ListAttribute<SetElementAttribute>>) -> SetElementMessage {
+pub(super) fn elements(table: &str, set: &str, list: Vec<ListAttribute<SetElementAttribute>>) -> SetElementMessage {
     let mut attributes = vec![SetElementList::Table(table.to_owned()), SetElementList::Set(set.to_owned())];
     if !list.is_empty() {
         attributes.push(SetElementList::Elements(list));

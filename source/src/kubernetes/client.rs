@@ -13,7 +13,9 @@ use kube::client::{Body, ConfigExt};
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use thiserror::Error;
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, ServiceBuilder, ServiceExt as _};
+
+use super::contact::{self, LastContact, Monitored};
 
 /// Timeout of connecting to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,9 +69,17 @@ pub enum AccessError {
 /// # Errors
 /// [`AccessError`] names what is missing.
 pub async fn client(kubeconfig: Option<&Path>) -> Result<Client, AccessError> {
+    monitored_client(kubeconfig, None).await
+}
+
+/// The same. With a `contact` to keep up to date, the client sends PING frames more often, and replaces a silent connection after 17 s.
+///
+/// # Errors
+/// [`AccessError`] names what is missing.
+pub async fn monitored_client(kubeconfig: Option<&Path>, contact: Option<LastContact>) -> Result<Client, AccessError> {
     let mut config = config(kubeconfig, None).await?;
     config.read_timeout = Some(COMPONENT_READ_TIMEOUT);
-    let client = build(config, Version::HTTP_2).map_err(|error| AccessError::Client(Box::new(error)))?;
+    let client = build(config, Version::HTTP_2, contact).map_err(|error| AccessError::Client(Box::new(error)))?;
     // Open the connection now: concurrent first requests would each open their own. An unreachable API server is retried later.
     let _answer = tokio::time::timeout(CONNECT_TIMEOUT, client.apiserver_version()).await;
     Ok(client)
@@ -81,7 +91,8 @@ pub async fn client(kubeconfig: Option<&Path>) -> Result<Client, AccessError> {
 /// # Errors
 /// [`AccessError`] names what is missing.
 pub async fn client_in_context(kubeconfig: Option<&Path>, context: Option<&str>) -> Result<Client, AccessError> {
-    build(config(kubeconfig, context).await?, Version::HTTP_11).map_err(|error| AccessError::Client(Box::new(error)))
+    build(config(kubeconfig, context).await?, Version::HTTP_11, None)
+        .map_err(|error| AccessError::Client(Box::new(error)))
 }
 
 pub(super) async fn config(kubeconfig: Option<&Path>, context: Option<&str>) -> Result<Config, AccessError> {
@@ -116,7 +127,7 @@ pub(super) fn skip_verification(config: &mut Config) {
 }
 
 /// A client like kube's default one, but without Nagle's algorithm, and with HTTP/2 if that is the `highest` version.
-fn build(config: Config, highest: Version) -> Result<Client, kube::Error> {
+fn build(config: Config, highest: Version, contact: Option<LastContact>) -> Result<Client, kube::Error> {
     if config.proxy_url.is_some() {
         return Client::try_from(config);
     }
@@ -136,10 +147,12 @@ fn build(config: Config, highest: Version) -> Result<Client, kube::Error> {
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_reset_reader_on_write(config.reset_reader_on_write);
+    let ping_interval = if contact.is_some() { contact::PING_INTERVAL } else { PING_INTERVAL };
+    let connector = connector.map_response(move |connection| Monitored(connection, contact));
     let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())
-        .http2_keep_alive_interval(PING_INTERVAL)
+        .http2_keep_alive_interval(ping_interval)
         .http2_keep_alive_timeout(PING_TIMEOUT)
         .build::<_, Body>(connector);
     let service = ServiceBuilder::new()

@@ -6,6 +6,7 @@
 mod calico;
 pub(crate) mod client;
 mod cluster_id;
+mod contact;
 mod daemon_set;
 mod history;
 mod identity;
@@ -25,7 +26,8 @@ pub(crate) mod writer;
 use std::sync::Arc;
 
 pub use calico::resource as calico_resource;
-pub use client::{AccessError, client, client_in_context, own_namespace};
+pub use client::{AccessError, client, client_in_context, monitored_client, own_namespace};
+pub use contact::LastContact;
 pub use daemon_set::OwnDaemonSet;
 use ferrolb_api::DEFAULT_NAMESPACE;
 use ferrolb_config::Kind;

@@ -318,6 +318,9 @@ impl<T> Reflector<T> {
             return (None, Duration::ZERO);
         }
         self.failures.add((!is_foreign).then(|| describe(error)));
+        if kind == Kind::EndpointSlice && status.is_some_and(|status| status.code != 429) {
+            self.failures.add_refusal();
+        }
         let wait = jittered(*pause);
         let longest = if status.is_some() { MAX_SERVER_BACKOFF } else { MAX_BACKOFF };
         *pause = (*pause * 2).min(longest);

@@ -86,14 +86,22 @@ fault_codes! {
     /// A speaker is not ready. The message and `/readyz` say what the speaker is waiting for.
     Waiting: Fault, 10;
     /// A speaker has failed to read from the API server within the last minute. If packets are silently dropped, the fault appears
-    /// after about 40 s.
+    /// after about 20 s.
     WatchFailed: Fault, 10;
     /// A speaker cannot write a status object or its [NodeHealthReport](node-failure.md).
     WriteFailed: Fault, 0;
     /// A speaker's [gossip key](gossip.md) has become invalid or was deleted. The speaker keeps its last key, but would have none after
     /// a restart.
     GossipKey: Fault, 3, Each(NodeFault);
-    /// A Node that should have a speaker has none.
+    /// A link of a node [is dead, loses frames, or does not reach its gateway](checks.md#the-link).
+LinkFailed: Fault, 0, First(NodeFault);
+/// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
+MtuMismatch: Fault, 3, Each(NodeFault);
+/// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
+ApiServerUnreachable: Fault, 0, First(NodeFault);
+/// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
+DryRunFailed: Fault, 0, First(NodeFault);
+/// A Node that should have a speaker has none.
     NoSpeaker: Fault, 30;
     /// A speaker runs, but other speakers receive no [gossip](gossip.md) from it.
     GossipBlocked: Fault, 10;
@@ -173,7 +181,9 @@ fault_codes! {
     EndpointsAvoided: Remark, 0;
     /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
     AvoidanceLimited: Remark, 10;
-    /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
+    /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a filter drops them on all nodes.
+ChecksLimited: Remark, 10;
+/// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
     /// timer expires.
     WithoutBfd: Remark, 10;
     /// A kernel rejects learned routes that do not lead to pods, such as a second default route.

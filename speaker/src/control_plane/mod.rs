@@ -123,8 +123,15 @@ impl ControlPlane {
             }
 
             let allowed = links.iter().filter(|link| self.interface.as_ref().is_none_or(|name| *name == link.name));
-            let subnets = allowed.flat_map(|link| &link.addresses).filter(|net| net.contains(&address));
-            let Some(own) = subnets.min_by_key(|net| !preferred.contains(&net.addr())) else {
+            let mut subnets = Vec::new();
+            for link in allowed.filter(|link| link.is_on_link(address)) {
+                let is_second = links.to_neighbour(address) != Some(link);
+                let of_family = link.subnets().filter(|net| net.addr().is_ipv4() == address.is_ipv4());
+                subnets.extend(
+                    of_family.map(|net| (!preferred.contains(&net.addr()), !net.contains(&address), is_second, net)),
+                );
+            }
+            let Some((.., own)) = subnets.into_iter().min() else {
                 if !found.is_empty() {
                     break;
                 }

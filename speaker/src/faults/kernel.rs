@@ -8,6 +8,7 @@ use ferrolb_config::PeerEndpoint;
 use ferrolb_fib::links::Link;
 use ferrolb_fib::numbers::{LOOP_TABLE, TUNNEL_TABLES};
 use ferrolb_fib::plan::Owner;
+use ferrolb_gossip::{Impairment, ImpairmentCause, Scope};
 use ferrolb_l2::{IPVS_DEVICE, SysctlKind, SysctlWarning, sysctl_warnings};
 use ferrolb_netfilter::{masquerade, ring};
 use ferrolb_source::{Family, KernelSetting, Protocol};
@@ -17,7 +18,7 @@ use super::control_plane;
 use super::driver_state::{DriverState, Feature, Sysctls};
 use super::return_path::ReturnRoutes;
 use crate::admin::{Connections, Fault, FaultCode};
-use crate::node::Node;
+use crate::node::{Node, Uplink};
 use crate::plan::PodNetworkPlan;
 use crate::rings::Obstacle;
 
@@ -66,6 +67,29 @@ pub fn forwarding_off(node: &Node, sysctls: &Sysctls) -> BTreeSet<Family> {
         (Family::V6, sysctls.get("ipv6/conf/all/forwarding")),
     ];
     values.into_iter().filter(|(_, value)| *value == Some(0)).map(|(family, _)| family).collect()
+}
+
+/// The IPv4 settings of single links that drop the requests for their subnets. No dry run arrives at those links.
+pub fn failed_settings(node: &Node, sysctls: &Sysctls) -> BTreeSet<Impairment> {
+    let mut failed = BTreeSet::new();
+    let return_routes = ReturnRoutes::of(node);
+    let forwards = !forwarding_off(node, sysctls).contains(&Family::V4);
+    for Uplink { link, .. } in node.uplinks() {
+        let needs_return_path =
+            link.default_metric().is_none() && return_routes.gateways_on(link).any(|gateway| gateway.is_ipv4());
+        let cause = if forwards && sysctls.get(&format!("ipv4/conf/{}/forwarding", link.name)) == Some(0) {
+            ImpairmentCause::FORWARDING_OFF
+        } else if needs_return_path && sysctls.is_strict(&link.name) {
+            ImpairmentCause::REVERSE_PATH
+        } else {
+            continue;
+        };
+
+        for subnet in link.on_link().into_keys().filter(|subnet| subnet.addr().is_ipv4()) {
+            failed.insert(Impairment { cause, scope: Scope::Prefix(subnet), is_confirmed: false });
+        }
+    }
+    failed
 }
 
 /// The faults with the code `kernelSetting`, in the form that the node's condition needs.
@@ -146,7 +170,7 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
     warnings.retain(|warning| {
         let Some(link) = links.by_name(&warning.interface) else { return false };
         let leads_to_router = has_bgp && has_router(node, link);
-        let has_default_route = node.snapshot().links.gateways.iter().any(|gateway| is_on(link, *gateway));
+        let has_default_route = node.snapshot().links.gateways.iter().any(|gateway| link.is_on_link(*gateway));
         match warning.kind {
             SysctlKind::Forwarding => {
                 forwarded.clone().any(|address| may_arrive(node, link, address))
@@ -178,18 +202,14 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
 /// Whether clients of a layer 2 address may use a link. They do not if the link is in another subnet, and the node also in theirs.
 fn may_arrive(node: &Node, link: &Link, address: IpAddr) -> bool {
     let is_known = node.snapshot().links.subnets.iter().any(|(_, subnet)| subnet.contains(&address));
-    !is_known || is_on(link, address) || link.subnets().next().is_none()
+    !is_known || link.is_on_link(address) || link.subnets().next().is_none()
 }
 
 fn has_router(node: &Node, link: &Link) -> bool {
     node.plan().bgp.sessions.values().any(|session| match &session.peer.endpoint {
-        PeerEndpoint::Address(address) => is_on(link, *address),
+        PeerEndpoint::Address(address) => link.is_on_link(*address),
         PeerEndpoint::Interface(name) => *name == link.name,
     })
-}
-
-fn is_on(link: &Link, address: IpAddr) -> bool {
-    link.subnets().any(|subnet| subnet.contains(&address))
 }
 
 fn refused_table(table: &str, error: &str) -> String {

@@ -9,6 +9,7 @@
 
 mod addresses;
 mod avoidance;
+mod checks;
 mod configuration;
 mod control_plane;
 mod driver_state;
@@ -24,7 +25,7 @@ mod subnets;
 pub(crate) use self::addresses::in_use;
 pub use self::avoidance::AvoidanceState;
 pub use self::driver_state::{ControlPlaneState, DriverState, Feature, Sysctls};
-pub use self::kernel::{forwarding_off, kernel_settings};
+pub use self::kernel::{failed_settings, forwarding_off, kernel_settings};
 pub use self::list::FaultList;
 pub(crate) use self::return_path::ReturnRoutes;
 pub(crate) use self::sessions::awaited_compat;
@@ -40,6 +41,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     configuration::check(node, &mut faults);
     kernel::check(node, drivers, &mut faults);
     avoidance::check(node, &drivers.avoidance, &mut faults);
+    checks::check(node, &mut faults);
     pods::check(node, drivers, &mut faults);
     sessions::check(node, drivers, &mut faults);
     control_plane::check(node, drivers, &mut faults);

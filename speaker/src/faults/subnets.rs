@@ -106,7 +106,9 @@ fn subnets_for(pool: &Pool, node: &Node, config: &Config) -> Option<Vec<IpNet>> 
                 Interfaces::Named(names) => names.contains(&link.name),
             };
             if is_allowed {
-                subnets.get_or_insert_default().extend(&link.addresses);
+                subnets
+                    .get_or_insert_default()
+                    .extend(link.addresses.iter().copied().chain(link.on_link().into_keys()));
             }
         }
     }

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ferrolb_gossip::{Impairment, ImpairmentCause};
+use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
@@ -20,11 +20,15 @@ use crate::plan::Snapshot;
 
 /// Time for which a check fails until the impairment is confirmed.
 const CONFIRM_AFTER: Duration = Duration::from_secs(5);
+/// The same time for the dry run and the API server, which take some seconds to fail.
+const CONFIRM_SLOW_CHECK_AFTER: Duration = Duration::from_secs(4);
 /// Time for which a check passes until the impairment ends; doubles with each confirmed relapse.
 const INITIAL_HOLD: Duration = Duration::from_secs(10);
 const MAX_HOLD: Duration = Duration::from_secs(600);
 /// The same time for an API server. It does not grow: an upgrade restarts the servers in turn, and each needs a successor.
 const API_SERVER_HOLD: Duration = Duration::from_secs(3);
+/// The same time for a node whose kube-proxy has started after its speaker.
+const BOOT_HOLD: Duration = Duration::from_secs(2);
 /// Time from the end of an impairment after which a failure is no relapse.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
@@ -35,13 +39,24 @@ pub(super) struct HoldDown(Vec<CheckHistory>);
 /// The state of one check in one scope.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+
 struct CheckHistory {
     impairment: Impairment,
     fails: bool,
     /// Time at which the impairment is confirmed if the check fails, and at which it ends otherwise.
     deadline: Time,
-    /// Number of confirmed failures that have ended.
+    /// Number of confirmed failures that have ended, and that another member has not had.
     recoveries: u32,
+    /// Whether another member has passed the check while the present failure was confirmed. A node that has lost all members fails
+    /// many checks, and none of them counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    is_own: Option<bool>,
+    /// Whether the dry run has not passed since the speaker's start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_booting: bool,
+    /// Whether the failure is only reported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_passive: bool,
 }
 
 // === impl HoldDown ===
@@ -55,13 +70,27 @@ impl HoldDown {
     pub(super) fn update(&mut self, now: Time, snapshot: &Snapshot) {
         let mut failures: Vec<Impairment> = snapshot.links.failed_checks.iter().flatten().copied().collect();
         failures.retain(|failure| harms_clients(snapshot, failure));
+        // Where other nodes have kube-proxy, this one needs it too.
+        let cause = ImpairmentCause::DRY_RUN_FAILS;
+        if snapshot.links.lacks_proxy && snapshot.passes_elsewhere(cause) {
+            failures.push(Impairment { cause, scope: Scope::All, is_confirmed: true });
+        }
 
         self.0.retain(|check| check.fails || now < check.deadline + FORGET_AFTER);
         for failure in &failures {
             if !self.0.iter().any(|check| check.is_of(failure)) {
                 // A speaker that starts has no clients to keep, and should attract none.
-                let deadline = if snapshot.is_ready() { now + CONFIRM_AFTER } else { now };
-                self.0.push(CheckHistory { impairment: *failure, fails: true, deadline, recoveries: 0 });
+                let deadline = if snapshot.is_ready() { now + confirm_after(failure.cause) } else { now };
+                self.0.push(CheckHistory {
+                    impairment: *failure,
+                    fails: true,
+                    deadline,
+                    recoveries: 0,
+                    is_own: None,
+                    is_booting: failure.cause == cause && failure.is_confirmed,
+                    is_passive: !snapshot.options.checks.is_move()
+                        && failure.cause != ImpairmentCause::API_SERVER_NOT_READY,
+                });
             }
         }
 
@@ -70,15 +99,45 @@ impl HoldDown {
                 Some(failure) => check.fail(now, failure.is_confirmed),
                 None => check.pass(now),
             }
+
+            if check.fails && snapshot.view.members.len() <= 1 {
+                check.is_own = Some(false);
+            } else if check.impairment.is_confirmed && snapshot.passes_elsewhere(check.impairment.cause) {
+                check.is_own.get_or_insert(true);
+            }
         }
     }
 
     pub(super) fn impairments(&self, now: Time) -> BTreeSet<Impairment> {
-        self.0.iter().filter(|check| check.fails || now < check.deadline).map(|check| check.impairment).collect()
+        let current = self.0.iter().filter(|check| !check.is_passive && (check.fails || now < check.deadline));
+        let mut impairments: Vec<Impairment> = current.map(|check| check.impairment).collect();
+
+        // The other members learn only so many, and have to rank this node as it does itself.
+        impairments.sort_by_key(|impairment| (!impairment.is_confirmed, prefix_len(impairment.scope)));
+        impairments.into_iter().take(Facts::MAX_IMPAIRMENTS).collect()
+    }
+
+    /// The confirmed failures, also those that are only reported.
+    pub(super) fn confirmed(&self) -> impl Iterator<Item = Impairment> {
+        self.0.iter().map(|check| check.impairment).filter(|impairment| impairment.is_confirmed)
     }
 
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Time> {
         self.0.iter().map(|check| check.deadline)
+    }
+}
+
+const fn confirm_after(cause: ImpairmentCause) -> Duration {
+    match cause {
+        ImpairmentCause::DRY_RUN_FAILS | ImpairmentCause::API_SERVER_UNREACHABLE => CONFIRM_SLOW_CHECK_AFTER,
+        _ => CONFIRM_AFTER,
+    }
+}
+
+fn prefix_len(scope: Scope) -> u8 {
+    match scope {
+        Scope::All => 0,
+        Scope::Prefix(prefix) => prefix.prefix_len(),
     }
 }
 
@@ -106,7 +165,7 @@ impl CheckHistory {
     fn fail(&mut self, now: Time, is_certain: bool) {
         if !self.fails {
             self.fails = true;
-            self.deadline = now + CONFIRM_AFTER;
+            self.deadline = now + confirm_after(self.impairment.cause);
         }
         self.impairment.is_confirmed |= is_certain || self.deadline <= now;
     }
@@ -118,12 +177,16 @@ impl CheckHistory {
 
         let hold = if self.impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
             API_SERVER_HOLD
+        } else if self.is_booting {
+            BOOT_HOLD
         } else {
             INITIAL_HOLD.saturating_mul(2_u32.saturating_pow(self.recoveries)).min(MAX_HOLD)
         };
         self.fails = false;
         self.deadline = now + hold;
-        self.recoveries = self.recoveries.saturating_add(self.impairment.is_confirmed.into());
+        self.recoveries = self.recoveries.saturating_add((self.is_own.take() == Some(true) && !self.is_booting).into());
+
+        self.is_booting = false;
         self.impairment.is_confirmed = false;
     }
 }

@@ -25,15 +25,24 @@ pub struct NodeInterface {
 }
 
 /// The interfaces of this node.
-pub(super) fn interfaces(links: &Links, excluded: &ExcludedInterfaces) -> Vec<NodeInterface> {
+pub(super) fn interfaces(
+    links: &Links,
+    excluded: &ExcludedInterfaces,
+    is_needed: impl Fn(&Link) -> bool,
+) -> Vec<NodeInterface> {
     let interface = |Candidate { link, exclusion }: Candidate<'_>| {
         let mac = link.mac.map(MacAddr::from);
         let usable = match (exclusion, mac) {
             (Some(exclusion), _) => Err(exclusion.to_string()),
+            (None, _) if links.is_container_bridge(link) && !is_needed(link) => {
+                Err("it leads only to containers".to_owned())
+            }
             (None, None) => Err("has no Ethernet address".to_owned()),
             (None, Some(mac)) => {
                 let (name, link_local) = (link.name.clone(), link.link_local());
-                Ok(Interface { name, index: link.index, mac, up: true, link_local })
+                let mut routes = link.on_link();
+                routes.extend(link.routes.iter().rev().copied());
+                Ok(Interface { name, index: link.index, mac, up: true, link_local, routes })
             }
         };
         let mac = mac.map_or_else(String::new, |mac| mac.to_string());
@@ -168,7 +177,7 @@ mod tests {
         }
         let interface = |index: u32, name: &str, excluded: bool| {
             let mac = MacAddr::from([2, 0, 0, 0, 0, 1]);
-            let usable = Interface { name: name.to_owned(), index, mac, up: true, link_local: None };
+            let usable = Interface { name: name.to_owned(), index, mac, up: true, ..Interface::default() };
             let usable = if excluded { Err("excluded".to_owned()) } else { Ok(usable) };
             NodeInterface { name: name.to_owned(), mac: mac.to_string(), usable }
         };

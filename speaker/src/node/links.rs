@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use ferrolb_fib::links::Links;
+use ferrolb_fib::links::{Link, Links};
 use ferrolb_fib::routes::{Gateway, OtherRoute};
 use ferrolb_gossip::{Impairment, ImpairmentCause, NodeName, Scope};
 use ferrolb_l2::driver::ObservedState as Layer2Status;
@@ -27,7 +27,7 @@ pub struct LocalLinks {
     pub(super) address: SocketAddr,
     links: Arc<Links>,
     interfaces: Vec<NodeInterface>,
-    gateways: Arc<Vec<Gateway>>,
+    pub(super) gateways: Arc<Vec<Gateway>>,
     other_routes: Arc<BTreeSet<OtherRoute>>,
     pub(super) other_sockets: BTreeSet<OtherSocket>,
     /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
@@ -74,10 +74,7 @@ impl LocalLinks {
     /// Applies an observation. Returns whether it concerns links.
     pub(super) fn observe(&mut self, observation: &Observation) -> bool {
         match observation {
-            Observation::Links(links) => {
-                self.links = Arc::clone(links);
-                self.interfaces = interfaces::interfaces(links, &self.excluded);
-            }
+            Observation::Links(links) => self.links = Arc::clone(links),
             Observation::Gateways(gateways) => self.gateways = Arc::clone(gateways),
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
             Observation::OtherSockets(_) => {}
@@ -98,9 +95,20 @@ impl LocalLinks {
             | Observation::SessionStatuses(_)
             | Observation::KernelRoutes(_)
             | Observation::Rings(_)
+            | Observation::DryRuns(_)
+            | Observation::ApiServerFailure(_)
+            | Observation::FailedSettings(_)
+            | Observation::OtherSpeakers(_)
             | Observation::Unwritten(_) => return false,
         }
         true
+    }
+
+    /// Selects the interfaces that can announce, with the bridges of containers that are needed. Returns whether they have changed.
+    pub(super) fn select_interfaces(&mut self, is_needed: impl Fn(&Link) -> bool) -> bool {
+        let before: Vec<Interface> = self.usable().cloned().collect();
+        self.interfaces = interfaces::interfaces(&self.links, &self.excluded, is_needed);
+        self.usable().ne(&before)
     }
 
     /// The link state that follows `before`. Interfaces are known once each usable one was tried; none works while the ARP and NDP thread
@@ -130,6 +138,7 @@ impl LocalLinks {
             control_plane_addresses: self.control_plane_addresses(),
             failed_checks: Some(self.failed_checks()),
             local_addresses: self.local_addresses(),
+            ..LinkState::default()
         }
     }
 
@@ -176,7 +185,7 @@ impl LocalLinks {
     fn subnets(&self) -> BTreeSet<(String, IpNet)> {
         let mut subnets = BTreeSet::new();
         for link in self.usable().filter_map(|interface| self.links.get(interface.index)) {
-            subnets.extend(link.subnets().map(|subnet| (link.name.clone(), subnet.trunc())));
+            subnets.extend(link.on_link().into_keys().map(|subnet| (link.name.clone(), subnet)));
         }
         subnets
     }
@@ -185,6 +194,7 @@ impl LocalLinks {
     fn connected_networks(&self) -> BTreeSet<IpNet> {
         let mut networks = BTreeSet::new();
         for link in self.links.iter().filter(|link| !link.loopback && self.links.vrf_of(link).is_none()) {
+            networks.extend(link.subnets());
             for network in &link.addresses {
                 if network.prefix_len() < network.max_prefix_len() && !is_link_local(network.addr()) {
                     networks.insert(*network);

@@ -2,6 +2,7 @@
 //! that simulations and replays run it in virtual time.
 
 mod checkpoint;
+mod checks;
 mod conflicts;
 mod disputes;
 mod hand_over;
@@ -20,6 +21,7 @@ mod sessions;
 mod subnets;
 mod time;
 mod timers;
+mod uplinks;
 mod without_route;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -41,6 +43,8 @@ use crate::plan::{
 };
 use crate::reachability::Prober;
 pub use checkpoint::Checkpoint;
+use checks::LocalChecks;
+pub(crate) use checks::Uplink;
 use conflicts::Conflicts;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
@@ -106,6 +110,8 @@ pub enum Output {
     KernelRoutes(Desired),
     /// Announce by ARP and NDP on these interfaces.
     Interfaces(Vec<Interface>),
+    /// Check these links.
+    Checks(ferrolb_l2::Checks),
     /// Write this status object or event.
     Report(Report),
     /// Count this move.
@@ -140,6 +146,7 @@ pub struct Node {
     /// The boot stamp of this node at the last decision.
     boot: Option<u64>,
     links: LocalLinks,
+    checks: LocalChecks,
     sessions: Sessions,
     kernel: KernelRoutes,
     mesh: Mesh,
@@ -206,6 +213,7 @@ impl Node {
         Self {
             links,
             sessions: Sessions::new(snapshot.me.as_str()),
+            checks: LocalChecks::default(),
             kernel: KernelRoutes::default(),
             mesh: Mesh::default(),
             prober: Prober::default(),
@@ -253,6 +261,9 @@ impl Node {
                 self.prober.members(instant, &view);
                 self.follow_departures(&view);
                 self.snapshot.view = view;
+                if !self.links.all().is_empty() && self.follow_witnesses() {
+                    self.follow_links();
+                }
             }
             Input::Links(links) => {
                 let number = self.requests.max(self.snapshot.view.confirmed) + 1;
@@ -431,6 +442,11 @@ impl Node {
 
     /// Applies a new state of the source. Its configuration comes into force if it is valid and keeps the addresses in use.
     fn configure(&mut self, cluster: Arc<Cluster>) {
+        let me = self.snapshot.me.as_str();
+        let before = &self.snapshot.cluster.nodes;
+        let have_nodes_changed = before.len() != cluster.nodes.len() || before.get(me) != cluster.nodes.get(me);
+        let config = self.snapshot.config.as_ref().map(Arc::as_ptr);
+
         self.snapshot.cluster = cluster;
         let changed = self.offer_configuration();
         if self.configuration.candidate().is_some_and(|candidate| self.keeps_addresses(candidate)) {
@@ -441,6 +457,13 @@ impl Node {
         }
         self.snapshot.config = self.configuration.config().cloned();
         self.snapshot.routing_only = self.configuration.routing_only().cloned();
+
+        let has_changed = have_nodes_changed || config != self.snapshot.config.as_ref().map(Arc::as_ptr);
+        if has_changed && !self.links.all().is_empty() {
+            self.follow_uplinks();
+            self.follow_witnesses();
+            self.follow_links();
+        }
     }
 
     /// Offers the resources of the source. Returns whether they have changed.
@@ -546,6 +569,9 @@ impl Node {
                 || awaits_felix(&self.snapshot)
                 || appears_draining(&self.snapshot, &self.snapshot.me),
             impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
+            unchecked: self.snapshot.links.unchecked.clone(),
+            addresses: self.snapshot.links.witness_addresses.clone(),
+            in_use: self.snapshot.links.in_use.clone(),
             established: self.established.clone(),
             mesh: self.mesh_state(),
             ring: self.ring.clone(),

@@ -11,7 +11,7 @@ use ferrolb_config::any_or_none;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::reconciler;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
-use ferrolb_gossip::{Departure, RingFacts, View};
+use ferrolb_gossip::{Departure, Impairment, RingFacts, View};
 use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::ObservedState as Layer2Status;
 use ferrolb_source::{Family, KernelSetting};
@@ -21,6 +21,7 @@ use super::reports::{Report, SessionStatuses};
 use super::time::Time;
 use super::{Input, Node, Output, Phase};
 use crate::control_plane::LocalState;
+use crate::dry_run;
 use crate::plan::{OtherSocket, l2_peers};
 
 /// A state of the kernel or of a driver.
@@ -40,6 +41,14 @@ pub enum Observation {
     KernelSettings(Vec<KernelSetting>),
     /// The families in which the kernel does not forward packets, whether or not it has to.
     ForwardingOff(BTreeSet<Family>),
+    /// The settings of single links that drop the requests of clients.
+    FailedSettings(BTreeSet<Impairment>),
+    /// The results of the dry runs.
+    DryRuns(Arc<dry_run::Report>),
+    /// The reason why the API server is not reached; `None`: it is.
+    ApiServerFailure(Option<String>),
+    /// The number of other speakers on this node that check their links.
+    OtherSpeakers(u32),
     /// The status of ARP and NDP.
     Layer2(Arc<Layer2Status>),
     /// Whether the thread of ARP and NDP hangs.
@@ -84,9 +93,10 @@ impl Node {
         if let Observation::OtherSockets(sockets) = &observation {
             self.observe_other_sockets(now, sockets);
         }
-        if self.links.observe(&observation) {
-            if matches!(observation, Observation::Links(_)) {
-                self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
+        if self.links.observe(&observation) || self.checks.observe(&observation) {
+            if matches!(observation, Observation::Links(_) | Observation::Gateways(_) | Observation::OtherSpeakers(_)) {
+                self.follow_uplinks();
+                self.follow_witnesses();
             }
             self.follow_links();
         }
@@ -148,7 +158,8 @@ impl Node {
             self.outputs.push_back(Output::Handle(Input::Stalled(stall)));
         }
         let before = &self.snapshot.links;
-        let links = self.links.state(before);
+        let mut links = self.links.state(before);
+        self.add_results(&mut links);
         if *before != links {
             if links.gossip_address_gone && !before.gossip_address_gone {
                 let address = self.links.address.ip();
@@ -186,6 +197,10 @@ impl Node {
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)
+            | Observation::DryRuns(_)
+            | Observation::ApiServerFailure(_)
+            | Observation::FailedSettings(_)
+            | Observation::OtherSpeakers(_)
             | Observation::Layer2Hangs(_)
             | Observation::Bgp(_)
             | Observation::Bfd(_)

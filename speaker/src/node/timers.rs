@@ -15,7 +15,7 @@ use super::hold_down::HoldDown;
 use super::recent_claims::RecentClaims;
 use super::subnets::FormerSubnets;
 use super::time::Time;
-use crate::plan::{Cause, LinkState, NodePlan, Snapshot, Strategy, TimerState};
+use crate::plan::{Cause, LinkState, NodePlan, Reason, Snapshot, Strategy, TimerState};
 
 /// Time for the expected successor to claim a vacant address before the next one may.
 const CLAIM_WITHIN: Duration = Duration::from_millis(300);
@@ -32,6 +32,9 @@ const HAND_OVER_UNCLAIMED: Duration = Duration::from_secs(1);
 const REJOIN_WITHIN: Duration = Duration::from_secs(3);
 /// How long a draining node advertises a route with GRACEFUL_SHUTDOWN before it withdraws it, so that routers can choose another path.
 const GRACEFUL_SHUTDOWN_FOR: Duration = Duration::from_secs(10);
+
+/// The same for an impaired node, whose path serves no client.
+const IMPAIRED_SHUTDOWN_FOR: Duration = Duration::from_secs(1);
 
 /// An address without an owner.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -95,6 +98,9 @@ pub struct Timers {
     pub(super) subnets: FormerSubnets,
     #[serde(default, skip_serializing_if = "HoldDown::is_empty")]
     pub(super) hold_down: HoldDown,
+    /// See [`TimerState::in_use`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    in_use: BTreeSet<IpAddr>,
     /// See [`TimerState::expected_members`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expected_members: Option<usize>,
@@ -119,6 +125,7 @@ impl Timers {
             recent_claims: RecentClaims::default(),
             subnets: FormerSubnets::default(),
             hold_down: HoldDown::default(),
+            in_use: BTreeSet::new(),
             expected_members: None,
         }
     }
@@ -174,6 +181,7 @@ impl Timers {
             rebalance_due: self.rebalance_due() <= now,
             handing_over: self.hand_overs.iter().map(|(vip, hand_over)| (*vip, hand_over.to.clone())).collect(),
             joins: self.joins,
+            in_use: self.in_use.clone(),
             impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
@@ -236,6 +244,7 @@ impl Timers {
             self.expected_members = Some(state.expected_members.clamp(members.len(), members.len() + lost.len()));
         }
         self.vacancies(now, plan);
+        self.follow_conflicts(snapshot, plan);
         if stalled || !snapshot.is_ready() || snapshot.links.gossip_address_gone {
             // Others have taken over long ago.
             self.hand_overs.clear();
@@ -252,6 +261,13 @@ impl Timers {
         let first = |service: &ObjectKey| if known(service) { now + GRACEFUL_SHUTDOWN_FOR } else { now };
         let due = |service: &ObjectKey| self.withdrawals.get(service).copied().unwrap_or_else(|| first(service));
         self.withdrawals = plan.bgp.draining.keys().map(|service| (service.clone(), due(service))).collect();
+        for verdict in plan.verdicts.iter().filter(|verdict| matches!(verdict.reason, Reason::Impaired(..))) {
+            if let Some(at) = self.withdrawals.get_mut(&verdict.service) {
+                let was_advertised = before.bgp.services.contains_key(&verdict.service);
+                *at = (*at).min(if was_advertised { now + IMPAIRED_SHUTDOWN_FOR } else { now });
+            }
+        }
+
         let preferred = plan.preemptions.iter().filter_map(|(vip, preemption)| {
             let Cause::Preference(preference) = preemption.cause else { return None };
             let known = self.preferred.get(vip).filter(|known| known.preference == preference);
@@ -265,6 +281,16 @@ impl Timers {
     /// Records the claims of the final plan.
     pub(super) fn claimed(&mut self, now: Time, view: &View, plan: &NodePlan) {
         self.recent_claims.add(now, view, plan);
+    }
+
+    /// Remembers the addresses that other hosts use, until another owner has found them free.
+    fn follow_conflicts(&mut self, snapshot: &Snapshot, plan: &NodePlan) {
+        self.in_use.retain(|address| {
+            let mut verdicts = plan.verdicts.iter().filter(|verdict| verdict.address == *address).peekable();
+            verdicts.peek().is_some()
+                && verdicts.all(|verdict| verdict.owner.as_ref().is_none_or(|owner| *owner == snapshot.me))
+        });
+        self.in_use.extend(snapshot.view.facts.values().flat_map(|facts| &facts.in_use));
     }
 
     /// Starts the timers of new vacancies, and stops those of addresses that have an owner.

@@ -10,7 +10,7 @@ use super::eligibility::Eligibility;
 use super::priority::{Priority, Scopes, priority};
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Candidate, Reason, Snapshot};
-use crate::control_plane::NAME;
+use crate::control_plane::{NAME, NOT_READY};
 
 /// The addresses and their eligible nodes; `None`: this speaker announces Services.
 pub(super) fn candidate(snapshot: &Snapshot) -> Option<Candidate<'_>> {
@@ -44,11 +44,12 @@ pub(super) fn interfaces(snapshot: &Snapshot) -> Interfaces {
     name.map_or(Interfaces::All, |name| Interfaces::Named(Arc::new([name].into())))
 }
 
-/// Whether a member of the control plane is impaired in its present role. Release 0.3.0 knows that only as the fact `draining`.
+/// Whether a member of the control plane is unready in its present role. Release 0.3.0 knows that only as the fact `draining`.
 pub(crate) fn appears_draining(snapshot: &Snapshot, name: &NodeName) -> bool {
     let Some(control_plane) = &snapshot.options.control_plane else { return false };
     let is_owner = snapshot.view.owner(control_plane.first()) == Some(name);
-    snapshot.impairments(name).iter().any(|impairment| impairment.is_confirmed || !is_owner)
+    let mut unready = snapshot.impairments(name).iter().filter(|impairment| impairment.cause == NOT_READY.cause);
+    unready.any(|impairment| impairment.is_confirmed || !is_owner)
 }
 
 /// Whether this partition has to be silent. If only gossip is cut, its answers to ARP would keep the ready nodes from taking over.

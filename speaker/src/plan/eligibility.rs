@@ -132,7 +132,7 @@ struct CacheKey<'a> {
 
 impl<'a> EligibilityCache<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
-        let scopes = Scopes::for_services(snapshot);
+        let scopes = Scopes::of_members(snapshot);
         Self { snapshot, config, subnets: MemberSubnets::new(snapshot), scopes, members: None, cache: BTreeMap::new() }
     }
 

@@ -173,7 +173,7 @@ fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owne
     let reason = match eligibility.nodes.get(node) {
         None => Reason::NotAMember.to_string(),
         Some(Err(reason)) => reason.to_string(),
-        Some(Ok(priority)) if owner == Some(node) => match priority.impaired {
+        Some(Ok(priority)) if owner == Some(node) => match priority.impaired.gravest() {
             Some(cause) => format!("announces it; {cause}"),
             None => "announces it".to_owned(),
         },

@@ -11,6 +11,8 @@
 mod avoidance;
 mod avoidance_scope;
 mod bgp;
+mod causes;
+mod check_mode;
 mod control_plane;
 mod election;
 mod eligibility;
@@ -39,7 +41,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{Config, Interfaces};
 use ferrolb_fib::plan::KernelPlan;
-use ferrolb_gossip::{Claim, Facts, NodeName, View, WinningClaim};
+use ferrolb_gossip::{Claim, Facts, ImpairmentCause, NodeName, View, WinningClaim};
 use ferrolb_l2::{MacAddr, Peers};
 use ferrolb_source::{Cluster, ObjectKey, Protocol, Service};
 use serde::{Deserialize, Serialize};
@@ -51,6 +53,7 @@ pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,
 };
+pub use check_mode::CheckMode;
 pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
@@ -109,7 +112,7 @@ pub struct Announcement {
     pub interfaces: Interfaces,
     /// A number that changes when neighbours have to be updated again.
     pub reasserted: u32,
-    /// Whether no node has owned the address before, so that another host may be using it.
+    /// Whether another host may be using the address: no node has owned it before, or the last owner has found one.
     pub fresh: bool,
     /// Another node is about to announce the address in place of this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -356,10 +359,15 @@ impl NodePlan {
         if outgoing.as_ref() == me && group.lacks_interface(&snapshot.me) {
             self.releases.push(vip);
         }
+        let mut failed = snapshot.links.failed_checks.iter().flatten();
+        let is_stale = snapshot.options.checks.is_move()
+            && failed.any(|check| check.cause == ImpairmentCause::API_SERVER_UNREACHABLE);
         let may_claim = snapshot.is_ready() && !snapshot.links.gossip_address_gone && group.has_quorum();
         if owner.is_none() && group.has_quorum() && !successors.is_empty() {
             let disputed = outgoing.is_some() && snapshot.timers.disputed.contains(&vip);
-            if may_claim && successors.first() == me && !disputed {
+            // Only the API server can show that a live owner has become ineligible.
+            let may_be_wrong = is_stale && demotion.is_none() && snapshot.view.owner(vip).is_some();
+            if may_claim && successors.first() == me && !disputed && !may_be_wrong {
                 self.claims.push(vip);
                 self.demotions.extend(demotion.map(|demotion| (vip, demotion)));
             }
@@ -373,7 +381,7 @@ impl NodePlan {
                 Cause::Preference(_) => snapshot.timers.preference_due.contains(&vip),
                 Cause::Balance => snapshot.timers.rebalance_due,
             };
-            if may_claim && due && preemption.to == snapshot.me {
+            if may_claim && due && preemption.to == snapshot.me && !is_stale {
                 self.claims.push(vip);
             }
             // The other nodes elect the next owner. This node announces the address until the new owner has claimed it.
@@ -444,7 +452,7 @@ fn announcement(
         claim,
         interfaces,
         reasserted,
-        fresh,
+        fresh: fresh || snapshot.timers.in_use.contains(&address),
         handing_over: false,
         services: [candidate.key.clone()].into(),
     }

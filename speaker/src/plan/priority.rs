@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use ferrolb_gossip::{ImpairmentCause, NodeName, Scope};
 
+use super::causes::Causes;
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
 
@@ -14,10 +15,10 @@ use super::{Reason, Snapshot, Strategy};
 pub(super) struct Priority {
     /// Number of the Service's addresses that are outside the node's subnets, and inside those of another member.
     pub(super) outside: u8,
-    /// The cause of a confirmed impairment.
-    pub(super) impaired: Option<ImpairmentCause>,
-    /// The cause of any impairment, confirmed or not.
-    pub(super) held_down: Option<ImpairmentCause>,
+    /// The causes of confirmed impairments.
+    pub(super) impaired: Causes,
+    /// The causes of all impairments, confirmed or not.
+    pub(super) held_down: Causes,
     pub(super) draining: bool,
     /// The node was declared down repeatedly in the last minutes.
     pub(super) flapping: bool,
@@ -25,6 +26,8 @@ pub(super) struct Priority {
     pub(super) terminating: bool,
     /// The sum of the weights of all preferences for the node.
     pub(super) preference: Reverse<i32>,
+    /// The checks that fail on some member, and have no result on this one.
+    pub(super) unchecked: Causes,
 }
 
 /// The reason why an eligible node ranks below others.
@@ -44,9 +47,9 @@ pub enum Demotion {
     Terminating,
 }
 
-/// Scopes in which members are impaired. Services in the same scopes share their priorities.
+/// Scopes in which members are impaired, with the causes. Services in the same scopes share their priorities.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Scopes(BTreeSet<Scope>);
+pub(super) struct Scopes(BTreeSet<(Scope, ImpairmentCause)>);
 
 /// The priority of a member for addresses in these subnets and scopes, or what prevents it from announcing any address. Layer 2 adds what
 /// only its advertisements and endpoints tell.
@@ -64,13 +67,16 @@ pub(super) fn priority(
         return Err(Reason::NodeLabeledExcludeBalancers);
     }
 
-    let mut priority = Priority::default();
-    for impairment in snapshot.impairments(name).iter().filter(|impairment| scopes.0.contains(&impairment.scope)) {
-        priority.held_down = Some(impairment.cause);
-        if impairment.is_confirmed {
-            priority.impaired = Some(impairment.cause);
-        }
-    }
+    let impairments = snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&(found.scope, found.cause)));
+    let held_down: Causes = impairments.clone().map(|impairment| impairment.cause).collect();
+    let unchecked: Causes =
+        scopes.0.iter().map(|(_, cause)| *cause).filter(|cause| !snapshot.is_checked(name, *cause)).collect();
+    let mut priority = Priority {
+        impaired: impairments.filter(|impairment| impairment.is_confirmed).map(|impairment| impairment.cause).collect(),
+        held_down,
+        unchecked: unchecked.without(held_down),
+        ..Priority::default()
+    };
 
     if snapshot.options.strategy == Strategy::Balanced {
         priority.outside = subnets.missing_at(&snapshot.view, name).count().try_into().unwrap_or(u8::MAX);
@@ -87,8 +93,8 @@ impl Priority {
     pub(super) fn demotion(self) -> Option<Demotion> {
         let by_gravity = [
             (self.outside > 0).then_some(Demotion::OutsideSubnet),
-            self.impaired.map(Demotion::Impaired),
-            self.held_down.map(Demotion::HeldDown),
+            self.impaired.gravest().map(Demotion::Impaired),
+            self.held_down.gravest().map(Demotion::HeldDown),
             self.draining.then_some(Demotion::Draining),
             self.flapping.then_some(Demotion::Flapping),
             self.terminating.then_some(Demotion::Terminating),
@@ -104,19 +110,26 @@ impl Priority {
 
         // A hold-down begins before its impairment is confirmed, and ends later. So a fault of both nodes moves nothing, although they
         // notice it at different times.
-        match (self.impaired, other.held_down) {
-            (Some(cause), None) => Some(Demotion::Impaired(cause)),
-            (None, Some(_)) => None,
-            (Some(_), Some(_)) | (None, None) => (self.draining && !other.draining).then_some(Demotion::Draining),
+        let own = self.held_down | self.unchecked;
+        let others = other.held_down | other.unchecked;
+        if let Some(cause) = self.impaired.without(others).gravest()
+            && others.without(own) < Causes::of(cause)
+        {
+            return Some(Demotion::Impaired(cause));
         }
+
+        // Every move lowers that set or leaves a draining node, so there is no circle, and some node yields to no other.
+        let is_no_worse = others.is_subset(own) && other.impaired.is_subset(self.impaired | self.unchecked);
+        (is_no_worse && self.draining && !other.draining).then_some(Demotion::Draining)
     }
 
     /// The priority of a node for an address that two Services share.
     pub(super) fn worst(self, other: Self) -> Self {
         Self {
             outside: self.outside.max(other.outside),
-            impaired: self.impaired.max(other.impaired),
-            held_down: self.held_down.max(other.held_down),
+            impaired: self.impaired | other.impaired,
+            held_down: self.held_down | other.held_down,
+            unchecked: self.unchecked | other.unchecked,
             terminating: self.terminating || other.terminating,
             preference: self.preference.max(other.preference),
             ..self
@@ -127,27 +140,27 @@ impl Priority {
 // === impl Scopes ===
 
 impl Scopes {
-    /// The scopes of all impairments.
+    /// The scopes that count. While a member does not know impairments, it would take the addresses back. Only the readiness of API servers
+    /// counts then, which such a member knows by another name.
     pub(super) fn of_members(snapshot: &Snapshot) -> Self {
-        let impairments = snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name));
-        Self(impairments.map(|impairment| impairment.scope).collect())
-    }
-
-    /// The scopes that count for Services. None do while a member does not know impairments: it would take the addresses back.
-    pub(super) fn for_services(snapshot: &Snapshot) -> Self {
         // Every release publishes facts. A member without any has just joined, which must not undo a hand-over.
         let is_understood = snapshot.view.facts.values().all(|facts| facts.impairments.is_some());
-        if !is_understood || snapshot.options.strategy == Strategy::Metallb {
-            return Self::default();
+        let do_all_count = is_understood && snapshot.options.strategy == Strategy::Balanced;
+
+        let mut scopes = Self::default();
+        for impairment in snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name)) {
+            if do_all_count || impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
+                scopes.0.insert((impairment.scope, impairment.cause));
+            }
         }
-        Self::of_members(snapshot)
+        scopes
     }
 
     /// The scopes that contain one of the addresses.
     pub(super) fn containing(&self, addresses: &[IpAddr]) -> Self {
         let mut found = Self::default();
         for address in addresses {
-            found.0.extend(self.0.iter().filter(|scope| scope.contains(*address)));
+            found.0.extend(self.0.iter().filter(|(scope, _)| scope.contains(*address)));
         }
         found
     }

@@ -6,12 +6,12 @@ use std::sync::{Arc, LazyLock};
 
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
-use ferrolb_gossip::{Identity, Impairment, NodeName, View};
+use ferrolb_gossip::{Identity, Impairment, ImpairmentCause, NodeName, View};
 use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::{AvoidanceScope, Strategy};
+use super::{AvoidanceScope, CheckMode, Strategy};
 use crate::control_plane::{ControlPlane, LocalState, NOT_READY};
 
 /// The flags that decisions depend on.
@@ -39,6 +39,9 @@ pub struct Options {
     /// The connections that avoid the endpoints of a dead node.
     #[serde(default, skip_serializing_if = "AvoidanceScope::is_none")]
     pub avoid_endpoints: AvoidanceScope,
+    /// The effect of the checks of this node.
+    #[serde(default, skip_serializing_if = "CheckMode::is_move")]
+    pub checks: CheckMode,
     /// Answer ping for the addresses of Services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ping: bool,
@@ -71,6 +74,7 @@ pub struct Snapshot {
 /// The links of this node, as far as announcing depends on them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub struct LinkState {
     /// Names of the interfaces that can announce; `None`: not known yet, so any may.
     pub interfaces: Option<BTreeSet<String>>,
@@ -120,6 +124,21 @@ pub struct LinkState {
     /// The addresses that the node serves itself, in the families in which it does not forward.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub local_addresses: BTreeSet<IpAddr>,
+    /// The checks that are not known to pass.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unchecked: BTreeSet<ImpairmentCause>,
+    /// Whether the node shows no sign of kube-proxy, or of a replacement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_proxy: bool,
+    /// Whether the link to the other nodes is dead, and the node leaves its traffic to them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_isolated: bool,
+    /// The addresses by which other members check their links.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub witness_addresses: BTreeSet<IpAddr>,
+    /// The addresses of this node that hosts outside the cluster use.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub in_use: BTreeSet<IpAddr>,
 }
 
 /// A socket of another process on a BGP port.
@@ -222,6 +241,8 @@ pub struct TimerState {
     pub expected_members: usize,
     /// The impairments of this node.
     pub impairments: BTreeSet<Impairment>,
+    /// The addresses that another host used when their last owner probed.
+    pub in_use: BTreeSet<IpAddr>,
 }
 
 impl Snapshot {
@@ -267,6 +288,24 @@ impl Snapshot {
             None if self.options.control_plane.is_some() && !is_ready => &UNREADY,
             None => &NONE,
         }
+    }
+
+    /// Whether a check passes on a member unless that has an impairment.
+    pub(crate) fn is_checked(&self, name: &NodeName, cause: ImpairmentCause) -> bool {
+        let unchecked = if *name == self.me {
+            Some(&self.links.unchecked)
+        } else {
+            self.view.facts.get(name).map(|facts| &facts.unchecked)
+        };
+        unchecked.is_some_and(|unchecked| !unchecked.contains(&cause))
+    }
+
+    /// Whether a check passes on another member.
+    pub(crate) fn passes_elsewhere(&self, cause: ImpairmentCause) -> bool {
+        self.view.facts.iter().any(|(name, facts)| {
+            let passes = facts.impairments.as_ref().is_some_and(|all| all.iter().all(|found| found.cause != cause));
+            passes && *name != self.me && self.is_checked(name, cause)
+        })
     }
 
     /// Whether the Node object marks this node as drained.

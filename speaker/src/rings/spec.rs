@@ -145,7 +145,7 @@ impl LocalNode {
             addresses: [gossip].into_iter().chain(other).collect(),
             index: link.index,
             mac: link.mac.filter(|_| link.arp && !link.loopback),
-            subnets: link.addresses.iter().map(IpNet::trunc).collect(),
+            subnets: link.addresses.iter().map(IpNet::trunc).chain(link.on_link().into_keys()).collect(),
             is_cut_off: !link.carrier,
             // The link may be the loopback.
             link_mtu: link.mtu.min(mtu).try_into().unwrap_or(u16::MAX),

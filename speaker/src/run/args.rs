@@ -22,7 +22,7 @@ use crate::control_plane::{self, ControlPlane, ControlPlaneArgs};
 use crate::excluded_interfaces::ExclusionError;
 use crate::metrics::Metrics;
 use crate::node::COMPONENT;
-use crate::plan::{AvoidanceScope, Compat, Options, PartitionPolicy, Strategy};
+use crate::plan::{AvoidanceScope, CheckMode, Compat, Options, PartitionPolicy, Strategy};
 use crate::record::{Recorder, Settings};
 
 /// Flags of `ferrolb-speaker`.
@@ -116,6 +116,10 @@ pub struct SpeakerArgs {
     #[arg(long, env = "FERROLB_REBALANCE", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true")]
     pub rebalance: bool,
+    /// What follows when the node's link, its dry runs or its access to the API server fail: move (addresses leave the node), report (only a
+    /// fault) or off (no checks).
+    #[arg(long, env = "FERROLB_CHECKS", value_name = "MODE", value_enum, default_value_t, hide_possible_values = true)]
+    pub checks: CheckMode,
     /// The connections that avoid the endpoints of a dead node: external (from outside to the addresses of load balancers), all (also of
     /// pods, and to ClusterIPs) or none. Needs NET_ADMIN [default: external].
     #[arg(long, env = "FERROLB_AVOID_ENDPOINTS", value_name = "CONNECTIONS")]
@@ -272,6 +276,7 @@ impl SpeakerArgs {
             rebalance: self.rebalance,
             keep_connections: self.keep_connections,
             avoid_endpoints: self.avoid_endpoints.unwrap_or(AvoidanceScope::External),
+            checks: self.checks,
             ping: self.ping,
             labelled_nodes_only: self.compat_labelled_nodes_only,
             control_plane: self.control_plane().unwrap_or_default(),

@@ -66,9 +66,13 @@ impl DataPlane {
             local.uplinks.iter().filter_map(|name| links.by_name(name)).filter(has_ipv4_subnet).collect();
         let to_nodes =
             uplinks.iter().find(|link| link.addresses.iter().any(|net| local.addresses.contains(&net.addr())));
+        let leads_elsewhere = |other: &&Link| {
+            !links.is_container_bridge(other)
+                && other.subnets().any(|net| net.addr().is_ipv4() && !local.subnets.contains(&net.trunc()))
+        };
         match to_nodes {
             Some(link)
-                if uplinks.len() > 1
+                if uplinks.iter().any(leads_elsewhere)
                     && local.tunnel_port.is_none()
                     && read_sysctls([&*link.name]).is_strict(&link.name) =>
             {
@@ -92,4 +96,12 @@ fn has_kube_proxy_rules() -> bool {
     has_chain("nat", "KUBE-SERVICES").unwrap_or_default()
         || has_chain("kube-proxy", "services").unwrap_or_default()
         || has_legacy_chain("nat", "KUBE-SERVICES").unwrap_or_default()
+}
+
+/// Whether a program has its chain for NetworkPolicies: Calico in either mode, kube-router as in k3s, or Weave Net.
+pub(super) fn has_network_policies() -> bool {
+    let exists =
+        |chain| has_chain("filter", chain).unwrap_or_default() || has_legacy_chain("filter", chain).unwrap_or_default();
+    has_chain("calico", "filter-cali-to-wl-dispatch").unwrap_or_default()
+        || ["cali-to-wl-dispatch", "KUBE-ROUTER-FORWARD", "WEAVE-NPC"].into_iter().any(exists)
 }

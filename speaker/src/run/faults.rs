@@ -22,6 +22,7 @@ impl Speaker {
         // All nodes have to notice a common impairment at about the same time.
         let sysctls = self.sysctls();
         self.node.observe(now(), Observation::ForwardingOff(faults::forwarding_off(&self.node, &sysctls)));
+        self.node.observe(now(), Observation::FailedSettings(faults::failed_settings(&self.node, &sysctls)));
         let began = now();
         if !is_requested && self.last.faults_due > Some(began) {
             return;

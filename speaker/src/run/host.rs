@@ -1,6 +1,7 @@
 //! What the drivers share.
 
 use std::io;
+use std::time::Duration;
 
 use rustix::thread::{CapabilitySet, capabilities};
 
@@ -18,6 +19,11 @@ pub(super) fn has_net_admin() -> bool {
 
 pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) -> Sysctls {
     Sysctls::read(interfaces, |path| std::fs::read_to_string(format!("/proc/sys/net/{path}")).ok())
+}
+
+/// The time since the host has booted.
+pub(super) fn uptime() -> Option<Duration> {
+    crate::node::uptime(&std::fs::read_to_string("/proc/uptime").ok()?)
 }
 
 /// Seed of the random jitter, different on each node.

@@ -4,11 +4,13 @@ mod args;
 mod avoidance;
 mod bgp;
 mod calico_status;
+mod checks;
 mod clock;
 mod control_plane;
 mod daemon_set;
 mod data_plane;
 mod drain;
+mod dry_run;
 mod endpoint;
 mod faults;
 mod felix;
@@ -19,6 +21,7 @@ mod keys;
 mod leftovers;
 mod links;
 mod other_daemon;
+mod other_speakers;
 mod ping;
 mod pod_network;
 mod priority;
@@ -35,6 +38,7 @@ mod stall;
 mod startup;
 mod status;
 mod tables;
+mod veth_pair;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -45,16 +49,18 @@ use avoidance::AvoidanceThread;
 use bgp::BgpSpeaker;
 pub use control_plane::{ControlPlaneError, defaults_of_source};
 use daemon_set::DaemonSet;
+use dry_run::DryRunThread;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Access, Probes, Watchdog, observable_counter};
 use ferrolb_gossip::{self as gossip, NodeName, Profile};
-use ferrolb_source::kubernetes::{self, Identity, OwnDaemonSet};
+use ferrolb_source::kubernetes::{self, Identity, LastContact, OwnDaemonSet};
 use ferrolb_source::permission::{Permission, Permissions};
 use ferrolb_source::{Location, Source, SourceError, configured_namespace};
 pub use ignored::IgnoredArgs;
 pub use keys::KeysError;
 use keys::{KeySource, Keys};
 use leftovers::Leftovers;
+use other_speakers::Registration;
 use pod_network::PodNetworkThread;
 use prometheus::Registry;
 use reports::Queue;
@@ -63,9 +69,11 @@ use routes::Routes;
 use speaker::{LastValues, Speaker};
 use startup::Startup;
 use tables::TableThread;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use veth_pair::VethKeeper;
 
 use crate::admin;
 use crate::control_plane::{ControlPlane, NAME};
@@ -73,7 +81,8 @@ use crate::excluded_interfaces::ExcludedInterfaces;
 pub use crate::excluded_interfaces::ExclusionError;
 use crate::faults::FaultList;
 use crate::metrics::Metrics;
-use crate::node::{COMPONENT, Node, uptime};
+use crate::node::{COMPONENT, Node};
+use crate::plan::CheckMode;
 
 /// Timeout of the last status writes at shutdown, so that a disk that hangs does not delay the exit.
 const LAST_WRITES_TIMEOUT: Duration = Duration::from_secs(1);
@@ -92,7 +101,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let registry = Registry::new();
     let (metrics, probes) = (Metrics::new(&registry)?, Probes { watchdog: Watchdog::start()?, ..Probes::default() });
     let mut requests = admin::listen(&args.admin_socket, tasks, shutdown.clone()).await?;
-    let (source, daemon_set) =
+    let (source, daemon_set, api_server_failure) =
         open(args, &mut key_source, &io, &end, registry.clone(), &probes, (tasks, &shutdown)).await?;
     registry.register(observable_counter(WATCH_FAILURES, "Failures to read the source", source.failure_count())?)?;
     other_daemon::load_modules().await;
@@ -121,9 +130,19 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         || (ferrolb_l2::driver::spawn(l2_config), spawn_gossip(args, address, cluster_id.clone(), profile, &keys));
     let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
     let ((l2, addresses_seen), gossip) = (l2?, gossip?);
-    let avoidance = AvoidanceThread::spawn(args, address, excluded.clone(), tables.clone(), metrics.avoidance.clone());
+    let handles = dry_run::Handles {
+        cluster: source.cluster.clone(),
+        view: gossip.view.clone(),
+        links: links.clone(),
+        tables: tables.clone(),
+    };
+    let (avoidance, dry_runs) =
+        spawn_veth_users(args, address, &excluded, handles, &metrics).map_err(RunError::Thread)?;
     let mut speaker = Speaker {
-        avoidance: avoidance.map_err(RunError::Thread)?,
+        avoidance,
+        dry_runs,
+        api_server_failure,
+        registration: Registration::new().filter(|_| args.checks != CheckMode::Off),
         node: new_node(args, &gossip).with_address(address).with_excluded_interfaces(excluded),
         recorder: args.recorder(&metrics)?,
         bgp: BgpSpeaker::new(&args.node_name, &args.admin_socket),
@@ -165,6 +184,27 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     Box::pin(run_to_end(speaker, &shutdown, &end)).await
 }
 
+/// Starts the two threads that share the veth pair.
+fn spawn_veth_users(
+    args: &SpeakerArgs,
+    address: SocketAddr,
+    excluded: &ExcludedInterfaces,
+    handles: dry_run::Handles,
+    metrics: &Metrics,
+) -> std::io::Result<(AvoidanceThread, DryRunThread)> {
+    let veth = VethKeeper::new(args, address);
+    let tables = handles.tables.clone();
+    let avoidance = AvoidanceThread::spawn(
+        args,
+        address,
+        excluded.clone(),
+        tables,
+        metrics.avoidance.clone(),
+        veth.state.subscribe(),
+    )?;
+    Ok((avoidance, DryRunThread::spawn(args.options(), handles, veth)?))
+}
+
 fn log_ignored_flags(args: &SpeakerArgs) {
     for (name, value) in args.ignored.given() {
         tracing::info!(name, value, "MetalLB flag accepted and ignored");
@@ -173,9 +213,8 @@ fn log_ignored_flags(args: &SpeakerArgs) {
 
 fn new_node(args: &SpeakerArgs, gossip: &gossip::Handle) -> Node {
     let view = Arc::clone(&gossip.view.borrow());
-    let proc_uptime = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
-    let node =
-        Node::new(NodeName::from(args.node_name.as_str()), args.options(), view).with_uptime(uptime(&proc_uptime));
+
+    let node = Node::new(NodeName::from(args.node_name.as_str()), args.options(), view).with_uptime(host::uptime());
     let node = if args.fail_endpoints { node.with_health_reports() } else { node };
     if matches!(args.source.parse(), Ok(Location::Kubernetes)) { node.with_shared_statuses() } else { node }
 }
@@ -200,7 +239,7 @@ async fn run_to_end(
 }
 
 /// Opens the source, and serves health and metrics. The API server, if it is the source, authorizes readers of metrics. Also returns
-/// the DaemonSet of `--daemon-set`. On an API server, `keys` gets the Secret of `--gossip-secret`.
+/// the DaemonSet of `--daemon-set`, and the check of the API server. On an API server, `keys` gets the Secret of `--gossip-secret`.
 async fn open(
     args: &SpeakerArgs,
     keys: &mut KeySource,
@@ -209,10 +248,11 @@ async fn open(
     registry: Registry,
     probes: &Probes,
     (tasks, shutdown): (&TaskTracker, &CancellationToken),
-) -> Result<(Source, Option<OwnDaemonSet>), RunError> {
+) -> Result<(Source, Option<OwnDaemonSet>, watch::Receiver<Option<String>>), RunError> {
+    let (failure_tx, failure) = watch::channel(None);
     if let Some(ControlPlane { addresses, .. }) = args.control_plane()? {
         ferrolb_daemon::serve(&args.daemon, registry, Probes { addresses, ..probes.clone() }, tasks, shutdown).await?;
-        return Ok((Source::empty(&NAME.namespace, io, end.clone()), None));
+        return Ok((Source::empty(&NAME.namespace, io, end.clone()), None, failure));
     }
 
     let namespace = configured_namespace(args.namespace.clone());
@@ -220,10 +260,13 @@ async fn open(
         Location::Directory(path) => {
             let source = ferrolb_source::open_directory(&path, namespace, args.component(), io, end.clone())?;
             ferrolb_daemon::serve(&args.daemon, registry, probes.clone(), tasks, shutdown).await?;
-            Ok((source, None))
+            Ok((source, None, failure))
         }
         Location::Kubernetes => {
-            let client = kubernetes::client(args.kubeconfig.as_deref()).await.map_err(SourceError::from)?;
+            let contact = (args.checks != CheckMode::Off).then(LastContact::default);
+            let client = kubernetes::monitored_client(args.kubeconfig.as_deref(), contact.clone())
+                .await
+                .map_err(SourceError::from)?;
             let permissions = Permissions::new(client.clone());
             let ask = move |token, path| {
                 let asked = permissions.clone().may_get(token, path);
@@ -245,7 +288,10 @@ async fn open(
             let daemon_set = args.daemon_set.as_ref().map(|name| OwnDaemonSet::new(&client, &namespace, name));
             let source =
                 ferrolb_source::open_kubernetes(&client, args.component(), identity, namespace, io, end.clone());
-            Ok((source, daemon_set))
+            if let Some(contact) = contact {
+                io.spawn(end.clone().run_until_cancelled_owned(contact.check(client, source.clone(), failure_tx)));
+            }
+            Ok((source, daemon_set, failure))
         }
     }
 }

@@ -94,6 +94,7 @@ impl Speaker {
             recorder,
             routes,
             avoidance,
+            dry_runs,
             rings,
             tables,
             leftovers,
@@ -111,7 +112,7 @@ impl Speaker {
         }
         drop(reports);
 
-        tokio::time::timeout(END_TIMEOUT, avoidance.end()).await.ok();
+        tokio::time::timeout(END_TIMEOUT, async { tokio::join!(avoidance.end(), dry_runs.end()) }).await.ok();
 
         let mut uninstalled = match daemon_set {
             Some(daemon_set) => Box::pin(daemon_set.uninstalled()).await,

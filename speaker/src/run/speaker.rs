@@ -27,8 +27,10 @@ use super::bgp::BgpSpeaker;
 use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
+use super::dry_run::DryRunThread;
 use super::keys::Keys;
 use super::leftovers::Leftovers;
+use super::other_speakers::Registration;
 use super::pod_network::PodNetworkThread;
 use super::reachability;
 use super::reports::Queue;
@@ -73,6 +75,11 @@ pub(super) struct Speaker {
     pub(super) bgp_end: Option<JoinHandle<()>>,
     pub(super) routes: Routes,
     pub(super) avoidance: AvoidanceThread,
+    pub(super) dry_runs: DryRunThread,
+    /// The reason why the API server is not reached.
+    pub(super) api_server_failure: watch::Receiver<Option<String>>,
+    /// `None` with `--checks=off`.
+    pub(super) registration: Option<Registration>,
     pub(super) rings: RingThread,
     pub(super) tables: TableThread,
     pub(super) leftovers: Leftovers,
@@ -130,14 +137,13 @@ impl Speaker {
     /// Runs the main loop until `shutdown`.
     pub(super) async fn run(&mut self, shutdown: &CancellationToken) -> Result<(), RunError> {
         let [mut ticks, mut trims] = [TICK_INTERVAL, TRIM_INTERVAL].map(interval);
+        let seeds = self.args.seeds(&self.source.cluster.borrow(), self.address);
+        self.set_seeds(seeds).await?;
+        self.update_checks();
+        self.dry_runs.first_result().await;
+
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2);
-        self.observe_felix();
-        self.observe_links();
-        self.observe_layer2();
-        self.observe_api_addresses();
-        self.update_faults(false);
-        self.carry_out().await?;
-        self.cluster_changed().await?;
+        self.begin().await?;
         loop {
             turns.fetch_add(1, Ordering::Relaxed);
             self.set_avoidance();
@@ -164,6 +170,8 @@ impl Speaker {
                     self.deliver_addresses().await?;
                 }
                 () = control_plane::changed(&mut self.endpoint) => self.observe_control_plane().await?,
+                Ok(()) = self.dry_runs.report.changed() => self.observe_dry_runs(),
+                Ok(()) = self.api_server_failure.changed() => self.observe_api_server(),
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
                 observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
                 Some(address) = self.rings.answers.recv() => self.node.ring_answered(now(), address),
@@ -204,6 +212,21 @@ impl Speaker {
         }
     }
 
+    /// Makes the first plan.
+    async fn begin(&mut self) -> Result<(), RunError> {
+        self.observe_dry_runs();
+        self.observe_felix();
+        self.observe_links();
+        self.observe_layer2();
+        self.observe_api_addresses();
+        self.update_faults(false);
+        self.carry_out().await?;
+
+        // The members that have answered by now may serve better.
+        self.view_changed();
+        self.cluster_changed().await
+    }
+
     /// Updates metrics, the state of the announcer's thread, the sockets of other daemons, `CalicoNodeStatus` objects, and faults.
     fn tick(&mut self) {
         self.last.clock.adjust();
@@ -217,6 +240,7 @@ impl Speaker {
         }
         let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
         self.node.observe(now(), Observation::Layer2Hangs(hangs));
+        self.update_checks();
         self.poll_other_sockets();
         self.answer_status_requests();
         self.update_faults(false);
@@ -264,6 +288,7 @@ impl Speaker {
                     self.set_routes();
                 }
                 Output::Interfaces(interfaces) => self.l2.interfaces(interfaces),
+                Output::Checks(checks) => self.l2.checks(checks),
                 Output::Report(report) => self.reports.push(report),
                 Output::Moved(entry) => self.metrics.moved(&entry),
                 Output::Handle(input) => self.handle(Some(input)),

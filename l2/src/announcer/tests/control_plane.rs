@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::announcer::control_plane::RESERVED_FOR;
-use crate::wire::control_plane::{is_marked, mark};
+use crate::wire::mark::{is_marked, mark};
 use crate::wire::ndp;
 
 /// A probe and an announcement of the client.

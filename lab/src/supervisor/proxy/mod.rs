@@ -37,8 +37,17 @@ const RECHECK: Duration = Duration::from_millis(100);
 /// Pause before the next attempt after rules could not be loaded: the node was just killed, and `nft` on it.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The rules that are loaded, by node; locked while rules are being loaded.
-pub(super) type LoadedRules = Arc<tokio::sync::Mutex<BTreeMap<String, String>>>;
+/// The rules of the nodes; locked while rules are being loaded.
+pub(super) type LoadedRules = Arc<tokio::sync::Mutex<NodeRules>>;
+
+/// The rules of the nodes.
+#[derive(Debug, Default)]
+pub(super) struct NodeRules {
+    /// The newest rules, by node.
+    pub(super) rules: BTreeMap<String, String>,
+    /// The nodes that do not load them, because of a defect.
+    pub(super) frozen: BTreeSet<String>,
+}
 
 /// Keeps the rules of all nodes.
 pub(super) struct Proxy {
@@ -113,7 +122,9 @@ impl Proxy {
         let mut loads = JoinSet::new();
         for node in self.layout.nodes() {
             let rules = rules::rules(&node.name, &objects);
-            if loaded.get(&node.name) != Some(&rules) {
+            if loaded.frozen.contains(&node.name) {
+                loaded.rules.insert(node.name.clone(), rules);
+            } else if loaded.rules.get(&node.name) != Some(&rules) {
                 let (runner, name) = (self.runner.clone(), node.name.clone());
                 loads.spawn(async move {
                     let result = runner.nft(&name, &rules).await;
@@ -124,7 +135,7 @@ impl Proxy {
         let mut complete = true;
         while let Some(Ok((name, rules, result))) = loads.join_next().await {
             match result {
-                Ok(()) => drop(loaded.insert(name, rules)),
+                Ok(()) => drop(loaded.rules.insert(name, rules)),
                 Err(error) => {
                     complete = false;
                     self.warn_of(&name, &error).await;

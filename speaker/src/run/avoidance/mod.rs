@@ -20,6 +20,7 @@ use super::args::SpeakerArgs;
 use super::host::spawn_thread;
 use super::resets::Resets;
 use super::tables::TableThread;
+use super::veth_pair::VethState;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
@@ -33,16 +34,17 @@ pub(super) struct AvoidanceThread {
 }
 
 impl AvoidanceThread {
-    /// Starts the thread. The speaker must have the gossip port: before that, table and devices may be those of one that runs.
+    /// Starts the thread. The speaker must have the gossip port: before that, the table may be that of one that runs.
     pub(super) fn spawn(
         args: &SpeakerArgs,
         gossip: SocketAddr,
         excluded: ExcludedInterfaces,
         tables: TableThread,
         metrics: AvoidanceMetrics,
+        veth: watch::Receiver<VethState>,
     ) -> io::Result<Self> {
         let knowledge = watch::Sender::default();
-        let worker = Worker::new(args, gossip, excluded, tables, metrics);
+        let worker = Worker::new(args, gossip, excluded, tables, metrics, veth);
         let state = worker.state.subscribe();
         let resets = worker.resets.clone();
 
@@ -62,7 +64,7 @@ impl AvoidanceThread {
         });
     }
 
-    /// Ends the thread, which removes its table and its devices.
+    /// Ends the thread, which removes its table.
     pub(super) async fn end(mut self) {
         drop(self.knowledge);
         while self.state.changed().await.is_ok() {}

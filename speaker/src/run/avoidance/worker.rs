@@ -6,12 +6,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::driver::{create_veth_pair, remove_veth_pair};
 use ferrolb_fib::links::{Kind, Links};
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::NodeName;
-use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, INPUT_PREFIX, Repeater, Rules, SENT_CHAIN, TABLE};
-use ferrolb_netfilter::driver::{can_repeat, can_rewrite, duplication};
+use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, Repeater, Rules, SENT_CHAIN, TABLE};
+use ferrolb_netfilter::driver::{can_repeat, duplication};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
 use ferrolb_source::{Cluster, Location};
@@ -23,20 +22,20 @@ use super::repeats::Repeats;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
-use crate::plan::{Avoidance, AvoidanceScope, DEFAULT_INSTANCE, Options, TablePlan, table_name};
+use crate::plan::{Avoidance, AvoidanceScope, Options, TablePlan, table_name};
 use crate::reachability::Outage;
 use crate::rings::{LocalNode, Obstacle};
 use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
-use crate::run::data_plane::DataPlane;
-use crate::run::host::has_net_admin;
+use crate::run::veth_pair::{VethPair, VethState};
+
 use crate::run::resets::{self, Cause, Resets};
-use crate::run::rings::{failed, tunnel_device};
+use crate::run::rings::tunnel_device;
 use crate::run::tables::{ChainCounter, TableThread};
 
-/// Interval in which data plane, devices and routes are checked.
+/// Interval in which modules and routes are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval in which the counters are read during an outage; also the least time between two repairs of the devices.
+/// Interval in which the counters are read during an outage.
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for the first probes, during which the table of a killed process stays.
 const FIRST_PROBES: Duration = Duration::from_secs(2);
@@ -64,7 +63,8 @@ pub(super) struct Worker {
     pub(super) state: watch::Sender<AvoidanceState>,
     /// The last one that had the gossip address.
     local: LocalNode,
-    data_plane: DataPlane,
+    veth: watch::Receiver<VethState>,
+    pair: Result<VethPair, Obstacle>,
     repeater: Result<Repeater, Obstacle>,
     /// The last check of those.
     checked: Instant,
@@ -84,6 +84,7 @@ impl Worker {
         excluded: ExcludedInterfaces,
         tables: TableThread,
         metrics: AvoidanceMetrics,
+        veth: watch::Receiver<VethState>,
     ) -> Self {
         let repeats = || (ChainCounter::new(SENT_CHAIN), ChainCounter::new(ARRIVED_CHAIN), Repeats::default());
         let state = AvoidanceState { is_requested: args.avoid_endpoints.is_some(), ..AvoidanceState::default() };
@@ -97,7 +98,8 @@ impl Worker {
             metrics,
             state: watch::Sender::new(state),
             local: LocalNode::default(),
-            data_plane: DataPlane::new(false),
+            veth,
+            pair: Err(Obstacle::Starting),
             repeater: Err(Obstacle::Starting),
             checked: now(),
             ready_since: None,
@@ -114,14 +116,12 @@ impl Worker {
             && knowledge.wait_for(|known| !known.links.is_empty()).await.is_ok();
         while is_running {
             let known = knowledge.borrow_and_update().clone();
-            let next_check = self.check(&known);
+            self.check(&known);
             self.apply(known).await;
-            is_running = self.wait(&mut knowledge, next_check).await;
+            is_running = self.wait(&mut knowledge, now() + CHECK_INTERVAL).await;
         }
 
-        // The rules go before the device that they send to.
         self.write(Tables::new()).await.ok();
-        remove_veth_pair(&self.devices().0).ok();
     }
 
     /// Waits until the table may have to change. Returns `false` if the speaker has ended.
@@ -130,6 +130,7 @@ impl Worker {
             let has_table = self.written.as_ref().is_some_and(|tables| !tables.is_empty());
             tokio::select! {
                 changed = knowledge.changed() => return changed.is_ok(),
+                Ok(()) = self.veth.changed() => return true,
                 () = sleep_until(Some(next_check)) => return true,
                 () = tokio::time::sleep(COUNT_INTERVAL), if has_table => if self.count() { return true },
                 Some(Ok(result)) = self.endings.join_next() => {
@@ -139,8 +140,8 @@ impl Worker {
         }
     }
 
-    /// Checks the data plane and restores the devices, if that is due. Returns the time at which it is due next.
-    fn check(&mut self, known: &Knowledge) -> Instant {
+    /// Follows the links and the veth pair.
+    fn check(&mut self, known: &Knowledge) {
         let is_excluded = |name: &str| self.excluded.contains(name);
         if let Some(local) = LocalNode::new(self.gossip.ip(), &[], &known.links, &known.gateways, is_excluded) {
             self.local = local;
@@ -149,50 +150,11 @@ impl Worker {
             self.ready_since.get_or_insert_with(now);
         }
 
-        let is_urgent = match &self.repeater {
-            Ok(repeater) => !is_intact(repeater, &known.links),
-            // kube-proxy may have started after the speaker.
-            Err(Obstacle::UnknownDataPlane) => !known.outages.is_empty() && !self.is_plain_host,
-            Err(_) => false,
-        };
-        let interval = if is_urgent { COUNT_INTERVAL } else { CHECK_INTERVAL };
-        if self.repeater == Err(Obstacle::Starting) || self.checked + interval <= now() {
-            self.repeater = self.open_repeater(&known.links);
+        let pair = self.veth.borrow_and_update().for_services();
+        if self.pair != pair || self.repeater.is_err() && self.checked + CHECK_INTERVAL <= now() {
+            self.repeater = pair.clone().and_then(repeater);
+            self.pair = pair;
             self.checked = now();
-        }
-        self.checked + interval
-    }
-
-    fn open_repeater(&mut self, links: &Links) -> Result<Repeater, Obstacle> {
-        self.data_plane.uses_conntrack(links, &self.local)?;
-        if !has_net_admin() {
-            return Err(Obstacle::NoCapability);
-        }
-        match &self.repeater {
-            Ok(repeater) if is_intact(repeater, links) => return Ok(repeater.clone()),
-            Err(Obstacle::NoRewriting) => return Err(Obstacle::NoRewriting),
-            Ok(_) | Err(_) => {}
-        }
-
-        if !can_rewrite() {
-            return Err(Obstacle::NoRewriting);
-        }
-        let duplication = duplication().ok_or(Obstacle::NoDuplication)?;
-        let (output, input) = self.devices();
-        let index = create_veth_pair(&output, &input, has_ipv4(links)).map_err(failed("create its veth pair"))?;
-
-        let repeater = Repeater { duplication, output, index, input };
-        if !can_repeat(&repeater) {
-            return Err(Obstacle::Failed("repeat packets", "load nft_ct, nft_limit and nft_numgen".to_owned()));
-        }
-        Ok(repeater)
-    }
-
-    /// The names of the veth pair, of at most 15 characters.
-    fn devices(&self) -> (String, String) {
-        match self.gossip.port() {
-            DEFAULT_INSTANCE => ("ferrolb-out".to_owned(), INPUT_PREFIX.to_owned()),
-            port => (format!("ferrolb-o{port}"), format!("{INPUT_PREFIX}{port}")),
         }
     }
 
@@ -294,21 +256,18 @@ impl Worker {
     }
 }
 
+fn repeater(VethPair { output, index, input, .. }: VethPair) -> Result<Repeater, Obstacle> {
+    let duplication = duplication().ok_or(Obstacle::NoDuplication)?;
+    let repeater = Repeater { duplication, output, index, input };
+    if !can_repeat(&repeater) {
+        return Err(Obstacle::Failed("repeat packets", "load nft_ct, nft_limit and nft_numgen".to_owned()));
+    }
+    Ok(repeater)
+}
+
 async fn end_connections(resets: Resets, avoidance: Arc<Avoidance>, mask: u32) -> io::Result<()> {
     let connections = resets::find(|connection| avoidance.ends(connection)).await?;
     resets.end(connections, mask, Cause::DeadEndpoint).await
-}
-
-/// Whether no other program has deleted a device, taken it down, or changed its addresses.
-fn is_intact(repeater: &Repeater, links: &Links) -> bool {
-    let (Some(input), Some(output)) = (links.by_name(&repeater.input), links.get(repeater.index)) else { return false };
-    let has_address = input.addresses.iter().any(|address| address.addr().is_ipv4());
-    (has_address || !has_ipv4(links)) && input.up && output.up && !output.arp && input.mac == output.mac
-}
-
-fn has_ipv4(links: &Links) -> bool {
-    let mut addresses = links.iter().flat_map(|link| &link.addresses);
-    addresses.any(|address| address.addr().is_ipv4() && !address.addr().is_loopback())
 }
 
 /// Whether the kernel would route a packet. Connecting a UDP socket sends none.

@@ -118,6 +118,17 @@ impl Endpoint {
         Ok(())
     }
 
+    /// The addresses at which the API server should be reached on this node, each after the virtual address that it stands for.
+    pub(super) fn destinations(&self, node: &Node) -> Vec<(IpAddr, IpAddr)> {
+        let mut destinations = Vec::new();
+        for (&address, &own) in self.control_plane.addresses.iter().zip(&self.own) {
+            let is_announced = node.links().layer2().vips.get(&address).is_some_and(|vip| !vip.interfaces.is_empty());
+            destinations.push((address, own));
+            destinations.extend(is_announced.then_some((address, address)));
+        }
+        destinations
+    }
+
     /// The state for the node.
     pub(super) fn state(&mut self, view: &View) -> LocalState {
         self.state.is_ready = self.findings.borrow_and_update().health.is_ready;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use ferrolb_fib::links::Links;
-use ferrolb_netfilter::driver::dropping_forward_chains;
+
 use ferrolb_netfilter::table::Family;
 use ipnet::IpNet;
 
@@ -49,11 +49,6 @@ pub(super) fn kernel(network: IpNet, bridge: &str, links: &Links) -> Vec<String>
         ));
     }
 
-    match dropping_forward_chains(family, bridge) {
-        Ok(chains) => problems.extend(chains.iter().map(|chain| dropping(chain, iptables, bridge))),
-        Err(error) => problems.push(format!("the firewall cannot be checked: {error}")),
-    }
-
     if let Some(link) = links.by_name(bridge).filter(|link| links.iter().any(|port| port.master == Some(link.index)))
         && (!link.up || link.subnets().all(|subnet| Family::of(subnet.addr()) != family))
     {
@@ -72,17 +67,6 @@ pub(super) fn kernel(network: IpNet, bridge: &str, links: &Links) -> Vec<String>
         ));
     }
     problems
-}
-
-fn dropping(chain: &str, iptables: &str, bridge: &str) -> String {
-    let remedy = if chain.ends_with(" filter FORWARD") && !chain.starts_with("inet") {
-        format!("`{iptables} -A FORWARD -i {bridge} -j ACCEPT; {iptables} -A FORWARD -o {bridge} -j ACCEPT`")
-    } else {
-        format!("`nft add rule {chain} iifname {bridge} accept; nft add rule {chain} oifname {bridge} accept`")
-    };
-    format!(
-        "the policy of the firewall's chain {chain} is to drop; allow the packets of pods permanently, for example with {remedy}"
-    )
 }
 
 fn is_on(sysctl: &str) -> bool {

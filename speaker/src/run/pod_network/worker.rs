@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ferrolb_fib::links::Links;
 use ferrolb_netfilter::masquerade;
@@ -16,13 +16,11 @@ use tokio::sync::watch;
 use super::{bridge, checks, folder, marker, ports};
 use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
 use crate::plan::{PodNetwork, PodNetworkPlan};
-use crate::run::clock::now;
+
 use crate::run::tables::TableThread;
 
 /// Least time between two rounds.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Least ratio of the pause after a check of the kernel to its duration. kube-proxy may have 100,000 chains.
-const CHECK_RATIO: u32 = 50;
 /// Interval in which files, kernel and the Node's condition are compared.
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -42,8 +40,6 @@ pub(super) struct Worker {
     tables: TableThread,
     /// The last content of the file. Its names have to outlast a deletion.
     content: Option<Value>,
-    kernel_problems: Vec<String>,
-    next_check: Instant,
 }
 
 impl Worker {
@@ -53,7 +49,7 @@ impl Worker {
         links: watch::Receiver<Arc<Links>>,
         tables: TableThread,
     ) -> Self {
-        Self { folder, plugins, links, tables, content: None, kernel_problems: Vec::new(), next_check: now() }
+        Self { folder, plugins, links, tables, content: None }
     }
 
     /// Runs until the speaker drops its handle.
@@ -130,7 +126,7 @@ impl Worker {
         state.problems.extend(checks::loopback(pods, &self.plugins));
         state.problems.extend(ports::problems(&pods.networks, &links));
         state.problems.extend(checks::mtu(pods, &links));
-        state.problems.extend_from_slice(self.check_kernel(pods, &bridge, &links));
+        state.problems.extend(pods.networks.iter().flat_map(|network| checks::kernel(*network, &bridge, &links)));
         state
     }
 
@@ -184,19 +180,6 @@ impl Worker {
         let desired =
             Desired { name: masquerade::TABLE.to_owned(), lifetime: Lifetime::Node, tables: tables.map(Arc::new) };
         self.tables.write(desired).await.ok();
-    }
-
-    fn check_kernel(&mut self, pods: &PodNetwork, bridge: &str, links: &Links) -> &[String] {
-        let began = now();
-        if self.next_check <= began {
-            self.kernel_problems =
-                pods.networks.iter().flat_map(|network| checks::kernel(*network, bridge, links)).collect();
-            // A chain of the family `inet` is found for both podCIDRs.
-            self.kernel_problems.sort();
-            self.kernel_problems.dedup();
-            self.next_check = began + (now() - began) * CHECK_RATIO;
-        }
-        &self.kernel_problems
     }
 
     fn failed(&self, action: &str, error: &io::Error) -> String {

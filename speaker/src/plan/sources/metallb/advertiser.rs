@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ferrolb_config::{BgpAdvertisement, Config};
+use ferrolb_gossip::ImpairmentCause;
 use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, usable};
@@ -55,7 +56,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         }
         Self {
             excluded: exclusion(snapshot),
-            scopes: Scopes::for_services(snapshot),
+            scopes: Scopes::of_members(snapshot),
             replacements: BTreeMap::new(),
             fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config)),
             router,
@@ -89,7 +90,10 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             return blocker;
         }
 
+        // An isolated node cannot know whether another one advertises the Service, so it never withdraws.
+        let isolated = (Demotion::Impaired(ImpairmentCause::LINK_DEAD), DrainPhase::GracefulShutdown);
         let drain = self.drain(&pool.name, &advertisements, key, service);
+        let drain = drain.or(self.snapshot.links.is_isolated.then_some(isolated));
         if !matches!(drain, Some((_, DrainPhase::Withdrawn))) {
             self.advertise(key, service, advertisements, drain.is_some());
         }

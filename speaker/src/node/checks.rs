@@ -1,0 +1,227 @@
+//! The checks of this node. Their drivers measure; here the results become failed checks for the [hold-down](super::hold_down).
+//!
+//! ```text
+//! Uplinks ─> the announcer ─> LinkHealth ─┐
+//! dry runs, the API server, sysctls ──────┴─> LinkState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ferrolb_config::Interfaces;
+use ferrolb_fib::links::Link;
+use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
+use ferrolb_l2::{CheckResult, CheckedLink, Checks, LinkHealth};
+
+use super::hold_down::HoldDown;
+use super::uplinks::{Uplinks, own_addresses};
+use super::{Node, Observation, Output};
+use crate::dry_run;
+use crate::plan::{CheckMode, LinkState, Strategy, l2_peers};
+use crate::rings::Obstacle;
+
+/// The checks that `--checks` governs.
+const ALL: [ImpairmentCause; 7] = [
+    ImpairmentCause::FORWARDING_OFF,
+    ImpairmentCause::LINK_DEAD,
+    ImpairmentCause::DRY_RUN_FAILS,
+    ImpairmentCause::REVERSE_PATH,
+    ImpairmentCause::GATEWAY_SILENT,
+    ImpairmentCause::LINK_LOSSY,
+    ImpairmentCause::API_SERVER_UNREACHABLE,
+];
+
+/// What is checked, and the last results other than those of links.
+#[derive(Debug, Default)]
+pub(crate) struct LocalChecks {
+    uplinks: Uplinks,
+    /// The last order to the announcer.
+    spec: Checks,
+    other_speakers: u32,
+    failed_settings: BTreeSet<Impairment>,
+    /// `None`: there is no result yet.
+    pub(crate) dry_runs: Option<Arc<dry_run::Report>>,
+    pub(crate) api_server_failure: Option<String>,
+}
+
+/// A link that this node depends on, with its results.
+#[derive(Debug)]
+pub(crate) struct Uplink<'a> {
+    pub(crate) link: &'a Link,
+    /// `None`: the link has no witness, or no carrier.
+    pub(crate) check: Option<&'a CheckedLink>,
+    pub(crate) health: LinkHealth,
+    pub(crate) is_for_gossip: bool,
+    /// The addresses whose clients use the link.
+    pub(crate) scopes: &'a BTreeSet<Scope>,
+}
+
+impl LocalChecks {
+    /// Applies an observation. Returns whether it concerns the checks.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most observations are no checks")]
+    pub(super) fn observe(&mut self, observation: &Observation) -> bool {
+        match observation {
+            Observation::DryRuns(report) => self.dry_runs = Some(Arc::clone(report)),
+            Observation::ApiServerFailure(failure) => self.api_server_failure.clone_from(failure),
+            Observation::FailedSettings(failed) if *failed != self.failed_settings => {
+                self.failed_settings.clone_from(failed)
+            }
+            Observation::OtherSpeakers(count) if *count != self.other_speakers => self.other_speakers = *count,
+            _ => return false,
+        }
+        true
+    }
+}
+
+impl Node {
+    pub(crate) const fn checks(&self) -> &LocalChecks {
+        &self.checks
+    }
+
+    /// The confirmed failures of this node, whether or not they may move addresses.
+    pub(crate) fn confirmed_failures(&self) -> impl Iterator<Item = Impairment> {
+        self.timers.iter().map(|timers| &timers.hold_down).flat_map(HoldDown::confirmed)
+    }
+
+    /// The links that this node depends on.
+    pub(crate) fn uplinks(&self) -> Vec<Uplink<'_>> {
+        let links = self.links.all();
+        let mut uplinks = Vec::new();
+        for (index, scopes) in &self.checks.uplinks.scopes {
+            let Some(link) = links.get(*index) else { continue };
+            let check = self.checks.spec.links.get(index);
+            let is_for_gossip = self.checks.uplinks.gossip == Some(*index);
+            let mut health = check.and(self.links.layer2().links.get(index).copied()).unwrap_or_default();
+
+            // Linux keeps the routes of a link without carrier. Another interface in its subnet would announce, and no reply would leave.
+            let has_stand_in =
+                || self.links.usable().any(|other| link.subnets().any(|own| other.routes.contains_key(&own.trunc())));
+            if link.up
+                && !link.carrier
+                && !is_for_gossip
+                && self.snapshot.options.checks != CheckMode::Off
+                && has_stand_in()
+            {
+                health.answers = CheckResult::Bad;
+            }
+            uplinks.push(Uplink { link, check, health, is_for_gossip, scopes });
+        }
+        uplinks
+    }
+
+    /// Finds the uplinks again, after a change of the links or of the configuration.
+    pub(super) fn follow_uplinks(&mut self) {
+        self.checks.uplinks = Uplinks::new(&self.snapshot, self.links.all(), &self.links.gateways);
+
+        let advertisements = self.snapshot.config.iter().flat_map(|config| &config.l2_advertisements);
+        let is_needed = |link: &Link| {
+            self.checks.uplinks.scopes.contains_key(&link.index)
+                || advertisements
+                    .clone()
+                    .any(|ad| matches!(&ad.interfaces, Interfaces::Named(names) if names.contains(&link.name)))
+        };
+        if self.links.select_interfaces(is_needed) {
+            self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
+        }
+    }
+
+    /// Chooses the witnesses again. Returns whether anything has changed.
+    pub(super) fn follow_witnesses(&mut self) -> bool {
+        let snapshot = &self.snapshot;
+        let LocalChecks { uplinks, other_speakers, .. } = &self.checks;
+        let has_unknown_nodes =
+            snapshot.view.departures.is_empty() && snapshot.view.members.len() * 2 <= snapshot.cluster.nodes.len();
+        let mut spec = Checks { has_unknown_nodes, ..Checks::default() };
+
+        if snapshot.options.checks != CheckMode::Off {
+            let links = self.links.all();
+            for interface in self.links.usable().filter(|interface| uplinks.scopes.contains_key(&interface.index)) {
+                let check = links.get(interface.index).and_then(|link| uplinks.check(link, snapshot));
+                spec.links.extend(check.map(|check| (interface.index, check)));
+            }
+            spec.gossip_link = uplinks.gossip;
+            spec.lacks_carrier = snapshot.view.members.len() <= 1
+                && uplinks.gossip.and_then(|index| links.get(index)).is_some_and(|link| !link.carrier);
+            spec.other_speakers = *other_speakers;
+            spec.may_move = snapshot.options.checks.is_move();
+        }
+
+        if spec == self.checks.spec {
+            return false;
+        }
+        self.checks.spec = spec.clone();
+        // Before any plan that is queued, whose probes depend on it.
+        self.outputs.push_front(Output::Checks(spec));
+        true
+    }
+
+    /// Adds the results of the checks to the state of the links.
+    pub(super) fn add_results(&self, state: &mut LinkState) {
+        let Self { snapshot, checks, .. } = self;
+        let failed = state.failed_checks.get_or_insert_default();
+        failed.extend(&checks.failed_settings);
+
+        let uplinks = self.uplinks();
+        state.unchecked = link_results(&uplinks, failed);
+        state.witness_addresses = uplinks.iter().flat_map(|uplink| own_addresses(uplink.link, snapshot)).collect();
+
+        if checks.api_server_failure.is_some() {
+            failed.insert(Impairment {
+                cause: ImpairmentCause::API_SERVER_UNREACHABLE,
+                scope: Scope::All,
+                is_confirmed: false,
+            });
+        }
+
+        let report = checks.dry_runs.as_deref();
+        failed.extend(report.into_iter().flat_map(dry_run::Report::failed_checks));
+        state.lacks_proxy = report.is_some_and(|report| report.obstacle == Some(Obstacle::UnknownDataPlane));
+        if report.is_none_or(|report| report.obstacle.is_some() || report.is_incomplete) {
+            state.unchecked.insert(ImpairmentCause::DRY_RUN_FAILS);
+        }
+
+        if !snapshot.options.checks.is_move() {
+            state.unchecked.extend(ALL);
+        } else if snapshot.options.strategy == Strategy::Balanced {
+            state.is_isolated = self.links.layer2().is_cut_off && snapshot.expects_members();
+        }
+
+        let in_use = &self.links.layer2().in_use;
+        if !in_use.is_empty() {
+            let peers = l2_peers(&snapshot.view);
+            let foreign =
+                in_use.iter().filter(|other| !peers.members.contains(&other.mac) && !peers.lost.contains(&other.mac));
+            state.in_use = foreign.map(|other| other.vip).take(Facts::MAX_ADDRESSES).collect();
+        }
+    }
+}
+
+/// Adds the failed checks of links, and returns those that are not known to pass. Their driver has confirmed the failures.
+fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<ImpairmentCause> {
+    let all = [Scope::All].into();
+    let mut unchecked = BTreeSet::new();
+    for cause in [ImpairmentCause::LINK_DEAD, ImpairmentCause::GATEWAY_SILENT, ImpairmentCause::LINK_LOSSY] {
+        let mut results = Vec::new();
+        for Uplink { check, health, is_for_gossip, scopes, .. } in uplinks {
+            // The link to the other nodes carries the traffic of every address to the pods.
+            let with_pods = if *is_for_gossip { &all } else { *scopes };
+            let (result, scopes, is_asked) = match cause {
+                ImpairmentCause::LINK_DEAD => (health.answers, with_pods, check.is_some()),
+                ImpairmentCause::GATEWAY_SILENT => {
+                    (health.gateway, *scopes, check.is_some_and(|check| check.gateway.is_some()))
+                }
+                _ => (health.losses, with_pods, check.is_some_and(|check| !check.lossy_nodes.is_empty())),
+            };
+
+            if result == CheckResult::Bad {
+                failed.extend(scopes.iter().map(|&scope| Impairment { cause, scope, is_confirmed: true }));
+            } else if is_asked && !scopes.is_empty() {
+                results.push(result);
+            }
+        }
+        if results.is_empty() || results.contains(&CheckResult::Unknown) {
+            unchecked.insert(cause);
+        }
+    }
+    unchecked
+}

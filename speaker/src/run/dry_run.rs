@@ -1,0 +1,277 @@
+//! The thread that makes the [dry runs](crate::dry_run), and keeps their veth pair.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ferrolb_fib::driver::{route_to_veth, takes_default_route};
+use ferrolb_fib::links::Links;
+use ferrolb_gossip::View;
+use ferrolb_netfilter::driver::DryRunSocket;
+use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
+use ferrolb_netfilter::reconciler::{Desired, Lifetime};
+use ferrolb_netfilter::table::{Family, Tables};
+use ferrolb_source::Cluster;
+use ipnet::IpNet;
+use tokio::sync::watch;
+
+use super::clock::now;
+use super::data_plane::has_network_policies;
+use super::host::{spawn_thread, uptime};
+use super::rings::failed;
+use super::tables::TableThread;
+use super::veth_pair::{VethKeeper, VethPair, VethState};
+use crate::dry_run::targets::{self, Targets};
+use crate::dry_run::{DryRuns, Host, INTERVAL, OtherResults, Report};
+use crate::plan::{CheckMode, Options, table_name};
+use crate::rings::Obstacle;
+
+/// Uptime below which a speaker waits for the routes to pods, and the longest time that it waits.
+const BOOT: Duration = Duration::from_secs(300);
+const ROUTES_WITHIN: Duration = Duration::from_secs(30);
+/// Time for the watches to resume after the API server has returned, without that in which a failure is confirmed.
+const WATCHES_WITHIN: Duration = Duration::from_secs(3);
+/// Longest time that the first plan waits for the first result.
+const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
+
+/// What only the main loop knows.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Knowledge {
+    /// The targets other than Services.
+    pub(super) targets: Targets,
+    pub(super) lacks_api_server: bool,
+}
+
+/// The parts of a speaker that the thread uses.
+pub(super) struct Handles {
+    pub(super) cluster: watch::Receiver<Arc<Cluster>>,
+    pub(super) view: watch::Receiver<Arc<View>>,
+    pub(super) links: watch::Receiver<Arc<Links>>,
+    pub(super) tables: TableThread,
+}
+
+/// A handle of the thread.
+pub(super) struct DryRunThread {
+    knowledge: watch::Sender<Option<Knowledge>>,
+    /// `None` before the first result, and with `--checks=off`.
+    pub(super) report: watch::Receiver<Option<Arc<Report>>>,
+    is_on: bool,
+}
+
+struct Worker {
+    options: Options,
+    handles: Handles,
+    veth: watch::Receiver<VethState>,
+    runs: DryRuns,
+    /// The pair, with the families that have a table, and the socket.
+    open: Option<(VethPair, BTreeSet<Family>, DryRunSocket)>,
+    families: BTreeSet<Family>,
+    /// Whether Services were tried in the last round.
+    had_services: bool,
+    booting_until: Option<Instant>,
+    stale_until: Instant,
+    has_policies: bool,
+}
+
+/// The node during one round.
+struct LocalHost {
+    view: Arc<View>,
+    cluster: Arc<Cluster>,
+    has_policies: bool,
+    is_booting: bool,
+    may_be_stale: bool,
+}
+
+impl DryRunThread {
+    /// Starts the thread. The speaker must have the gossip port: before that, table and devices may be those of one that runs.
+    pub(super) fn spawn(options: Options, handles: Handles, veth: VethKeeper) -> io::Result<Self> {
+        let (knowledge, known) = watch::channel(None);
+        let (published, report) = watch::channel(None);
+        let is_on = options.checks != CheckMode::Off;
+        let links = handles.links.clone();
+        let worker = Worker {
+            options,
+            handles,
+            veth: veth.state.subscribe(),
+            runs: DryRuns::default(),
+            open: None,
+            families: BTreeSet::new(),
+            had_services: false,
+            booting_until: uptime().is_some_and(|uptime| uptime < BOOT).then(|| now() + ROUTES_WITHIN),
+            stale_until: now(),
+            has_policies: false,
+        };
+
+        spawn_thread("dry-run", async move {
+            tokio::join!(veth.run(links), worker.run(known, &published));
+        })?;
+        Ok(Self { knowledge, report, is_on })
+    }
+
+    pub(super) fn set(&self, next: Knowledge) {
+        self.knowledge.send_if_modified(|last| last.replace(next.clone()) != Some(next));
+    }
+
+    /// Waits for the first result, so that a node that cannot serve draws no traffic.
+    pub(super) async fn first_result(&mut self) {
+        if self.is_on {
+            tokio::time::timeout(FIRST_RESULT_WITHIN, self.report.changed()).await.ok();
+        }
+    }
+
+    /// Ends the thread, which removes the veth pair once the avoidance has ended too.
+    pub(super) async fn end(mut self) {
+        drop(self.knowledge);
+        while self.report.changed().await.is_ok() {}
+    }
+}
+
+impl Worker {
+    async fn run(
+        mut self,
+        mut knowledge: watch::Receiver<Option<Knowledge>>,
+        published: &watch::Sender<Option<Arc<Report>>>,
+    ) {
+        if self.options.checks == CheckMode::Off {
+            self.write(Tables::new()).await.ok();
+            return;
+        }
+        self.veth.wait_for(|state| state.pair != Err(Obstacle::Starting)).await.ok();
+        knowledge.wait_for(Option::is_some).await.ok();
+
+        let mut last = None;
+        loop {
+            let known = knowledge.borrow_and_update().clone().unwrap_or_default();
+            let veth = self.veth.borrow().clone();
+            let has_changed = last.replace(known.clone()).as_ref() != Some(&known);
+            self.follow_targets(&known, veth.for_services().is_ok(), has_changed);
+
+            if known.lacks_api_server {
+                self.stale_until = now() + WATCHES_WITHIN;
+            }
+            let report = match self.round(&veth).await {
+                Ok(()) => Report { obstacle: veth.data_plane.err(), ..self.runs.report() },
+                Err(obstacle) => Report { obstacle: veth.data_plane.err().or(Some(obstacle)), ..Report::default() },
+            };
+            let report = Arc::new(report);
+            published.send_if_modified(|before| before.replace(Arc::clone(&report)) != Some(report));
+
+            if tokio::time::timeout(INTERVAL, knowledge.wait_for(|_| false)).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    fn follow_targets(&mut self, known: &Knowledge, has_services: bool, has_changed: bool) {
+        let Handles { cluster, view, links, .. } = &mut self.handles;
+        if std::mem::replace(&mut self.had_services, has_services) != has_services {
+            self.runs = DryRuns::default();
+        } else if !has_changed && !cluster.has_changed().unwrap_or_default() && !links.has_changed().unwrap_or_default()
+        {
+            return;
+        }
+
+        let cluster = Arc::clone(&cluster.borrow_and_update());
+        let local: BTreeSet<IpAddr> =
+            links.borrow_and_update().iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
+        let me = view.borrow().me.name.clone();
+
+        let mut targets = Targets::new();
+        if has_services {
+            targets = targets::of_services(&cluster, self.options.class.as_deref(), me.as_str());
+            // A plain host serves the addresses on its interfaces itself.
+            targets.retain(|packet, _| !local.contains(&packet.destination));
+        }
+        targets.extend(known.targets.clone());
+        self.families.extend(targets.keys().map(|packet| Family::of(packet.destination)));
+        self.runs.set_targets(now(), targets);
+    }
+
+    async fn round(&mut self, veth: &VethState) -> Result<(), Obstacle> {
+        self.open(veth.pair.clone()?).await?;
+        let Some((pair, families, socket)) = &mut self.open else { return Ok(()) };
+
+        let view = Arc::clone(&self.handles.view.borrow());
+        self.runs.set_others(now(), OtherResults::of(&view));
+        let packets = self.runs.round(now());
+
+        // A table or a device that another program has removed is back by the next round.
+        let Ok(traces) = socket.run(&packets).await else { return Ok(()) };
+        if traces.iter().flatten().any(|trace| trace.stage < Stage::Routed) {
+            add_routes(pair, families);
+        }
+
+        let is_filtered = traces.iter().flatten().any(|trace| trace.stage == Stage::Routed);
+        self.has_policies = self.has_policies || is_filtered && has_network_policies();
+        let host = LocalHost {
+            view,
+            cluster: Arc::clone(&self.handles.cluster.borrow()),
+            has_policies: self.has_policies,
+            is_booting: self.booting_until.is_some_and(|until| now() < until),
+            may_be_stale: now() < self.stale_until,
+        };
+        self.runs.handle(now(), &packets.into_iter().zip(traces).collect::<Vec<_>>(), &host);
+        Ok(())
+    }
+
+    /// Writes the tables and routes, and opens the socket, unless they suit the pair and the targets.
+    async fn open(&mut self, pair: VethPair) -> Result<(), Obstacle> {
+        if self.open.as_ref().is_some_and(|(known, families, _)| *known == pair && *families == self.families) {
+            return Ok(());
+        }
+
+        let tables = self.families.iter().map(|&family| (family, table(family, &pair.input))).collect();
+        self.write(tables).await.map_err(failed("write the table for dry runs"))?;
+        add_routes(&pair, &self.families);
+
+        let socket = DryRunSocket::open(&pair.output, self.table_name()).map_err(failed("open a packet socket"))?;
+        self.open = Some((pair, self.families.clone(), socket));
+        Ok(())
+    }
+
+    async fn write(&self, tables: Tables) -> io::Result<()> {
+        let desired = Desired { name: self.table_name(), lifetime: Lifetime::Process, tables: Some(Arc::new(tables)) };
+        self.handles.tables.write(desired).await
+    }
+
+    fn table_name(&self) -> String {
+        table_name(TABLE, self.handles.view.borrow().me.addr.port())
+    }
+}
+
+fn add_routes(pair: &VethPair, families: &BTreeSet<Family>) {
+    for family in families {
+        // A device without IPv6 takes no such route, and no packet of that family either.
+        route_to_veth(client(*family), &pair.input).ok();
+    }
+}
+
+impl Host for LocalHost {
+    fn takes_default_route(&self, address: IpAddr) -> bool {
+        takes_default_route(address).unwrap_or_default()
+    }
+
+    fn has_network_policies(&self) -> bool {
+        self.has_policies
+    }
+
+    fn is_me(&self, node: &str) -> bool {
+        self.view.me.name.as_str() == node
+    }
+
+    fn is_down(&self, node: &str) -> bool {
+        let is_ready = self.cluster.nodes.get(node).is_some_and(|node| node.ready != Some(false));
+        !self.view.members.contains_key(node)
+            && (!is_ready || self.view.lost.contains_key(node) || self.view.departures.contains_key(node))
+    }
+
+    fn is_booting(&self) -> bool {
+        self.is_booting
+    }
+
+    fn may_be_stale(&self) -> bool {
+        self.may_be_stale
+    }
+}

@@ -163,6 +163,8 @@ speaker:
   gratuitousARPInterval: 60
   # Announce a new address even if another host answers for it.
   announceInUse: false
+  # What follows when a node fails its own checks: move (addresses leave it), report or off.
+  checks: move
   # Keep established connections when an address moves. Grants speakers the capability NET_ADMIN.
   keepConnections: true
   tunnel:

@@ -34,8 +34,8 @@ const GATEWAY_BAD_AFTER: (u32, Duration) = (5, Duration::from_secs(4));
 /// Answers in a row after which a result is good again.
 const GOOD_AFTER: u32 = 3;
 
-/// One request in so many has the size of the MTU; after a miss, one in the second number.
-const LARGE_EVERY: (u32, u32) = (11, 3);
+/// Small requests to a witness between two that have the size of the MTU.
+const SMALL_REQUESTS: u32 = 7;
 
 /// A link to check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +100,6 @@ pub(crate) struct LinkCheck {
     /// Answers that are missing until the link is good again.
     probation: u32,
     quick_requests: u32,
-    small_requests: u32,
     last: Option<(Instant, Request)>,
     /// Whether the last request is neither answered nor missed yet.
     is_waiting: bool,
@@ -118,6 +117,8 @@ struct Witness {
     unanswered: u32,
     unanswered_since: Option<Instant>,
     unanswered_large: u32,
+    /// Requests since the last large one.
+    small_requests: u32,
     probation: u32,
     /// Whether the witness is silent although another one has answered.
     is_down: bool,
@@ -133,7 +134,7 @@ impl LinkCheck {
             unanswered: 0,
             probation: 1,
             quick_requests: 0,
-            small_requests: 0,
+
             last: None,
             is_waiting: false,
             is_confirmed: false,
@@ -196,22 +197,23 @@ impl LinkCheck {
         let is_gateway_due = !was_gateway && self.gateway_at() <= Some(now);
         let address = self.link.gateway.filter(|_| is_gateway_due || node.is_none()).or(node)?;
 
-        let misses_large = self.witnesses.values().any(|witness| (1..SILENT_AFTER).contains(&witness.unanswered_large));
-        let large_every = if misses_large { LARGE_EVERY.1 } else { LARGE_EVERY.0 };
         let witness = self.witnesses.get_mut(&address)?;
-        let is_answered = self.quick_requests == 0 && witness.mac.is_some() && witness.unanswered == 0;
-        let is_large = is_answered && node.is_some() && self.small_requests + 1 >= large_every;
+        let is_answered = self.quick_requests == 0
+            && !self.losses.needs_requests()
+            && witness.mac.is_some()
+            && witness.unanswered == 0;
+        let is_large = is_answered && node.is_some() && witness.small_requests >= SMALL_REQUESTS;
 
         // A silent witness may have another hardware address by now.
         let mac = witness.mac.filter(|_| witness.unanswered < GATEWAY_UNKNOWN_AFTER);
         witness.asked = Some(now);
         if is_large {
             witness.unanswered_large = witness.unanswered_large.saturating_add(1);
-            self.small_requests = 0;
+            witness.small_requests = 0;
         } else {
             witness.unanswered = witness.unanswered.saturating_add(1);
             witness.unanswered_since.get_or_insert(now);
-            self.small_requests = (self.small_requests + 1).min(LARGE_EVERY.0);
+            witness.small_requests = witness.small_requests.saturating_add(1);
         }
 
         let request = Request { witness: address, mac, is_large };
@@ -226,8 +228,12 @@ impl LinkCheck {
         let Some((_, request)) = self.last.filter(|_| self.miss_at().is_some_and(|at| at <= now)) else { return };
         self.is_waiting = false;
         if request.is_large {
-            // The link may have died just now.
-            self.quick_requests = 1;
+            // After the first such miss, the link may have died just now.
+            self.quick_requests =
+                (self.witnesses.values().map(|witness| u64::from(witness.unanswered_large)).sum::<u64>() == 1).into();
+            for witness in self.witnesses.values_mut().filter(|witness| witness.unanswered_large < SILENT_AFTER) {
+                witness.small_requests = SMALL_REQUESTS;
+            }
             return self.judge(now);
         }
 

@@ -148,6 +148,11 @@ spec:
             {{- /* Variables, which an older image ignores. */}}
             - name: FERROLB_KEEP_CONNECTIONS
               value: {{ not (empty $values.keepConnections) | quote }}
+            {{- if ne (toString $values.checks) "move" }}
+            {{- /* YAML reads off without quotes as false. */}}
+            - name: FERROLB_CHECKS
+              value: {{ toString $values.checks | replace "false" "off" | replace "<nil>" "move" | quote }}
+            {{- end }}
             # The ConfigMap cannot turn on what these leave off.
             - name: FERROLB_ALLOW_ROUTE_DISTRIBUTION
               value: {{ all $routes.enabled (not $routes.compat) | quote }}

@@ -6,6 +6,7 @@
 mod bgp;
 mod calico;
 mod chaos;
+mod checks;
 mod cni;
 mod common;
 mod configuration;

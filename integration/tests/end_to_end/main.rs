@@ -16,6 +16,7 @@ mod bgp_with_bfd;
 #[cfg(test)]
 mod calico;
 #[cfg(test)]
+mod checks;
 mod common;
 #[cfg(test)]
 mod connections;

@@ -1,5 +1,6 @@
 //! The simulated cluster: an event queue in virtual time, the processes, the network between them, and their faults.
 
+mod frames;
 mod idle_gossip;
 mod machines;
 
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Config, Gossip, Input, Key, Profile, View};
 use ferrolb_speaker::node::Phase;
-use ferrolb_speaker::plan::Options;
+use ferrolb_speaker::plan::{CheckMode, Options};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -89,6 +90,8 @@ pub(crate) struct Simulation {
     pub(crate) tcp: Tcp,
     /// The nodes that do not reach the API server.
     pub(crate) without_api: BTreeSet<Node>,
+    /// The gateway's neighbour entries, which never expire.
+    pub(crate) neighbours: BTreeMap<IpAddr, Node>,
     gossip_clock: GossipClock,
     queue: BinaryHeap<Reverse<(Instant, u64, Event)>>,
     events: u64,
@@ -132,6 +135,7 @@ impl Simulation {
             machines: BTreeMap::new(),
             tcp: Tcp::default(),
             without_api: BTreeSet::new(),
+            neighbours: BTreeMap::new(),
             gossip_clock: GossipClock::new(start),
             queue: BinaryHeap::new(),
             events: 0,
@@ -201,14 +205,17 @@ impl Simulation {
         let machine = &self.machines[&node];
         let labelled_nodes_only = self.kubernetes.distribution.as_ref().is_some_and(|objects| objects.is_migrating());
         let control_plane = self.kubernetes.control_plane.clone();
+        // Runs with routes to pods skip minutes in which nothing happens.
+        let is_off = self.kubernetes.distribution.is_some() || self.kubernetes.outdated.contains(&node);
+        let checks = if is_off { CheckMode::Off } else { CheckMode::Move };
         let options =
-            Options { labelled_nodes_only, ping: control_plane.is_none(), control_plane, ..Options::default() };
+            Options { labelled_nodes_only, checks, ping: control_plane.is_none(), control_plane, ..Options::default() };
         let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
             .with_address(self.kubernetes.gossip_address(node))
             .with_uptime(Some(machine.uptime(self.now)));
         let bgp = Bgp::new(seed, machine.had_session);
         let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);
-        process.check(self.defects.get(&node).copied());
+        process.check(self.defects.get(&node).copied(), &self.kubernetes);
         self.processes.insert(node, process);
         if !self.network.has_address(node) {
             self.set_address(node, false);
@@ -256,7 +263,7 @@ impl Simulation {
         self.defects.remove(&node);
         self.defects.extend(defect.map(|defect| (node, defect)));
         if let Some(process) = self.processes.get_mut(&node) {
-            process.check(defect);
+            process.check(defect, &self.kubernetes);
             self.wake_task(node);
         }
     }
@@ -374,44 +381,6 @@ impl Simulation {
                 bird.runs_at = None;
                 self.run_bird(node);
             }
-        }
-    }
-
-    /// Runs the announcer of a node, and carries its frames: a broadcast to all others.
-    fn run_announcer(&mut self, node: Node) {
-        let now = self.now;
-        let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
-        let before = process.answered();
-        let frames = process.run_announcer(now);
-        let (after, seen) = (process.answered(), process.has_seen_addresses() || process.has_sent_first_frames());
-        if before != after {
-            self.log_of(node, || format!("answers for {after:?}"));
-            self.changes.push(Change::Answers(node));
-        }
-        let others: Vec<Node> = self.processes.keys().copied().filter(|other| *other != node).collect();
-        for frame in frames {
-            let bytes: Arc<[u8]> = frame.into();
-            for to in others.iter().copied().filter(|to| to.receives(&bytes)) {
-                if let Some(latency) = self.network.carry_frame(&mut self.rng, node, to) {
-                    let at = self.after(latency);
-                    self.schedule(at, Event::Frame { to, bytes: Arc::clone(&bytes) });
-                }
-            }
-        }
-        if seen {
-            self.wake_task(node);
-        }
-        self.plan_announcer(node);
-    }
-
-    fn plan_announcer(&mut self, node: Node) {
-        let now = self.now;
-        let Some(process) = self.processes.get_mut(&node) else { return };
-        let Some(at) = process.announcer_due().map(|at| at.max(now)) else { return };
-        if process.announcer_at.is_none_or(|planned| at < planned) {
-            process.announcer_at = Some(at);
-            let start_number = process.start_number;
-            self.schedule(at, Event::Announcer { node, start_number });
         }
     }
 

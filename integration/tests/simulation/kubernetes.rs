@@ -43,6 +43,8 @@ pub(crate) struct RouterOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     ForwardingOff(Family),
+    DryRunFails,
+    ApiServerUnreachable,
     ApiServerUnready,
     ApiServerStopped,
 }
@@ -65,6 +67,10 @@ pub(crate) struct KubernetesState {
     pub(crate) control_plane: Option<ControlPlane>,
     /// The nodes that are expected to hand over because of a defect.
     pub(crate) impaired: BTreeMap<Node, Defect>,
+    /// Whether the nodes have a default route although they distribute none.
+    pub(crate) has_gateway: bool,
+    /// The nodes whose speakers make no checks and publish no impairments, like those of release 0.3.0.
+    pub(crate) outdated: BTreeSet<Node>,
 }
 
 /// A Service of type LoadBalancer.
@@ -178,7 +184,7 @@ impl KubernetesState {
             Some(Defect::ForwardingOff(family)) => {
                 service.addresses.iter().any(|address| Family::of(*address) == *family)
             }
-            Some(Defect::ApiServerUnready | Defect::ApiServerStopped) => true,
+            Some(_) => true,
             None => false,
         }
     }

@@ -29,7 +29,7 @@ const CONNECTED: u8 = 2;
 const BOOT: u8 = 3;
 
 /// The router that the default routes lead to. It knows no pods.
-const GATEWAY: Node = Node(253);
+pub(crate) const GATEWAY: Node = Node(253);
 
 /// A machine that has power.
 pub(crate) struct Machine {
@@ -61,6 +61,10 @@ impl Machine {
                     kernel.add(RouteEntry { hops, metric: 1024, ..pod });
                 }
             }
+        }
+        if kubernetes.has_gateway {
+            let gateway = kubernetes.gossip_address(GATEWAY).ip();
+            kernel.add(RouteEntry::via(BOOT, IpNet::new(gateway, 0).unwrap().trunc(), gateway, INTERFACE));
         }
         Self { kernel, tables: MemoryTables::default(), bird: None, had_session: false, uptime: (now, uptime) }
     }

@@ -27,6 +27,7 @@ mod checker;
 mod cluster;
 mod distribution;
 mod fault;
+mod half_dead;
 mod interruption;
 mod journal;
 mod kubernetes;

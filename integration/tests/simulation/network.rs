@@ -19,6 +19,8 @@ pub(crate) const KUBELET_PORT: u16 = 10_250;
 pub(crate) struct Network {
     /// Probability that a datagram is lost.
     pub(crate) loss: f64,
+    /// The same on the links of single nodes, in each direction.
+    pub(crate) loss_at: BTreeMap<Node, f64>,
     /// The part of a partition in which a node is; those that are not listed are in part 0.
     part: BTreeMap<Node, u8>,
     /// Pairs of which the first does not reach the second.
@@ -109,17 +111,18 @@ impl Network {
 
     /// Draws the latency of a datagram; `None`: it is lost.
     pub(crate) fn carry(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
-        self.latency(rng).filter(|_| self.reaches(from, to))
+        self.latency(rng, [from, to]).filter(|_| self.reaches(from, to))
     }
 
     /// Draws the latency of a frame; `None`: it is lost.
     pub(crate) fn carry_frame(&self, rng: &mut StdRng, from: Node, to: Node) -> Option<Duration> {
-        self.latency(rng).filter(|_| self.passes_frames(from, to))
+        self.latency(rng, [from, to]).filter(|_| self.passes_frames(from, to))
     }
 
-    fn latency(&self, rng: &mut StdRng) -> Option<Duration> {
+    fn latency(&self, rng: &mut StdRng, ends: [Node; 2]) -> Option<Duration> {
         let latency = latency(rng);
         let lost = self.loss > 0.0 && rng.random_bool(self.loss);
+        let lost = lost || ends.iter().filter_map(|node| self.loss_at.get(node)).any(|loss| rng.random_bool(*loss));
         (!lost).then_some(latency)
     }
 

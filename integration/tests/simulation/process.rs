@@ -4,6 +4,8 @@
 //! task sees the newest only. The task hands its decisions to the thread as commands. Each hand-over takes time, so either side
 //! may act on state that the other has changed already.
 
+mod checks;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -12,20 +14,20 @@ use std::time::{Duration, Instant};
 use ferrolb_fib::memory::MemoryKernel;
 use ferrolb_fib::reconciler::{Input as ReconcilerInput, Reconciler};
 use ferrolb_gossip::{Gossip, Input, Output, View};
-use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
-use ferrolb_l2::{self as l2, AddressClaim, Announcer, InterfaceCounters, MacAddr};
+use ferrolb_l2::driver::ObservedState;
+use ferrolb_l2::{self as l2, AddressClaim, Announcer, MacAddr};
 use ferrolb_source::Cluster;
 use ferrolb_speaker::LearnedRoutes;
-use ferrolb_speaker::control_plane::LocalState;
+
 use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
 use ferrolb_speaker::plan::{Announcement, l2_peers};
 
 use super::bgp::Bgp;
 use super::checker::Invariant;
 use super::distribution::{Distribution, Values};
-use super::kubernetes::{Defect, KubernetesState, is_router};
+use super::kubernetes::{KubernetesState, is_router};
 use super::limits::STALL_TOLERANCE;
-use super::machine::{INTERFACE, INTERFACE_NAME, Machine};
+use super::machine::{INTERFACE, Machine};
 use super::probes::Probes;
 use super::router::Routers;
 use super::statuses::Statuses;
@@ -67,7 +69,7 @@ pub(crate) struct Process {
     /// Whether the task has not seen the newest state of the links.
     links_changed: bool,
     /// The newest result of the checks, while the task has not seen it.
-    checks: Option<Observation>,
+    checks: Vec<Observation>,
     bgp: Bgp,
     routers: Routers,
     /// Events of BGP's sockets, while the process has not seen them.
@@ -124,7 +126,7 @@ impl Process {
             decided: false,
             has_address: true,
             links_changed: true,
-            checks: None,
+            checks: Vec::new(),
             bgp,
             routers,
             socket_events: VecDeque::new(),
@@ -196,18 +198,6 @@ impl Process {
     /// The gossip address goes or comes back.
     pub(crate) const fn set_address(&mut self, present: bool) {
         (self.has_address, self.links_changed) = (present, true);
-    }
-
-    /// The checks find a defect, or none.
-    pub(crate) fn check(&mut self, defect: Option<Defect>) {
-        self.checks = Some(if self.node.snapshot().options.control_plane.is_some() {
-            let is_stopped = defect == Some(Defect::ApiServerStopped);
-            Observation::ControlPlane(LocalState { is_ready: defect.is_none(), is_stopped, is_served: true })
-        } else if let Some(Defect::ForwardingOff(family)) = defect {
-            Observation::ForwardingOff([family].into())
-        } else {
-            Observation::ForwardingOff(BTreeSet::new())
-        });
     }
 
     /// The state machine of the node.
@@ -420,18 +410,21 @@ impl Process {
         if std::mem::take(&mut self.links_changed) {
             self.observe_machine(now, machine, &mut commands);
         }
-        if let Some(checks) = self.checks.take() {
+        if self.has_new_link_health() {
+            self.checks.push(Observation::Layer2(Arc::new(self.layer2())));
+        }
+        for checks in std::mem::take(&mut self.checks) {
             self.observe(now, checks, &mut commands);
         }
         if std::mem::take(&mut self.stalls.1) {
-            let stalled = ObservedState { stalled: true, stalls: self.stalls.0, ..layer2() };
+            let stalled = ObservedState { stalled: true, stalls: self.stalls.0, ..self.layer2() };
             self.observe(now, Observation::Layer2(Arc::new(stalled)), &mut commands);
         }
         if self.has_sent_first_frames() {
-            let status = ObservedState { vips: self.announcer.status(), ..layer2() };
+            let status = ObservedState { vips: self.announcer.status(), ..self.layer2() };
             self.observe(now, Observation::Layer2(Arc::new(status)), &mut commands);
             // The driver would publish again when an address is withdrawn.
-            self.observe(now, Observation::Layer2(Arc::new(layer2())), &mut commands);
+            self.observe(now, Observation::Layer2(Arc::new(self.layer2())), &mut commands);
         }
         if let Some((resources, distribution)) = self.resources.take() {
             self.values = distribution.as_ref().and_then(|distribution| distribution.values).or(self.values);
@@ -464,10 +457,10 @@ impl Process {
         let links = machine.kernel.links();
         self.reconciler.handle(now, ReconcilerInput::Links(Arc::clone(links)));
         self.observe(now, Observation::Links(Arc::clone(links)), commands);
-        self.observe(now, Observation::Layer2(Arc::new(layer2())), commands);
+        self.observe(now, Observation::Layer2(Arc::new(self.layer2())), commands);
 
-        let Some((_, Some(distribution))) = self.resources.clone() else { return };
         self.observe(now, Observation::Gateways(Arc::new(machine.gateways())), commands);
+        let Some((_, Some(distribution))) = self.resources.clone() else { return };
         if distribution.calico.is_some() {
             self.observe(now, Observation::OtherRoutes(Arc::new(machine.other_routes())), commands);
         }
@@ -541,7 +534,7 @@ impl Process {
     fn act(&mut self, now: Instant, commands: &mut Vec<Input<'static>>) {
         while let Some(output) = self.node.poll() {
             match output {
-                NodeOutput::Gossip(input) => commands.push(input),
+                NodeOutput::Gossip(input) => commands.push(self.in_own_version(input)),
                 NodeOutput::Plan(plan) => {
                     self.announcer.handle(now, l2::Input::Announce(plan.announcements()));
                     self.announcer.handle(now, l2::Input::Watch(Arc::clone(&plan.watched)));
@@ -558,6 +551,7 @@ impl Process {
                 }
                 NodeOutput::Interfaces(interfaces) => self.announcer.handle(now, l2::Input::Interfaces(interfaces)),
                 NodeOutput::Report(report) => self.statuses.write(now, report),
+                NodeOutput::Checks(checks) => self.announcer.handle(now, l2::Input::Checks(checks)),
                 NodeOutput::Moved(_) => {}
                 NodeOutput::Handle(input) => self.node.handle(now, input),
             }
@@ -568,11 +562,4 @@ impl Process {
     pub(crate) const fn end(&mut self) {
         self.ends = true;
     }
-}
-
-/// The status of ARP and NDP as their driver has it.
-fn layer2() -> ObservedState {
-    let interface =
-        InterfaceStatus { index: INTERFACE, open: true, error: None, counters: InterfaceCounters::default() };
-    ObservedState { interfaces: [(INTERFACE_NAME.to_owned(), interface)].into(), ..ObservedState::default() }
 }

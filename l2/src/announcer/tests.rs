@@ -5,6 +5,7 @@ mod conflict_detection;
 mod control_plane;
 mod interfaces;
 mod ndp;
+mod other_nodes;
 mod scale;
 mod stall;
 mod timing;

@@ -19,7 +19,7 @@ fn program<A: Copy + Ord + Into<IpAddr>>(
     let family = |set: &BTreeSet<A>| set.first().map(|address| Family::of((*address).into()));
     let family = family(targets).or(family(senders)).unwrap_or(Family::Ipv4);
     let [targets, senders] = [targets, senders].map(|set| ranges(family, set.iter().map(|address| (*address).into())));
-    let program = Filter { index: INDEX, family, targets, senders }.program(budget);
+    let program = Filter { index: INDEX, family, targets, senders, answers: false }.program(budget);
     verify(&program);
     program
 }

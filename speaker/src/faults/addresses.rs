@@ -50,7 +50,8 @@ pub(super) fn check(now: Time, node: &Node, drivers: &DriverState, faults: &mut 
             );
         }
 
-        if verdict.protocol != Protocol::Layer2 || !verdict.announce {
+        // An isolated node has left its addresses to the others, and names its link.
+        if verdict.protocol != Protocol::Layer2 || !verdict.announce || snapshot.links.is_isolated {
             continue;
         }
         if let Some(reason) = in_use(node, *address) {

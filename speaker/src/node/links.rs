@@ -304,6 +304,7 @@ mod tests {
         ];
         let mut links = LocalLinks::default();
         links.observe(&Observation::Links(Arc::new(changes.into_iter().collect())));
+        links.select_interfaces(|_| false);
 
         assert_eq!(links.network().addresses, ["192.0.2.10/24".parse().unwrap()]);
         let by_vrf = links.usable_by_vrf();

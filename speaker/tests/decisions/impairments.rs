@@ -67,6 +67,7 @@ fn observe(node: &mut Node, now: Instant, observation: Observation) -> Option<bo
 
 /// The state after each check, one a second. Checks: `+` passed, `-` failed, `x` stopped. States: `h` held down, `C` confirmed.
 fn states(mut world: World, checks: &str) -> String {
+    impair(&mut world, "node-a", [None; 3]);
     world.claim("node-b", 1);
     let mut now = start();
     let (mut node, _) = world.machine("node-a", now);
@@ -90,7 +91,7 @@ fn states(mut world: World, checks: &str) -> String {
 
 #[test]
 fn an_impaired_owner_yields_to_a_healthy_node_even_if_that_is_drained_or_the_cause_unknown() {
-    for cause in [ImpairmentCause::FORWARDING_OFF, ImpairmentCause(200)] {
+    for cause in [ImpairmentCause::FORWARDING_OFF, ImpairmentCause(20)] {
         let mut world = owned_by_impaired_node(Impairment { cause, ..CONFIRMED });
         world.node("node-c", |node| node.drained = true);
         assert_eq!(world.plan("node-c").demotions, [(vip(), Demotion::Impaired(cause))].into());
@@ -119,6 +120,36 @@ fn nothing_moves_where_an_impairment_does_not_count_or_no_node_is_better() {
         let plan = world.plan("node-c");
         assert!(plan.vacant.is_empty() && plan.owners[&vip()] == name("node-b"), "case {number}");
     }
+}
+
+#[test]
+fn an_address_moves_only_to_a_node_that_passes_the_check_and_fails_no_graver_one() {
+    use ImpairmentCause as Cause;
+    for (of_standby, is_checked, moves) in [
+        (None, true, true),
+        (None, false, false),
+        (Some(Cause::GATEWAY_SILENT), true, true),
+        (Some(Cause::LINK_DEAD), true, false),
+    ] {
+        let mut world = owned_by_impaired_node(Impairment { cause: Cause::DRY_RUN_FAILS, ..CONFIRMED });
+        world.timers.impairments.extend(of_standby.map(|cause| Impairment { cause, ..CONFIRMED }));
+        world.links.unchecked.extend((!is_checked).then_some(Cause::DRY_RUN_FAILS));
+        assert_eq!(world.plan("node-c").claims == [vip()], moves, "{of_standby:?}, {is_checked}");
+    }
+}
+
+#[test]
+fn a_node_without_the_api_server_takes_no_address_from_a_live_member() {
+    let mut world = World::new();
+    world.claim("node-b", 1);
+    world.node("node-b", |node| node.network_unavailable = true);
+    assert_eq!(world.plan("node-a").claims, [vip()]);
+
+    world.links.failed_checks =
+        Some([Impairment { cause: ImpairmentCause::API_SERVER_UNREACHABLE, ..HELD_DOWN }].into());
+    assert!(world.plan("node-a").claims.is_empty());
+    world.view.members.remove(&name("node-b"));
+    assert_eq!(world.plan("node-a").claims, [vip()]);
 }
 
 #[test]
@@ -208,16 +239,21 @@ proptest! {
     }
 
     #[test]
-    fn the_last_path_is_never_withdrawn(states: [Option<bool>; 3], drained: [bool; 3]) {
+    fn the_last_path_is_never_withdrawn(states: [Option<(u8, bool)>; 3], unchecked: [u8; 3], drained: [bool; 3]) {
         let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
         for (node, drained) in NODES.into_iter().zip(drained) {
             world.node(node, |node| node.drained = drained);
         }
 
-        let impairments = states.map(|state| state.map(|is_confirmed| Impairment { is_confirmed, ..CONFIRMED }));
+        let cause = |number: u8| ImpairmentCause(2 + number % 3);
+        let impairments = states.map(|state| state.map(|(number, is_confirmed)| Impairment { cause: cause(number), is_confirmed, ..CONFIRMED }));
+        for (node, number) in NODES.into_iter().zip(unchecked) {
+            facts(&mut world, node).unchecked = [cause(number)].into();
+        }
         let mut codes = Vec::new();
         for node in NODES {
             impair(&mut world, node, impairments);
+            world.links.unchecked = facts(&mut world, node).unchecked.clone();
             codes.push(bgp::code(&world, node));
         }
         prop_assert!(codes.contains(&"eligible"));

@@ -156,3 +156,31 @@ fn without_a_trust_store_the_address_follows_the_server_that_is_ready() {
         shell(&lab, node, &format!("kill -KILL {pid}"));
     }
 }
+
+#[test]
+fn the_address_leaves_a_node_whose_firewall_closes_the_port() {
+    if !can_run(ferrolb_lab::missing_rewriting()) {
+        return;
+    }
+    let Some(lab) = up(Options { nodes: 2, no_daemons: true, ..Options::default() }) else { return };
+    for node in ["node-1", "node-2"] {
+        let flags =
+            format!("--node-name {node} --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/{node}.sock");
+        shell(
+            &lab,
+            node,
+            &format!("setsid --fork {} --source control-plane=10.10.52.5 {flags} >/dev/null 2>&1", speaker()),
+        );
+    }
+    lab.wait_for_members().unwrap();
+
+    let address = [10, 10, 52, 5].into();
+    let owner = lab.wait_for("the address is announced", |lab| lab.owner(address).unwrap()).unwrap();
+    shell(
+        &lab,
+        &owner,
+        "nft 'table inet wall { chain input { type filter hook input priority 0; iifname != lo tcp dport 6443 drop; }; }'",
+    );
+    lab.wait_for_fault(&[&owner], "dryRunFailed").unwrap();
+    wait_for_answers(&lab, address, &[&beside(&lab, &owner)[0]]);
+}

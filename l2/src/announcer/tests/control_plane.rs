@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::announcer::control_plane::RESERVED_FOR;
-use crate::wire::mark::{is_marked, mark};
+use crate::wire::mark::{CONTROL_PLANE, is_marked, mark};
 use crate::wire::ndp;
 
 /// A probe and an announcement of the client.
@@ -23,9 +23,9 @@ proptest! {
         let address = if is_ipv4 { vip(host.into()) } else { vip6(host) };
         let plain = &frames(address)[kind];
         let mut bytes = plain.clone();
-        mark(&mut bytes);
+        mark(&mut bytes, &[CONTROL_PLANE]);
         prop_assert_eq!(Frame::parse(&bytes), Frame::parse(plain));
-        prop_assert!(!is_marked(Family::of(address), plain));
+        prop_assert!(!is_marked(Family::of(address), plain, CONTROL_PLANE));
 
         let mut fixture = Fixture::announcing(is_owner.then_some(address));
         fixture.handle(Input::Watch(Arc::new([address].into())));

@@ -164,7 +164,7 @@ fn filters_hold_what_is_announced_and_watched_of_their_family() {
     let mut fixture = Fixture::announcing([vip6(1), vip(1)]);
     fixture.handle(Input::Watch(BTreeSet::from([vip6(2)]).into()));
     let [targets, senders] = [&[vip6(1)][..], &[vip6(1), vip6(2)]].map(|set| ranges(Family::Ipv6, set.iter().copied()));
-    let expected = Filter { index: ETH0, family: Family::Ipv6, targets, senders };
+    let expected = Filter { index: ETH0, family: Family::Ipv6, targets, senders, answers: false };
     assert_eq!(fixture.filters[&(ETH0, Family::Ipv6)], expected.program(4096));
 }
 

@@ -1,0 +1,35 @@
+//! Nodes that receive nothing, or that have another gossip key.
+
+use super::*;
+
+const NODE: MacAddr = MacAddr(2, 0, 0, 0, 0, 0x77);
+
+#[test]
+fn the_owner_has_the_last_word_after_each_announcement_of_a_node_that_ignores_its_answers() {
+    let IpAddr::V4(address) = vip(1) else { panic!() };
+    let mut fixture = Fixture::announcing([vip(1)]);
+    fixture.handle(Input::Peers(Peers { lost: [NODE].into(), older: [NODE].into(), ..Peers::default() }));
+    for (at, has_probed) in [(10_000, true), (10_200, true), (10_400, false)] {
+        fixture.run_until(MS * at);
+        if has_probed {
+            fixture.frame(ETH0, &arp::probe(NODE, address));
+        }
+        fixture.frame(ETH0, &arp::announcement(NODE, address));
+    }
+
+    fixture.run_until(MS * 20_000);
+    assert_eq!(fixture.times(vip(1), Purpose::Defence), [10_020, 10_220]);
+}
+
+#[test]
+fn a_node_that_has_met_no_other_waits_for_the_slow_answer_of_a_speaker() {
+    let IpAddr::V4(address) = vip(1) else { panic!() };
+    let mut fixture = Fixture::announcing([]);
+    fixture.handle(Input::Checks(Checks { has_unknown_nodes: true, ..Checks::default() }));
+    fixture.announce([vip(1), vip(2)]);
+    fixture.run_until(MS * 150);
+    fixture.frame(ETH0, &arp::reply(&arp::probe(mac(ETH0), address), NODE));
+
+    fixture.run_until(MS * 1_000);
+    assert_eq!(fixture.all_times(Purpose::Announce).into_keys().collect::<Vec<_>>(), [vip(2)]);
+}

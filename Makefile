@@ -218,7 +218,7 @@ soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the 
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network:: upgrade::
-	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 connections:: dead_endpoints:: cni:: networks:: controllers::
+	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 checks:: connections:: dead_endpoints:: cni:: networks:: controllers::
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test web -- --test-threads=1 --nocapture
 	SEEDS=$${SEEDS:-2000} $(CARGO) test --release --locked --workspace --test rings
 	FERROLB_EVERY_STEP=1 $(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 calico::

@@ -55,6 +55,7 @@ async fn nodes_join_claim_and_leave() {
         subnets: None,
         impairments: None,
         version: "0.1.0".to_owned(),
+        ..Facts::default()
     };
     a.send(Input::Publish(facts.clone())).await.unwrap();
     for handle in [&mut a, &mut b, &mut c] {

@@ -30,6 +30,7 @@ routeDistribution.podNetwork.mtu: null
 routeDistribution.port: 179
 routeDistribution.removeOnUninstall: true
 speaker.bgp.serviceStatuses: true
+speaker.checks: "move"
 speaker.keepConnections: true
 speaker.nodeSummaries: false
 speaker.ping: null

@@ -27,10 +27,8 @@ fn the_largest_facts_arrive_whole_at_20_percent_loss() {
         draining: true,
         established,
         mesh: ferrolb_gossip::MeshState::Down,
-        ring: None,
-        subnets: None,
-        impairments: None,
         version: "v".repeat(64),
+        ..Facts::default()
     };
     for seed in 0..10 {
         let mut sim = Sim::cluster(seed, 9);

@@ -98,3 +98,12 @@ fn a_check_that_only_reports_moves_nothing_and_no_dry_run_leaves_a_node() {
         assert!(shell(&lab, host, "nft list table inet seen").contains("packets 0 "), "{host}");
     }
 }
+
+#[test]
+fn a_dry_run_that_never_arrives_does_not_count_as_passed() {
+    let Some((lab, _, owner)) = scene(Options { nodes: 2, ..Options::default() }) else { return };
+    shell(&lab, &owner, "sysctl net.ipv6.conf.ferrolb-in.disable_ipv6=1");
+    let says_so =
+        |lab: &Lab| lab.ferrolb(&owner, &["status", "--output=json"]).ok()?.find("IPv6 is disabled on ferrolb-in");
+    lab.wait_for("the status has a remark", says_so).unwrap();
+}

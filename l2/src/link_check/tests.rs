@@ -1,8 +1,8 @@
 //! Tests of the check of one link, in virtual time.
 
 use proptest::prelude::*;
+use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

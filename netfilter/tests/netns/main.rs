@@ -16,7 +16,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_netfilter::driver::{Connection, Conntrack, dropping_forward_chains};
+use ferrolb_netfilter::driver::{Connection, Conntrack};
 use ferrolb_netfilter::ring::{Duplication, NextHop, Ring, Rules, TunnelDevice};
 use ferrolb_netfilter::statement::{Statement, Verdict};
 use ferrolb_netfilter::table::{Family, Table};
@@ -202,23 +202,4 @@ async fn conntrack_is_read_in_slices_without_closed_connections_and_single_entri
     let mut left = Vec::new();
     while conntrack.read_slice(|connection| left.push(connection.destination)).unwrap() {}
     assert_eq!(left, [kept.destination]);
-}
-
-#[tokio::test]
-async fn a_dropping_forward_policy_is_reported_until_both_directions_are_accepted() {
-    let Some(_) = enter() else { return };
-    sh("nft 'table inet wall { chain through { type filter hook forward priority 0; policy drop; }; }'");
-    for rule in [
-        "iifname cni0 accept",
-        "oifname cni0 drop",
-        "oifname != cni0 accept",
-        "oifname cni01 accept",
-        "iifname cni0 oifname cni0 accept",
-        "oifname cni0 ct state established accept",
-    ] {
-        sh(&format!("nft add rule inet wall through {rule}"));
-        assert_eq!(dropping_forward_chains(Family::Ipv4, "cni0").unwrap(), ["inet wall through"], "{rule}");
-    }
-    sh("nft add rule inet wall through oifname cni0 counter accept");
-    assert!(dropping_forward_chains(Family::Ipv4, "cni0").unwrap().is_empty());
 }

@@ -169,6 +169,7 @@ mod tests {
                 parent,
                 mtu,
                 addresses: Vec::new(),
+                routes: BTreeSet::new(),
             };
             links.apply(Change::Link(link));
             for address in addresses {

@@ -1,6 +1,6 @@
 //! The thread that makes the [dry runs](crate::dry_run), and keeps their veth pair.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,6 +36,9 @@ const WATCHES_WITHIN: Duration = Duration::from_secs(3);
 /// Longest time that the first plan waits for the first result.
 const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
 
+/// Unseen rounds after which the node counts as not checked. A table or device that another program removes is back sooner.
+const BLIND_AFTER: u32 = 4;
+
 /// What only the main loop knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Knowledge {
@@ -68,6 +71,8 @@ struct Worker {
     /// The pair, with the families that have a table, and the socket.
     open: Option<(VethPair, BTreeSet<Family>, DryRunSocket)>,
     families: BTreeSet<Family>,
+    /// For each family, the rounds in a row whose packets the table has not seen.
+    unseen: BTreeMap<Family, u32>,
     /// Whether Services were tried in the last round.
     had_services: bool,
     booting_until: Option<Instant>,
@@ -98,6 +103,7 @@ impl DryRunThread {
             runs: DryRuns::default(),
             open: None,
             families: BTreeSet::new(),
+            unseen: BTreeMap::new(),
             had_services: false,
             booting_until: uptime().is_some_and(|uptime| uptime < BOOT).then(|| now() + ROUTES_WITHIN),
             stale_until: now(),
@@ -152,7 +158,7 @@ impl Worker {
                 self.stale_until = now() + WATCHES_WITHIN;
             }
             let report = match self.round(&veth).await {
-                Ok(()) => Report { obstacle: veth.data_plane.err(), ..self.runs.report() },
+                Ok(()) => Report { obstacle: veth.data_plane.err().or_else(|| self.blindness()), ..self.runs.report() },
                 Err(obstacle) => Report { obstacle: veth.data_plane.err().or(Some(obstacle)), ..Report::default() },
             };
             let report = Arc::new(report);
@@ -197,8 +203,17 @@ impl Worker {
         self.runs.set_others(now(), OtherResults::of(&view));
         let packets = self.runs.round(now());
 
-        // A table or a device that another program has removed is back by the next round.
-        let Ok(traces) = socket.run(&packets).await else { return Ok(()) };
+        let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
+        let is_seen: BTreeMap<Family, bool> = packets
+            .iter()
+            .zip(&traces)
+            .map(|(packet, trace)| (Family::of(packet.destination), trace.is_some()))
+            .collect();
+        for (family, is_seen) in is_seen {
+            let rounds = self.unseen.entry(family).or_default();
+            *rounds = if is_seen { 0 } else { rounds.saturating_add(1) };
+        }
+
         if traces.iter().flatten().any(|trace| trace.stage < Stage::Routed) {
             add_routes(pair, families);
         }
@@ -214,6 +229,15 @@ impl Worker {
         };
         self.runs.handle(now(), &packets.into_iter().zip(traces).collect::<Vec<_>>(), &host);
         Ok(())
+    }
+
+    /// The obstacle of a node whose packets vanish before the first rule. It must not look as if they had passed.
+    fn blindness(&self) -> Option<Obstacle> {
+        let (family, _) = self.unseen.iter().find(|(_, rounds)| **rounds >= BLIND_AFTER)?;
+        let (pair, ..) = self.open.as_ref()?;
+        let family = family.select("IPv4", "IPv6");
+        let cause = format!("{family} is disabled on {}, or a filter there drops them", pair.input);
+        Some(Obstacle::Failed("see its own packets", cause))
     }
 
     /// Writes the tables and routes, and opens the socket, unless they suit the pair and the targets.

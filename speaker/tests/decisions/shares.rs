@@ -77,6 +77,7 @@ impl Group {
                 | Output::Bgp(_)
                 | Output::KernelRoutes(_)
                 | Output::Interfaces(_)
+                | Output::Checks(_)
                 | Output::Report(_)
                 | Output::Handle(_) => None,
             });

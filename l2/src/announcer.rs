@@ -34,10 +34,9 @@ use std::time::Instant;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-pub use self::checks::Checks;
 pub use self::io::{
-    AddressClaim, AddressInUse, Announcement, Config, Counters, Input, InterfaceCounters, Output, Peers, Purpose,
-    SocketEvent, Transmit, VipStatus,
+    AddressClaim, AddressInUse, Announcement, Checks, Config, Counters, Input, InterfaceCounters, Output, Peers,
+    Purpose, SocketEvent, Transmit, VipStatus,
 };
 
 use self::control_plane::Reservation;

@@ -21,7 +21,7 @@ pub(crate) const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval of a link's requests while all are answered.
 const REST_INTERVAL: Duration = Duration::from_millis(500);
 /// Requests that follow quickly after a miss.
-const QUICK_REQUESTS: u32 = 12;
+const QUICK_REQUESTS: u32 = 20;
 
 /// Misses in a row after which a link or a witness is silent, and after which a link is dead.
 const SILENT_AFTER: u32 = 3;
@@ -276,7 +276,7 @@ impl LinkCheck {
 
         // Misses count as losses only now: a witness that has crashed says nothing about this link.
         let missed = std::mem::take(&mut witness.unanswered).saturating_sub(1);
-        self.losses.answered(address, if was_outage || missed >= OUTAGE { 0 } else { missed.min(SILENT_AFTER) });
+        self.losses.answered(address, if was_outage || missed >= OUTAGE { 0 } else { missed });
         witness.unanswered_since = None;
         witness.mac = Some(mac);
         witness.probation = witness.probation.saturating_sub(1);

@@ -82,7 +82,7 @@ fn a_check_that_only_reports_moves_nothing_and_no_dry_run_leaves_a_node() {
         return;
     };
     // "flbdryrn" after a TCP header.
-    let count = "nft 'table inet seen { chain all { type filter hook prerouting priority -500; @th,160,64 0x666c62647279726e counter; }; }'";
+    let count = "nft 'table inet seen { chain runs { type filter hook prerouting priority -500; @th,160,64 0x666c62647279726e counter; }; }'";
     let hosts = ["gateway", "pod-1", "pod-2"];
     for host in hosts {
         shell(&lab, host, count);

@@ -75,7 +75,7 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
     let nodes = simulation.kubernetes.nodes().clone();
     let is_steady = !matches!(ailment, Ailment::Deaf | Ailment::Loss(_));
     let is_mixed = is_steady && seed % 5 == 3;
-    let is_common = is_steady && seed % 5 == 4;
+    let is_common = (is_steady || ailment == Ailment::Loss(0.1)) && seed % 5 == 4;
     simulation.kubernetes.has_gateway = true;
     simulation.kubernetes.outdated.extend(is_mixed.then_some(Node(0)));
     for node in &nodes {
@@ -93,6 +93,8 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
     let mut left = BTreeSet::new();
     if is_steady {
         watch(&mut simulation, 8, &mut left)?;
+    } else if is_common {
+        watch(&mut simulation, 60, &mut left)?;
     } else {
         // Losses are random, so the manual's times have a tail.
         let within = match ailment {

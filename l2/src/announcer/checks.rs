@@ -12,23 +12,6 @@ use super::io::{Output, Purpose, Transmit};
 use crate::link_check::{CheckResult, CheckedLink, LinkCheck, LinkHealth, REQUEST_INTERVAL, Request};
 use crate::wire::{ETHERNET_LEN, arp, ndp};
 
-/// The links to check, and what the announcer may conclude.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Checks {
-    /// The links, by index. Each has a witness.
-    pub links: BTreeMap<u32, CheckedLink>,
-    /// Index of the link to the other nodes.
-    pub gossip_link: Option<u32>,
-    /// Whether that link has lost its carrier.
-    pub lacks_carrier: bool,
-    /// Number of other speakers on the node, which share its rate of requests.
-    pub other_speakers: u32,
-    /// Whether results may change what is announced.
-    pub may_move: bool,
-    /// Whether at least half of the nodes have never been members. They may have another gossip key, and announce any address.
-    pub has_unknown_nodes: bool,
-}
-
 impl Announcer {
     /// The results of the checks, by index.
     pub fn link_health(&self) -> BTreeMap<u32, LinkHealth> {

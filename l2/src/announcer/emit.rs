@@ -1,6 +1,7 @@
 //! Unsolicited frames: announcements, probes and defences.
 
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 use std::time::Instant;
 
 use super::Announcer;
@@ -58,7 +59,12 @@ impl Announcer {
             let is_deaf = checks.may_move && peers.members.is_empty() && check.as_ref().is_some_and(LinkCheck::is_deaf);
             while let Some((vip, stage)) = schedule.next(now, limits, frames, rng) {
                 if is_deaf {
-                    *revision += u64::from(schedule.confirm(vip));
+                    if schedule.confirm(vip)
+                        && let Some(desired) = vips.get_mut(&vip)
+                    {
+                        Arc::make_mut(&mut desired.status).first_frame.get_or_insert(now);
+                        *revision += 1;
+                    }
                     continue;
                 }
                 if stage != Stage::Rest {

@@ -1,6 +1,6 @@
 //! Inputs, outputs and status of an [`Announcer`](super::Announcer).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use pnet_base::MacAddr;
 
-use super::checks::Checks;
 use crate::filter::BpfInstruction;
 use crate::interface::{Gateway, Interface, InterfaceNames, Interfaces};
+use crate::link_check::CheckedLink;
 use crate::wire::Family;
 
 /// Settings that stay the same while an announcer runs.
@@ -87,6 +87,23 @@ pub struct Peers {
     /// The subset of `lost` whose process started before this one. Such a node keeps an address that this node
     /// announces too.
     pub older: BTreeSet<MacAddr>,
+}
+
+/// The links to check, and what the announcer may conclude.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Checks {
+    /// The links, by index. Each has a witness.
+    pub links: BTreeMap<u32, CheckedLink>,
+    /// Index of the link to the other nodes.
+    pub gossip_link: Option<u32>,
+    /// Whether that link has lost its carrier.
+    pub lacks_carrier: bool,
+    /// Number of other speakers on the node, which share its rate of requests.
+    pub other_speakers: u32,
+    /// Whether results may change what is announced.
+    pub may_move: bool,
+    /// Whether at least half of the nodes have never been members. They may have another gossip key, and announce any address.
+    pub has_unknown_nodes: bool,
 }
 
 /// Input of an announcer. Interfaces, announcements, watched addresses, peers and gateways are full states: repeating one
@@ -276,7 +293,7 @@ pub struct InterfaceCounters {
 pub struct VipStatus {
     /// Interfaces on which requests for the address are answered and its first gratuitous frame has been sent.
     pub interfaces: InterfaceNames,
-    /// Time of the first gratuitous frame on any interface.
+    /// Time of the first gratuitous frame on any interface, also if that was held back on a link that receives nothing.
     pub first_frame: Option<Instant>,
     /// Counters.
     pub counters: Counters,

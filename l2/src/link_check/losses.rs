@@ -8,7 +8,7 @@ use super::CheckResult;
 /// Number of requests that are remembered.
 const HISTORY: usize = 150;
 /// Losses among the last requests that make a link bad: 30 % of frames are found within seconds, 10 % within a minute.
-const BAD: [(usize, usize); 2] = [(5, 30), (11, HISTORY)];
+const BAD: [(usize, usize); 2] = [(5, 30), (10, HISTORY)];
 /// Losses with which a link cannot vouch for itself.
 const SOME: usize = 4;
 /// Answers in a row that end a bad result.
@@ -17,7 +17,7 @@ const RECOVERY: u32 = 30;
 /// Evidence that this link is better than that of a lossy node: so many misses of that node in a row with none of another witness, or so
 /// many answers in a row since its report.
 const MISSES_OF_LOSSY: u32 = 5;
-const CLEAN_ANSWERS: u32 = 60;
+const CLEAN_ANSWERS: u32 = 40;
 /// Requests after which the comparison goes on at the normal rate.
 const COMPARISON: u32 = 300;
 

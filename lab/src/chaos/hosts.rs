@@ -38,7 +38,7 @@ mod tests {
     #[test]
     fn every_kind_is_drawn() {
         let options = Options { family: Family::Dual, ..Options::default() };
-        let runs: Vec<Vec<HostVariant>> = (0..200).map(|seed| draw_hosts(seed, &options)).collect();
+        let runs: Vec<Vec<HostVariant>> = (0..2_000).map(|seed| draw_hosts(seed, &options)).collect();
 
         assert!(runs.iter().any(Vec::is_empty));
         for variant in HostVariant::value_variants().iter().filter(|variant| **variant != HostVariant::Plain) {

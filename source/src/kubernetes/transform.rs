@@ -195,7 +195,8 @@ mod tests {
             service(&serde_yaml::from_str(&text).unwrap(), component)
         };
         let before = read(1, 80, "", Component::Speaker);
-        assert_eq!(before, read(2, 81, "", Component::Speaker));
+        assert_eq!(before, read(2, 80, "", Component::Speaker));
+        assert_ne!(before, read(1, 81, "", Component::Speaker), "dry runs need the ports");
         assert_ne!(before, read(1, 80, ", externalTrafficPolicy: Local", Component::Speaker));
         assert_ne!(read(1, 80, "", Component::Controller), read(2, 80, "", Component::Controller));
         let Object::Service(before) = before else { panic!("{before:?}") };

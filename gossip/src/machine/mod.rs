@@ -69,6 +69,7 @@ const MAX_BROADCASTS: usize = 512;
 
 /// Input of the state machine [`Gossip`].
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "inputs are handled one at a time")]
 pub enum Input<'a> {
     /// A datagram was received. `from` must be the address that the sender advertises.
     Datagram {

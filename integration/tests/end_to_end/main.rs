@@ -17,6 +17,7 @@ mod bgp_with_bfd;
 mod calico;
 #[cfg(test)]
 mod checks;
+#[cfg(test)]
 mod common;
 #[cfg(test)]
 mod connections;

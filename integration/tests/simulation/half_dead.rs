@@ -108,7 +108,6 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
         {
             pass(&mut simulation, STEP);
         }
-        println!("{ailment:?} {} {}", nodes.len(), (simulation.elapsed() - settled).as_secs_f64()); //TMP
     }
     if !is_mixed && !is_common && simulation.neighbours.values().any(|node| *node == sick) {
         return Err(format!("{sick} of {} nodes keeps an address", nodes.len()));

@@ -130,9 +130,8 @@ impl Model {
         match fault {
             Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node) => set(node, Health::Unreachable),
             Fault::Pause(node) | Fault::Stop(node) => set(node, Health::SpeakerDown),
-            // This one is only named, and the target heals it then.
-            Fault::Impair(_, Defect::Mtu) => {}
-            Fault::Impair(node, _) => {
+            // A small MTU is only named, and the target heals it then.
+            Fault::Impair(node, defect) if *defect != Defect::Mtu => {
                 set(node, Health::Unreachable);
                 self.impaired = Some(node.clone());
             }
@@ -154,6 +153,7 @@ impl Model {
                 self.key_replaced = Some(self.faults);
             }
             Fault::Flap(_)
+            | Fault::Impair(..)
             | Fault::Stall(..)
             | Fault::Crash(_)
             | Fault::Restart(_)

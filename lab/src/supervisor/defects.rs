@@ -72,7 +72,7 @@ impl Supervisor {
 
             // Its machine starts it again.
             Defect::Flush | Defect::StaleProxy | Defect::LateProxy => {
-                self.shell(node, &format!("{SIGNAL_PROXY} KILL || true")).await?
+                self.shell(node, &format!("{SIGNAL_PROXY} KILL || true")).await?;
             }
             Defect::PodRoutes => {}
             Defect::Forwarding => self.set_forwarding(node, 1).await?,

@@ -64,7 +64,7 @@ impl LocalChecks {
             Observation::DryRuns(report) => self.dry_runs = Some(Arc::clone(report)),
             Observation::ApiServerFailure(failure) => self.api_server_failure.clone_from(failure),
             Observation::FailedSettings(failed) if *failed != self.failed_settings => {
-                self.failed_settings.clone_from(failed)
+                self.failed_settings.clone_from(failed);
             }
             Observation::OtherSpeakers(count) if *count != self.other_speakers => self.other_speakers = *count,
             _ => return false,

@@ -39,7 +39,6 @@ pub(super) struct HoldDown(Vec<CheckHistory>);
 /// The state of one check in one scope.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-
 struct CheckHistory {
     impairment: Impairment,
     fails: bool,

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use ferrolb_fib::driver::{route_to_veth, takes_default_route};
 use ferrolb_fib::links::Links;
-use ferrolb_gossip::View;
+use ferrolb_gossip::{Handle, View};
 use ferrolb_netfilter::driver::DryRunSocket;
 use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, Source};
 use ipnet::IpNet;
 use tokio::sync::watch;
 
@@ -49,9 +49,9 @@ pub(super) struct Knowledge {
 
 /// The parts of a speaker that the thread uses.
 pub(super) struct Handles {
-    pub(super) cluster: watch::Receiver<Arc<Cluster>>,
-    pub(super) view: watch::Receiver<Arc<View>>,
-    pub(super) links: watch::Receiver<Arc<Links>>,
+    cluster: watch::Receiver<Arc<Cluster>>,
+    view: watch::Receiver<Arc<View>>,
+    links: watch::Receiver<Arc<Links>>,
     pub(super) tables: TableThread,
 }
 
@@ -87,6 +87,22 @@ struct LocalHost {
     has_policies: bool,
     is_booting: bool,
     may_be_stale: bool,
+}
+
+impl Handles {
+    pub(super) fn new(
+        source: &Source,
+        gossip: &Handle,
+        links: &watch::Receiver<Arc<Links>>,
+        tables: &TableThread,
+    ) -> Self {
+        Self {
+            cluster: source.cluster.clone(),
+            view: gossip.view.clone(),
+            links: links.clone(),
+            tables: tables.clone(),
+        }
+    }
 }
 
 impl DryRunThread {

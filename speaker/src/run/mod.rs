@@ -69,7 +69,7 @@ use routes::Routes;
 use speaker::{LastValues, Speaker};
 use startup::Startup;
 use tables::TableThread;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -125,19 +125,9 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let writers = rings::Writers::new(address.port(), tables.clone(), routes.tunnel.clone());
     let rings = RingThread::spawn(settings, writers).map_err(RunError::Thread)?;
     rings.load(args, address, first, links.clone()).await;
-    let l2_config = l2_config(args, &profile);
-    let start =
-        || (ferrolb_l2::driver::spawn(l2_config), spawn_gossip(args, address, cluster_id.clone(), profile, &keys));
-    let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
-    let ((l2, addresses_seen), gossip) = (l2?, gossip?);
-    let handles = dry_run::Handles {
-        cluster: source.cluster.clone(),
-        view: gossip.view.clone(),
-        links: links.clone(),
-        tables: tables.clone(),
-    };
-    let (avoidance, dry_runs) =
-        spawn_veth_users(args, address, &excluded, handles, &metrics).map_err(RunError::Thread)?;
+    let ((l2, addresses_seen), gossip) = spawn_real_time(args, address, &cluster_id, profile, &keys)?;
+    let handles = dry_run::Handles::new(&source, &gossip, &links, &tables);
+    let (avoidance, dry_runs) = spawn_veth_users(args, address, &excluded, handles, &metrics)?;
     let mut speaker = Speaker {
         avoidance,
         dry_runs,
@@ -184,6 +174,24 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     Box::pin(run_to_end(speaker, &shutdown, &end)).await
 }
 
+/// The announcer, with the claims of other hosts that it receives.
+type Announcer = (ferrolb_l2::driver::Handle, mpsc::Receiver<ferrolb_l2::AddressClaim>);
+
+/// Starts the threads that have real-time priority.
+fn spawn_real_time(
+    args: &SpeakerArgs,
+    address: SocketAddr,
+    cluster_id: &str,
+    profile: Profile,
+    keys: &Keys,
+) -> Result<(Announcer, gossip::Handle), RunError> {
+    let l2_config = l2_config(args, &profile);
+    let start =
+        || (ferrolb_l2::driver::spawn(l2_config), spawn_gossip(args, address, cluster_id.to_owned(), profile, keys));
+    let (l2, gossip) = priority::in_real_time(start).map_err(ferrolb_l2::driver::SpawnError::Thread)?;
+    Ok((l2?, gossip?))
+}
+
 /// Starts the two threads that share the veth pair.
 fn spawn_veth_users(
     args: &SpeakerArgs,
@@ -191,7 +199,7 @@ fn spawn_veth_users(
     excluded: &ExcludedInterfaces,
     handles: dry_run::Handles,
     metrics: &Metrics,
-) -> std::io::Result<(AvoidanceThread, DryRunThread)> {
+) -> Result<(AvoidanceThread, DryRunThread), RunError> {
     let veth = VethKeeper::new(args, address);
     let tables = handles.tables.clone();
     let avoidance = AvoidanceThread::spawn(
@@ -201,8 +209,9 @@ fn spawn_veth_users(
         tables,
         metrics.avoidance.clone(),
         veth.state.subscribe(),
-    )?;
-    Ok((avoidance, DryRunThread::spawn(args.options(), handles, veth)?))
+    );
+    let dry_runs = DryRunThread::spawn(args.options(), handles, veth);
+    Ok((avoidance.map_err(RunError::Thread)?, dry_runs.map_err(RunError::Thread)?))
 }
 
 fn log_ignored_flags(args: &SpeakerArgs) {

@@ -73,7 +73,7 @@ fn a_speaker_removes_its_rules_on_another_data_plane_and_brings_them_back() {
         ("ovn-k8s-mp0", "", "OVN-Kubernetes"),
         ("eth1", strict, "rp_filter is strict on eth0"),
     ] {
-        shell(&scene.lab, "node-1", &format!("ip link add {link} type bridge; {more}"));
+        shell(&scene.lab, "node-1", &format!("ip link add {link} type veth; {more}"));
         scene.says("node-1", &["status"], reason);
         scene.wait_for_tables("node-1", 0);
         scene.wait_for("node-2", "has no ring", |connections| connections["ring"].as_array().unwrap().is_empty());

@@ -1,4 +1,5 @@
 //! Nodes that half-die beside the real kube-proxy and API server, judged by the client and by the router.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
 use std::net::IpAddr;
 
@@ -28,6 +29,7 @@ fn addresses_leave_a_sick_node(proxy: ProxyMode) {
     let stage = Stage::new(cluster);
     let cluster = &stage.cluster;
     ClusterTarget::with_router(cluster).unwrap();
+    cluster.serve_from(&["web", "shop", "api"], &stage.nodes()).unwrap();
     let routed = stage.addresses("default/api");
 
     // Without its signal, kube-proxy in iptables mode would repair a flush by itself.

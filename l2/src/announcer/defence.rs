@@ -30,6 +30,8 @@ pub(super) struct Defences {
     due: BTreeMap<IpAddr, Instant>,
     /// For each address, the last request of another node that was answered.
     answered: BTreeMap<IpAddr, (MacAddr, Instant)>,
+    /// For each address, the younger lost node that has announced it since the last defence.
+    overwritten_by: BTreeMap<IpAddr, MacAddr>,
 }
 
 impl Defences {
@@ -55,6 +57,15 @@ impl Defences {
     /// Notes that a request of the node `mac` for `vip` was answered.
     pub(super) fn answered(&mut self, now: Instant, vip: IpAddr, mac: MacAddr) {
         self.answered.insert(vip, (mac, now));
+        if self.overwritten_by.get(&vip) == Some(&mac) {
+            self.due.entry(vip).or_insert(now + REPEAT_DELAY);
+        }
+    }
+
+    /// Notes an announcement of a node that yields once its probe is answered. A defence follows that answer, since a router would keep the
+    /// other node's hardware address for hours.
+    pub(super) fn younger_node_announced(&mut self, vip: IpAddr, mac: MacAddr) {
+        self.overwritten_by.insert(vip, mac);
     }
 
     /// Handles an announcement of the node `mac`. If that has ignored the answer to its probe, it receives nothing, and must not have the
@@ -74,6 +85,7 @@ impl Defences {
     pub(super) fn next(&mut self, now: Instant) -> Option<IpAddr> {
         let (&vip, _) = self.due.iter().find(|(_, due)| **due <= now)?;
         self.due.remove(&vip);
+        self.overwritten_by.remove(&vip);
         Some(vip)
     }
 
@@ -85,6 +97,7 @@ impl Defences {
     pub(super) fn retain(&mut self, keep: impl Fn(IpAddr) -> bool) {
         self.last.retain(|vip, _| keep(*vip));
         self.answered.retain(|vip, _| keep(*vip));
+        self.overwritten_by.retain(|vip, _| keep(*vip));
         self.due.retain(|vip, _| keep(*vip));
     }
 }

@@ -160,10 +160,15 @@ impl Announcer {
             // from this node.
             let yields = member || self.peers.older.contains(&mac);
             defended = !yields && !detecting && state.defences.request(now, vip);
+            if lost && !yields && !answer {
+                state.defences.younger_node_announced(vip, mac);
+            }
         }
         // After a stall the other host is the owner, unless the claims of this node are confirmed.
         let conflict = match self.vips.get(&vip) {
             _ if self.silent => false,
+            // The address belongs on another interface.
+            _ if !announced && !detecting => false,
             Some(desired) if lost => {
                 let older = self.peers.older.contains(&mac);
                 state.detection.lost_node(now, (vip, desired.reasserted), (mac, older), answer, &mut self.rng)

@@ -33,3 +33,37 @@ fn a_node_that_has_met_no_other_waits_for_the_slow_answer_of_a_speaker() {
     fixture.run_until(MS * 1_000);
     assert_eq!(fixture.all_times(Purpose::Announce).into_keys().collect::<Vec<_>>(), [vip(2)]);
 }
+
+#[test]
+fn the_owner_has_the_last_word_after_a_younger_node_has_yielded() {
+    let IpAddr::V4(address) = vip(1) else { panic!() };
+    let mut fixture = Fixture::announcing([vip(1)]);
+    fixture.handle(Input::Peers(Peers { lost: [NODE].into(), ..Peers::default() }));
+    for at in [10_000, 10_200, 10_500] {
+        fixture.run_until(MS * at);
+        fixture.frame(ETH0, &arp::announcement(NODE, address));
+    }
+    for at in [11_000, 12_000, 13_000] {
+        fixture.run_until(MS * at);
+        fixture.frame(ETH0, &arp::probe(NODE, address));
+    }
+
+    fixture.run_until(MS * 20_000);
+    assert_eq!(fixture.times(vip(1), Purpose::Defence), [10_350, 11_020]);
+}
+
+#[test]
+fn a_lost_node_causes_no_announcement_on_an_interface_without_the_address() {
+    let IpAddr::V4(address) = vip(1) else { panic!() };
+    let mut fixture = Fixture::announcing([]);
+    fixture.handle(Input::Interfaces(vec![interface(ETH0), interface(ETH0 + 1)]));
+    fixture.handle(Input::Peers(Peers { lost: [NODE].into(), ..Peers::default() }));
+    let interfaces = Interfaces::Named(Arc::new(["eth0".to_owned()].into()));
+    fixture.handle(Input::Announce([Announcement { interfaces, ..everywhere(vip(1)) }].into_iter().collect()));
+    fixture.run_until(MS * 10_000);
+    fixture.take();
+
+    fixture.frame(ETH0 + 1, &arp::announcement(NODE, address));
+    fixture.run_until(MS * 20_000);
+    assert_eq!(fixture.take(), []);
+}

@@ -13,6 +13,8 @@ use ferrolb_speaker::{Node, Strategy};
 use proptest::prelude::*;
 
 use crate::bgp::{self, TOR};
+use crate::sources::{calico_tor, cluster};
+use crate::verdicts::{event, service_range};
 use crate::world::{VIP, World, claimed, name, start, take_outputs, vip, web};
 
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
@@ -257,5 +259,26 @@ proptest! {
             codes.push(bgp::code(&world, node));
         }
         prop_assert!(codes.contains(&"eligible"));
+    }
+}
+
+#[test]
+fn a_route_of_calico_leaves_an_impaired_node_unless_it_is_the_last_path() {
+    // The only endpoint is on node-c.
+    for (prefix, policy, others, has_session, stays) in [
+        ("10.0.0.0/22", "Cluster", None, true, false),
+        ("10.0.0.1/32", "Cluster", None, true, false),
+        ("10.0.0.1/32", "Local", None, true, true),
+        ("10.0.0.0/22", "Cluster", Some(HELD_DOWN), true, true),
+        ("10.0.0.0/22", "Cluster", None, false, true),
+    ] {
+        let mut world = cluster(&serde_json::json!({}), &[calico_tor(&[]), service_range(prefix)]);
+        world.edit(&format!("externalTrafficPolicy: {policy}"));
+        impair(&mut world, "node-c", [others, others, Some(CONFIRMED)]);
+        let session = ("192.0.2.254".to_owned(), BgpFamilies { ipv4: true, ipv6: false });
+        facts(&mut world, "node-b").established.extend(has_session.then_some(session));
+
+        assert_eq!(world.plan("node-c").verdicts[0].announce, stays, "{prefix}, {policy}, {others:?}, {has_session}");
+        assert_eq!(event(&world), None);
     }
 }

@@ -17,7 +17,7 @@ use crate::faults::faults_of;
 use crate::sources::{calico_tor, cluster, ip_pool};
 use crate::world::{World, endpoints, name, service, start, web};
 
-fn service_range(cidr: &str) -> (&'static str, &'static str, Value) {
+pub(crate) fn service_range(cidr: &str) -> (&'static str, &'static str, Value) {
     ("BGPConfiguration", "default", json!({ "serviceLoadBalancerIPs": [{ "cidr": cidr }] }))
 }
 
@@ -27,7 +27,7 @@ fn of_router(world: &World) -> PeerVerdict {
 }
 
 /// The reason in the event `announceFailed` while node-a's sessions are established.
-fn event(world: &World) -> Option<String> {
+pub(crate) fn event(world: &World) -> Option<String> {
     let plan = world.plan("node-a");
     let established =
         plan.bgp.sessions.keys().map(|peer| (peer.to_string(), BgpFamilies { ipv4: true, ipv6: true })).collect();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ferrolb_lab::{Lab, Options, RouteMode, Router, skip};
+use ferrolb_lab::{Defect, Lab, Options, RouteMode, Router, skip};
 use serde_json::Value;
 
 use super::{VALUES, blocks, has_bird, nodes, object, version};
@@ -88,6 +88,18 @@ fn loses_nothing_for_node_2(lab: &Lab) {
     shell(lab, "tor-1", "for _ in $(seq 10); do curl -sSf --noproxy '*' -m 20 10.244.2.2:8080; done");
 }
 
+fn options() -> Options {
+    Options {
+        nodes: 2,
+        routers: vec![Router::Bird],
+        routes: Some(RouteMode::Mesh),
+        values: Some(VALUES.replace(", 'fd00:10:10::52:0/112'", "")),
+        speaker_flags: vec!["--compat=calico".to_owned()],
+        profile: Some("safe".to_owned()),
+        ..Options::default()
+    }
+}
+
 #[test]
 fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdraw_nothing() {
     if !has_bird() {
@@ -96,16 +108,7 @@ fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdr
     if !Path::new("/usr/sbin/iptables-legacy").exists() {
         return skip("iptables-legacy is not installed: run `sudo lab/setup.sh hosts`");
     }
-    let options = Options {
-        nodes: 2,
-        routers: vec![Router::Bird],
-        routes: Some(RouteMode::Mesh),
-        values: Some(VALUES.replace(", 'fd00:10:10::52:0/112'", "")),
-        speaker_flags: vec!["--compat=calico".to_owned()],
-        profile: Some("safe".to_owned()),
-        ..Options::default()
-    };
-    let Some((lab, _)) = lab_with(options) else { return };
+    let Some((lab, _)) = lab_with(options()) else { return };
     shell(&lab, "node-2", MODES[0].0);
     let resources = [
         object("BGPConfiguration", "default", &format!("serviceLoadBalancerIPs: [{{cidr: {SERVICES}}}]")),
@@ -148,4 +151,43 @@ fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdr
     has_fault(&lab, None);
     shell(&lab, "node-1", "ip link set tunl0 down");
     loses_nothing_for_node_2(&lab);
+}
+
+#[test]
+fn a_service_range_leaves_a_node_that_cannot_serve_and_returns() {
+    let Some((lab, address)) = has_bird().then(|| lab_with(options())).flatten() else { return };
+    let range = "10.10.52.0/24";
+    let resources = [
+        object("BGPConfiguration", "default", &format!("serviceLoadBalancerIPs: [{{cidr: {range}}}]")),
+        object("IPPool", "pods", "cidr: 10.244.0.0/16"),
+        object("BGPPeer", "tor", "peerIP: 10.10.0.4, asNumber: 64601"),
+        blocks(2),
+    ];
+    lab.apply("calico.yaml", &resources.concat()).unwrap();
+    lab.apply("nodes.yaml", &nodes(&lab, &[None; 2]).replace("projectcalico.org/IPv6", "example.org/IPv6")).unwrap();
+    program(&lab, 2);
+    is_routed_to(&lab, range, &[1, 2]);
+
+    lab.endpoints_on(&["node-2"]).unwrap();
+    lab.impair("node-1", Defect::ForwardDrop).unwrap();
+    is_routed_to(&lab, range, &[2]);
+    shell(
+        &lab,
+        "tor-1",
+        &format!(
+            "for _ in 1
+2
+3
+4
+5
+6
+7
+8
+9
+10; do curl -sSf --noproxy '*' -m 20 {address}; done"
+        ),
+    );
+
+    lab.heal("node-1").unwrap();
+    is_routed_to(&lab, range, &[1, 2]);
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::plan::router::{AddressFamilies, ServiceRanges};
-use crate::plan::{CoveringRoute, NetworkKind, Reason};
+use crate::plan::{CoveringRoute, DrainPhase, NetworkKind, Reason};
 
 /// The networks that this node originates without a BGPAdvertisement, and the peers that they reach.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,6 +77,12 @@ impl CoveringRoutes {
     pub(in crate::plan) fn reason(&self, address: IpAddr) -> Option<Reason> {
         if let Some((route, _)) = self.covering(address).find(|(_, reach)| *reach != Reach::Nobody) {
             return Some(Reason::Covered(Box::new(route)));
+        }
+        let mut prefixes = std::iter::successors(Some(IpNet::from(address)), IpNet::supernet);
+        if !self.ranges.withdrawn.is_empty()
+            && let Some(cause) = prefixes.find_map(|prefix| self.ranges.withdrawn.get(&prefix))
+        {
+            return Some(Reason::Impaired(*cause, DrainPhase::Withdrawn));
         }
         self.is_in_range(address).then_some(if self.ranges.has_bird { Reason::LeftToBird } else { Reason::NotCovered })
     }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use ferrolb_bgp::rib::Interfaces;
 use ferrolb_config::{BgpAdvertisement, Peer};
+use ferrolb_gossip::ImpairmentCause;
 use ferrolb_source::{Addresses, ObjectKey};
 use ipnet::IpNet;
 
@@ -101,6 +102,8 @@ pub(super) struct ServiceRanges {
     pub(super) has_other_routers: bool,
     /// Whether BIRD advertises them from this node.
     pub(super) has_bird: bool,
+    /// The prefixes that this node leaves to others, with the check that it fails.
+    pub(super) withdrawn: BTreeMap<IpNet, ImpairmentCause>,
 }
 
 /// A network of pods.

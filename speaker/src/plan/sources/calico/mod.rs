@@ -11,8 +11,10 @@ mod install;
 mod origins;
 mod peering;
 mod pods;
+mod withdrawals;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ferrolb_bgp::rib::Interfaces;
@@ -96,7 +98,10 @@ pub(super) fn add<'a>(router: &mut Router<'a>, snapshot: &'a Snapshot, calico: &
     router.next_hop_interfaces = next_hop_interfaces(snapshot);
     add_pod_networks(router, &local);
 
-    let services = origins::services(&local);
+    let mut services = origins::services(&local);
+    router.service_ranges.withdrawn = withdrawals::withdrawals(&local, &services);
+    services.retain(|prefix| !router.service_ranges.withdrawn.contains_key(prefix));
+
     let peerings = peering::peerings(&local);
     router.waits.extend(felix::waits(&local));
     if !awaits_felix(snapshot) {
@@ -131,6 +136,7 @@ fn service_ranges(snapshot: &Snapshot, calico: &Calico) -> ServiceRanges {
         networks: calico.services.load_balancer.clone(),
         has_other_routers,
         has_bird: has_bird(snapshot, calico),
+        withdrawn: BTreeMap::new(),
     }
 }
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_bgp::policy::InterfacePattern;
 use ferrolb_config::calico::ServiceNetworks;
-use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
+use ferrolb_source::{Endpoint, Family, Node, ObjectKey, Service, TrafficPolicy};
 use ipnet::IpNet;
 
 use super::Local;
@@ -71,7 +71,7 @@ pub(super) fn blocks<'a>(local: &Local<'a>) -> impl Iterator<Item = (IpNet, bool
 
 /// The prefixes that this node advertises for Services.
 pub(super) fn services(local: &Local<'_>) -> BTreeSet<IpNet> {
-    if local.node.labels.get(EXCLUDE_LABEL) == Some("true") {
+    if is_excluded(local.node) {
         return BTreeSet::new();
     }
     let ServiceNetworks { cluster, external, load_balancer, aggregated } = &local.calico.services;
@@ -80,9 +80,16 @@ pub(super) fn services(local: &Local<'_>) -> BTreeSet<IpNet> {
     let mut prefixes: BTreeSet<IpNet> = cluster.iter().chain(ranges).copied().collect();
     for (key, service) in local.snapshot.cluster.services.iter() {
         let addresses = addresses(local, service);
-        prefixes.extend(addresses.filter(|address| is_host_route(local, key, service, *address)).map(IpNet::from));
+        prefixes.extend(
+            addresses.filter(|address| is_host_route(local, local.name(), key, service, *address)).map(IpNet::from),
+        );
     }
     prefixes
+}
+
+/// Whether a node advertises nothing for Services.
+pub(super) fn is_excluded(node: &Node) -> bool {
+    node.labels.get(EXCLUDE_LABEL) == Some("true")
 }
 
 /// The addresses of a Service that may be advertised as host routes.
@@ -97,13 +104,19 @@ fn addresses<'a>(local: &Local<'a>, service: &'a Service) -> impl Iterator<Item 
     of_cluster.chain(external).chain(of_balancer).filter(move |_| has_cluster_ip).copied()
 }
 
-/// Whether this node advertises an address of a Service as a host route.
-fn is_host_route(local: &Local<'_>, key: &ObjectKey, service: &Service, address: IpAddr) -> bool {
+/// Whether a node advertises an address of a Service as a host route.
+pub(super) fn is_host_route(
+    local: &Local<'_>,
+    node: &str,
+    key: &ObjectKey,
+    service: &Service,
+    address: IpAddr,
+) -> bool {
     let ServiceNetworks { external, load_balancer, aggregated, .. } = &local.calico.services;
     let mut ready = local.snapshot.cluster.endpoints_of(key).iter().filter(|endpoint| is_ready(endpoint));
     if service.traffic_policy == TrafficPolicy::Local {
-        let (me, family) = (local.name(), Some(Family::of(address)));
-        return ready.any(|endpoint| endpoint.node.as_deref() == Some(me) && endpoint.family == family);
+        let family = Some(Family::of(address));
+        return ready.any(|endpoint| endpoint.node.as_deref() == Some(node) && endpoint.family == family);
     }
     let is_entry = |address: &IpAddr| {
         let entry = IpNet::from(*address);

@@ -19,6 +19,8 @@ struct Fixture {
 struct TestHost {
     has_policies: bool,
     lacks_routes: bool,
+    /// Whether the pods are on another node, which is draining.
+    is_draining: bool,
 }
 
 impl Host for TestHost {
@@ -29,7 +31,10 @@ impl Host for TestHost {
         self.has_policies
     }
     fn is_me(&self, _: &str) -> bool {
-        true
+        !self.is_draining
+    }
+    fn is_draining(&self, _: &str) -> bool {
+        self.is_draining
     }
     fn is_down(&self, _: &str) -> bool {
         false
@@ -123,10 +128,26 @@ fn a_network_policy_and_a_router_that_knows_the_pods_are_no_failure() {
         (false, false, Stage::Passed, None),
         (false, true, Stage::Passed, Some(Failure::DefaultRoute(pod))),
     ] {
-        fixture.host = TestHost { has_policies, lacks_routes };
+        fixture.host = TestHost { has_policies, lacks_routes, is_draining: false };
         fixture.run(2, |_| to_pod(0, stage));
         assert_eq!(fixture.failures(), failure.as_slice());
     }
+}
+
+#[test]
+fn a_route_that_the_node_of_the_pod_withholds_is_no_failure_of_this_node() {
+    let mut fixture = Fixture::new(1);
+    fixture.run(2, |_| to_pod(0, Stage::Passed));
+
+    fixture.host = TestHost { lacks_routes: true, is_draining: true, ..TestHost::default() };
+    for stage in [Stage::Passed, Stage::Translated] {
+        fixture.run(2, |_| to_pod(0, stage));
+        assert_eq!(fixture.failures(), []);
+    }
+
+    fixture.host.lacks_routes = false;
+    fixture.run(2, |_| to_pod(0, Stage::Routed));
+    assert_eq!(fixture.failures(), [Failure::Filtered(address(244, 0))]);
 }
 
 proptest! {

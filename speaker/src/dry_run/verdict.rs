@@ -20,6 +20,8 @@ pub trait Host {
     fn is_me(&self, node: &str) -> bool;
     /// Whether a node is down. No node reaches its pods, and network plugins remove the routes to them.
     fn is_down(&self, node: &str) -> bool;
+    /// Whether a member is draining. One that waits for Felix appears so, and withholds the routes to its pods.
+    fn is_draining(&self, node: &str) -> bool;
     /// Whether the node has booted so recently that the routes to pods may still be missing.
     fn is_booting(&self) -> bool;
     /// Whether kube-proxy may know newer endpoints than the speaker.
@@ -67,8 +69,10 @@ impl RoutedNodes {
         host: &impl Host,
     ) -> Option<Failure> {
         let route = endpoint.node.clone().map(|node| (node, destination.is_ipv4()));
+        let is_local = endpoint.node.as_deref().is_some_and(|node| host.is_me(node));
+        let lacks_route = || !is_local && (stage < Stage::Routed || host.takes_default_route(destination));
         if let Some(route) = &route
-            && host.is_down(&route.0)
+            && (host.is_down(&route.0) || host.is_draining(&route.0) && lacks_route())
         {
             self.0.remove(route);
             return None;
@@ -78,7 +82,6 @@ impl RoutedNodes {
             return None;
         }
 
-        let is_local = endpoint.node.as_deref().is_some_and(|node| host.is_me(node));
         match stage {
             Stage::Arrived | Stage::Translated => Some(Failure::NotRouted(destination)),
             Stage::Routed if is_local && host.has_network_policies() => None,

@@ -307,6 +307,10 @@ impl Host for LocalHost {
             && (!is_ready || self.view.lost.contains_key(node) || self.view.departures.contains_key(node))
     }
 
+    fn is_draining(&self, node: &str) -> bool {
+        self.view.facts.get(node).is_some_and(|facts| facts.draining)
+    }
+
     fn is_booting(&self) -> bool {
         self.is_booting
     }

@@ -18,8 +18,8 @@ use self::losses::Losses;
 
 /// Time after which a request counts as unanswered. Also the interval of all requests of a node, at most five a second.
 pub(crate) const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval of a link's requests while all are answered.
-const REST_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval of a node's requests while all are answered. With fewer, it cannot tell in time whether it shares another node's losses.
+const REST_INTERVAL: Duration = Duration::from_millis(250);
 /// Requests that follow quickly after a miss.
 const QUICK_REQUESTS: u32 = 20;
 
@@ -134,7 +134,6 @@ impl LinkCheck {
             unanswered: 0,
             probation: 1,
             quick_requests: 0,
-
             last: None,
             is_waiting: false,
             is_confirmed: false,
@@ -178,10 +177,10 @@ impl LinkCheck {
         self.is_silent() && !self.receives && self.gateway().is_some_and(|gateway| !gateway.is_down)
     }
 
-    /// Time from which the next request is due; `None`: at once.
-    pub(crate) fn request_at(&self) -> Option<Instant> {
+    /// Time from which the next request is due, on a node that checks so many `links`; `None`: at once.
+    pub(crate) fn request_at(&self, links: u32) -> Option<Instant> {
         let is_quick = self.quick_requests > 0 || self.losses.needs_requests();
-        let at = self.last?.0 + if is_quick { REQUEST_INTERVAL } else { REST_INTERVAL };
+        let at = self.last?.0 + if is_quick { REQUEST_INTERVAL } else { REST_INTERVAL * links };
         Some(at).max(self.gateway_at().filter(|_| self.link.nodes.is_empty()))
     }
 
@@ -228,9 +227,10 @@ impl LinkCheck {
         let Some((_, request)) = self.last.filter(|_| self.miss_at().is_some_and(|at| at <= now)) else { return };
         self.is_waiting = false;
         if request.is_large {
-            // After the first such miss, the link may have died just now.
-            self.quick_requests =
-                (self.witnesses.values().map(|witness| u64::from(witness.unanswered_large)).sum::<u64>() == 1).into();
+            // After the first such miss, the link may have failed just now.
+            if self.witnesses.values().map(|witness| u64::from(witness.unanswered_large)).sum::<u64>() == 1 {
+                self.quick_requests = SILENT_AFTER;
+            }
             for witness in self.witnesses.values_mut().filter(|witness| witness.unanswered_large < SILENT_AFTER) {
                 witness.small_requests = SMALL_REQUESTS;
             }
@@ -264,7 +264,8 @@ impl LinkCheck {
 
     /// Handles an answer. A late one counts too.
     pub(crate) fn answered(&mut self, now: Instant, address: IpAddr, mac: MacAddr) {
-        let was_outage = self.unanswered >= OUTAGE;
+        let outage = OUTAGE * self.patience();
+        let was_outage = self.unanswered >= outage;
         let last = self.last.map(|(_, last)| last).filter(|last| last.witness == address);
         let Some(witness) = self.witnesses.get_mut(&address) else { return };
         if last.is_some_and(|last| last.is_large) && self.is_waiting {
@@ -276,7 +277,7 @@ impl LinkCheck {
 
         // Misses count as losses only now: a witness that has crashed says nothing about this link.
         let missed = std::mem::take(&mut witness.unanswered).saturating_sub(1);
-        self.losses.answered(address, if was_outage || missed >= OUTAGE { 0 } else { missed });
+        self.losses.answered(address, if was_outage || missed >= outage { 0 } else { missed });
         witness.unanswered_since = None;
         witness.mac = Some(mac);
         witness.probation = witness.probation.saturating_sub(1);
@@ -303,10 +304,14 @@ impl LinkCheck {
         }
     }
 
+    /// The factor for runs of misses. Where frames get lost, long ones happen by chance.
+    fn patience(&self) -> u32 {
+        if self.losses.has_some() || self.losses.has_recent() { 2 } else { 1 }
+    }
+
     fn judge(&mut self, now: Instant) {
-        // Where frames get lost, long runs of misses happen by chance.
-        let has_losses = self.losses.has_some();
-        let factor = if has_losses { 2 } else { 1 };
+        let factor = self.patience();
+        let has_losses = factor > 1;
         let result = |is_bad, probation| match (is_bad, probation) {
             (true, _) => CheckResult::Bad,
             (false, 0) if !has_losses => CheckResult::Good,

@@ -67,7 +67,8 @@ fn watch(simulation: &mut Simulation, seconds: u64, left: &mut BTreeSet<(IpAddr,
     Ok(())
 }
 
-fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
+/// Returns the time until the addresses have left, if one node is lossy.
+fn run(seed: u64, ailment: Ailment) -> Result<Option<Duration>, String> {
     let mut simulation = Simulation::new(seed, Log::default(), |rng| {
         let nodes = rng.random_range(2..=5);
         KubernetesState::plain(rng, nodes, 3)
@@ -90,6 +91,7 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
         afflict(&mut simulation, *node, ailment);
     }
 
+    let began = simulation.elapsed();
     let mut left = BTreeSet::new();
     if is_steady {
         watch(&mut simulation, 8, &mut left)?;
@@ -98,8 +100,8 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
     } else {
         // Losses are random, so the manual's times have a tail.
         let within = match ailment {
-            Ailment::Loss(share) if share < 0.2 => 90,
-            Ailment::Loss(_) => 30,
+            Ailment::Loss(share) if share < 0.2 => 60,
+            Ailment::Loss(_) => 20,
             Ailment::Deaf | Ailment::WithoutGateway | Ailment::Check(_) => 4,
         };
         let end = simulation.elapsed() + Duration::from_secs(within);
@@ -115,7 +117,7 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
 
     if ailment == Ailment::Deaf {
         // Until after its next refresh.
-        return watch(&mut simulation, 70, &mut before.keys().map(|address| (*address, sick)).collect());
+        return watch(&mut simulation, 70, &mut before.keys().map(|address| (*address, sick)).collect()).map(|()| None);
     }
     if is_steady {
         simulation.network.heal();
@@ -125,15 +127,33 @@ fn run(seed: u64, ailment: Ailment) -> Result<(), String> {
         watch(&mut simulation, 12, &mut left)?;
     }
     let needless = left.iter().find(|(_, node)| is_mixed || is_common || *node != sick);
-    needless.map_or(Ok(()), |(address, node)| Err(format!("{address} has left {node}")))
+    let time = (!is_steady && !is_common).then(|| simulation.elapsed().saturating_sub(began));
+    needless.map_or(Ok(time), |(address, node)| Err(format!("{address} has left {node}")))
 }
 
 #[test]
 fn addresses_leave_a_sick_node_once_and_stay_if_all_are_sick_or_a_speaker_is_outdated() {
     let count = from_environment("SICK_SEEDS").unwrap_or(35);
-    let failures = on_all_cores(count, |seed| {
+    let results = on_all_cores(count, |seed| {
         let ailment = AILMENTS[usize::try_from(seed).unwrap() % AILMENTS.len()];
-        run(seed, ailment).err().map(|what| format!("seed {seed}, {ailment:?}: {what}"))
+        (ailment, run(seed, ailment).map_err(|what| format!("seed {seed}, {ailment:?}: {what}")))
     });
-    assert_eq!(failures.into_iter().flatten().collect::<Vec<_>>(), [""; 0]);
+    let mut failures: Vec<String> = results.iter().filter_map(|(_, result)| result.clone().err()).collect();
+
+    for (share, promised) in [(0.3, Duration::from_secs(10)), (0.1, Duration::from_secs(60))] {
+        let lossy = results.iter().filter(|(ailment, _)| *ailment == Ailment::Loss(share));
+        let mut times: Vec<Duration> = lossy.filter_map(|(_, result)| result.clone().ok()?).collect();
+        times.sort();
+
+        let late = times.iter().filter(|time| **time > promised).count();
+        let median = times[times.len() / 2];
+        let summary = format!(
+            "loss {share}: median {median:?}, at most {:?}, {late} of {} late",
+            times.last().unwrap(),
+            times.len()
+        );
+        println!("{summary}");
+        failures.extend((late * 50 > times.len()).then_some(summary));
+    }
+    assert_eq!(failures, [""; 0]);
 }

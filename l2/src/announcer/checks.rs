@@ -116,11 +116,12 @@ impl Announcer {
 
     /// The link whose request is due first.
     fn next_link(&self) -> Option<(Option<Instant>, u32)> {
+        let links = u32::try_from(self.checks.links.len()).ok()?;
         let mut due = Vec::new();
         for (&index, state) in &self.interfaces {
             let Some(check) = &state.check else { continue };
             let socket = if check.link.source.is_ipv4() { &state.arp } else { &state.ndp };
-            due.extend(socket.is_open().then(|| (check.request_at(), index)));
+            due.extend(socket.is_open().then(|| (check.request_at(links), index)));
         }
         due.into_iter().min()
     }

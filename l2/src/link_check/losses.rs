@@ -7,17 +7,23 @@ use super::CheckResult;
 
 /// Number of requests that are remembered.
 const HISTORY: usize = 150;
-/// Losses among the last requests that make a link bad: 30 % of frames are found within seconds, 10 % within a minute.
-const BAD: [(usize, usize); 2] = [(5, 30), (10, HISTORY)];
+/// Losses among them that make a link bad: in all, and without the worst witness. This finds 10 % of lost frames within a minute.
+const LASTING: (usize, usize) = (15, 8);
+/// Number of the requests of the last seconds.
+const RECENT: usize = 32;
+/// The same limits for these. They find 30 % within seconds. Lower ones would report light losses before other nodes have seen theirs.
+const SUDDEN: (usize, usize) = (9, 3);
 /// Losses with which a link cannot vouch for itself.
 const SOME: usize = 4;
 /// Answers in a row that end a bad result.
 const RECOVERY: u32 = 30;
 
-/// Evidence that this link is better than that of a lossy node: so many misses of that node in a row with none of another witness, or so
-/// many answers in a row since its report.
-const MISSES_OF_LOSSY: u32 = 5;
-const CLEAN_ANSWERS: u32 = 40;
+/// Answers in a row since a node's report of losses which show that this link is better.
+const CLEAN_ANSWERS: usize = 40;
+/// The same number if only one node reports, and no other witness has missed a request before either.
+const CLEAN_ANSWERS_OF_CLEAN_LINK: usize = 12;
+/// Answers that a loss of that node counts for.
+const LOSS_WEIGHT: usize = 2;
 /// Requests after which the comparison goes on at the normal rate.
 const COMPARISON: u32 = 300;
 
@@ -30,8 +36,8 @@ pub(super) struct Losses {
     answers_in_a_row: u32,
     lossy_nodes: BTreeSet<IpAddr>,
     /// The witness of the last miss, and its misses since that of any other.
-    last_missed: Option<(IpAddr, u32)>,
-    clean_answers: u32,
+    last_missed: Option<(IpAddr, usize)>,
+    clean_answers: usize,
     comparisons_left: u32,
 }
 
@@ -42,6 +48,11 @@ impl Losses {
 
     pub(super) fn has_some(&self) -> bool {
         self.own(HISTORY) >= SOME
+    }
+
+    /// Whether several witnesses have lost requests in the last seconds.
+    pub(super) fn has_recent(&self) -> bool {
+        self.own(RECENT) > 0
     }
 
     /// Whether the result waits for more requests.
@@ -95,16 +106,37 @@ impl Losses {
                 self.clean_answers = 0;
                 self.result = CheckResult::Unknown;
             }
-        } else if BAD.into_iter().any(|(losses, requests)| self.own(requests) >= losses) {
+        } else if self.are_lasting() || self.are_sudden() {
             self.result = CheckResult::Bad;
-        } else if !self.lossy_nodes.is_empty() && !self.has_some() {
-            let has_seen_losses = self
-                .last_missed
-                .is_some_and(|(witness, misses)| misses >= MISSES_OF_LOSSY && self.lossy_nodes.contains(&witness));
-            if has_seen_losses && self.own(HISTORY) <= 1 || self.clean_answers >= CLEAN_ANSWERS {
-                self.result = CheckResult::Good;
-            }
+        } else if !self.lossy_nodes.is_empty() && !self.has_some() && self.is_better() {
+            self.result = CheckResult::Good;
         }
+    }
+
+    fn are_lasting(&self) -> bool {
+        self.history.iter().flatten().count() >= LASTING.0 && self.own(HISTORY) >= LASTING.1
+    }
+
+    /// Whether heavy losses have just begun. Witnesses that were lossy before do not count.
+    fn are_sudden(&self) -> bool {
+        let was_lossy = |witness: &IpAddr| {
+            self.lossy_nodes.contains(witness)
+                || self.history.iter().skip(RECENT).flatten().filter(|lost| *lost == witness).count() >= SOME
+        };
+        let losses = self.history.iter().take(RECENT).flatten().filter(|witness| !was_lossy(witness));
+        losses.count() >= SUDDEN.0 && self.own(RECENT) >= SUDDEN.1
+    }
+
+    /// Whether this link lacks the losses that others report.
+    fn is_better(&self) -> bool {
+        let mut recent = self.history.iter().take(CLEAN_ANSWERS).flatten();
+        let is_clean = self.own(HISTORY) <= 1 && recent.all(|witness| self.lossy_nodes.contains(witness));
+        if !is_clean || self.lossy_nodes.len() > 1 {
+            return self.clean_answers >= CLEAN_ANSWERS;
+        }
+
+        let misses = self.last_missed.filter(|(witness, _)| self.lossy_nodes.contains(witness));
+        self.clean_answers + misses.map_or(0, |(_, misses)| misses * LOSS_WEIGHT) >= CLEAN_ANSWERS_OF_CLEAN_LINK
     }
 
     /// The losses among the last requests, without those of the worst witness.

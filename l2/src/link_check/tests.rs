@@ -12,6 +12,18 @@ const fn host(number: u8) -> IpAddr {
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, number))
 }
 
+/// The link of one of some nodes, which are the hosts from 20 on.
+fn link(me: u8, nodes: u8) -> CheckedLink {
+    CheckedLink {
+        source: host(20 + me),
+        mtu: 1500,
+        gateway: Some(GATEWAY),
+        gateway_interval: Duration::from_secs(nodes.into()) / 7,
+        nodes: (1..nodes).take(3).map(|step| host(20 + (me + step) % nodes)).collect(),
+        lossy_nodes: BTreeSet::new(),
+    }
+}
+
 /// Checks a link with a gateway and some nodes, which works for ten seconds. Returns the time from then until `is_found`.
 #[expect(clippy::disallowed_methods, reason = "an arbitrary origin for virtual time")]
 fn time_until(
@@ -20,17 +32,8 @@ fn time_until(
     mut is_lost: impl FnMut(Request) -> bool,
     is_found: impl Fn(LinkHealth) -> bool,
 ) -> Option<Duration> {
-    let gateway_interval = Duration::from_secs(u64::from(nodes) + 1) / 7;
-    let nodes = (0..nodes).map(|number| host(20 + number)).collect();
-    let link = CheckedLink {
-        source: host(10),
-        mtu: 1500,
-        gateway: Some(GATEWAY),
-        gateway_interval,
-        nodes,
-        lossy_nodes: BTreeSet::new(),
-    };
-    let mut check = LinkCheck::new(link);
+    let mut check = LinkCheck::new(link(nodes, nodes + 1));
+    let gateway_interval = check.link.gateway_interval;
 
     let mut now = Instant::now();
     let fault = now + Duration::from_secs(10);
@@ -49,8 +52,48 @@ fn time_until(
         if is_found(check.health) {
             return Some(now - fault);
         }
-        assert!(check.request_at() >= Some(now));
-        now = check.request_at().unwrap();
+        assert!(check.request_at(1) >= Some(now));
+        now = check.request_at(1).unwrap();
+    }
+    None
+}
+
+/// Runs the checks of all nodes on a link. After ten seconds, it loses the `share` of the frames between two hosts. Returns the time from
+/// then until one node fails a check that another passes.
+#[expect(clippy::disallowed_methods, reason = "an arbitrary origin for virtual time")]
+fn time_until_move(seed: u64, nodes: u8, seconds: u64, share: impl Fn([IpAddr; 2]) -> f64) -> Option<Duration> {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut checks: Vec<LinkCheck> = (0..nodes).map(|me| LinkCheck::new(link(me, nodes))).collect();
+    let mut now = Instant::now();
+    let fault = now + Duration::from_millis(rng.random_range(10_000..30_000));
+
+    while now < fault + Duration::from_secs(seconds) {
+        let lossy = checks.iter().filter(|check| check.health.losses == CheckResult::Bad);
+        let lossy: BTreeSet<IpAddr> = lossy.map(|check| check.link.source).collect();
+        for check in &mut checks {
+            let lossy_nodes = &lossy - &[check.link.source].into();
+            if lossy_nodes != check.link.lossy_nodes {
+                check.update(CheckedLink { lossy_nodes, ..check.link.clone() });
+            }
+
+            check.expire(now);
+            if check.request_at(1) <= Some(now) {
+                let witness = check.request(now).unwrap().witness;
+                if now < fault || rng.random_bool((1.0 - share([check.link.source, witness])).powi(2)) {
+                    check.answered(now, witness, MacAddr(2, 0, 0, 0, 0, 1));
+                }
+            }
+        }
+
+        let differs = |of: fn(LinkHealth) -> CheckResult| {
+            [CheckResult::Bad, CheckResult::Good]
+                .iter()
+                .all(|result| checks.iter().any(|check| of(check.health) == *result))
+        };
+        if differs(|health| health.losses) || differs(|health| health.answers) || differs(|health| health.gateway) {
+            return Some(now - fault);
+        }
+        now += Duration::from_millis(50);
     }
     None
 }
@@ -97,6 +140,18 @@ fn heavy_losses_are_found_in_time_and_one_percent_is_no_fault() {
     };
     let found = [found(10, 0.3, 200), found(50, 0.1, 200), found(3600, 0.01, 10)];
     assert!(found[0] >= 194 && found[1] >= 196 && found[2] == 0, "{found:?}");
+}
+
+#[test]
+fn a_lossy_node_has_a_successor_in_time_unless_all_nodes_are_lossy() {
+    for nodes in [2, 3, 6] {
+        let moves = |seconds, of_one: f64, of_others: f64| {
+            let share = |hosts: [IpAddr; 2]| if hosts.contains(&host(20)) { of_one } else { of_others };
+            (0..100).filter_map(|seed| time_until_move(seed, nodes, seconds, share)).count()
+        };
+        let moves = [moves(10, 0.3, 0.0), moves(60, 0.1, 0.0), moves(30, 0.1, 0.1)];
+        assert!(moves[0] >= 97 && moves[1] == 100 && moves[2] <= 3, "{nodes} nodes: {moves:?}");
+    }
 }
 
 proptest! {

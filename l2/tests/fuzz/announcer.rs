@@ -75,8 +75,11 @@ impl Target {
                     assert_ne!(claim.vip, IpAddr::V4(v4(5)));
                     assert_ne!(claim.vip, IpAddr::V6(v6(5)));
                 }
+                // A frame of the other interface shows that both are on one segment, and only one goes on announcing.
+                Output::Filter { .. } | Output::Groups { .. } | Output::Close { .. }
+                    if bytes[6..12] == OWN[usize::from(index != 3)].octets() => {}
                 Output::Filter { .. } | Output::Groups { .. } | Output::Close { .. } => {
-                    panic!("a frame changes no socket: {output:?}")
+                    panic!("another host's frame changes no socket: {output:?}")
                 }
             }
         }

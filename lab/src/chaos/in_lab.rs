@@ -16,7 +16,6 @@ use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::{Flows, Lab, Probe};
 use crate::layout::second_port;
-
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
 use crate::requirements::missing_rewriting;

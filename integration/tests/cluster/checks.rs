@@ -1,13 +1,39 @@
 //! Nodes that half-die beside the real kube-proxy and API server, judged by the client and by the router.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 
 use ferrolb_lab::chaos::ClusterTarget;
-use ferrolb_lab::cluster::{Cluster, Options, ProxyMode};
-use ferrolb_lab::{Defect, Family, Router};
+use ferrolb_lab::cluster::{Cluster, NAMESPACE, Options, ProxyMode, web};
+use ferrolb_lab::{Defect, Family, ProbeOptions, Router};
 
 use crate::common::{Stage, WEB, can_run, say};
+
+const SERVICES: [&str; 3] = ["web", "shop", "api"];
+const ROUTED: &str = "default/api";
+
+fn stage(proxy: ProxyMode) -> Option<Stage> {
+    let options = Options { family: Family::Dual, routers: vec![Router::Frr], proxy, ..Options::default() };
+    let stage = Stage::new(can_run().then(|| Cluster::up(&options).unwrap())?);
+    ClusterTarget::with_router(&stage.cluster).unwrap();
+    stage.cluster.serve_from(&SERVICES, &stage.nodes()).unwrap();
+    stage.speakers_are_whole();
+    Some(stage)
+}
+
+/// The lines of the speakers' logs about addresses and routes that leave an impaired node.
+fn moves(cluster: &Cluster) -> Vec<String> {
+    let logs = cluster
+        .kubectl(&["logs", "daemonset/ferrolb-speaker", "--all-pods", "--tail=-1", "--namespace", NAMESPACE])
+        .unwrap();
+    logs.lines().filter(|line| line.contains("impaired")).map(str::to_owned).collect()
+}
+
+fn shell(cluster: &Cluster, host: &str, script: &str) {
+    let output = cluster.lab().exec(host, &["sh", "-ec", script]).unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+}
 
 /// Waits until neither the client nor the router uses a node.
 fn wait_until_left(stage: &Stage, node: &str, routed: &[IpAddr]) {
@@ -22,40 +48,112 @@ fn wait_until_left(stage: &Stage, node: &str, routed: &[IpAddr]) {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the time is only printed")]
-fn addresses_leave_a_sick_node(proxy: ProxyMode) {
-    let options = Options { family: Family::Dual, routers: vec![Router::Frr], proxy, ..Options::default() };
-    let Some(cluster) = can_run().then(|| Cluster::up(&options).unwrap()) else { return };
-    let stage = Stage::new(cluster);
+/// Gives the owner of `web` a defect, and prints for how long connections fail.
+fn leaves_the_owner(stage: &Stage, defect: Defect, policy: &str) {
     let cluster = &stage.cluster;
-    ClusterTarget::with_router(cluster).unwrap();
-    cluster.serve_from(&["web", "shop", "api"], &stage.nodes()).unwrap();
-    let routed = stage.addresses("default/api");
+    let patch = format!(r#"{{"spec": {{"externalTrafficPolicy": "{policy}"}}}}"#);
+    stage.speakers_are_whole();
+    cluster.serve_from(&SERVICES, &stage.nodes()).unwrap();
+    cluster.kubectl(&["patch", "service", "web", "api", "--patch", &patch]).unwrap();
 
-    // Without its signal, kube-proxy in iptables mode would repair a flush by itself.
+    let routed = stage.addresses(ROUTED);
+    let has_all = |cluster: &Cluster| {
+        cluster
+            .lab()
+            .next_hops("tor-1", routed[0])
+            .ok()
+            .filter(|hops| stage.nodes().iter().all(|node| hops.contains(node)))
+    };
+    cluster.wait_for("the router uses all nodes", has_all).unwrap();
+    let owner = stage.owner_beside(stage.address(WEB), "control");
+    let others = stage.others(&owner);
+
+    let mut probes = Vec::new();
+    for address in stage.addresses(WEB).into_iter().chain(routed.clone()) {
+        let options = ProbeOptions::new(SocketAddr::new(address, 80));
+        let options = ProbeOptions { duration: Duration::from_secs(600), every: Duration::from_millis(50), ..options };
+        let probe = cluster.lab().probe(&options).unwrap();
+        probe.wait_until_running().unwrap();
+        probes.push(probe);
+    }
+
+    cluster.lab().impair(&owner, defect).unwrap();
+    if matches!(defect, Defect::StaleProxy | Defect::ApiServer) {
+        cluster.kubectl(&["label", "node", &owner, &others[1], "web-"]).unwrap();
+    }
+    wait_until_left(stage, &owner, &routed);
+    let status = serde_json::to_string(&cluster.speakers(&["status", "--node", &others[0]]).unwrap()).unwrap();
+    assert!(status.contains(defect.fault_code()), "{status}");
+
+    for probe in probes {
+        probe.wait_until_none_fails(Duration::from_secs(3)).unwrap();
+        let report = probe.finish().unwrap();
+        say(&format!("{defect}, policy {policy}, {}: {} failed, {:?}", report.target, report.failures, report.failing));
+    }
+    cluster.lab().heal(&owner).unwrap();
+}
+
+fn addresses_leave_a_sick_node(proxy: ProxyMode) {
+    let Some(stage) = stage(proxy) else { return };
+    leaves_the_owner(&stage, Defect::ApiServer, "Local");
     for defect in [Defect::ApiServer, Defect::StaleProxy, Defect::LateProxy] {
-        stage.speakers_are_whole();
-        let owner = stage.owner(stage.address(WEB));
-        let others = stage.others(&owner);
-        cluster.serve_from(&["web", "shop", "api"], &others).unwrap();
-        let has_all =
-            |cluster: &Cluster| cluster.lab().next_hops("tor-1", routed[0]).ok().filter(|hops| hops.contains(&owner));
-        cluster.wait_for("the router uses the node", has_all).unwrap();
+        leaves_the_owner(&stage, defect, "Cluster");
+    }
 
-        let began = std::time::Instant::now();
-        cluster.lab().impair(&owner, defect).unwrap();
-        if defect == Defect::StaleProxy {
-            cluster.serve_from(&["web", "shop", "api"], &others[..1]).unwrap();
-        }
-        wait_until_left(&stage, &owner, &routed);
-        say(&format!("{proxy:?}, {defect}: left after {:?}", began.elapsed()));
+    // In the other mode, kube-proxy may restore its rules before anything moves.
+    if proxy == ProxyMode::Nftables {
+        leaves_the_owner(&stage, Defect::Flush, "Cluster");
+    }
+    assert_ne!(moves(&stage.cluster), [""; 0]);
+}
 
-        for address in stage.addresses(WEB).into_iter().chain(routed.clone()) {
-            cluster.wait_for("the client is served", |_| stage.ask(address).find("node-")).unwrap();
+/// One round of the changes that a healthy cluster sees.
+fn churn(stage: &Stage, round: usize) {
+    let cluster = &stage.cluster;
+    let nodes = stage.nodes();
+    let passing = web("passing", "", "");
+    cluster.apply(&passing).unwrap();
+
+    shell(cluster, &nodes[round % nodes.len()], "pkill --exact --ns $$ --nslist net kube-proxy");
+    // All pods of the Service end at once.
+    let pods = format!("daemonset/{}", SERVICES[round / nodes.len() % SERVICES.len()]);
+    cluster.kubectl(&["rollout", "restart", &pods]).unwrap();
+    cluster.kubectl(&["rollout", "status", &pods, "--timeout=5m"]).unwrap();
+    cluster.serve_from(&SERVICES, &nodes[1..]).unwrap();
+    cluster.serve_from(&SERVICES, &nodes).unwrap();
+    cluster.kubectl_with(&["delete", "--filename=-"], &passing).unwrap();
+
+    match round % 6 {
+        0 => {
+            shell(cluster, "control", "pkill -KILL --exact --ns $$ --nslist net kube-apiserver; sleep 5");
+            let is_back = |cluster: &Cluster| {
+                cluster.lab().heal("control").ok()?;
+                cluster.kubectl(&["get", "--raw=/readyz"]).ok()
+            };
+            cluster.wait_for("the API server is back", is_back).unwrap();
         }
-        let status = serde_json::to_string(&cluster.speakers(&["status", "--node", &others[0]]).unwrap()).unwrap();
-        assert!(status.contains(defect.fault_code()), "{status}");
-        cluster.lab().heal(&owner).unwrap();
+        3 => {
+            cluster.lab().cut("gateway").unwrap();
+            shell(cluster, "client", "sleep 20");
+            cluster.lab().uncut("gateway").unwrap();
+        }
+        _ => shell(cluster, "client", "sleep 20"),
+    }
+}
+
+#[test]
+#[ignore = "takes an hour (MINUTES): make soak"]
+#[expect(clippy::disallowed_methods, reason = "how long a run lasts is a matter of real time")]
+fn no_check_moves_an_address_in_a_healthy_cluster() {
+    let Some(stage) = stage(ProxyMode::Iptables) else { return };
+    let minutes = std::env::var("MINUTES").map_or(60, |minutes| minutes.parse().unwrap());
+    let end = Instant::now() + Duration::from_secs(minutes * 60);
+
+    for round in (0..usize::MAX).take_while(|_| Instant::now() < end) {
+        stage.cluster.lab().lose(1, None).unwrap();
+        churn(&stage, round);
+        assert_eq!(moves(&stage.cluster), [""; 0], "round {round}");
+        say(&format!("round {round}: {} owns the address", stage.owner(stage.address(WEB))));
     }
 }
 

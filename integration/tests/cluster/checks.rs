@@ -22,12 +22,15 @@ fn stage(proxy: ProxyMode) -> Option<Stage> {
     Some(stage)
 }
 
-/// The lines of the speakers' logs about addresses and routes that leave an impaired node.
-fn moves(cluster: &Cluster) -> Vec<String> {
-    let logs = cluster
+fn logs(cluster: &Cluster) -> String {
+    cluster
         .kubectl(&["logs", "daemonset/ferrolb-speaker", "--all-pods", "--tail=-1", "--namespace", NAMESPACE])
-        .unwrap();
-    logs.lines().filter(|line| line.contains("impaired")).map(str::to_owned).collect()
+        .unwrap()
+}
+
+/// Whether the speakers' logs tell of an address or a route that has left an impaired node.
+fn has_move(logs: &str) -> bool {
+    logs.contains("which is impaired") || logs.contains("is draining or impaired")
 }
 
 fn shell(cluster: &Cluster, host: &str, script: &str) {
@@ -82,8 +85,13 @@ fn leaves_the_owner(stage: &Stage, defect: Defect, policy: &str) {
         cluster.kubectl(&["label", "node", &owner, &others[1], "web-"]).unwrap();
     }
     wait_until_left(stage, &owner, &routed);
-    let status = serde_json::to_string(&cluster.speakers(&["status", "--node", &others[0]]).unwrap()).unwrap();
-    assert!(status.contains(defect.fault_code()), "{status}");
+    // A node that has just recovered from the same defect does not name it.
+    let names_it = |node: &String| {
+        let Ok(status) = cluster.speakers(&["status", "--node", node]) else { return false };
+        let mut faults = status.values().filter_map(|status| status["faults"].as_array()).flatten();
+        faults.any(|fault| fault["code"] == defect.fault_code() && fault["object"] == format!("Node {owner}"))
+    };
+    cluster.wait_for("the status names node and cause", |_| others.iter().any(names_it).then_some(())).unwrap();
 
     for probe in probes {
         probe.wait_until_none_fails(Duration::from_secs(3)).unwrap();
@@ -104,7 +112,7 @@ fn addresses_leave_a_sick_node(proxy: ProxyMode) {
     if proxy == ProxyMode::Nftables {
         leaves_the_owner(&stage, Defect::Flush, "Cluster");
     }
-    assert_ne!(moves(&stage.cluster), [""; 0]);
+    assert!(has_move(&logs(&stage.cluster)));
 }
 
 /// One round of the changes that a healthy cluster sees.
@@ -152,7 +160,8 @@ fn no_check_moves_an_address_in_a_healthy_cluster() {
     for round in (0..usize::MAX).take_while(|_| Instant::now() < end) {
         stage.cluster.lab().lose(1, None).unwrap();
         churn(&stage, round);
-        assert_eq!(moves(&stage.cluster), [""; 0], "round {round}");
+        let logs = logs(&stage.cluster);
+        assert!(!has_move(&logs), "{logs}");
         say(&format!("round {round}: {} owns the address", stage.owner(stage.address(WEB))));
     }
 }

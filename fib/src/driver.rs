@@ -32,7 +32,7 @@ pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib};
 pub use self::local_route::LocalRoutes;
-pub use self::lookup::takes_default_route;
+pub use self::lookup::route_prefix_len;
 pub use self::neighbours::neighbour_mac;
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;

@@ -36,7 +36,7 @@ use rand::rngs::StdRng;
 
 pub use self::io::{
     AddressClaim, AddressInUse, Announcement, Checks, Config, Counters, Input, InterfaceCounters, Output, Peers,
-    Purpose, SocketEvent, Transmit, VipStatus,
+    Purpose, SocketEvent, Transmit, VipStatus, Yielding,
 };
 
 use self::control_plane::Reservation;

@@ -38,7 +38,7 @@ pub use pnet_base::MacAddr;
 
 pub use self::announcer::{
     AddressClaim, AddressInUse, Announcement, Announcer, Checks, Config, Counters, Input, InterfaceCounters, Output,
-    Peers, Purpose, SocketEvent, Transmit, VipStatus,
+    Peers, Purpose, SocketEvent, Transmit, VipStatus, Yielding,
 };
 pub use self::filter::BpfInstruction;
 pub use self::interface::{Gateway, Interface, InterfaceNames, Interfaces};

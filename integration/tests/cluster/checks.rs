@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use ferrolb_lab::chaos::ClusterTarget;
 use ferrolb_lab::cluster::{Cluster, NAMESPACE, Options, ProxyMode, web};
 use ferrolb_lab::{Defect, Family, ProbeOptions, Router};
+use serde_json::Value;
 
 use crate::common::{Stage, WEB, can_run, say};
 
@@ -33,6 +34,10 @@ fn has_move(logs: &str) -> bool {
     logs.contains("which is impaired") || logs.contains("is draining or impaired")
 }
 
+fn faults(cluster: &Cluster, node: &str) -> Option<Vec<Value>> {
+    cluster.speakers(&["status", "--node", node]).ok()?.get(node)?["faults"].as_array().cloned()
+}
+
 fn shell(cluster: &Cluster, host: &str, script: &str) {
     let output = cluster.lab().exec(host, &["sh", "-ec", script]).unwrap();
     assert!(output.status.success(), "{script}: {output:?}");
@@ -52,12 +57,16 @@ fn wait_until_left(stage: &Stage, node: &str, routed: &[IpAddr]) {
 }
 
 /// Gives the owner of `web` a defect, and prints for how long connections fail.
-fn leaves_the_owner(stage: &Stage, defect: Defect, policy: &str) {
+fn leaves_the_owner(stage: &Stage, proxy: ProxyMode, defect: Defect, policy: &str) {
     let cluster = &stage.cluster;
     let patch = format!(r#"{{"spec": {{"externalTrafficPolicy": "{policy}"}}}}"#);
     stage.speakers_are_whole();
     cluster.serve_from(&SERVICES, &stage.nodes()).unwrap();
     cluster.kubectl(&["patch", "service", "web", "api", "--patch", &patch]).unwrap();
+
+    for node in stage.nodes() {
+        cluster.wait_for("the last defect is over", |cluster| faults(cluster, &node).filter(Vec::is_empty)).unwrap();
+    }
 
     let routed = stage.addresses(ROUTED);
     let has_all = |cluster: &Cluster| {
@@ -84,14 +93,17 @@ fn leaves_the_owner(stage: &Stage, defect: Defect, policy: &str) {
     if matches!(defect, Defect::StaleProxy | Defect::ApiServer) {
         cluster.kubectl(&["label", "node", &owner, &others[1], "web-"]).unwrap();
     }
-    wait_until_left(stage, &owner, &routed);
-    // A node that has just recovered from the same defect does not name it.
-    let names_it = |node: &String| {
-        let Ok(status) = cluster.speakers(&["status", "--node", node]) else { return false };
-        let mut faults = status.values().filter_map(|status| status["faults"].as_array()).flatten();
-        faults.any(|fault| fault["code"] == defect.fault_code() && fault["object"] == format!("Node {owner}"))
-    };
-    cluster.wait_for("the status names node and cause", |_| others.iter().any(names_it).then_some(())).unwrap();
+
+    // In this mode, kube-proxy may restore its rules before anything moves.
+    if (defect, proxy) != (Defect::Flush, ProxyMode::Iptables) {
+        wait_until_left(stage, &owner, &routed);
+        let is_named = |cluster: &Cluster| {
+            faults(cluster, &others[0])?
+                .into_iter()
+                .find(|fault| fault["code"] == defect.fault_code() && fault["object"] == format!("Node {owner}"))
+        };
+        cluster.wait_for("the status names node and cause", is_named).unwrap();
+    }
 
     for probe in probes {
         probe.wait_until_none_fails(Duration::from_secs(3)).unwrap();
@@ -103,15 +115,11 @@ fn leaves_the_owner(stage: &Stage, defect: Defect, policy: &str) {
 
 fn addresses_leave_a_sick_node(proxy: ProxyMode) {
     let Some(stage) = stage(proxy) else { return };
-    leaves_the_owner(&stage, Defect::ApiServer, "Local");
-    for defect in [Defect::ApiServer, Defect::StaleProxy, Defect::LateProxy] {
-        leaves_the_owner(&stage, defect, "Cluster");
+    leaves_the_owner(&stage, proxy, Defect::ApiServer, "Local");
+    for defect in [Defect::ApiServer, Defect::StaleProxy, Defect::LateProxy, Defect::Flush] {
+        leaves_the_owner(&stage, proxy, defect, "Cluster");
     }
 
-    // In the other mode, kube-proxy may restore its rules before anything moves.
-    if proxy == ProxyMode::Nftables {
-        leaves_the_owner(&stage, Defect::Flush, "Cluster");
-    }
     assert!(has_move(&logs(&stage.cluster)));
 }
 

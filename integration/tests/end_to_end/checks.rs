@@ -31,16 +31,20 @@ fn leaves_the_owner(defect: Defect, networks: u8, cause: &str) {
         lab.endpoints_on(&beside(&lab, &owner)[1..]).unwrap();
     }
 
-    let names_it = |lab: &Lab| lab.wait_for_fault(&[&owner], defect.fault_code()).unwrap().find(cause);
+    has_left(&lab, &addresses, &owner, defect.fault_code(), cause);
+}
+
+fn has_left(lab: &Lab, addresses: &[IpAddr], owner: &str, code: &str, cause: &str) {
+    let names_it = |lab: &Lab| lab.wait_for_fault(&[owner], code).unwrap().find(cause);
     lab.wait_for(cause, names_it).unwrap();
-    let asker = if networks == 1 { "client" } else { "firewall" };
+    let asker = if lab.layout().firewall().is_none() { "client" } else { "firewall" };
     let has_moved = |lab: &Lab| {
-        let answerers = lab.answerers(asker, &addresses).unwrap();
-        answerers.values().all(|nodes| nodes.len() == 1 && !nodes.contains(&owner)).then_some(())
+        let answerers = lab.answerers(asker, addresses).unwrap();
+        answerers.values().all(|nodes| nodes.len() == 1 && !nodes.contains(owner)).then_some(())
     };
     lab.wait_for("another node answers", has_moved).unwrap();
     for address in addresses {
-        client_is_served(&lab, address);
+        client_is_served(lab, *address);
     }
 }
 
@@ -59,6 +63,17 @@ fn an_address_leaves_a_node_whose_kernel_would_not_serve() {
     leaves_the_owner(Defect::LateProxy, 1, "kube-proxy has no rules");
     leaves_the_owner(Defect::ForwardDrop, 1, "is dropped");
     leaves_the_owner(Defect::PodRoutes, 1, "takes the default route");
+}
+
+#[test]
+fn an_address_leaves_a_node_that_loses_its_default_route_or_closes_its_firewall_to_gossip_too() {
+    let close = "for hook in input forward; do
+        nft \"table inet closed { chain $hook { type filter hook $hook priority 0; iif != lo drop; }; }\"; done";
+    for (script, cause) in [("ip route delete default", "restore the default route"), (close, "is dropped")] {
+        let Some((lab, addresses, owner)) = scene(Options::default()) else { return };
+        shell(&lab, &owner, script);
+        has_left(&lab, &addresses, &owner, "dryRunFailed", cause);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use pnet_base::MacAddr;
 
 use super::Announcer;
 use super::interface_state::InterfaceState;
-use super::io::{Output, Purpose, Transmit};
+use super::io::{Output, Purpose, Transmit, Yielding};
 use crate::link_check::{CheckResult, CheckedLink, LinkCheck, LinkHealth, REQUEST_INTERVAL, Request};
 use crate::wire::{ETHERNET_LEN, arp, ndp};
 
@@ -38,13 +38,17 @@ impl Announcer {
 
     /// Whether this node leaves its addresses to lost nodes.
     pub(super) fn yields(&self) -> bool {
-        self.checks.may_move && self.is_cut_off()
+        match self.checks.yielding {
+            Yielding::Never => false,
+            Yielding::IfCutOff => self.is_cut_off(),
+            Yielding::Always => true,
+        }
     }
 
     /// Whether this node takes the addresses of a node that is cut off: its own link has worked since it lost that node.
     pub(super) fn overrides(&self) -> bool {
         let works = |check: &LinkCheck| if check.is_silent() { has_only_one_node(check) } else { check.is_confirmed };
-        self.checks.may_move && !self.is_cut_off() && self.gossip_check().is_some_and(works)
+        self.checks.yielding == Yielding::IfCutOff && !self.is_cut_off() && self.gossip_check().is_some_and(works)
     }
 
     /// Starts, updates and ends the checks.

@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::Announcer;
 use super::conflict_detection::Step;
 use super::interface_state::InterfaceState;
-use super::io::{Output, Purpose, Transmit};
+use super::io::{Output, Purpose, Transmit, Yielding};
 use super::schedule::Stage;
 use crate::interface::{Gateway, Interface};
 use crate::link_check::LinkCheck;
@@ -56,7 +56,9 @@ impl Announcer {
                 u32::try_from(to_gateways(vip).count()).unwrap_or(u32::MAX).saturating_add(to_all)
             };
             // A node that receives nothing takes all others for dead, and would draw their clients.
-            let is_deaf = checks.may_move && peers.members.is_empty() && check.as_ref().is_some_and(LinkCheck::is_deaf);
+            let is_deaf = checks.yielding != Yielding::Never
+                && peers.members.is_empty()
+                && check.as_ref().is_some_and(LinkCheck::is_deaf);
             while let Some((vip, stage)) = schedule.next(now, limits, frames, rng) {
                 if is_deaf {
                     if schedule.confirm(vip)

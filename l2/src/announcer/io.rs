@@ -100,10 +100,22 @@ pub struct Checks {
     pub lacks_carrier: bool,
     /// Number of other speakers on the node, which share its rate of requests.
     pub other_speakers: u32,
-    /// Whether results may change what is announced.
-    pub may_move: bool,
+    /// When the node leaves its addresses to lost nodes.
+    pub yielding: Yielding,
     /// Whether at least half of the nodes have never been members. They may have another gossip key, and announce any address.
     pub has_unknown_nodes: bool,
+}
+
+/// The case in which a node leaves its addresses to nodes that gossip does not reach.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Yielding {
+    /// Checks do not change what is announced.
+    #[default]
+    Never,
+    /// Its link to the other nodes is dead.
+    IfCutOff,
+    /// It cannot serve, and has no member to hand over to.
+    Always,
 }
 
 /// Input of an announcer. Interfaces, announcements, watched addresses, peers and gateways are full states: repeating one

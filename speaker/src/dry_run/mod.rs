@@ -22,7 +22,7 @@ use self::report::MAX_FAILED;
 pub use self::report::{FailedRun, Failure, Report};
 use self::targets::{Target, Targets};
 pub use self::verdict::Host;
-use self::verdict::RoutedNodes;
+use self::verdict::KnownRoutes;
 use crate::control_plane::NAME;
 
 /// Interval of the rounds.
@@ -55,7 +55,7 @@ pub struct OtherResults {
 #[derive(Debug, Default)]
 pub struct DryRuns {
     entries: BTreeMap<Packet, Entry>,
-    routed_nodes: RoutedNodes,
+    routes: KnownRoutes,
     others: OtherResults,
     has_started: bool,
     /// Whether all targets are being tried, since one has failed.
@@ -162,9 +162,10 @@ impl DryRuns {
             entry.former.retain(|(_, until)| now < *until);
             let former: Vec<IpAddr> = entry.former.iter().map(|(address, _)| *address).collect();
 
+            let of_reply = self.routes.judge_reply(packet, &entry.target, host);
             let mut verdicts = Vec::new();
             for trace in traces.iter().filter_map(|(_, trace)| *trace) {
-                verdicts.push(self.routed_nodes.judge(packet, &entry.target, &former, trace, host));
+                verdicts.push(self.routes.judge(packet, &entry.target, &former, trace, host).or(of_reply));
             }
             let has_failed = entry.fails();
             entry.count(now, &verdicts);

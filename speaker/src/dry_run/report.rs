@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 use ferrolb_gossip::{Impairment, ImpairmentCause, Scope};
 use ferrolb_netfilter::control_plane::Port;
+use ferrolb_netfilter::dry_run::client;
+use ferrolb_netfilter::table::Family;
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 use thiserror::Error;
@@ -60,8 +62,14 @@ pub enum Failure {
     /// The route to this endpoint is missing.
     #[error("takes the default route to its endpoint {0}; check the routes of the network plugin")]
     DefaultRoute(IpAddr),
+    /// The node has lost its default route.
+    #[error(
+        "cannot be answered beyond the node's subnets; restore the default route, or restart the speaker if it needs none"
+    )]
+    NoDefaultRoute,
     /// A rule drops it on its way to this address, or conntrack is full.
-    #[error("is dropped on its way to {0}; check the node's firewall, and whether its conntrack table is full")]
+    #[error("is dropped on its way to {0}; check that the node's firewall admits clients and the dry run's source {from}, \
+         and that its conntrack table is not full", from = client(Family::of(*.0)))]
     Filtered(IpAddr),
 }
 

@@ -27,6 +27,9 @@ impl Host for TestHost {
     fn takes_default_route(&self, _: IpAddr) -> bool {
         self.lacks_routes
     }
+    fn reaches_other_networks(&self, _: ferrolb_netfilter::table::Family) -> bool {
+        true
+    }
     fn has_network_policies(&self) -> bool {
         self.has_policies
     }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
+use ferrolb_netfilter::table::Family;
 use ferrolb_source::Endpoint;
 
 use super::report::Failure;
@@ -14,6 +15,8 @@ use super::targets::Target;
 pub trait Host {
     /// Whether packets to an address take a default route.
     fn takes_default_route(&self, address: IpAddr) -> bool;
+    /// Whether the node has a route for its replies to distant clients.
+    fn reaches_other_networks(&self, family: Family) -> bool;
     /// Whether a program enforces NetworkPolicies in netfilter. It may refuse the invented client at a pod's own node, and only there.
     fn has_network_policies(&self) -> bool;
     /// Whether this is the name of this node.
@@ -28,11 +31,25 @@ pub trait Host {
     fn may_be_stale(&self) -> bool;
 }
 
-/// The nodes whose pods have had a route of their own, each with whether it was one of IPv4. In some networks, the routers know the pods.
+/// The routes that the node has had. Only their loss is a failure: in some networks the routers know the pods, and some have no router.
 #[derive(Debug, Default)]
-pub(super) struct RoutedNodes(BTreeSet<(Arc<str>, bool)>);
+pub(super) struct KnownRoutes {
+    /// The nodes whose pods have had a route of their own.
+    to_pods: BTreeSet<(Arc<str>, Family)>,
+    to_clients: BTreeSet<Family>,
+}
 
-impl RoutedNodes {
+impl KnownRoutes {
+    /// The failure of the replies to a packet.
+    pub(super) fn judge_reply(&mut self, packet: Packet, target: &Target, host: &impl Host) -> Option<Failure> {
+        let family = Family::of(packet.destination);
+        if host.reaches_other_networks(family) {
+            self.to_clients.insert(family);
+            return None;
+        }
+        (self.to_clients.contains(&family) && !matches!(target, Target::Pods(_))).then_some(Failure::NoDefaultRoute)
+    }
+
     /// The failure that a trace shows. `former` are the endpoints that kube-proxy may still use.
     pub(super) fn judge(
         &mut self,
@@ -68,14 +85,15 @@ impl RoutedNodes {
         Trace { stage, destination }: Trace,
         host: &impl Host,
     ) -> Option<Failure> {
-        let route = endpoint.node.clone().map(|node| (node, destination.is_ipv4()));
+        let route = endpoint.node.clone().map(|node| (node, Family::of(destination)));
         let is_local = endpoint.node.as_deref().is_some_and(|node| host.is_me(node));
         let lacks_route = || !is_local && (stage < Stage::Routed || host.takes_default_route(destination));
         if let Some(route) = &route
             && (host.is_down(&route.0) || host.is_draining(&route.0) && lacks_route())
         {
-            self.0.remove(route);
-            return None;
+            self.to_pods.remove(route);
+            // A firewall that closes altogether makes all other nodes look down.
+            return (stage == Stage::Routed && !lacks_route()).then_some(Failure::Filtered(destination));
         }
         // The interface of a pod goes before its endpoint does.
         if endpoint.terminating {
@@ -87,10 +105,10 @@ impl RoutedNodes {
             Stage::Routed if is_local && host.has_network_policies() => None,
             Stage::Routed => Some(Failure::Filtered(destination)),
             Stage::Passed if host.takes_default_route(destination) => {
-                (self.0.contains(&route?) || host.is_booting()).then_some(Failure::DefaultRoute(destination))
+                (self.to_pods.contains(&route?) || host.is_booting()).then_some(Failure::DefaultRoute(destination))
             }
             Stage::Passed => {
-                self.0.extend(route);
+                self.to_pods.extend(route);
                 None
             }
         }

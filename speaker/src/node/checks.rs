@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ferrolb_config::Interfaces;
 use ferrolb_fib::links::Link;
 use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
-use ferrolb_l2::{CheckResult, CheckedLink, Checks, LinkHealth};
+use ferrolb_l2::{CheckResult, CheckedLink, Checks, LinkHealth, Yielding};
 
 use super::hold_down::HoldDown;
 use super::uplinks::{Uplinks, own_addresses};
@@ -143,7 +143,7 @@ impl Node {
             spec.lacks_carrier = snapshot.view.members.len() <= 1
                 && uplinks.gossip.and_then(|index| links.get(index)).is_some_and(|link| !link.carrier);
             spec.other_speakers = *other_speakers;
-            spec.may_move = snapshot.options.checks.is_move();
+            spec.yielding = self.yielding();
         }
 
         if spec == self.checks.spec {
@@ -153,6 +153,25 @@ impl Node {
         // Before any plan that is queued, whose probes depend on it.
         self.outputs.push_front(Output::Checks(spec));
         true
+    }
+
+    /// Tells the announcer if a change of the impairments concerns it.
+    pub(super) fn follow_impairments(&mut self) {
+        if self.yielding() != self.checks.spec.yielding && !self.links.all().is_empty() {
+            self.follow_witnesses();
+        }
+    }
+
+    fn yielding(&self) -> Yielding {
+        let snapshot = &self.snapshot;
+        let is_alone = snapshot.view.members.len() <= 1 && snapshot.options.strategy == Strategy::Balanced;
+        if !snapshot.options.checks.is_move() {
+            Yielding::Never
+        } else if is_alone && self.confirmed_failures().any(|failure| failure.cause == ImpairmentCause::DRY_RUN_FAILS) {
+            Yielding::Always
+        } else {
+            Yielding::IfCutOff
+        }
     }
 
     /// Adds the results of the checks to the state of the links.

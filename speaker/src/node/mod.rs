@@ -497,6 +497,7 @@ impl Node {
         timers.hold_down.update(now, &self.snapshot);
         self.snapshot.timers = timers.state(now);
         self.decided = Some(now);
+        self.follow_impairments();
         self.publish();
 
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::driver::{route_to_veth, takes_default_route};
+use ferrolb_fib::driver::{route_prefix_len, route_to_veth};
 use ferrolb_fib::links::Links;
 use ferrolb_gossip::{Handle, View};
 use ferrolb_netfilter::driver::DryRunSocket;
@@ -38,6 +38,10 @@ const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
 
 /// Unseen rounds after which the node counts as not checked. A table or device that another program removes is back sooner.
 const BLIND_AFTER: u32 = 4;
+
+/// Addresses whose routes stand for those to distant clients (AS112, RFC 7534). No list of bogons has them, and nothing is sent to them.
+const FAR_IPV4: Ipv4Addr = Ipv4Addr::new(192, 175, 48, 1);
+const FAR_IPV6: Ipv6Addr = Ipv6Addr::new(0x2620, 0x4f, 0x8000, 0, 0, 0, 0, 1);
 
 /// What only the main loop knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -290,7 +294,11 @@ fn add_routes(pair: &VethPair, families: &BTreeSet<Family>) {
 
 impl Host for LocalHost {
     fn takes_default_route(&self, address: IpAddr) -> bool {
-        takes_default_route(address).unwrap_or_default()
+        matches!(route_prefix_len(address), Ok(Some(0)))
+    }
+
+    fn reaches_other_networks(&self, family: Family) -> bool {
+        !matches!(route_prefix_len(family.select(FAR_IPV4.into(), FAR_IPV6.into())), Ok(None))
     }
 
     fn has_network_policies(&self) -> bool {

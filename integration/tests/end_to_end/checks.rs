@@ -1,5 +1,6 @@
 //! Nodes that half-die, judged by the client, in both families.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ferrolb_lab::{Defect, Family, Lab, Options, RouteMode, missing_rewriting};
@@ -20,7 +21,15 @@ fn scene(options: Options) -> Option<(Lab, Vec<IpAddr>, String)> {
     }
     let pod = format!("10.244.{}.2", beside(&lab, &owner)[0].trim_start_matches("node-"));
     let passed = "nft list set ip ferrolb-dry-run passed || true";
-    lab.wait_for("a dry run has passed", |lab| shell(lab, &owner, passed).find(&pod)).unwrap();
+    let source_ports = |lab: &Lab| -> BTreeSet<u16> {
+        let notes = shell(lab, &owner, passed);
+        notes.split(&format!(" . {pod}")).filter_map(|note| note.split_whitespace().last()?.parse().ok()).collect()
+    };
+    let first =
+        lab.wait_for("a dry run has passed", |lab| Some(source_ports(lab)).filter(|ports| !ports.is_empty())).unwrap();
+    // The speaker has noted its routes once the next round begins.
+    let is_later = |lab: &Lab| Some(source_ports(lab)).filter(|ports| !ports.is_empty() && ports.is_disjoint(&first));
+    lab.wait_for("a later dry run has passed", is_later).unwrap();
     Some((lab, addresses, owner))
 }
 

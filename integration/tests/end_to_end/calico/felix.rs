@@ -155,10 +155,10 @@ fn a_node_attracts_no_traffic_before_felix_has_programmed_it_and_restarts_withdr
 
 #[test]
 fn a_service_range_leaves_a_node_that_cannot_serve_and_returns() {
-    let Some((lab, address)) = has_bird().then(|| lab_with(options())).flatten() else { return };
-    let range = "10.10.52.0/24";
+    let values = options().values.map(|values| values.replace("10.10.52.0/24", SERVICES));
+    let Some((lab, address)) = has_bird().then(|| lab_with(Options { values, ..options() })).flatten() else { return };
     let resources = [
-        object("BGPConfiguration", "default", &format!("serviceLoadBalancerIPs: [{{cidr: {range}}}]")),
+        object("BGPConfiguration", "default", &format!("serviceLoadBalancerIPs: [{{cidr: {SERVICES}}}]")),
         object("IPPool", "pods", "cidr: 10.244.0.0/16"),
         object("BGPPeer", "tor", "peerIP: 10.10.0.4, asNumber: 64601"),
         blocks(2),
@@ -166,28 +166,13 @@ fn a_service_range_leaves_a_node_that_cannot_serve_and_returns() {
     lab.apply("calico.yaml", &resources.concat()).unwrap();
     lab.apply("nodes.yaml", &nodes(&lab, &[None; 2]).replace("projectcalico.org/IPv6", "example.org/IPv6")).unwrap();
     program(&lab, 2);
-    is_routed_to(&lab, range, &[1, 2]);
+    is_routed_to(&lab, SERVICES, &[1, 2]);
 
     lab.endpoints_on(&["node-2"]).unwrap();
     lab.impair("node-1", Defect::ForwardDrop).unwrap();
-    is_routed_to(&lab, range, &[2]);
-    shell(
-        &lab,
-        "tor-1",
-        &format!(
-            "for _ in 1
-2
-3
-4
-5
-6
-7
-8
-9
-10; do curl -sSf --noproxy '*' -m 20 {address}; done"
-        ),
-    );
+    is_routed_to(&lab, SERVICES, &[2]);
+    shell(&lab, "tor-1", &format!("for _ in $(seq 10); do curl -sSf --noproxy '*' -m 20 {address}; done"));
 
     lab.heal("node-1").unwrap();
-    is_routed_to(&lab, range, &[1, 2]);
+    is_routed_to(&lab, SERVICES, &[1, 2]);
 }

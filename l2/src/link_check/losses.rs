@@ -129,7 +129,7 @@ impl Losses {
 
     /// Whether this link lacks the losses that others report.
     fn is_better(&self) -> bool {
-        let mut recent = self.history.iter().take(CLEAN_ANSWERS).flatten();
+        let mut recent = self.history.iter().take(HISTORY / 2).flatten();
         let is_clean = self.own(HISTORY) <= 1 && recent.all(|witness| self.lossy_nodes.contains(witness));
         if !is_clean || self.lossy_nodes.len() > 1 {
             return self.clean_answers >= CLEAN_ANSWERS;

@@ -20,7 +20,11 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, vip: IpAddr) -> Result<(), Er
         return report.skip(missing);
     }
 
-    let probed = probe_during(report, lab, vip, |lab| lab.impair(&owner, Defect::Flush))?;
+    // Connections may go on for some seconds after the flush, so the probe runs until the address has moved.
+    let probed = probe_during(report, lab, vip, |lab| {
+        lab.impair(&owner, Defect::Flush)?;
+        lab.wait_for("another node answers", |lab| lab.owner(vip).ok()?.filter(|next| *next != owner)).map(drop)
+    })?;
     report.say(&format!("$ ferrolb status        (asked on {owner}; its fault)"))?;
     report.quote(&lab.wait_for_fault(&[&owner], Defect::Flush.fault_code())?)?;
 

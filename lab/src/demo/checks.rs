@@ -30,7 +30,7 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, vip: IpAddr) -> Result<(), Er
 
     let next = lab.wait_for_owner(vip)?;
     let gap = probed.longest_gap();
-    let seen = format!("{owner} -> {next} after {}", millis(gap));
+    let seen = format!("{owner} -> {next}, longest gap {}", millis(gap));
     report.check("another node serves within ten seconds", seen, next != owner && gap < BOUND)?;
     lab.heal(&owner)
 }

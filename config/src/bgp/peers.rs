@@ -101,6 +101,14 @@ impl Peer {
         any_or_none(&self.node_selectors, labels)
     }
 
+    /// Whether the router may be several hops away.
+    ///
+    /// FRR takes the TTL from `remote-as`, and keeps it when `local-as` makes the session external. MetalLB 0.16.1 writes them in that
+    /// order (`neighborsession.tmpl`), and refuses `ebgpMultiHop` for such a peer.
+    pub fn is_multihop(&self) -> bool {
+        self.ebgp_multi_hop || self.is_internal() || self.remote_asn == RemoteAsn::Fixed(self.my_asn)
+    }
+
     /// Whether the session is iBGP: the router is in the AS that the nodes present to it.
     pub fn is_internal(&self) -> bool {
         match self.remote_asn {
@@ -385,7 +393,8 @@ impl Reader<'_> {
 
     fn multi_hop(&mut self) {
         let spec = &self.resource.spec;
-        if spec.ebgp_multi_hop == Some(true) && spec.peer_asn == Some(spec.my_asn) && spec.my_asn != 0 {
+        let is_internal = spec.peer_asn == Some(spec.my_asn) && spec.local_asn.is_none_or(|asn| asn == spec.my_asn);
+        if spec.ebgp_multi_hop == Some(true) && is_internal && spec.my_asn != 0 {
             let message =
                 "invalid ebgp-multihop parameter set for an ibgp peer; remove it: iBGP sessions are always multihop";
             self.invalid("ebgpMultiHop", "true", message);

@@ -106,7 +106,7 @@ fn transport(peer: &Peer, node: &LocalNode, links: &Links) -> Transport {
     let ttl = match peer.options.ttl_security_hops {
         Some(hops) => Ttl::Security(hops),
         // Without `ebgpMultiHop`, external peers must be directly connected.
-        None if peer.ebgp_multi_hop || peer.is_internal() => Ttl::Multihop(u8::MAX),
+        None if peer.is_multihop() => Ttl::Multihop(u8::MAX),
         None => Ttl::Adjacent,
     };
     Transport {

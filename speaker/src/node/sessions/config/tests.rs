@@ -72,6 +72,8 @@ fn an_external_router_is_one_hop_away_without_ebgp_multi_hop() {
     assert_eq!(ttl(&Peer { remote_asn: RemoteAsn::Internal, ..at("192.0.2.1") }), Ttl::Multihop(255));
     let local = Peer { local_asn: Some(64601), ..at("192.0.2.1") };
     assert_eq!(ttl(&local), Ttl::Multihop(255), "the router sees an internal peer");
+    let external = Peer { remote_asn: RemoteAsn::Fixed(64512), ..local };
+    assert_eq!(ttl(&external), Ttl::Multihop(255), "only localASN makes the session external");
 }
 
 #[test]

@@ -307,10 +307,15 @@ spec:
         {{- end }}
       nodeSelector:
         {{- mergeOverwrite (dict "kubernetes.io/os" "linux") (default dict $values.nodeSelector) | toYaml | nindent 8 }}
-      {{- with $values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
+      {{- /* `ferrolb migrate metallb` sets this label. Without the rule, the scheduler would evict MetalLB's speakers for their ports. */}}
+      {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $affinity := merge (default dict $values.affinity | deepCopy) (dict "nodeAffinity" (dict $required (dict "nodeSelectorTerms" (list dict)))) }}
+      {{- range $term := index $affinity.nodeAffinity $required "nodeSelectorTerms" }}
+      {{- $rule := dict "key" "ferrolb.io/left-to-metallb" "operator" "DoesNotExist" }}
+      {{- $_ := set $term "matchExpressions" (append (default list $term.matchExpressions) $rule) }}
       {{- end }}
+      affinity:
+        {{- toYaml $affinity | nindent 8 }}
       {{- if $routes.enabled }}
       # The pods of a node without a speaker would have no network.
       tolerations:

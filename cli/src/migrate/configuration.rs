@@ -20,7 +20,7 @@ pub(super) struct Configuration {
 // === impl Configuration ===
 
 impl Configuration {
-    /// Adds a custom resource. An unknown kind or version is a problem.
+    /// Adds a custom resource or a Secret. An unknown kind or version is a problem.
     pub(super) fn add_custom_resource(&mut self, object: &DynamicObject) {
         let kind = object.types.as_ref().map_or("", |types| types.kind.as_str());
         let document = serde_json::to_value(object).unwrap_or_default();

@@ -1,14 +1,15 @@
 //! Inventory of what a migration depends on: MetalLB, ferrolb beside it, and their objects.
 
-use std::net::IpAddr;
+use std::collections::BTreeSet;
 
 use ferrolb_api::GROUP;
-use ferrolb_config::{CONFIG_MAP, Kind, OPERATOR_KIND};
+use ferrolb_config::{CONFIG_MAP, Kind, OPERATOR_KIND, SecretInfo, parse};
+use ferrolb_source::{Age, ByKey, ClusterIps, ObjectKey};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret, Service};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::gvk::GroupVersionKind;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
@@ -16,7 +17,8 @@ use serde_json::Value;
 use super::backup::Backup;
 use super::baseline::Baseline;
 use super::configuration::Configuration;
-use super::objects::{display_name, flag, get, list, resource, restorable, text};
+use super::label::Product;
+use super::objects::{display_name, flag, get, list, list_typed, resource, restorable, text, variable};
 use super::release::Release;
 use crate::output::Failure;
 
@@ -45,6 +47,11 @@ pub(super) struct Inventory {
     pub(super) baseline: Baseline,
     /// `ConfigurationState` of the controller and of every speaker.
     pub(super) states: Vec<DynamicObject>,
+    /// `ServiceBGPStatus` objects, of either product.
+    pub(super) bgp_statuses: Vec<DynamicObject>,
+    /// The Services that have an address.
+    pub(super) services: ByKey<ferrolb_source::Service>,
+    pub(super) nodes: Vec<Node>,
     /// The backup that was written before the first change.
     pub(super) backup: Option<Backup>,
 }
@@ -54,6 +61,10 @@ pub(super) struct Inventory {
 pub(super) struct Workloads {
     pub(super) controller: Option<DynamicObject>,
     pub(super) speaker: Option<DynamicObject>,
+    /// DaemonSet of FRR-K8s, if that has MetalLB's sessions.
+    pub(super) frr: Option<DynamicObject>,
+    /// The pods of the DaemonSets.
+    pub(super) pods: Vec<Pod>,
 }
 
 // === impl Inventory ===
@@ -99,11 +110,10 @@ impl Inventory {
             release,
             webhooks: service.into_iter().chain(webhooks).collect(),
             definitions,
-            configuration: Configuration::default(),
-            baseline: Baseline::default(),
-            states: Vec::new(),
+            nodes: list_typed(Api::all(client.clone()), &all).await?,
             backup: Backup::read(client, &namespace).await?,
             namespace,
+            ..Self::default()
         };
         inventory.read_custom_resources(client).await?;
         for map in list(client, &resource::<ConfigMap>(), Some(&inventory.namespace), &all).await? {
@@ -111,7 +121,33 @@ impl Inventory {
             inventory.configuration.add_config_map(&map, is_read_by_metallb);
         }
         inventory.read_services(client).await?;
+        if !inventory.configuration.resources.bgp_peers.is_empty() {
+            inventory.read_bgp(client, daemon_sets).await?;
+        }
         Ok(inventory)
+    }
+
+    /// Reads the passwords, FRR-K8s, and the pods that have sessions.
+    async fn read_bgp(&mut self, client: &Client, daemon_sets: Vec<DynamicObject>) -> Result<(), Failure> {
+        let passwords = ListParams::default().fields(&format!("type={}", SecretInfo::BASIC_AUTH));
+        for secret in list(client, &resource::<Secret>(), Some(&self.namespace), &passwords).await? {
+            self.configuration.add_custom_resource(&secret);
+        }
+
+        if let Some(speaker) = &self.metallb.speaker
+            && variable(speaker, "METALLB_BGP_TYPE") == Some("frr-k8s")
+        {
+            let namespace =
+                flag(speaker, "frrk8s-namespace").or(variable(speaker, "FRRK8S_NAMESPACE")).unwrap_or(&self.namespace);
+            let is_frr = |object: &DynamicObject| {
+                (component(object) == "frr-k8s" || object.name_any() == "frr-k8s")
+                    && object.namespace().as_deref() == Some(namespace)
+            };
+            self.metallb.frr = daemon_sets.into_iter().find(is_frr);
+        }
+
+        self.metallb.read_pods(client).await?;
+        self.ferrolb.read_pods(client).await
     }
 
     async fn read_custom_resources(&mut self, client: &Client) -> Result<(), Failure> {
@@ -121,6 +157,7 @@ impl Inventory {
             let kind = Kind::referred(&format!("{}.{GROUP}", resource.kind));
             match kind {
                 Some(Kind::ConfigurationState) => self.states = objects,
+                Some(Kind::ServiceBgpStatus) => self.bgp_statuses = objects,
                 Some(Kind::ServiceL2Status) => {
                     let service = |object: &DynamicObject| {
                         format!("{}/{}", text(object, "/status/serviceNamespace"), text(object, "/status/serviceName"))
@@ -143,27 +180,55 @@ impl Inventory {
 
     /// Reads the addresses of Services.
     async fn read_services(&mut self, client: &Client) -> Result<(), Failure> {
-        for service in list(client, &resource::<Service>(), None, &ListParams::default()).await? {
-            let is_load_balancer = text(&service, "/spec/type") == "LoadBalancer";
-            if !is_load_balancer || text(&service, "/spec/loadBalancerClass") != self.class() {
-                continue;
-            }
-            let ingress = service.data.pointer("/status/loadBalancer/ingress").and_then(Value::as_array);
-            let address = |ingress: &Value| ingress.get("ip")?.as_str()?.parse().ok();
-            let addresses: Vec<IpAddr> = ingress.into_iter().flatten().filter_map(address).collect();
-            if !addresses.is_empty() {
-                let key = format!("{}/{}", service.namespace().unwrap_or_default(), service.name_any());
-                self.baseline.addresses.insert(key, addresses);
+        for object in list_typed(Api::<Service>::all(client.clone()), &ListParams::default()).await? {
+            let service = ferrolb_source::Service::project(&object, Age::default(), ClusterIps::AsWritten);
+            if service.is_ours(Some(self.class()).filter(|class| !class.is_empty())) && !service.ingress.is_empty() {
+                let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
+                self.baseline.addresses.insert(key.to_string(), service.ingress.to_vec());
+                self.services.insert(key, service.into());
             }
         }
         Ok(())
+    }
+
+    /// Whether some Service is announced over BGP, and whether some is in layer 2.
+    fn protocols(&self) -> (bool, bool) {
+        let config = parse(&self.configuration.resources).config;
+        let pools = self.services.values().filter_map(|service| config.pool_of(&service.ingress));
+        let used: BTreeSet<String> = pools.map(|pool| pool.name.clone()).collect();
+        let bgp = config.bgp_advertisements.iter().any(|advertisement| !advertisement.pools.is_disjoint(&used));
+        let layer2 = config.l2_advertisements.iter().any(|advertisement| !advertisement.pools.is_disjoint(&used));
+        (bgp && !config.peers.is_empty(), layer2)
+    }
+
+    /// Whether routers have routes to Services.
+    pub(super) fn advertises(&self) -> bool {
+        self.protocols().0
+    }
+
+    /// Whether the products can run side by side. In layer 2, each would elect an owner of its own.
+    pub(super) fn moves_by_node(&self) -> bool {
+        self.protocols() == (true, false)
+    }
+
+    pub(super) const fn workloads(&self, product: Product) -> &Workloads {
+        match product {
+            Product::Metallb => &self.metallb,
+            Product::Ferrolb => &self.ferrolb,
+        }
+    }
+
+    /// The pods of a product on a node, the speaker first. They are known only where there are BGP peers.
+    pub(super) fn pods_on(&self, node: &str, product: Product) -> Vec<&Pod> {
+        let is_there = |pod: &&Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) == Some(node);
+        self.workloads(product).pods.iter().filter(is_there).collect()
     }
 
     /// A backup of all objects that the migration changes, as they are now.
     pub(super) fn new_backup(&self) -> Backup {
         let record = self.release.as_ref().map(|release| &release.secret);
         let objects = self.definitions.iter().chain(self.metallb_webhooks()).chain(record).chain(self.metallb.both());
-        Backup { baseline: self.baseline.clone(), objects: objects.map(restorable).collect() }
+        Backup { baseline: self.baseline.clone(), objects: objects.chain(&self.metallb.frr).map(restorable).collect() }
     }
 
     /// Service and configuration of the webhooks, unless they are ferrolb's.
@@ -208,7 +273,24 @@ impl Workloads {
             }
             Ok(found.into_iter().next())
         };
-        Ok(Self { controller: one(deployments, "controller")?, speaker: one(daemon_sets, "speaker")? })
+        Ok(Self {
+            controller: one(deployments, "controller")?,
+            speaker: one(daemon_sets, "speaker")?,
+            ..Self::default()
+        })
+    }
+
+    async fn read_pods(&mut self, client: &Client) -> Result<(), Failure> {
+        for daemon_set in self.speaker.iter().chain(&self.frr) {
+            let api = Api::<Pod>::namespaced(client.clone(), &daemon_set.namespace().unwrap_or_default());
+            let is_its = |pod: &Pod| pod.owner_references().iter().any(|owner| owner.name == daemon_set.name_any());
+            self.pods.extend(list_typed(api, &ListParams::default()).await?.into_iter().filter(is_its));
+        }
+        Ok(())
+    }
+
+    pub(super) fn daemon_sets(&self) -> impl Iterator<Item = &DynamicObject> {
+        self.speaker.iter().chain(&self.frr)
     }
 
     /// The controller, else the speakers; `None`: the product is not installed.

@@ -5,27 +5,29 @@
 
 mod backup;
 mod baseline;
+mod bgp;
 mod calico;
 mod checks;
 mod configuration;
 mod inventory;
+mod label;
 mod objects;
 mod plan;
 mod release;
+mod wait;
 
 use std::time::Duration;
 
 use baseline::Baseline;
 use clap::{Args, Subcommand};
 use inventory::Inventory;
-use kube::Client;
+use kube::{Client, ResourceExt};
+use label::Product;
 use plan::{Options, Plan};
+use wait::wait_until;
 
 use crate::api_server::{ApiServerArgs, block_on};
 use crate::output::{Failure, Printer, remark};
-
-/// Time between two checks of the result.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The load balancer to replace.
 #[derive(Debug, Clone, Subcommand)]
@@ -48,16 +50,19 @@ pub struct Metallb {
     /// Apply the changes.
     #[arg(long)]
     apply: bool,
-    /// Return to MetalLB, after `helm uninstall` of ferrolb; with --apply, apply the changes.
+    /// Return to MetalLB; with --apply, apply the changes.
     #[arg(long)]
     rollback: bool,
-    /// Continue even if BGPPeers or BGPAdvertisements exist: their routes are withdrawn until ferrolb has its sessions.
-    #[arg(long)]
-    without_bgp: bool,
+    /// Continue even if routers lose routes, such as those of a Service that only one node advertises.
+    #[arg(long, visible_alias = "without-bgp")]
+    allow_gaps: bool,
+    /// Move only this node. Possible where Services use only BGP.
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
     /// Name of ferrolb's Helm release.
     #[arg(long, value_name = "NAME", default_value = "ferrolb")]
     release: String,
-    /// Seconds to wait until ferrolb announces every address.
+    /// Seconds to wait for each node, and until ferrolb announces every address.
     #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
 }
@@ -79,12 +84,7 @@ impl Metallb {
     async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
         let inventory = Inventory::read(client, namespace).await?;
-        let plan_options = Options { release: &self.release, without_bgp: self.without_bgp };
-        let plan = if self.rollback {
-            Plan::rollback(&inventory, &plan_options)
-        } else {
-            Plan::forward(&inventory, &plan_options)
-        }?;
+        let plan = self.plan(client, &inventory).await?;
         printer.print(&plan, |printer| plan.tables(printer))?;
         if !plan.problems.is_empty() {
             return Err(Failure::BadInput("nothing was changed: there are problems".to_owned()));
@@ -97,41 +97,73 @@ impl Metallb {
             }
             return Ok(());
         }
-        for change in &plan.changes {
-            change.apply(client).await?;
-            remark(format_args!("{}: done", objects::display_name(&change.object)));
+        for (index, change) in plan.changes.iter().enumerate() {
+            if plan.moves.contains(&index) {
+                Box::pin(self.move_node(client, &inventory.namespace, &change.object.name_any())).await?;
+            } else {
+                change.apply(client).await?;
+                remark(format_args!("{}: done", objects::display_name(&change.object)));
+            }
         }
-        let before = inventory.backup.map_or(inventory.baseline, |backup| backup.baseline);
-        self.verify(client, &inventory.namespace, &before).await?;
+        // Days may pass between the runs for single nodes, and BGPPeers may need a change.
+        let backup = inventory.backup.as_ref().filter(|_| !inventory.moves_by_node());
+        let before = backup.map_or(&inventory.baseline, |backup| &backup.baseline);
+        self.verify(client, &inventory.namespace, before).await?;
         remark(format_args!("Next: {}", plan.next));
         Ok(())
     }
 
+    const fn target(&self) -> Product {
+        if self.rollback { Product::Metallb } else { Product::Ferrolb }
+    }
+
+    async fn plan(&self, client: &Client, inventory: &Inventory) -> Result<Plan, Failure> {
+        let options = Options { release: &self.release, node: self.node.as_deref() };
+        let mut plan =
+            if self.rollback { Plan::rollback(inventory, &options) } else { Plan::forward(inventory, &options) }?;
+
+        if let Some(name) = options.node {
+            if inventory.nodes.iter().all(|node| node.name_any() != name) {
+                plan.problems.push(format!("--node: there is no Node {name}"));
+            } else if !inventory.moves_by_node() || inventory.ferrolb.speaker.is_none() {
+                plan.problems
+                    .push("--node needs ferrolb installed, and Services that use only BGP; leave it out".to_owned());
+            }
+        }
+
+        let has_sessions = if self.rollback { !plan.moves.is_empty() } else { !plan::has_no_node(inventory) };
+        if has_sessions && !inventory.configuration.resources.bgp_peers.is_empty() {
+            let losses = Box::pin(bgp::check(client, inventory, self.target(), options.node, &mut plan.notes)).await?;
+            if self.allow_gaps {
+                plan.notes.extend(losses);
+            } else {
+                plan.problems.extend(losses.into_iter().map(|loss| loss + "; --allow-gaps accepts this"));
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn move_node(&self, client: &Client, namespace: &str, name: &str) -> Result<(), Failure> {
+        let inventory = Inventory::read(client, Some(namespace)).await?;
+        let Some(node) = inventory.nodes.iter().find(|node| node.name_any() == name) else { return Ok(()) };
+        let timeout = Duration::from_secs(self.timeout);
+        bgp::Move { client, namespace, node, to: self.target(), allows_gaps: self.allow_gaps, timeout }
+            .run(&inventory)
+            .await
+    }
+
     /// Waits until every check succeeds, at most `--timeout`.
     async fn verify(&self, client: &Client, namespace: &str, before: &Baseline) -> Result<(), Failure> {
-        let begin = clock();
-        loop {
+        let check = async || {
             let now = Inventory::read(client, Some(namespace)).await?;
-            let is_replaced =
-                now.ferrolb.speaker.is_some() && now.metallb.speaker.as_ref().is_none_or(plan::is_stopped);
-            let failures = if is_replaced {
+            let is_replaced = now.ferrolb.speaker.is_some() && plan::has_no_node(&now);
+            Ok(if is_replaced {
                 checks::failures(client, before, &now).await
             } else {
                 before.differences(&now.baseline)
-            };
-            if failures.is_empty() {
-                return Ok(());
-            }
-            if begin.elapsed() > Duration::from_secs(self.timeout) {
-                let message = format!("checks still fail after {} s:\n  {}", self.timeout, failures.join("\n  "));
-                return Err(Failure::Failed(message));
-            }
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
+            })
+        };
+        let checked = wait_until(Duration::from_secs(self.timeout), check).await;
+        checked.map_err(|failures| Failure::Failed(format!("checks still fail after {} s:{failures}", self.timeout)))
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "I/O code reads the clock")]
-fn clock() -> std::time::Instant {
-    std::time::Instant::now()
 }

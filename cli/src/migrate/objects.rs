@@ -1,5 +1,6 @@
 //! Lists, changes and restores Kubernetes objects of any kind.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
@@ -9,6 +10,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, TypeMeta};
 use kube::core::{GroupVersionKind, ObjectList};
 use kube::{Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -94,6 +96,21 @@ pub(super) async fn list(
     Ok(items)
 }
 
+/// All objects of a built-in kind.
+pub(super) async fn list_typed<K>(api: Api<K>, params: &ListParams) -> Result<Vec<K>, Failure>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
+{
+    let listed = api.list(params).await;
+    Ok(listed.map_err(|error| Failure::Failed(failed_to(&format!("list {}", K::plural(&())), &error)))?.items)
+}
+
+/// Whether the condition `Ready` of a node is true.
+pub(super) fn is_node_ready(node: &Node) -> bool {
+    let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}
+
 /// Lists objects, and waits while the API server prepares for their kind.
 pub(super) async fn list_when_served(
     api: &Api<DynamicObject>,
@@ -173,10 +190,18 @@ pub(super) fn flag<'a>(workload: &'a DynamicObject, name: &str) -> Option<&'a st
     let containers = workload.data.pointer("/spec/template/spec/containers").and_then(Value::as_array);
     let arguments = containers.into_iter().flatten().filter_map(|container| container.get("args")?.as_array());
     let mut values = arguments.flatten().filter_map(|argument| {
-        let (flag, value) = argument.as_str()?.trim_start_matches('-').split_once('=')?;
+        let argument = argument.as_str()?.trim_start_matches('-');
+        let (flag, value) = argument.split_once('=').unwrap_or((argument, ""));
         (flag == name).then_some(value)
     });
     values.next_back()
+}
+
+/// Value of an environment variable of the containers of a workload.
+pub(super) fn variable<'a>(workload: &'a DynamicObject, name: &str) -> Option<&'a str> {
+    let containers = workload.data.pointer("/spec/template/spec/containers")?.as_array()?;
+    let mut variables = containers.iter().filter_map(|container| container["env"].as_array()).flatten();
+    variables.find(|variable| variable["name"] == name)?["value"].as_str()
 }
 
 fn types(resource: &ApiResource) -> TypeMeta {

@@ -1,7 +1,10 @@
 //! The next changes of a migration, and the problems that block them, derived only from the state of the cluster.
 
+use std::ops::Range;
+
 use ferrolb_api::GROUP;
 use ferrolb_config::{CONFIG_MAP, SecretInfo, parse};
+use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde::{Serialize, Serializer};
@@ -9,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::backup;
 use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, Workloads};
+use super::label::{LABEL, Product, confine, is_confined, needs_label};
 use super::objects::{Change, Verb, display_name, flag, number};
 use super::release::managed_by_helm;
 use crate::output::{Failure, Printer, table};
@@ -23,8 +27,8 @@ const WEBHOOK_SECRET: &str = "metallb-webhook-cert";
 pub(super) struct Options<'a> {
     /// Name of ferrolb's Helm release.
     pub(super) release: &'a str,
-    /// Whether to continue although BGP is configured.
-    pub(super) without_bgp: bool,
+    /// The only node to move.
+    pub(super) node: Option<&'a str>,
 }
 
 /// State of the cluster, the next changes, and the problems that block them.
@@ -33,11 +37,20 @@ pub(super) struct Plan {
     #[serde(serialize_with = "as_map")]
     pub(super) found: Vec<(&'static str, String)>,
     pub(super) changes: Vec<Change>,
+    /// The indexes of the changes that replace a node's speaker. Each is verified before the next one.
+    #[serde(skip)]
+    pub(super) moves: Range<usize>,
     pub(super) problems: Vec<String>,
     /// Remarks that block nothing.
     pub(super) notes: Vec<String>,
     /// The user's next step after the changes.
     pub(super) next: String,
+}
+
+impl Options<'_> {
+    fn selects(&self, node: &Node) -> bool {
+        self.node.is_none_or(|only| only == node.name_any())
+    }
 }
 
 // === impl Plan ===
@@ -46,7 +59,90 @@ impl Plan {
     /// The next changes towards ferrolb.
     pub(super) fn forward(inventory: &Inventory, options: &Options<'_>) -> Result<Self, Failure> {
         let changes = changes(inventory, options)?;
-        Ok(Self::new(inventory, problems(inventory, options), changes, next(inventory, options)))
+        let mut plan = Self::new(inventory, problems(inventory), changes, next(inventory, options));
+        plan.replace_speakers(inventory, options);
+        Ok(plan)
+    }
+
+    fn replace_speakers(&mut self, inventory: &Inventory, options: &Options<'_>) {
+        let Inventory { metallb, ferrolb, nodes, .. } = inventory;
+        let is_running = metallb.speaker.as_ref().is_some_and(|speaker| !is_stopped(speaker));
+        let is_whole = is_running && !metallb.daemon_sets().any(is_confined);
+        let by_node = is_running && inventory.moves_by_node();
+        if is_whole && (ferrolb.speaker.is_none() || by_node) {
+            self.changes.extend(
+                Product::Metallb.take_all(nodes, &format!("label with {LABEL}, so that ferrolb's speaker waits")),
+            );
+        }
+        if ferrolb.speaker.is_none() {
+            return;
+        }
+
+        if by_node {
+            self.changes.extend(metallb.daemon_sets().filter(|object| !is_confined(object)).map(confine));
+            let mut remaining: Vec<_> =
+                nodes.iter().filter(|node| is_whole || Product::of(node) == Product::Metallb).collect();
+            let moving = remaining.extract_if(.., |node| options.selects(node));
+            self.add_moves(
+                moving,
+                Product::Ferrolb,
+                "MetalLB's speaker stops, and ferrolb's advertises the same routes",
+            );
+            if !remaining.is_empty() {
+                "ferrolb migrate metallb --apply, for the other nodes".clone_into(&mut self.next);
+            }
+            return;
+        }
+
+        for daemon_set in metallb.daemon_sets().filter(|object| !is_stopped(object)) {
+            self.changes.push(Change::new(daemon_set, "stop on all nodes", Verb::Merge(stopped())));
+        }
+        self.changes.extend(Product::Ferrolb.take_all(nodes, "remove the label, so that ferrolb's speaker starts"));
+    }
+
+    fn add_moves<'a>(&mut self, nodes: impl Iterator<Item = &'a Node>, to: Product, what: &str) {
+        let first = self.changes.len();
+        self.changes.extend(nodes.map(|node| to.take(node, what)));
+        self.moves = first..self.changes.len();
+    }
+
+    /// The moves back to MetalLB, while ferrolb is still installed.
+    fn return_nodes(inventory: &Inventory, options: &Options<'_>) -> Self {
+        let again = "ferrolb migrate metallb --rollback --apply";
+        let mut remaining: Vec<_> =
+            inventory.nodes.iter().filter(|node| Product::of(node) == Product::Ferrolb).collect();
+        let mut plan = Self::new(inventory, Vec::new(), Vec::new(), format!("{again}, for the other nodes"));
+        let moving = remaining.extract_if(.., |node| options.selects(node));
+        plan.add_moves(moving, Product::Metallb, "ferrolb's speaker stops, and MetalLB's advertises the same routes");
+        if remaining.is_empty() {
+            plan.next = format!(
+                "helm uninstall {} --namespace {} --wait, then again: {again}",
+                options.release, inventory.namespace
+            );
+        }
+        plan
+    }
+
+    /// Replaces the pods that were created during the migration. A rolling update would not wait for their sessions.
+    fn replace_confined_pods(&mut self, inventory: &Inventory, originals: &[DynamicObject]) {
+        if !inventory.metallb.pods.iter().any(needs_label) {
+            return;
+        }
+
+        for original in originals {
+            let mut object = original.clone();
+            if let Some(strategy) = object.data.pointer_mut("/spec/updateStrategy") {
+                *strategy = json!({ "type": "OnDelete" });
+            }
+            self.changes.push(Change::new(&object, "restore the template of its pods", Verb::Put));
+        }
+        let has_such_pod =
+            |node: &&Node| inventory.pods_on(&node.name_any(), Product::Metallb).into_iter().any(needs_label);
+        self.add_moves(
+            inventory.nodes.iter().filter(has_such_pod),
+            Product::Metallb,
+            "restart MetalLB's speaker with that template",
+        );
     }
 
     /// The changes that restore the state before the first change.
@@ -59,6 +155,12 @@ impl Plan {
             let message = format!("there is nothing to restore: no Secret {namespace}/{}", backup::NAME);
             return Err(Failure::BadInput(message));
         };
+        let can_return =
+            inventory.metallb.speaker.as_ref().is_some_and(|speaker| is_confined(speaker) && !is_stopped(speaker));
+        if can_return && inventory.moves_by_node() && inventory.ferrolb.speaker.is_some() {
+            return Ok(Self::return_nodes(inventory, options));
+        }
+
         let mut problems = Vec::new();
         if inventory.ferrolb.any().is_some() {
             problems.push(format!(
@@ -69,16 +171,24 @@ impl Plan {
         if inventory.metallb.any().is_none() {
             problems.push("MetalLB is not installed; install it again: its custom resources still exist".to_owned());
         }
-        let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
-        let mut changes: Vec<Change> = backup.objects.iter().map(restore).collect();
-        changes.push(Change::new(&backup.secret(namespace)?, "delete the backup", Verb::Delete));
+
         let speaker = inventory.metallb.speaker.as_ref().map(ResourceExt::name_any).unwrap_or_default();
         let next = format!("kubectl --namespace {namespace} rollout status daemonset/{speaker}");
-        Ok(Self::new(inventory, problems, changes, next))
+        let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
+        let is_daemon_set =
+            |object: &DynamicObject| object.types.as_ref().is_some_and(|types| types.kind == "DaemonSet");
+        let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().cloned().partition(is_daemon_set);
+
+        let mut plan = Self::new(inventory, problems, others.iter().map(restore).collect(), next);
+        plan.replace_confined_pods(inventory, &daemon_sets);
+        plan.changes.extend(daemon_sets.iter().map(restore));
+        plan.changes.extend(Product::Ferrolb.take_all(&inventory.nodes, &format!("remove the label {LABEL}")));
+        plan.changes.push(Change::new(&backup.secret(namespace)?, "delete the backup", Verb::Delete));
+        Ok(plan)
     }
 
     fn new(inventory: &Inventory, problems: Vec<String>, changes: Vec<Change>, next: String) -> Self {
-        Self { found: overview(inventory), changes, problems, notes: Vec::new(), next }
+        Self { found: overview(inventory), changes, moves: 0..0, problems, notes: Vec::new(), next }
     }
 
     /// The plan as tables.
@@ -130,26 +240,15 @@ fn overview(inventory: &Inventory) -> Vec<(&'static str, String)> {
         ("MetalLB's speakers", speaker(metallb)),
         ("ferrolb's controller", controller(ferrolb)),
         ("ferrolb's speakers", speaker(ferrolb)),
+        ("nodes move", if inventory.moves_by_node() { "one at a time" } else { "all at once" }.to_owned()),
         ("custom resources", baseline.resources.len().to_string()),
         ("addresses", format!("{addresses} of {} Services", baseline.addresses.len())),
     ]
 }
 
-fn problems(inventory: &Inventory, options: &Options<'_>) -> Vec<String> {
-    let mut resources = inventory.configuration.resources.clone();
+fn problems(inventory: &Inventory) -> Vec<String> {
     let mut problems: Vec<String> = inventory.configuration.problems.iter().map(ToString::to_string).collect();
-    let (peers, advertisements) = (resources.bgp_peers.len(), resources.bgp_advertisements.len());
-    if options.without_bgp {
-        resources.bgp_peers.clear();
-        resources.bgp_advertisements.clear();
-    } else if peers + advertisements > 0 {
-        problems.push(format!(
-            "{peers} BGPPeers and {advertisements} BGPAdvertisements: the routes of a node are withdrawn from when MetalLB's speaker stops \
-             until ferrolb's has its sessions, which no test covers; --without-bgp continues anyway. Where MetalLB uses FRR-K8s, stop \
-             its DaemonSet too: as long as it runs, routers refuse the sessions of ferrolb"
-        ));
-    }
-    let parsed = parse(&resources);
+    let parsed = parse(&inventory.configuration.resources);
     problems.extend(parsed.strict().err().unwrap_or_default().iter().map(ToString::to_string));
     for (service, addresses) in &inventory.baseline.addresses {
         if parsed.config.pool_of(addresses).is_none() {
@@ -184,10 +283,10 @@ fn mismatch(inventory: &Inventory, workload: &DynamicObject) -> Option<String> {
         .then(|| format!("{name} serves other Services than MetalLB: install ferrolb with loadBalancerClass {class:?}"))
 }
 
-/// The next changes, in order: the backup first, and last the speakers, which announce the addresses.
+/// The changes before the speakers are replaced, in order.
 fn changes(inventory: &Inventory, options: &Options<'_>) -> Result<Vec<Change>, Failure> {
     let mut changes = Vec::new();
-    let Inventory { namespace, metallb, ferrolb, .. } = inventory;
+    let Inventory { namespace, metallb, .. } = inventory;
     if metallb.any().is_none() {
         return Ok(changes);
     }
@@ -223,12 +322,6 @@ fn changes(inventory: &Inventory, options: &Options<'_>) -> Result<Vec<Change>, 
             changes.push(Change::new(definition, what, Verb::Merge(json!({ "metadata": metadata }))));
         }
     }
-    if let Some(speaker) = metallb.speaker.as_ref().filter(|speaker| !is_stopped(speaker))
-        && ferrolb.speaker.is_some()
-    {
-        let what = "stop on all nodes: ferrolb's speakers start as soon as their ports are free";
-        changes.push(Change::new(speaker, what, Verb::Merge(stopped())));
-    }
     Ok(changes)
 }
 
@@ -260,8 +353,18 @@ fn stopped() -> Value {
     json!({ "spec": { "template": { "spec": { "nodeSelector": { STOPPED_LABEL: "true" } } } } })
 }
 
+/// Whether MetalLB's speakers may run on no node.
+pub(super) fn has_no_node(inventory: &Inventory) -> bool {
+    let is_unlabelled = inventory.nodes.iter().all(|node| Product::of(node) == Product::Ferrolb);
+    inventory
+        .metallb
+        .speaker
+        .as_ref()
+        .is_none_or(|speaker| is_stopped(speaker) || (is_confined(speaker) && is_unlabelled))
+}
+
 /// Whether a migration has stopped these speakers.
-pub(super) fn is_stopped(speaker: &DynamicObject) -> bool {
+fn is_stopped(speaker: &DynamicObject) -> bool {
     contains(&speaker.data, &stopped())
 }
 
@@ -277,8 +380,8 @@ fn next(inventory: &Inventory, options: &Options<'_>) -> String {
         let class = Some(inventory.class()).filter(|class| !class.is_empty());
         let class = class.map(|class| format!(" --set loadBalancerClass={class}")).unwrap_or_default();
         return format!(
-            "helm install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --set speaker.priorityClassName= \
-             (without --wait), then again: ferrolb migrate metallb --apply"
+            "helm install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --wait, \
+             then again: ferrolb migrate metallb --apply"
         );
     }
     if let Some(name) = &inventory.release_name {

@@ -7,8 +7,8 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 
-use super::ANSWER_TIMEOUT;
 use super::agent::AGENT;
+use crate::migrate::wait::ANSWER_TIMEOUT;
 use crate::speakers::{ExecError, Speaker, exec_program, speaker};
 
 /// The control sockets of the daemons for IPv4 and IPv6.

@@ -10,9 +10,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 
 use super::agent::AGENT;
-use super::inventory::{Compat, Inventory, has_left_bird, is_node_ready};
+use super::inventory::{Compat, Inventory, has_left_bird};
 use super::plan::Steps;
-use super::{ANSWER_TIMEOUT, Calico, bird};
+use super::{Calico, bird};
+use crate::migrate::objects::is_node_ready;
+use crate::migrate::wait::ANSWER_TIMEOUT;
 use crate::speakers::{CONCURRENCY, ExecError, exec, is_ready, speaker};
 
 /// Time after which an agent no longer counts as starting. BIRD waits for its peers for 240 s at most.

@@ -1,18 +1,15 @@
 //! The state of the cluster that a migration from Calico's BIRD depends on.
 
-use std::fmt::Debug;
-
 use ferrolb_api::labels::{BGP_DAEMON, DAEMON_BIRD};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use kube::api::{Api, ListParams};
-use kube::{Client, Resource, ResourceExt};
-use serde::de::DeserializeOwned;
+use kube::{Client, ResourceExt};
 
 use super::agent::{AGENT, Agent, COPY, LABEL, WITHOUT_BIRD};
 use super::operator::Installation;
 use crate::api_server::failed_to;
-use crate::migrate::objects::{get, installation};
+use crate::migrate::objects::{get, installation, list_typed};
 use crate::output::Failure;
 
 /// Component label that the chart puts on the speakers' DaemonSet.
@@ -43,7 +40,7 @@ pub(super) enum Compat {
 
 impl Inventory {
     pub(super) async fn read(client: &Client, namespace: Option<&str>) -> Result<Self, Failure> {
-        let daemon_sets = list(Api::<DaemonSet>::all(client.clone()), &ListParams::default()).await?;
+        let daemon_sets = list_typed(Api::<DaemonSet>::all(client.clone()), &ListParams::default()).await?;
         let named = |name: &str| daemon_sets.iter().find(|object| object.name_any() == name).cloned();
         let Some(daemon_set) = named(AGENT) else {
             return Err(Failure::BadInput(format!(
@@ -76,7 +73,7 @@ impl Inventory {
         }
 
         inventory.pods = inventory.read_pods(client, None).await?;
-        for node in list(Api::<Node>::all(client.clone()), &ListParams::default()).await? {
+        for node in list_typed(Api::<Node>::all(client.clone()), &ListParams::default()).await? {
             // Between two pods of an update a node has none. Windows nodes have another agent.
             let has_address = node.annotations().keys().any(|key| key.starts_with("projectcalico.org/IPv"));
             let is_linux = node.labels().get("kubernetes.io/os").is_none_or(|os| os == "linux");
@@ -91,7 +88,7 @@ impl Inventory {
     pub(super) async fn read_pods(&self, client: &Client, node: Option<&str>) -> Result<Vec<Pod>, Failure> {
         let mut params = ListParams::default().labels(&format!("{LABEL} in ({AGENT},{COPY})"));
         params.field_selector = node.map(|node| format!("spec.nodeName={node}"));
-        list(Api::namespaced(client.clone(), &self.namespace()), &params).await
+        list_typed(Api::namespaced(client.clone(), &self.namespace()), &params).await
     }
 
     /// Reads the pod of a node's speaker.
@@ -101,7 +98,7 @@ impl Inventory {
         let params =
             ListParams::default().labels(&format!("{COMPONENT}=speaker")).fields(&format!("spec.nodeName={node}"));
         let is_ours = |pod: &Pod| pod.owner_references().iter().any(|owner| owner.name == speaker.name_any());
-        Ok(list(api, &params).await?.into_iter().find(is_ours))
+        Ok(list_typed(api, &params).await?.into_iter().find(is_ours))
     }
 
     /// The namespace of Calico's agent.
@@ -152,12 +149,6 @@ pub(super) fn has_left_bird(node: &Node) -> bool {
     label(node).is_some_and(|label| WITHOUT_BIRD.contains(&label))
 }
 
-/// Whether the condition `Ready` of a node is true.
-pub(super) fn is_node_ready(node: &Node) -> bool {
-    let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
 pub(super) fn is_copy(pod: &Pod) -> bool {
     pod.labels().get(LABEL).is_some_and(|label| label == COPY)
 }
@@ -166,12 +157,4 @@ fn has_flag(daemon_set: &DaemonSet, flag: &str) -> bool {
     let pod = daemon_set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let containers = pod.into_iter().flat_map(|pod| &pod.containers);
     containers.flat_map(|container| container.args.iter().flatten()).any(|argument| argument.starts_with(flag))
-}
-
-async fn list<K>(api: Api<K>, params: &ListParams) -> Result<Vec<K>, Failure>
-where
-    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
-{
-    let listed = api.list(params).await;
-    Ok(listed.map_err(|error| Failure::Failed(failed_to(&format!("list {}", K::plural(&())), &error)))?.items)
 }

@@ -28,17 +28,15 @@ use kube::{Client, ResourceExt};
 
 use self::baseline::Baseline;
 use self::checks::Cluster;
-use self::inventory::{Compat, Inventory, has_left_bird, is_node_ready};
+use self::inventory::{Compat, Inventory, has_left_bird};
 use self::node::Move;
 use self::plan::Steps;
 use self::resources::Configuration;
-use super::objects::{Change, display_name};
-use super::{CHECK_INTERVAL, clock};
+use super::wait::{apply, wait_until};
 use crate::api_server::ApiServerArgs;
+use crate::migrate::objects::is_node_ready;
 use crate::output::{Failure, Printer, remark};
 
-/// Time for a speaker or BIRD to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for a difference to pass: a speaker reads a copied Secret, or BIRD a new block.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
@@ -221,39 +219,4 @@ impl Calico {
     const fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout)
     }
-}
-
-async fn apply(client: &Client, changes: &[Change]) -> Result<(), Failure> {
-    for change in changes {
-        change.apply(client).await?;
-        remark(format_args!("{}: done ({})", display_name(&change.object), change.what));
-    }
-    Ok(())
-}
-
-/// Repeats a check until it finds nothing missing. After `limit`, returns what is still missing, [`indented`].
-async fn wait_until(
-    limit: Duration,
-    mut check: impl AsyncFnMut() -> Result<Vec<String>, Failure>,
-) -> Result<(), String> {
-    let began = clock();
-    loop {
-        // A request that hangs must not delay the return of a node.
-        let patience = limit.saturating_sub(began.elapsed()) + ANSWER_TIMEOUT + CHECK_INTERVAL;
-        let missing = match tokio::time::timeout(patience, Box::pin(check())).await {
-            Ok(Ok(missing)) if missing.is_empty() => return Ok(()),
-            Ok(Ok(missing)) => missing,
-            Ok(Err(failure)) => vec![failure.to_string()],
-            Err(_elapsed) => vec!["the API server does not answer".to_owned()],
-        };
-        if began.elapsed() > limit {
-            return Err(indented(&missing));
-        }
-        tokio::time::sleep(CHECK_INTERVAL).await;
-    }
-}
-
-/// Sentences on lines of their own, to follow a colon.
-fn indented(sentences: &[String]) -> String {
-    format!("\n  {}", sentences.join("\n  "))
 }

@@ -16,12 +16,12 @@ use serde_json::json;
 
 use super::agent::{AGENT, COPY};
 use super::baseline::{ANNOTATION, Baseline, blocks_of};
+use super::bird;
 use super::checks::{Cluster, running_since};
-use super::inventory::{has_left_bird, is_copy, is_node_ready};
+use super::inventory::{has_left_bird, is_copy};
 use super::plan::set_label;
-use super::{bird, indented, wait_until};
-use crate::migrate::objects::{Change, Verb, reference};
-use crate::migrate::{CHECK_INTERVAL, clock};
+use crate::migrate::objects::{Change, Verb, is_node_ready, reference};
+use crate::migrate::wait::{CHECK_INTERVAL, clock, indented, wait_until};
 use crate::output::{Failure, remark};
 use crate::speakers::{ExecError, is_ready};
 

@@ -6,9 +6,9 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::baseline::{ANNOTATION, Baseline};
-use super::inventory::{Compat, Inventory, has_left_bird, is_node_ready, label};
+use super::inventory::{Compat, Inventory, has_left_bird, label};
 use super::resources::Configuration;
-use crate::migrate::objects::{Change, Verb, display_name, reference};
+use crate::migrate::objects::{Change, Verb, display_name, is_node_ready, reference};
 use crate::migrate::plan::Plan;
 
 const AGAIN: &str = "ferrolb migrate calico --apply";
@@ -155,6 +155,7 @@ impl Steps {
         Plan {
             found: found(inventory, configuration),
             changes,
+            moves: self.before.len()..self.before.len() + self.nodes.len(),
             problems: self.problems.clone(),
             notes: self.notes.clone(),
             next: self.next.clone(),

@@ -1,0 +1,133 @@
+//! What the routers would lose, named before anything changes.
+
+use std::net::IpAddr;
+
+use ferrolb_config::PeerEndpoint;
+use ferrolb_source::ObjectKey;
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::core::GroupVersionKind;
+use kube::{Client, ResourceExt};
+use serde_json::Value;
+
+use super::routes::Speakers;
+use crate::migrate::inventory::Inventory;
+use crate::migrate::label::Product;
+use crate::migrate::objects::{display_name, get, list, resource, text, variable};
+use crate::output::Failure;
+
+/// The losses of a move of all nodes, or of one, to a product. Differences that may cost nothing go to `notes`.
+pub(in crate::migrate) async fn check(
+    client: &Client,
+    inventory: &Inventory,
+    to: Product,
+    only: Option<&str>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<String>, Failure> {
+    let mut losses = Vec::new();
+    let mut speakers = Speakers::read(client, inventory).await?;
+    if to == Product::Ferrolb {
+        losses.extend(frr_configuration(client, inventory).await?);
+        notes.extend(peer_notes(inventory, &speakers));
+    }
+    if to == Product::Ferrolb && inventory.advertises() && !inventory.moves_by_node() {
+        losses.push(
+            "Services use layer 2 too, so all nodes move at once, and the routers have no path for some seconds"
+                .to_owned(),
+        );
+    }
+
+    for node in &inventory.nodes {
+        let name = node.name_any();
+        if only.is_some_and(|only| only != name) || inventory.pods_on(&name, to.other()).is_empty() {
+            continue;
+        }
+        if to == Product::Ferrolb {
+            losses.extend(unplanned(inventory, &speakers, &name));
+        }
+        if inventory.moves_by_node() {
+            losses.extend(speakers.last_paths(node).await);
+        }
+    }
+    Ok(losses)
+}
+
+/// What MetalLB's `ServiceBGPStatus` objects list for a node, and ferrolb would not advertise.
+fn unplanned(inventory: &Inventory, speakers: &Speakers<'_>, node: &str) -> Vec<String> {
+    let plan = speakers.plan(node, Product::Ferrolb);
+    let mut losses = Vec::new();
+    for status in inventory.bgp_statuses.iter().filter(|status| text(status, "/status/node") == node) {
+        let key = ObjectKey::new(text(status, "/status/serviceNamespace"), text(status, "/status/serviceName"));
+        let Some(service) = speakers.cluster.services.get(&key) else { continue };
+
+        let names = status.data.pointer("/status/peers").and_then(Value::as_array).into_iter().flatten();
+        for peer in names.filter_map(|name| speakers.config.peers.get(name.as_str()?)) {
+            // MetalLB also lists the peers that lack the address family.
+            let is_carried =
+                |address: &IpAddr| if address.is_ipv4() { peer.carries_ipv4() } else { peer.carries_ipv6() };
+            let is_planned =
+                plan.services.get(&key).is_some_and(|planned| planned.peers.iter().any(|name| **name == peer.name));
+            if !is_planned && service.ingress.iter().any(is_carried) {
+                losses.push(format!(
+                    "MetalLB advertises Service {key} from {node} to BGPPeer {}, and ferrolb would not; compare \
+                     speaker.ignoreExcludeLB, or ask `ferrolb plan` for the reason",
+                    peer.name
+                ));
+            }
+        }
+    }
+    losses
+}
+
+/// Configuration that only FRR reads (MetalLB 0.16.1: `bgpExtrasConfigName`, and `ConfigName` for the objects that speakers write).
+async fn frr_configuration(client: &Client, inventory: &Inventory) -> Result<Vec<String>, Failure> {
+    let extras = get(client, &resource::<ConfigMap>(), Some(&inventory.namespace), "bgpextras").await?;
+    let mut objects = Vec::from_iter(extras.filter(|map| !text(map, "/data/extras").trim().is_empty()));
+
+    if let Some(frr) = &inventory.metallb.frr {
+        let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("frrk8s.metallb.io", "v1beta1", "FRRConfiguration"));
+        for object in list(client, &kind, frr.namespace().as_deref(), &ListParams::default()).await? {
+            let node = text(&object, "/spec/nodeSelector/matchLabels/kubernetes.io~1hostname");
+            if object.name_any() != format!("metallb-{node}") {
+                objects.push(object);
+            }
+        }
+    }
+
+    let loss = |object: &DynamicObject| {
+        format!(
+            "{} configures FRR, which stops with MetalLB; express it with BGPPeers and BGPPeerOptions, or delete it",
+            display_name(object)
+        )
+    };
+    Ok(objects.iter().map(loss).collect())
+}
+
+fn peer_notes(inventory: &Inventory, speakers: &Speakers<'_>) -> Vec<String> {
+    let mode = inventory
+        .metallb
+        .speaker
+        .as_ref()
+        .and_then(|speaker| variable(speaker, "METALLB_BGP_TYPE"))
+        .unwrap_or("native");
+    let mut notes = Vec::new();
+    for (name, peer) in &speakers.config.peers {
+        if mode == "frr-k8s" && (peer.source_address.is_some() || peer.local_asn.is_some()) {
+            notes.push(format!(
+                "BGPPeer {name}: ferrolb applies sourceAddress and localASN, which MetalLB ignores with FRR-K8s"
+            ));
+        }
+
+        // Nodes do not publish their subnets, so this is a guess.
+        let PeerEndpoint::Address(address) = peer.endpoint else { continue };
+        let Ok(subnet) = IpNet::new(address, if address.is_ipv4() { 24 } else { 64 }) else { continue };
+        let is_near = speakers.cluster.nodes.values().any(|node| node.addresses().any(|own| subnet.contains(&own)));
+        if mode == "native" && !peer.is_multihop() && !is_near {
+            notes.push(format!(
+                "BGPPeer {name}: if {address} is several hops away, set ebgpMultiHop, which MetalLB's native mode does not need"
+            ));
+        }
+    }
+    notes
+}

@@ -10,19 +10,20 @@
 //!
 //! | layer | module |
 //! | --- | --- |
-//! | bytes | [`wire`] |
+//! | bytes | [`wire`], [`frame`] |
 //! | decisions | [`session`] |
 //! | edges | `driver`: sockets, clock, a real-time thread, demultiplexing |
 //!
 //! The first two never read a clock, open a socket or draw an unseeded random number; they build without the feature
 //! `driver`.
 //!
-//! Asynchronous mode only. A peer may use Demand mode. Authentication and the Echo function are not supported: packets with
-//! authentication are discarded, and Required Min Echo RX is 0.
+//! Asynchronous mode only. A peer may use Demand mode. Packets with authentication are discarded. The Echo function
+//! works in single-hop sessions over IPv4.
 
 pub mod driver;
+pub mod frame;
 pub mod session;
 pub mod wire;
 
-pub use self::session::{Config, Counters, DownCause, Input, Output, Session, Status, Timers};
+pub use self::session::{Config, Counters, DownCause, EchoEvent, EchoState, Input, Output, Session, Status, Timers};
 pub use self::wire::{Diagnostic, State};

@@ -11,6 +11,9 @@ pub const LEN: usize = 24;
 /// UDP port of single-hop sessions (RFC 5881 section 4).
 pub const SINGLE_HOP_PORT: u16 = 3784;
 
+/// UDP port of echo packets (RFC 5881 section 4).
+pub const ECHO_PORT: u16 = 3785;
+
 /// UDP port of multihop sessions (RFC 5883 section 5).
 pub const MULTIHOP_PORT: u16 = 4784;
 

@@ -35,11 +35,11 @@ pub struct BFDProfileSpec {
     #[schemars(with = "Option<i32>", range(min = 2, max = 255))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detect_multiplier: Option<u32>,
-    /// Interval of echo packets, in milliseconds, 10 to 60000. No effect: ferrolb sends none.
+    /// Shortest interval of echo packets in both directions, in milliseconds, 10 to 60000.
     #[schemars(with = "Option<i32>", range(min = 10, max = 60000))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo_interval: Option<u32>,
-    /// Whether to use the echo function (RFC 5880 section 6.4). No effect: ferrolb does not implement it.
+    /// Whether the node sends echo packets (RFC 5880 section 6.4). Only for single-hop sessions over IPv4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo_mode: Option<bool>,
     /// Whether to wait for the peer's first control packet before sending any; absent: no.

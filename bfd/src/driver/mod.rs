@@ -19,7 +19,8 @@
 //! enforces `IP_MINTTL` for TCP only. A packet belongs to the session that its Your Discriminator names, else to that of
 //! its sender, interface and destination; in both cases these must agree.
 //!
-//! Needs no capability; `CAP_SYS_NICE` for the real-time priority, `CAP_NET_RAW` before Linux 5.7 for interfaces and VRFs.
+//! Needs no capability; `CAP_SYS_NICE` for the real-time priority, `CAP_NET_RAW` for echo packets, and before Linux 5.7 for
+//! interfaces and VRFs.
 //!
 //! Without the feature `driver`, this module has only the plain data that goes in and out, and builds on every system.
 #![cfg_attr(
@@ -33,6 +34,8 @@ mod peer;
 
 #[cfg(feature = "driver")]
 mod demux;
+#[cfg(feature = "driver")]
+mod echo_sockets;
 #[cfg(feature = "driver")]
 mod handle;
 #[cfg(feature = "driver")]

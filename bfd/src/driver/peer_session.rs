@@ -6,15 +6,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::demux::{Discard, Endpoint};
+use super::demux::{Discard, Endpoint, PacketInfo};
+use super::echo_sockets::EchoSockets;
 use super::error::SocketError;
 use super::log::Log;
 use super::peer::{Parameters, Peer};
 use super::receiver::ReceiverKey;
 use super::sender::Sender;
 use super::sys::{device_index, io_error};
-use crate::session::{DownCause, Input, Output, Session, Status};
-use crate::wire::{LEN, Packet, State};
+use crate::frame::Frame;
+use crate::session::{DownCause, EchoEvent, Input, Output, Session, Status};
+use crate::wire::{ECHO_PORT, LEN, Packet, State, TTL};
 
 /// A session with its sockets.
 #[derive(Debug)]
@@ -35,6 +37,10 @@ pub(super) struct PeerSession {
     /// Kernel index of the peer's VRF device, if it names one that exists.
     vrf_index: Option<u32>,
     sender: Option<Sender>,
+    /// Index of the link on which the last control packet arrived.
+    link: u32,
+    /// A recent control packet of the peer, which has the addresses for echo packets.
+    control_frame: Option<Frame>,
 }
 
 impl PeerSession {
@@ -50,23 +56,54 @@ impl PeerSession {
             ending: false,
             vrf_index: None,
             sender: None,
+            link: 0,
+            control_frame: None,
         };
         session.update_devices();
         session
     }
 
-    /// Handles a packet of the peer. A session that is not up adopts the type of the packet: `multihop` or single-hop.
+    /// Handles a packet of the peer. A session that is not up adopts the type of the packet: multihop or single-hop.
     ///
     /// # Errors
     /// When the session is up and of the other type. Otherwise a packet from beyond the link could bring down a
     /// single-hop session.
-    pub(super) fn receive(&mut self, now: Instant, multihop: bool, packet: &Packet) -> Result<(), Discard> {
-        if self.session.state() == State::Up && multihop != self.multihop {
+    pub(super) fn receive(&mut self, now: Instant, info: &PacketInfo<'_>, packet: &Packet) -> Result<(), Discard> {
+        if self.session.state() == State::Up && info.multihop != self.multihop {
             return Err(Discard::Mismatched);
         }
-        self.multihop = multihop;
+        self.multihop = info.multihop;
+        self.link = info.interface;
         self.session.handle(now, Input::Received(packet));
         Ok(())
+    }
+
+    /// The link for echo packets; `None`: the session can have none.
+    pub(super) fn echo_link(&self) -> Option<u32> {
+        let Endpoint { peer, parameters, .. } = &self.endpoint;
+        let is_supported = peer.address.is_ipv4() && !self.multihop && !parameters.session.echo_interval.is_zero();
+        (is_supported && self.session.state() == State::Up).then_some(self.link)
+    }
+
+    /// Handles a frame on the [link](Self::echo_link) that has this session's discriminator.
+    pub(super) fn receive_own_frame(&mut self, now: Instant, frame: &Frame) {
+        if frame.port == ECHO_PORT {
+            self.session.handle(now, Input::Echo(EchoEvent::Returned));
+        } else if frame.ttl == TTL && frame.source == self.endpoint.peer.address {
+            self.control_frame = Some(*frame);
+            self.session.handle(now, Input::EchoPossible);
+        }
+    }
+
+    /// Handles any other echo packet on that link, which may be the peer's.
+    pub(super) fn receive_other_frame(&mut self, now: Instant, frame: &Frame) {
+        let Some(control) = self.control_frame else { return };
+        let macs = (frame.source_mac, frame.destination_mac);
+        if macs == (control.source_mac, control.destination_mac) {
+            self.session.handle(now, Input::Echo(EchoEvent::Arrived));
+        } else if macs == (control.destination_mac, control.source_mac) {
+            self.session.handle(now, Input::Echo(EchoEvent::LoopedBack));
+        }
     }
 
     pub(super) fn configure(&mut self, now: Instant, parameters: Parameters) {
@@ -134,6 +171,7 @@ impl PeerSession {
         port: Option<u16>,
         used_ports: &BTreeSet<u16>,
         receiver_error: Option<&Arc<SocketError>>,
+        echo_sockets: &EchoSockets,
         log: &mut Log,
     ) -> bool {
         // Reported at once, since a passive session has no packet to send.
@@ -148,6 +186,11 @@ impl PeerSession {
                     let Some(port) = port else { continue };
                     let error = self.send(&packet, port, used_ports).err().map(Arc::new);
                     changed |= self.set_error(error.or_else(|| receiver_error.map(Arc::clone)), log);
+                }
+                Output::SendEcho => {
+                    if let Some(control) = &self.control_frame {
+                        echo_sockets.send(self.link, &control.echo());
+                    }
                 }
                 Output::StateChanged(from) => {
                     changed = true;

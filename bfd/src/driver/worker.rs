@@ -15,6 +15,7 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 
 use super::demux::{self, Discard};
+use super::echo_sockets::EchoSockets;
 use super::error::SocketError;
 use super::handle::Spec;
 use super::log::Log;
@@ -23,7 +24,7 @@ use super::peer::{Parameters, Peer};
 use super::peer_session::PeerSession;
 use super::receiver::{Receiver, ReceiverKey};
 use crate::session::Session;
-use crate::wire::{MULTIHOP_PORT, SINGLE_HOP_PORT, State};
+use crate::wire::{ECHO_PORT, MULTIHOP_PORT, SINGLE_HOP_PORT, State};
 
 /// Maximum number of datagrams read from one socket per iteration: more than its buffer holds, so that all that arrived
 /// before is read.
@@ -47,6 +48,7 @@ pub(super) struct Worker {
     /// Sessions by discriminator.
     sessions: BTreeMap<u32, PeerSession>,
     receivers: BTreeMap<ReceiverKey, Result<Receiver, Arc<SocketError>>>,
+    echo_sockets: EchoSockets,
     discarded: DiscardCounters,
     pub(super) realtime: bool,
     stalls: u64,
@@ -78,6 +80,7 @@ impl Worker {
             log,
             sessions: BTreeMap::new(),
             receivers: BTreeMap::new(),
+            echo_sockets: EchoSockets::default(),
             discarded: DiscardCounters::default(),
             realtime: false,
             stalls: 0,
@@ -108,6 +111,7 @@ impl Worker {
         self.apply(now);
         self.tick(now);
         self.receive();
+        self.receive_frames();
         for session in self.sessions.values_mut() {
             session.session.handle_deadline(now);
         }
@@ -124,6 +128,7 @@ impl Worker {
         waiting.push(PollFd::new(self.waker.as_fd(), PollFlags::POLLIN));
         let open = self.receivers.values().filter_map(|receiver| receiver.as_ref().ok());
         waiting.extend(open.map(|receiver| PollFd::new(receiver.as_fd(), PollFlags::POLLIN)));
+        waiting.extend(self.echo_sockets.descriptors().map(|socket| PollFd::new(socket, PollFlags::POLLIN)));
         // After an error (a signal) an extra iteration does no harm.
         let _interrupted = ppoll(&mut waiting, timeout, None);
     }
@@ -277,7 +282,7 @@ impl Worker {
                     // Read the clock again: this thread may have stalled since the iteration began.
                     let now = (self.clock)();
                     let session = self.sessions.get_mut(&discriminator).ok_or(Discard::UnknownDiscriminator)?;
-                    session.receive(now, key.multihop, &packet)
+                    session.receive(now, &info, &packet)
                 });
                 if let Err(reason) = received {
                     self.discarded.count(reason);
@@ -286,6 +291,23 @@ impl Worker {
         }
         for key in failed {
             self.open(key);
+        }
+    }
+
+    fn receive_frames(&mut self) {
+        let links = self.sessions.values().filter_map(PeerSession::echo_link).collect();
+        self.echo_sockets.set_links(&links, &mut self.log);
+
+        for (link, frame) in self.echo_sockets.receive() {
+            let now = (self.clock)();
+            let is_on_link = |session: &&mut PeerSession| session.echo_link() == Some(link);
+            if let Some(session) = self.sessions.get_mut(&frame.discriminator).filter(is_on_link) {
+                session.receive_own_frame(now, &frame);
+            } else if frame.port == ECHO_PORT {
+                for session in self.sessions.values_mut().filter(is_on_link) {
+                    session.receive_other_frame(now, &frame);
+                }
+            }
         }
     }
 
@@ -302,8 +324,13 @@ impl Worker {
                 if session.multihop { (self.multihop_port, multihop) } else { (self.single_hop_port, single_hop) };
             // Which port a session uses is not known before it is up.
             let error = if session.session.state() == State::Up { own } else { single_hop.or(multihop) };
-            self.changed |=
-                session.handle_outputs(Some(port).filter(|_| own.is_none()), &used_ports, error, &mut self.log);
+            self.changed |= session.handle_outputs(
+                Some(port).filter(|_| own.is_none()),
+                &used_ports,
+                error,
+                &self.echo_sockets,
+                &mut self.log,
+            );
             used_ports.extend(session.source_port());
         }
         self.sessions.retain(|_, session| !(session.ending && session.session.is_over()));

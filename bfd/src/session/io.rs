@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::echo::{EchoEvent, EchoState};
 use super::intervals::MinIntervals;
 use crate::wire::{Diagnostic, LEN, Packet, State};
 
@@ -18,12 +19,23 @@ pub struct Config {
     pub detect_multiplier: u8,
     /// Passive role: no packet is sent before the first one of the peer (RFC 5880 section 6.1). Default false.
     pub passive: bool,
+    /// Shortest interval of echo packets, in both directions. Default zero: none are sent, and the peer is asked to send none.
+    pub echo_interval: Duration,
+    /// Whether to send echo packets. Default false.
+    pub echo_mode: bool,
 }
 
 impl Default for Config {
     fn default() -> Self {
         let interval = Duration::from_millis(300);
-        Self { transmit_interval: interval, receive_interval: interval, detect_multiplier: 3, passive: false }
+        Self {
+            transmit_interval: interval,
+            receive_interval: interval,
+            detect_multiplier: 3,
+            passive: false,
+            echo_interval: Duration::ZERO,
+            echo_mode: false,
+        }
     }
 }
 
@@ -39,6 +51,10 @@ impl Config {
 pub enum Input<'a> {
     /// A packet for this session arrived.
     Received(&'a Packet),
+    /// Echo packets can be sent and seen on the link, until the session goes down.
+    EchoPossible,
+    /// An echo packet was seen on the link.
+    Echo(EchoEvent),
     /// The settings changed. While the session is up, new intervals are negotiated in a Poll Sequence.
     Configured(Config),
     /// Hold the session in AdminDown, and signal that to the peer.
@@ -52,6 +68,8 @@ pub enum Input<'a> {
 pub enum Output {
     /// Send this packet.
     Send([u8; LEN]),
+    /// Send an echo packet.
+    SendEcho,
     /// The state has changed; holds the previous state.
     StateChanged(State),
 }
@@ -61,6 +79,8 @@ pub enum Output {
 pub enum DownCause {
     /// No packet arrived for the detection time.
     DetectionTimeExpired,
+    /// Echo packets, which used to return, no longer do.
+    EchoFailed,
     /// The peer signalled Down: it does not receive our packets.
     NeighborSignaled,
     /// The peer has ended its session, or begun another one. Its packets arrive, so that says nothing about the path.
@@ -74,7 +94,7 @@ pub enum DownCause {
 impl DownCause {
     /// Whether the path or the peer has failed, so that protocols that rely on the session must act.
     pub fn is_failure(self) -> bool {
-        matches!(self, Self::DetectionTimeExpired | Self::NeighborSignaled)
+        matches!(self, Self::DetectionTimeExpired | Self::EchoFailed | Self::NeighborSignaled)
     }
 }
 
@@ -85,6 +105,10 @@ pub struct Counters {
     pub received: u64,
     /// Control packets sent.
     pub sent: u64,
+    /// Echo packets that have returned.
+    pub echo_received: u64,
+    /// Echo packets sent.
+    pub echo_sent: u64,
     /// Changes to Up.
     pub ups: u64,
     /// Changes from Up.
@@ -141,6 +165,10 @@ pub struct Status {
     pub remote_discriminator: u32,
     /// Negotiated timers. `None` while no packets arrive.
     pub negotiated: Option<Timers>,
+    /// The echo packets of this system.
+    pub echo: EchoState,
+    /// The echo packets of the peer.
+    pub remote_echo: EchoState,
     /// Counters.
     pub counters: Counters,
 }

@@ -3,6 +3,7 @@
 //! Pure: packets and times go in, packets and changes of state come out. Finding the session of a packet is up to the
 //! caller.
 
+mod echo;
 mod intervals;
 mod io;
 
@@ -17,6 +18,8 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+pub use self::echo::{EchoEvent, EchoState};
+use self::echo::{Loopback, Transmitter};
 use self::intervals::Intervals;
 pub use self::io::{Config, Counters, DownCause, Input, Output, Status, Timers};
 use crate::wire::{Diagnostic, Packet, State};
@@ -64,6 +67,10 @@ pub struct Session {
     signal_until: Option<Instant>,
     /// Start of the current [`EXTRA_WINDOW`], and the extra packets sent in it.
     extra: (Option<Instant>, u8),
+    /// Whether [`Input::EchoPossible`] has come since the session is up.
+    is_echo_possible: bool,
+    echo: Transmitter,
+    loopback: Loopback,
     counters: Counters,
     outputs: VecDeque<Output>,
 }
@@ -87,6 +94,9 @@ impl Session {
             last_received: None,
             signal_until: None,
             extra: (None, 0),
+            is_echo_possible: false,
+            echo: Transmitter::default(),
+            loopback: Loopback::default(),
             counters: Counters::default(),
             outputs: VecDeque::new(),
         };
@@ -102,7 +112,17 @@ impl Session {
             Input::Configured(config) => self.configure(now, config),
             Input::Disable => self.disable(now),
             Input::Enable => self.enable(now),
+            Input::EchoPossible => self.is_echo_possible = true,
+            Input::Echo(EchoEvent::Returned) => {
+                self.counters.echo_received += 1;
+                self.echo.receive();
+            }
+            // The withdrawal of the offer may have been lost.
+            Input::Echo(EchoEvent::Arrived) if self.loopback.state() == EchoState::Lost => self.transmit_extra(now),
+            Input::Echo(EchoEvent::Arrived) => self.loopback.arrive(now),
+            Input::Echo(EchoEvent::LoopedBack) => self.loopback.leave(),
         }
+        self.update_echo(now);
     }
 
     /// Handles expired timers. Every packet that arrived before `now` must have been handled: otherwise a peer may be
@@ -110,6 +130,12 @@ impl Session {
     pub fn handle_deadline(&mut self, now: Instant) {
         if self.expires().is_some_and(|at| at <= now) {
             self.expire(now);
+        }
+        if self.echo.deadline().is_some_and(|at| at <= now) {
+            self.transmit_echo(now);
+        }
+        if self.loopback.handle_deadline(now) {
+            self.transmit_extra(now);
         }
         if self.signal_until.is_some_and(|until| until <= now) {
             self.signal_until = None;
@@ -127,7 +153,10 @@ impl Session {
 
     /// Time of the next [`handle_deadline`](Self::handle_deadline).
     pub fn next_deadline(&self) -> Option<Instant> {
-        [self.due, self.expires(), self.signal_until].into_iter().flatten().min()
+        [self.due, self.expires(), self.signal_until, self.echo.deadline(), self.loopback.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// The next output, until `None`.
@@ -184,6 +213,8 @@ impl Session {
                 remote_detect_multiplier: self.remote.detect_multiplier,
                 polling: self.intervals.is_polling(),
             }),
+            echo: self.echo.state,
+            remote_echo: self.loopback.state(),
             counters: self.counters,
         }
     }
@@ -218,6 +249,9 @@ impl Session {
                 self.enter(now, State::Down, Diagnostic::NeighborSignaledDown, Some(DownCause::NeighborAdminDown));
             }
             (State::Up, State::Down) => {
+                if packet.diagnostic == Diagnostic::EchoFailed {
+                    self.loopback.refuse();
+                }
                 let cause = if ended { DownCause::NeighborEnded } else { DownCause::NeighborSignaled };
                 self.enter(now, State::Down, Diagnostic::NeighborSignaledDown, Some(cause));
             }
@@ -312,7 +346,30 @@ impl Session {
                 self.intervals.reset();
             }
         }
+        self.update_echo(now);
         self.outputs.push_back(Output::StateChanged(from));
+    }
+
+    /// Starts or stops both directions of the Echo function (RFC 5880 section 6.8.9).
+    fn update_echo(&mut self, now: Instant) {
+        self.is_echo_possible &= self.state == State::Up && !self.config.echo_interval.is_zero();
+        self.loopback.set_possible(now, self.is_echo_possible);
+
+        let required = micros(self.remote.required_min_echo_rx);
+        let sends = self.is_echo_possible && self.config.echo_mode && !required.is_zero();
+        self.echo.set_interval(now, sends.then(|| required.max(self.config.echo_interval)));
+    }
+
+    /// Sends an echo packet, or goes down because the earlier ones have not returned (RFC 5880 section 6.8.5).
+    fn transmit_echo(&mut self, now: Instant) {
+        if self.echo.transmit(now, self.config.detect_multiplier) {
+            self.counters.echo_sent += 1;
+            self.outputs.push_back(Output::SendEcho);
+            return;
+        }
+        self.enter(now, State::Down, Diagnostic::EchoFailed, Some(DownCause::EchoFailed));
+        self.transmit_extra(now);
+        self.schedule(now);
     }
 
     /// Whether periodic packets are sent (RFC 5880 section 6.8.7).
@@ -362,6 +419,7 @@ impl Session {
 
     fn send(&mut self, is_final: bool) {
         let advertised = self.intervals.advertised();
+        let echo_interval = self.loopback.interval(self.config.echo_interval);
         let packet = Packet {
             diagnostic: self.diagnostic,
             state: self.state,
@@ -374,7 +432,7 @@ impl Session {
             your_discriminator: self.remote.my_discriminator,
             desired_min_tx: advertised.tx,
             required_min_rx: advertised.rx,
-            required_min_echo_rx: 0,
+            required_min_echo_rx: u32::try_from(echo_interval.as_micros()).unwrap_or(u32::MAX),
         };
         self.counters.sent += 1;
         self.outputs.push_back(Output::Send(packet.encode()));

@@ -88,7 +88,7 @@ fn config(rng: &mut StdRng) -> Config {
     let intervals = [50, 100, 300, 1000, 2000];
     let mut interval = || Duration::from_millis(intervals[rng.random_range(0..intervals.len())]);
     let (transmit_interval, receive_interval) = (interval(), interval());
-    Config { transmit_interval, receive_interval, detect_multiplier: rng.random_range(3..6), passive: false }
+    Config { transmit_interval, receive_interval, detect_multiplier: rng.random_range(3..6), ..Config::default() }
 }
 
 fn run(seed: u64) {

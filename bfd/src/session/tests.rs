@@ -458,3 +458,41 @@ fn packets_that_are_sent_too_late_are_counted() {
     fixture.session.handle_deadline(fixture.now);
     assert_eq!(fixture.session.status().counters.late, 1);
 }
+
+/// Runs an echoing session for a step of 50 ms for each of `returns`, which says whether that step's packet comes back.
+fn echo_with(returns: impl IntoIterator<Item = bool>) -> Fixture {
+    let mut fixture = Fixture::settled(Config { echo_mode: true, echo_interval: ms(50), ..config(50) });
+    for returns in returns {
+        fixture.receive(Packet { required_min_echo_rx: 50_000, ..from_peer(State::Up) });
+        fixture.session.handle(fixture.now, Input::EchoPossible);
+        fixture.session.handle_deadline(fixture.now);
+        if returns {
+            fixture.session.handle(fixture.now, Input::Echo(EchoEvent::Returned));
+        }
+        fixture.now += ms(50);
+    }
+    fixture
+}
+
+proptest::proptest! {
+    #[test]
+    fn lost_echo_packets_are_a_failure_only_after_twenty_have_returned(returned in 0_usize..40, lost in 0_usize..6) {
+        let status = echo_with([vec![true; returned], vec![false; lost], vec![true]].concat()).session.status();
+        assert_eq!(status.cause, (returned >= 20 && lost >= 3).then_some(DownCause::EchoFailed));
+    }
+}
+
+#[test]
+fn a_peer_whose_echo_function_has_failed_gets_no_further_offer() {
+    let mut fixture = echo_with([true; 70]);
+    let offer = |fixture: &mut Fixture| {
+        fixture.session.handle(fixture.now, Input::EchoPossible);
+        fixture.session.handle(fixture.now, Input::Received(&Packet { poll: true, ..from_peer(State::Init) }));
+        fixture.sent().pop().unwrap().required_min_echo_rx
+    };
+    assert_eq!(offer(&mut fixture), 50_000);
+
+    fixture.receive(Packet { diagnostic: Diagnostic::EchoFailed, ..from_peer(State::Down) });
+    fixture.receive(from_peer(State::Init));
+    assert_eq!((offer(&mut fixture), fixture.session.state()), (0, State::Up));
+}

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use ferrolb_bfd::frame::Frame;
 use ferrolb_bfd::wire::{LEN, Packet};
-use ferrolb_bfd::{Config, Input, Output, Session, State};
+use ferrolb_bfd::{Config, EchoEvent, Input, Output, Session, State};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -22,6 +23,19 @@ fn corpus() -> Vec<Vec<u8>> {
     let mut long = plain(0xc0, OWN);
     long.extend([0; 40]);
     all.push(long);
+    let address = [192, 0, 2, 1].into();
+    all.push(
+        Frame {
+            destination_mac: [2; 6],
+            source_mac: [4; 6],
+            source: address,
+            destination: address,
+            ttl: 255,
+            port: 3784,
+            discriminator: OWN,
+        }
+        .echo(),
+    );
     all
 }
 
@@ -90,6 +104,15 @@ fn mutated_packets_do_no_harm() {
         done += 1;
         let bytes = mutated(&corpus, &mut rng);
         taken += u64::from(one(&mut session, now, &bytes));
+        if let Some(frame) = Frame::decode(&bytes) {
+            assert_eq!(Frame::decode(&frame.echo()).map(|echo| echo.discriminator), Some(frame.discriminator));
+            session.handle(now, Input::EchoPossible);
+            session.handle(
+                now,
+                Input::Echo([EchoEvent::Returned, EchoEvent::Arrived, EchoEvent::LoopedBack][rng.random_range(0..3)]),
+            );
+            assert!(drain(&mut session) <= 1, "an echo packet led to several control packets");
+        }
         if rng.random_ratio(1, 8) {
             now += Duration::from_micros(rng.random_range(0..100_000));
             session.handle_deadline(now);
@@ -99,7 +122,12 @@ fn mutated_packets_do_no_harm() {
         if done % 4096 == 0 {
             ups += session.status().counters.ups;
             let passive = rng.random();
-            session = Session::new(now, Config { passive, ..Config::default() }, OWN, rng.random());
+            session = Session::new(
+                now,
+                Config { passive, echo_mode: true, echo_interval: Duration::from_millis(50), ..Config::default() },
+                OWN,
+                rng.random(),
+            );
             assert_eq!(session.state(), State::Down);
         }
     }

@@ -380,5 +380,5 @@ impl Driver {
 /// their turn.
 pub(crate) fn config(interval: u64) -> Config {
     let interval = Duration::from_millis(interval);
-    Config { transmit_interval: interval, receive_interval: interval, detect_multiplier: 20, passive: false }
+    Config { transmit_interval: interval, receive_interval: interval, detect_multiplier: 20, ..Config::default() }
 }

@@ -6,6 +6,8 @@ mod crafted;
 #[cfg(test)]
 mod daemons;
 #[cfg(test)]
+mod echo;
+#[cfg(test)]
 mod lab;
 #[path = "../../../lab/tests/namespaces/mod.rs"]
 mod namespaces;

@@ -263,6 +263,9 @@ pub(crate) fn properties(peer: &BgpPeer) -> Vec<(String, String)> {
         let detection = bfd.detection_ms.map(|ms| format!(", detection time {ms} ms")).unwrap_or_default();
         let why = bfd.problem.as_ref().or(bfd.cause.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();
         line("BFD", Some(format!("{} since {}{detection}{why}", bfd.state, bfd.since)));
+        let echo = |returns| if returns { "in use" } else { "not in use: the packets do not return" }.to_owned();
+        line("BFD echo", bfd.echo_returns.map(echo));
+        line("peer's BFD echo", bfd.peer_echo_returns.map(echo));
     }
     properties
 }

@@ -144,15 +144,12 @@ fn a_missing_reference_is_refused_offline() {
 
 #[test]
 fn a_field_without_effect_is_only_a_warning() {
-    let profile = "apiVersion: metallb.io/v1beta1\nkind: BFDProfile\nmetadata: {name: fast}\nspec: {echoMode: true}\n";
-    let folder = folder(&[("values.yaml", VALUES), ("bfd.yaml", profile)]);
+    let pool = "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {name: odd}\nspec: {addresses: [203.0.113.1/24]}\n";
+    let folder = folder(&[("values.yaml", VALUES), ("pool.yaml", pool)]);
     let output = ferrolb(&["validate", "--output", "json"], folder.path());
     assert_eq!((output.status.code(), json_of(&output)), (Some(0), json!([])));
     let stderr = stderr_of(&output);
-    assert!(
-        stderr.starts_with("warning: BFDProfile ") && stderr.contains("spec.echoMode = true: has no effect"),
-        "{stderr}"
-    );
+    assert!(stderr.starts_with("warning: IPAddressPool ") && stderr.contains("= 203.0.113.1/24: means "), "{stderr}");
 }
 
 #[test]

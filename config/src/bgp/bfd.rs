@@ -19,10 +19,9 @@ pub struct BfdProfile {
     pub transmit_interval: Duration,
     /// Detection multiplier: 2 to 255, default 3.
     pub detect_multiplier: u8,
-    /// Required minimum receive interval of echo packets: 10 ms to 60 s, default 50 ms.
+    /// Minimum interval of echo packets in both directions: 10 ms to 60 s, default 50 ms.
     pub echo_interval: Duration,
-    /// Whether the profile enables the echo function (RFC 5880 section 6.4). ferrolb does not implement it, and warns that it has
-    /// no effect.
+    /// Whether the node sends echo packets (RFC 5880 section 6.4).
     pub echo_mode: bool,
     /// Whether the session is passive and waits for the peer's first packet (RFC 5880 section 6.1).
     pub passive_mode: bool,
@@ -77,11 +76,5 @@ fn profile(resource: &Resource<BFDProfileSpec>, problems: &mut Vec<Problem>) -> 
         passive_mode: spec.passive_mode.unwrap_or(false),
         minimum_ttl: u8::try_from(minimum_ttl).unwrap_or(u8::MAX),
     };
-    let valid = problems.len() == before;
-    if profile.echo_mode {
-        let message = "has no effect: echo packets (RFC 5880 section 6.4) are neither sent nor looped back; failures are noticed by \
-                       control packets, so tune receiveInterval, transmitInterval and detectMultiplier instead";
-        problems.push(resource.origin.problem("echoMode", "true", message).without_effect());
-    }
-    valid.then_some(profile)
+    (problems.len() == before).then_some(profile)
 }

@@ -208,10 +208,10 @@ fn echo_packets_and_addresses_of_ipv6_do_not_go_together() {
             + &advertisement("adv", fields)
     };
     let refused = Invalid("spec.bfdProfile", "echo enabled, which is not possible");
-    let idle = Idle("spec.echoMode", "has no effect");
-    check(&with("10.0.0.0/24", "true", ""), idle);
+
+    check(&with("10.0.0.0/24", "true", ""), Accepted);
     check(&with("fd00::/120", "false", ""), Accepted);
-    check(&with("fd00::/120", "true", "peers: [q]"), idle);
+    check(&with("fd00::/120", "true", "peers: [q]"), Accepted);
     check(&with("10.0.0.0/24, fd00::/120", "true", ""), refused);
     check(&with("fd00::/120", "true", "peers: [p]"), refused);
 }

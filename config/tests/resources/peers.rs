@@ -218,7 +218,7 @@ fn bfd_profiles_are_validated_field_by_field() {
             Accepted,
         ),
         ("detectMultiplier: 255, minimumTtl: 254, passiveMode: true, echoMode: false", Accepted),
-        ("echoMode: true", Idle("spec.echoMode", "has no effect")),
+        ("echoMode: true", Accepted),
         ("echoMode: true, detectMultiplier: 1", Invalid("spec.detectMultiplier", "between 2 and 255")),
         ("receiveInterval: 9", Invalid("spec.receiveInterval", "between 10 and 60000")),
         ("transmitInterval: 60001", Invalid("spec.transmitInterval", "between 10 and 60000")),

@@ -204,11 +204,11 @@ async fn a_reference_to_what_may_still_come_is_a_warning() {
 #[tokio::test]
 async fn what_has_no_effect_is_admitted_with_a_warning() {
     let webhooks = start(&[]).await;
-    let profile = object("v1beta1", "BFDProfile", "fast", &json!({"echoMode": true}));
-    let (allowed, _, warnings) = webhooks.create(BFD, &profile).await;
+    let pool = object("v1beta1", "IPAddressPool", "odd", &json!({"addresses": ["203.0.113.1/24"]}));
+    let (allowed, _, warnings) = webhooks.create(POOL, &pool).await;
     assert!(allowed);
     assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].contains("spec.echoMode = true: has no effect"), "{warnings:?}");
+    assert!(warnings[0].contains("= 203.0.113.1/24: means "), "{warnings:?}");
     webhooks.end().await;
 }
 

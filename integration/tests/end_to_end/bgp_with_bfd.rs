@@ -16,7 +16,7 @@ l2Advertisements:
 bgpAdvertisements:
 - {name: routed, ipAddressPools: [routed]}
 bfdProfiles:
-- {name: usual}
+- {name: usual, echoMode: true, echoInterval: 400}
 ";
 
 /// Commands for a session of bfdd's own, with which bgpd has nothing to do.
@@ -184,4 +184,32 @@ fn a_router_in_bfd_strict_mode_gets_its_bfd_session_first() {
     is_watched(&lab, "ipv4", "10.20.0.0/32");
     lab.cut("node-1").unwrap();
     node_leaves_router(&lab);
+}
+
+#[test]
+fn a_session_with_echo_packets_outlasts_a_firewall_and_returns_after_the_link_is_renamed() {
+    let Some(lab) = peering("peerAddress: 10.10.0.4", |lab| {
+        vtysh(lab, &["configure terminal", "bfd", "profile nodes", "echo-mode"]);
+    }) else {
+        return;
+    };
+    let on_node = |script: &str| assert!(lab.exec("node-1", &["sh", "-ec", script]).unwrap().status.success());
+    let echo_is = |field: &str, returns: bool| {
+        lab.wait_for(field, |lab| session(lab).filter(|peer| peer["bfd"][field] == returns)).unwrap()["bfd"]["since"]
+            .take()
+    };
+    echo_is("echoReturns", true);
+    let since = echo_is("peerEchoReturns", true);
+
+    on_node("nft 'table ip host { chain forward { type filter hook forward priority 0; udp dport 3785 drop; }; }'");
+    echo_is("peerEchoReturns", false);
+    lab.wait_for("the router stops", |lab| vtysh(lab, &["show bfd peers"]).find("Echo receive interval: disabled"))
+        .unwrap();
+    assert_eq!(echo_is("echoReturns", true), since);
+
+    on_node("ip link set eth0 down; ip link set eth0 name uplink");
+    lab.wait_for("the router leaves the node", |lab| paths(lab, "ipv4", "10.20.0.0/32").is_empty().then_some(()))
+        .unwrap();
+    on_node("ip link set uplink up");
+    is_watched(&lab, "ipv4", "10.20.0.0/32");
 }

@@ -102,6 +102,8 @@ impl Routers {
             remote_state: None,
             remote_diagnostic: Diagnostic::None,
             remote_control_plane_independent: false,
+            echo: ferrolb_bfd::EchoState::Unused,
+            remote_echo: ferrolb_bfd::EchoState::Unused,
             discriminator: 1,
             remote_discriminator: 1,
             negotiated: None,

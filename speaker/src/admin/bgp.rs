@@ -185,6 +185,12 @@ pub struct BfdSession {
     pub cause: Option<String>,
     /// Detection time in milliseconds; `None`: not negotiated.
     pub detection_ms: Option<u64>,
+    /// Whether the node's echo packets return; `None`: it sends none, or has just begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub echo_returns: Option<bool>,
+    /// The same for the peer's echo packets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_echo_returns: Option<bool>,
     /// Error that prevents sending or receiving.
     pub problem: Option<String>,
 }

@@ -102,7 +102,7 @@ const BGP_METRICS: [BgpMetric; 19] = [
     ),
 ];
 
-const BFD_METRICS: [BfdMetric; 6] = [
+const BFD_METRICS: [BfdMetric; 8] = [
     ("metallb_bfd_session_up", "1 if the BFD session is up", MetricType::GAUGE, |session| {
         u64::from(session.status.state == ferrolb_bfd::State::Up)
     }),
@@ -111,6 +111,12 @@ const BFD_METRICS: [BfdMetric; 6] = [
     }),
     ("metallb_bfd_control_packet_output", "BFD control packets sent", MetricType::COUNTER, |session| {
         session.status.counters.sent
+    }),
+    ("metallb_bfd_echo_packet_input", "BFD echo packets that have returned", MetricType::COUNTER, |session| {
+        session.status.counters.echo_received
+    }),
+    ("metallb_bfd_echo_packet_output", "BFD echo packets sent", MetricType::COUNTER, |session| {
+        session.status.counters.echo_sent
     }),
     ("metallb_bfd_session_up_events", "Times the BFD session came up", MetricType::COUNTER, |session| {
         session.status.counters.ups

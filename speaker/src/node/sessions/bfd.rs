@@ -29,6 +29,8 @@ fn parameters(profile: &BfdProfile) -> Parameters {
             receive_interval: profile.receive_interval,
             detect_multiplier: profile.detect_multiplier,
             passive: profile.passive_mode,
+            echo_interval: profile.echo_interval,
+            echo_mode: profile.echo_mode,
         },
         minimum_ttl: profile.minimum_ttl,
     }

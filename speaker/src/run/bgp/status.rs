@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Instant;
 
+use ferrolb_bfd::EchoState;
 use ferrolb_bfd::driver::SessionStatus;
 use ferrolb_bgp::driver::{PeerConfig, PeerStatus};
 use ferrolb_bgp::rib::{AdvertisedRoute, ReceivedRoute};
@@ -181,12 +182,15 @@ fn messages(peer: &PeerStatus) -> (u64, u64) {
 
 fn bfd(session: &SessionStatus, clock: Clock) -> BfdSession {
     let status = &session.status;
+    let returns = |echo| (echo != EchoState::Unused).then_some(echo == EchoState::Active);
     let millis = |timers: ferrolb_bfd::Timers| u64::try_from(timers.detection_time.as_millis()).ok();
     BfdSession {
         state: status.state.to_string(),
         since: clock.text(status.since),
         cause: (status.diagnostic != ferrolb_bfd::Diagnostic::None).then(|| status.diagnostic.to_string()),
         detection_ms: status.negotiated.and_then(millis),
+        echo_returns: returns(status.echo),
+        peer_echo_returns: returns(status.remote_echo),
         problem: session.problem.as_ref().map(|problem| ferrolb_daemon::error_chain(problem.as_ref())),
     }
 }

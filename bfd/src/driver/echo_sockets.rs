@@ -23,7 +23,8 @@ pub(super) struct EchoSockets(BTreeMap<u32, Option<Socket>>);
 impl EchoSockets {
     /// Opens the sockets of these links, and closes the others.
     pub(super) fn set_links(&mut self, links: &BTreeSet<u32>, log: &mut Log) {
-        for (_, socket) in self.0.extract_if(.., |link, _| !links.contains(link)) {
+        let unused: Vec<u32> = self.0.keys().copied().filter(|link| !links.contains(link)).collect();
+        for socket in unused.iter().filter_map(|link| self.0.remove(link)) {
             // Closing a packet socket blocks for longer than a short detection time.
             log.log(move || drop(socket));
         }

@@ -1,6 +1,6 @@
 //! Which communities and BGP advertisements are accepted and refused: a row for every rule, on either side of it.
 
-use crate::support::Verdict::{Accepted, Idle, Invalid, Missing};
+use crate::support::Verdict::{Accepted, Invalid, Missing};
 use crate::support::{check, node, object, parsed, pool};
 use ferrolb_config::{Class, Community, Labels, PeerSet};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::Verdict::{Accepted, Idle, Invalid, Missing};
+use crate::support::Verdict::{Accepted, Invalid, Missing};
 use crate::support::{check, node, object, parsed, resources, secret};
 use ferrolb_config::{Bfd, Class, Labels, Password, PeerEndpoint, RemoteAsn};
 

@@ -36,6 +36,8 @@ pub(super) struct MainTable {
     next_hops: NextHops,
     /// Prefixes whose route has to be selected again.
     dirty: PrefixSet,
+    /// Prefixes whose route only lacks further next hops. Packets arrive meanwhile, so these come after all other changes.
+    widened: PrefixSet,
     /// Changes that `fib` has and the kernel has not been sent yet.
     changes: Vec<Change>,
     /// The last output was a lookup. Other work comes next, or a route that keeps changing would hold it up for ever.
@@ -79,6 +81,7 @@ impl MainTable {
             fib: Fib::default(),
             next_hops: NextHops::default(),
             dirty: PrefixSet::default(),
+            widened: PrefixSet::default(),
             changes: Vec::new(),
             looked_up: false,
             rib: RibState::new(),
@@ -115,7 +118,13 @@ impl MainTable {
                 && is_plain
                 && entry.learned.as_deref() == Some(&learned)
             {
-                self.install(prefix, entry.clone());
+                match self.route_to_widen(&prefix, entry) {
+                    Some(route) => {
+                        self.fib.set(prefix, Entry { learned: entry.learned.clone(), route: Some(route) });
+                        self.widened.insert(prefix);
+                    }
+                    None => self.install(prefix, entry.clone()),
+                }
                 continue;
             }
 
@@ -135,6 +144,24 @@ impl MainTable {
                 self.dirty.insert(prefix);
                 self.next_hops.dependencies_changed();
             }
+        }
+    }
+
+    /// The installed route of a prefix, if a new entry only adds next hops to it.
+    fn route_to_widen(&self, prefix: &IpNet, entry: &Entry) -> Option<Arc<Route>> {
+        let new = entry.route.as_ref().filter(|route| route.next_hops().len() > 1)?;
+        let old = self
+            .fib
+            .route(prefix)
+            .filter(|old| old.metric == new.metric && (1..new.next_hops().len()).contains(&old.next_hops().len()))?;
+        let is_kept = old.next_hops().iter().all(|next_hop| new.next_hops().contains(next_hop));
+        (is_kept && self.fib.state(prefix) == Installation::Installed).then(|| Arc::clone(old))
+    }
+
+    fn select_again(&mut self, prefixes: Vec<IpNet>) {
+        for prefix in prefixes {
+            let learned = self.fib.get(&prefix).and_then(|entry| entry.learned.clone());
+            self.select(prefix, learned);
         }
     }
 
@@ -426,16 +453,17 @@ impl Part for MainTable {
             if self.rib.is_urgent {
                 return Some(Output::Learn(SLICE));
             } else if !self.dirty.is_empty() {
-                for prefix in self.dirty.take(SLICE) {
-                    let learned = self.fib.get(&prefix).and_then(|entry| entry.learned.clone());
-                    self.select(prefix, learned);
-                }
+                let prefixes = self.dirty.take(SLICE);
+                self.select_again(prefixes);
             } else if let Some(missing) = self.repair.take_missing() {
                 self.restore(missing);
-            } else if self.repair.is_due(self.rib.has_changes) {
+            } else if self.repair.is_due(self.rib.has_changes || !self.widened.is_empty()) {
                 return Some(self.repair.dump(&self.plan));
             } else if self.rib.has_changes {
                 return Some(Output::Learn(SLICE));
+            } else if !self.widened.is_empty() {
+                let prefixes = self.widened.take(SLICE);
+                self.select_again(prefixes);
             } else if self.sweep == Sweep::Due {
                 self.sweep();
             } else if due.is_empty() {

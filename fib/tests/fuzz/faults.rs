@@ -215,3 +215,31 @@ fn a_refused_default_route_is_no_route_to_pods() {
         assert_eq!((host.report().counts.refused, host.report().refused_to_pods), counts);
     }
 }
+
+#[test]
+fn new_prefixes_are_written_before_further_next_hops() {
+    let prefixes: Vec<IpNet> = net("198.18.0.0/20").subnets(32).unwrap().collect();
+    let (old, new) = prefixes.split_at(3000);
+    let mut host = Host::new();
+    host.set_plan(owned_by(Owner::Ferrolb), true);
+    for prefix in old {
+        host.learn(*prefix, via(&["10.0.1.2"]));
+    }
+    host.run(SECOND);
+
+    for prefix in old {
+        host.learn(*prefix, via(&["10.0.1.2", "10.0.1.3"]));
+    }
+    for prefix in new {
+        host.learn(*prefix, via(&["10.0.1.2"]));
+    }
+    let widened =
+        |host: &Host| host.routes_of(PROTOCOL).iter().filter(|(_, route)| route.next_hops().len() == 2).count();
+    while host.routes_of(PROTOCOL).len() < prefixes.len() {
+        // The first route of each slice is selected in full.
+        assert!(widened(&host) < 20, "{}", widened(&host));
+        assert!(host.step());
+    }
+    host.run(SECOND);
+    assert_eq!(widened(&host), old.len());
+}

@@ -193,8 +193,8 @@ bench: setup $(if $(BINARIES),,image) ## Measure ferrolb, MetalLB, keepalived, B
 	@[ "$$(id -u)" -eq 0 ] || { echo "bench: this needs root: run it with sudo" >&2; exit 1; }
 	@lab/setup.sh keepalived bgp cluster
 	@$(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm metallb'
-	$(CARGO) build --profile measure --locked -p ferrolb-lab -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-l2 \
-	  --bin lab --example deliver --example detect --example flood
+	$(CARGO) build --profile measure --locked -p ferrolb-lab -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-l2 -p ferrolb-gossip \
+	  --bin lab --example deliver --example detect --example flood --example fleet
 	install $(or $(BINARIES),$(IMAGE_BINARIES))/ferrolb{,-controller,-speaker} target/measure
 	target/measure/lab bench-page $(if $(PARTS),--parts $(PARTS))
 
@@ -218,7 +218,8 @@ soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the 
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network:: upgrade::
-	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 checks:: connections:: dead_endpoints:: cni:: networks:: controllers::
+	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 checks:: connections:: dead_endpoints:: cni:: networks:: controllers:: \
+	  migration:: flannel::
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test web -- --test-threads=1 --nocapture
 	SEEDS=$${SEEDS:-2000} $(CARGO) test --release --locked --workspace --test rings
 	FERROLB_EVERY_STEP=1 $(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 calico::

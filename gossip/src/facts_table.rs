@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::crypto;
 use crate::facts::Facts;
-use crate::identity::NodeName;
+use crate::identity::{Identity, NodeName};
 use crate::view::LostMember;
 
 /// Bytes of facts in one fragment: with the longest name it fits a datagram.
@@ -154,9 +154,17 @@ impl FactsTable {
         self.entry(node, boot).map(|entry| &entry.facts)
     }
 
-    /// Hash by which members compare the facts that a node published since `boot`.
-    pub(crate) fn hash(&self, node: &NodeName, boot: u64) -> Option<u64> {
-        self.entry(node, boot).map(|entry| entry.hash)
+    /// Each member whose facts are known, with them and the hash of their version. Both maps are walked once.
+    pub(crate) fn of_members<'a>(
+        &'a self,
+        members: &'a BTreeMap<NodeName, Identity>,
+    ) -> impl Iterator<Item = (&'a Identity, &'a Arc<Facts>, u64)> {
+        let mut entries = self.nodes.iter().peekable();
+        members.values().filter_map(move |member| {
+            while entries.next_if(|(node, _)| **node < member.name).is_some() {}
+            let (_, entry) = entries.next_if(|(node, _)| **node == member.name)?;
+            (entry.fragments.first()?.boot == member.boot).then_some((member, &entry.facts, entry.hash))
+        })
     }
 
     /// Fragments of the facts that a node published since `boot`.

@@ -38,6 +38,11 @@ impl Contacts {
         }
     }
 
+    pub(super) fn add(&mut self, member: &Identity) {
+        self.members.insert(member.addr, (member.clone(), None));
+        self.departures.retain(|name, departure| *name != member.name || departure.boot != member.boot);
+    }
+
     /// Follows the list of members.
     pub(super) fn update(&mut self, now: Instant, members: &BTreeMap<NodeName, Identity>) {
         let mut before = std::mem::take(&mut self.members);

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -78,9 +79,10 @@ impl Gossip {
 
     /// The facts of the members that are alive.
     pub(super) fn member_facts(&self) -> BTreeMap<NodeName, Arc<Facts>> {
-        let facts =
-            |member: &Identity| Some((member.name.clone(), Arc::clone(self.facts.facts(&member.name, member.boot)?)));
-        self.members.values().filter_map(facts).collect()
+        self.facts
+            .of_members(&self.members)
+            .map(|(member, facts, _)| (member.name.clone(), Arc::clone(facts)))
+            .collect()
     }
 
     /// Hash of the facts of all members that are alive.
@@ -88,13 +90,13 @@ impl Gossip {
         if let Some(digest) = self.facts_digest {
             return digest;
         }
-        let bytes: Vec<u8> = self.facts_by_hash().into_keys().flat_map(u64::to_be_bytes).collect();
+        let bytes: Vec<u8> = self.facts_by_hash(..).into_keys().flat_map(u64::to_be_bytes).collect();
         *self.facts_digest.insert(crypto::hash64(&[&bytes]))
     }
 
     /// Sends a member the hashes of the facts that this node knows.
     pub(super) fn send_inventory(&mut self, to: SocketAddr) {
-        let hashes: Vec<u64> = self.facts_by_hash().into_keys().collect();
+        let hashes: Vec<u64> = self.facts_by_hash(..).into_keys().collect();
         for inventory in inventories(&hashes) {
             self.send(to, &Message::FactsInventory(inventory));
         }
@@ -105,15 +107,15 @@ impl Gossip {
         if first > last {
             return;
         }
-        let ours = self.facts_by_hash();
+        let ours = self.facts_by_hash(first..=last);
         let known: Vec<u64> = theirs.hashes.iter().copied().map(u64::from_be_bytes).collect();
         let missing: Vec<FactsFragment> = ours
-            .range(first..=last)
+            .iter()
             .filter(|(hash, _)| !known.contains(hash))
             .flat_map(|(_, member)| self.facts.fragments(&member.name, member.boot))
             .collect();
         let lacking = known.iter().any(|hash| !ours.contains_key(hash));
-        let hashes: Vec<[u8; 8]> = ours.range(first..=last).map(|(hash, _)| hash.to_be_bytes()).collect();
+        let hashes: Vec<[u8; 8]> = ours.keys().map(|hash| hash.to_be_bytes()).collect();
         for batch in batches(&missing).into_iter().take(MAX_ANSWERS) {
             self.send(from, &Message::Facts(batch));
         }
@@ -155,9 +157,9 @@ impl Gossip {
     }
 
     /// The members that are alive and have published facts, by the hash of their facts.
-    fn facts_by_hash(&self) -> BTreeMap<u64, &Identity> {
-        let by_hash = |member: &'_ Identity| self.facts.hash(&member.name, member.boot);
-        self.members.values().filter_map(|member| Some((by_hash(member)?, member))).collect()
+    fn facts_by_hash(&self, range: impl RangeBounds<u64>) -> BTreeMap<u64, &Identity> {
+        let by_hash = self.facts.of_members(&self.members).map(|(member, _, hash)| (hash, member));
+        by_hash.filter(|(hash, _)| range.contains(hash)).collect()
     }
 
     const fn facts_changed(&mut self) {

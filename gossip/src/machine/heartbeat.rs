@@ -147,18 +147,28 @@ impl HeartbeatRing {
 
     /// Finds the neighbours of this node among the other members. A new successor is probed at once: it may have gone
     /// down together with its former predecessors.
-    fn update(&mut self, now: Instant, me: SocketAddr, mut others: Vec<Identity>) {
-        self.probes.retain(|_, probe| others.contains(&probe.member));
+    fn update(&mut self, now: Instant, me: SocketAddr, others: &[&Identity]) {
+        self.probes.retain(|_, probe| others.contains(&&probe.member));
+
         let me = ring_position(me);
-        others.sort_by_key(|other| (ring_position(other.addr) < me, ring_position(other.addr)));
-        self.predecessors = others.iter().rev().take(MONITORS).map(|member| member.addr).collect();
-        others.truncate(MONITORS);
+        let mut nearest = Vec::new();
+        for &other in others {
+            let position = ring_position(other.addr);
+            let distance = (position < me, position);
+            nearest.insert(nearest.partition_point(|(known, _)| *known < distance), (distance, other));
+            // Only both ends matter.
+            if nearest.len() > 2 * MONITORS {
+                nearest.remove(MONITORS);
+            }
+        }
+
+        self.predecessors = nearest.iter().rev().take(MONITORS).map(|(_, member)| member.addr).collect();
         let mut known = std::mem::take(&mut self.successors);
         let successor = |member| {
             let index = known.iter().position(|successor| successor.member == member);
             index.map_or(Successor { member, due: now }, |index| known.swap_remove(index))
         };
-        self.successors = others.into_iter().map(successor).collect();
+        self.successors = nearest.into_iter().take(MONITORS).map(|(_, member)| member.clone()).map(successor).collect();
     }
 }
 
@@ -281,9 +291,8 @@ impl Gossip {
 
     /// Updates the ring after members changed.
     pub(super) fn update_ring(&mut self, now: Instant) {
-        let others =
-            if self.left { Vec::new() } else { self.swim.iter_members().map(|member| member.id().clone()).collect() };
-        self.ring.update(now, self.me.addr, others);
+        let others = if self.left { Vec::new() } else { self.swim.iter_members().map(Member::id).collect() };
+        self.ring.update(now, self.me.addr, &others);
         self.probe_overdue(now);
     }
 }
@@ -300,9 +309,9 @@ mod tests {
     }
 
     fn ring_of(me: &Identity, all: &[Identity]) -> HeartbeatRing {
-        let others: Vec<Identity> = all.iter().filter(|other| *other != me).cloned().collect();
+        let others: Vec<&Identity> = all.iter().filter(|other| *other != me).collect();
         let mut ring = HeartbeatRing::new(origin());
-        ring.update(origin(), me.addr, others);
+        ring.update(origin(), me.addr, &others);
         ring
     }
 

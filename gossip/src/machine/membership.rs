@@ -193,7 +193,7 @@ impl Gossip {
                 self.timers.add(at, Task::Swim(timer));
             }
             if !notifications.is_empty() {
-                self.update_members(now);
+                self.follow_members(now, &notifications);
             }
             for notification in notifications {
                 self.handle_notification(now, notification);
@@ -285,7 +285,7 @@ impl Gossip {
     }
 
     fn is_listed(&self, member: &Identity) -> bool {
-        self.members.values().any(|known| known == member)
+        self.members.get(&member.name) == Some(member)
     }
 
     /// Sends the given members the identity, the claims and the facts of this node.
@@ -351,6 +351,19 @@ impl Gossip {
         self.apply_effects(now);
     }
 
+    /// Updates the list of members. While a cluster forms, they arrive one by one, and copying the list for each would take seconds.
+    fn follow_members(&mut self, now: Instant, notifications: &[OwnedNotification<Identity>]) {
+        for notification in notifications {
+            let OwnedNotification::MemberUp(member) = notification else { return self.update_members(now) };
+            if self.left || self.members.contains_key(&member.name) || !self.partition.add_newcomer(member) {
+                return self.update_members(now);
+            }
+            self.members.insert(member.name.clone(), member.clone());
+            self.contacts.add(member);
+        }
+        self.members_changed(now);
+    }
+
     /// Copies the list of live members from foca.
     pub(super) fn update_members(&mut self, now: Instant) {
         self.me = self.swim.identity().clone();
@@ -368,10 +381,14 @@ impl Gossip {
             self.members.insert(self.me.name.clone(), self.me.clone());
         }
         self.contacts.update(now, &self.members);
+        self.partition.update_members(now, self.members.values());
+        self.members_changed(now);
+    }
+
+    fn members_changed(&mut self, now: Instant) {
         self.update_ring(now);
         self.suspects.retain(|addr| self.members.values().any(|member| member.addr == addr));
         self.facts.retain_lost(|lost| !self.members.contains_key(lost));
-        self.partition.update_members(now, self.members.values());
         self.claims.update_owners(now, |claim| is_alive(&self.members, &claim.owner, claim.boot));
         self.state_changed();
     }

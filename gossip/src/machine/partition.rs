@@ -104,6 +104,18 @@ impl PartitionDetector {
         self.part = part;
     }
 
+    /// Adds a member that was never seen, unless members are missing. Returns whether it did.
+    pub(super) fn add_newcomer(&mut self, member: &Identity) -> bool {
+        let is_whole = self.part == Part::Larger && self.alive > 0 && self.alive == self.seen.len();
+        if !is_whole || self.seen.contains_key(&member.addr) {
+            return false;
+        }
+
+        self.seen.insert(member.addr, Absence { boot: member.boot, ..Absence::default() });
+        self.alive = self.seen.len();
+        true
+    }
+
     /// Records which nodes were removed from the cluster, given the addresses of its nodes before and after a change.
     pub(super) fn update_nodes(&mut self, before: &BTreeSet<SocketAddr>, after: &BTreeSet<SocketAddr>) {
         self.removed.extend(before);

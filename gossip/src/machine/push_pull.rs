@@ -32,6 +32,9 @@ const FACTS_TRIES: u8 = 4;
 /// Bytes of a page other than members and claims: two cursors with an IPv6 address and a port each, and a TLV item.
 const PAGE_OVERHEAD: usize = 48;
 
+/// More members than fit a page: each takes at least eleven bytes.
+const MORE_THAN_A_PAGE: usize = MAX_BODY / 11;
+
 /// Transfers under way, by sender.
 #[derive(Debug, Default)]
 pub(super) struct Pulls {
@@ -193,7 +196,7 @@ impl Gossip {
         let mut members = Batch::new(MAX_BODY.saturating_sub(PAGE_OVERHEAD));
         let mut next = None;
         let mut last = after;
-        for member in self.members_after(after).into_iter().filter(|member| !self.withholds(now, member, to)) {
+        for member in self.members_after(now, to, after) {
             let cursor = Cursor::Member(member.id().addr);
             if !members.push(member) {
                 next = Some(last);
@@ -218,22 +221,27 @@ impl Gossip {
         self.send(to, &Message::Page(Page { after, next, members, claims, lost_nodes }));
     }
 
-    /// The members after the cursor `after`, by address, this node included. Down members are included only if they
+    /// The next members after the cursor, by address, this node included. Down members are included only if they
     /// went down recently, which others may have missed: an older down state may stem from a partition, and would
     /// spread to members that have newer state.
-    fn members_after(&self, after: Cursor) -> Vec<Member<Identity>> {
+    fn members_after(&self, now: Instant, to: SocketAddr, after: Cursor) -> Vec<Member<Identity>> {
         let recently_down = |addr| self.recently_down.iter().any(|(down, _)| *down == addr);
-        let mut members: Vec<Member<Identity>> = self
+        let me = Member::new(self.me.clone(), 0, State::Alive);
+        let mut members: Vec<&Member<Identity>> = self
             .swim
             .iter_membership_state()
             .filter(|member| member.id().addr != self.me.addr)
             .filter(|member| member.state() != State::Down || recently_down(member.id().addr))
-            .cloned()
-            .chain([Member::new(self.me.clone(), 0, State::Alive)])
-            .filter(|member| after.precedes(member.id().addr))
+            .chain([&me])
+            .filter(|member| after.precedes(member.id().addr) && !self.withholds(now, member, to))
             .collect();
+
+        if members.len() > MORE_THAN_A_PAGE {
+            members.select_nth_unstable_by_key(MORE_THAN_A_PAGE, |member| member.id().addr);
+            members.truncate(MORE_THAN_A_PAGE);
+        }
         members.sort_unstable_by_key(|member| member.id().addr);
-        members
+        members.into_iter().cloned().collect()
     }
 
     /// The first 16 bytes of SHA-256 over the members that are alive and the claims that they hold, in order.

@@ -95,6 +95,8 @@ pub(crate) struct Sim {
     pub(crate) now: Instant,
     pub(crate) start: Instant,
     pub(crate) loss: f64,
+    /// Time for which a new view keeps a node busy. Like the driver, it then reads the waiting datagrams before it makes the next view.
+    pub(crate) view_time: Option<Duration>,
     /// Profile of the nodes that start from now on.
     pub(crate) profile: Profile,
     pub(crate) seeds_known: bool,
@@ -107,6 +109,8 @@ pub(crate) struct Sim {
     pub(crate) configs: Vec<Config>,
     pub(crate) largest: usize,
     pub(crate) packets: u64,
+    /// The addresses that the first node has sent to.
+    pub(crate) neighbours: BTreeSet<SocketAddr>,
     /// Number of times that a deadline woke a node.
     pub(crate) wake_ups: u64,
     /// Running nodes that another node declared down: time, that node, and the name of the running one.
@@ -137,6 +141,7 @@ impl Sim {
             now: start,
             start,
             loss: 0.0,
+            view_time: None,
             profile: Profile::default(),
             seeds_known: true,
             keys: Key::from_bytes(KEY).into(),
@@ -145,6 +150,7 @@ impl Sim {
             configs: Vec::new(),
             largest: 0,
             packets: 0,
+            neighbours: BTreeSet::new(),
             wake_ups: 0,
             false_downs: Vec::new(),
             machines: BTreeMap::new(),
@@ -410,7 +416,7 @@ impl Sim {
                     let any_lost = any_down || view.members.len() < before.members.len();
                     let gone = |name: &&NodeName| any_lost && !view.members.contains_key(*name);
                     for name in before.members.keys().filter(gone) {
-                        let lost = self.machines.keys().copied().find(|other| other.name() == *name);
+                        let lost = Node::at(before.members[name].addr).filter(|lost| self.machines.contains_key(lost));
                         if let Some(lost) = lost.filter(|lost| *lost != node) {
                             self.false_downs.push((self.now - self.start, node, lost.name()));
                         }
@@ -419,6 +425,9 @@ impl Sim {
                     before = view;
                 }
             }
+        }
+        if let Some(time) = self.view_time.filter(|_| changed && self.machines[&node].paused_until.is_none()) {
+            self.pause(node, time);
         }
         self.rearm(node);
         changed
@@ -438,6 +447,9 @@ impl Sim {
     fn send(&mut self, from: Node, to: SocketAddr, bytes: Vec<u8>) {
         self.largest = self.largest.max(bytes.len());
         self.packets += 1;
+        if from == Node(0) {
+            self.neighbours.insert(to);
+        }
         let Some(target) = Node::at(to) else { return };
         let cut = self.side.get(&from) != self.side.get(&target) || self.deaf.contains(&target);
         if cut || self.rng.random_range(0.0..1.0) < self.loss {

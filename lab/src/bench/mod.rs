@@ -6,6 +6,7 @@ mod avoidance;
 mod cluster;
 mod control_plane;
 mod crashes;
+mod fleet;
 mod keepalived;
 mod kernel;
 mod memory;
@@ -57,6 +58,8 @@ enum Part {
     Avoidance,
     /// The owner of the API server's address crashes; keepalived's, too.
     ControlPlane,
+    /// One speaker among 8 and 80, and with up to ten thousand Services.
+    Fleet,
 }
 
 /// The flags of `lab bench`.
@@ -67,7 +70,7 @@ pub(crate) struct BenchOptions {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "crashes,moves,announcement,route,takeover,memory,kernel,rings,avoidance,control-plane"
+        default_value = "crashes,moves,announcement,route,takeover,memory,kernel,rings,avoidance,control-plane,fleet"
     )]
     parts: Vec<Part>,
     /// Number of crashes of the owner.
@@ -130,6 +133,9 @@ pub(crate) fn bench(options: &BenchOptions) -> Result<bool, Error> {
     }
     if options.parts.contains(&Part::ControlPlane) {
         kept &= control_plane::measure(&mut report, options)?;
+    }
+    if options.parts.contains(&Part::Fleet) {
+        kept &= fleet::measure(&mut report)?;
     }
     Ok(kept)
 }

@@ -41,6 +41,8 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part { name: "takeover", command: "lab bench --parts takeover", tables: &["takeover"] },
     Part { name: "control-plane", command: "lab bench --parts control-plane --crashes 5", tables: &["control-plane"] },
+    Part { name: "fleet", command: "lab bench --parts fleet", tables: &["fleet"] },
+    Part { name: "fleet", command: "examples/fleet 1000 40", tables: &["fleet-simulated"] },
     Part { name: "bgp", command: "examples/deliver 1 100000", tables: &["bgp-time", "bgp-cost"] },
     Part { name: "kernel", command: "lab bench --parts kernel", tables: &["kernel"] },
     Part { name: "bfd", command: "examples/detect 7 20", tables: &["bfd-detection", "bfd-load"] },

@@ -30,7 +30,7 @@ use tokio_util::task::TaskTracker;
 pub use self::alias::{alias, set_alias};
 pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_bridge_mac};
 pub use self::competing_routes::CompetingRoutes;
-pub use self::kernel::{NetlinkKernel, read_fib};
+pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways};
 pub use self::local_route::LocalRoutes;
 pub use self::lookup::route_prefix_len;
 pub use self::neighbours::neighbour_mac;

@@ -41,6 +41,8 @@ const UNCHECKED: u8 = 9;
 /// Tags of the node's own addresses, and of those that other hosts use: host prefixes as in [`SUBNETS`].
 const ADDRESSES: u8 = 10;
 const IN_USE: u8 = 11;
+/// Tag of the API server's addresses, in the same form.
+const CONTROL_PLANE: u8 = 12;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +86,7 @@ pub struct Facts {
     /// `None`: the node keeps no connections when addresses move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ring: Option<RingFacts>,
-    /// The subnets of the interfaces; `None`: the node's version does not say, or it has more than [`Facts::MAX_SUBNETS`].
+    /// The subnets of the interfaces, at most [`Facts::MAX_SUBNETS`]; `None`: the node's version does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnets: Option<BTreeSet<IpNet>>,
     /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not know this fact.
@@ -99,6 +101,9 @@ pub struct Facts {
     /// The addresses that the node owns and leaves to a host outside the cluster; at most [`Facts::MAX_ADDRESSES`].
     #[serde(default, rename = "inUse", skip_serializing_if = "BTreeSet::is_empty")]
     pub in_use: BTreeSet<IpAddr>,
+    /// The addresses of the API server that the node was given; empty for a speaker of Services, or of an earlier version.
+    #[serde(default, rename = "controlPlane", skip_serializing_if = "BTreeSet::is_empty")]
+    pub control_plane: BTreeSet<IpAddr>,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
     pub version: String,
 }
@@ -155,12 +160,14 @@ impl Facts {
         self.unchecked = self.unchecked.into_iter().take(Self::MAX_IMPAIRMENTS).collect();
         self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.in_use = self.in_use.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.control_plane = self.control_plane.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.version.truncate(truncate(&self.version, Self::MAX_VERSION_LEN).len());
 
         // Released versions accept no more than this, and the other facts can fill it.
         if self.encode().len() > Self::MAX_LEN {
             self.addresses.clear();
             self.in_use.clear();
+            self.control_plane.clear();
         }
         self
     }
@@ -196,7 +203,9 @@ impl Facts {
             let causes: Vec<u8> = self.unchecked.iter().map(|cause| cause.0).collect();
             tlv::write(&mut out, UNCHECKED, &causes);
         }
-        for (tag, addresses) in [(ADDRESSES, &self.addresses), (IN_USE, &self.in_use)] {
+        for (tag, addresses) in
+            [(ADDRESSES, &self.addresses), (IN_USE, &self.in_use), (CONTROL_PLANE, &self.control_plane)]
+        {
             if !addresses.is_empty() {
                 tlv::write(&mut out, tag, &encode_subnets(&addresses.iter().copied().map(IpNet::from).collect()));
             }
@@ -231,6 +240,7 @@ impl Facts {
                 UNCHECKED => facts.unchecked = item.iter().copied().map(ImpairmentCause).collect(),
                 ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
+                CONTROL_PLANE => facts.control_plane = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -327,6 +337,7 @@ mod tests {
             unchecked: [ImpairmentCause::LINK_LOSSY].into(),
             addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
             in_use: [[10, 0, 0, 2].into()].into(),
+            control_plane: [[10, 0, 0, 3].into()].into(),
             version: "0.1.0".to_owned(),
         }
     }
@@ -382,6 +393,7 @@ mod tests {
             subnets: Some((0..16_u8).map(|number| IpNet::new_assert([number; 16].into(), 127).trunc()).collect()),
             impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),
             unchecked: (0..100).map(ImpairmentCause).collect(),
+            control_plane: [ipv6].into(),
             addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
             in_use: (0..100_u8).map(|number| [number; 16].into()).collect(),
             version: "v".repeat(100),

@@ -3,7 +3,7 @@
 //! A container runtime uses the first file of its folder by name (containerd `max_conf_num`, CRI-O `cni_default_network`). This one comes
 //! last, so it can wait beside that of Flannel or kube-router, and is in force from the moment at which that is removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_fib::links::{Link, Links};
 use ipnet::IpNet;
@@ -73,7 +73,7 @@ impl Configuration {
         };
 
         Self {
-            content: names.map(|names| content(pods, names, mtu(pods, links, own), own)),
+            content: names.map(|names| content(pods, names, mtu(pods, names, links, own), own)),
             bridge: names.unwrap_or(FLANNEL).bridge.to_owned(),
             other: other.map(|(name, purpose)| (name.to_owned(), purpose)),
         }
@@ -179,11 +179,24 @@ fn first_plugin(file: &Value) -> &Value {
     file.pointer("/plugins/0").unwrap_or(file)
 }
 
+/// The MTUs of the pods on a bridge.
+pub(crate) fn port_mtus(bridge: &str, links: &Links) -> BTreeSet<u32> {
+    let Some(bridge) = links.by_name(bridge) else { return BTreeSet::new() };
+    links.iter().filter(|port| port.master == Some(bridge.index)).map(|port| port.mtu).collect()
+}
+
 /// The MTU of the values, of the node's link, or, while the node's address is gone, of the last file.
-fn mtu(pods: &PodNetwork, links: &Links, before: &Value) -> u64 {
+///
+/// A bridge silently drops what is too large for a port. So the smaller MTU of running pods stays, such as that of Flannel's VXLAN.
+fn mtu(pods: &PodNetwork, names: Names<'_>, links: &Links, before: &Value) -> u64 {
     let has_node = |link: &&Link| link.addresses.iter().any(|net| pods.node_addresses.contains(&net.addr()));
     let of_link = links.iter().filter(|link| !link.loopback).filter(has_node).map(|link| u64::from(link.mtu)).min();
-    pods.mtu.map(u64::from).or(of_link).or(first_plugin(before)["mtu"].as_u64()).unwrap_or(ETHERNET_MTU)
+    let of_pods = port_mtus(names.bridge, links).pop_first().map(u64::from);
+    pods.mtu
+        .map(u64::from)
+        .or(of_link.into_iter().chain(of_pods).min())
+        .or(first_plugin(before)["mtu"].as_u64())
+        .unwrap_or(ETHERNET_MTU)
 }
 
 fn content(pods: &PodNetwork, names: Names<'_>, mtu: u64, before: &Value) -> Value {

@@ -12,6 +12,7 @@ use ferrolb_fib::Fib;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::plan::{IPIP_INTERFACE, KernelPlan, Owner, StaticRoute, Tunnel};
 use ferrolb_fib::routes::{BgpNextHop, BgpRoute, Installation, Route};
+use ferrolb_source::TrafficPolicy;
 use ipnet::IpNet;
 
 use crate::admin::{Daemon, Takeover, TakeoverPeer, TakeoverRoute};
@@ -84,6 +85,7 @@ impl Comparison {
             peers,
             routes: self.routes(bird, own),
             down: self.down(),
+            unready: self.unready(),
         };
 
         // Without a valid plan, everything would differ.
@@ -92,6 +94,25 @@ impl Comparison {
             compare_routes(&self.plan.kernel, bird, links, &mut takeover);
         }
         takeover
+    }
+
+    /// Calico v3.31.0 to v3.31.6, v3.32.0 and v3.32.1 advertise these addresses all the same (`confd/pkg/backends/calico/routes.go`).
+    fn unready(&self) -> BTreeMap<IpNet, String> {
+        let Snapshot { me, cluster, .. } = &self.snapshot;
+        let mut unready = BTreeMap::new();
+        for (key, service) in cluster.services.iter() {
+            let is_local = service.traffic_policy == TrafficPolicy::Local;
+            let mut endpoints = cluster
+                .endpoints_of(key)
+                .iter()
+                .filter(|endpoint| !is_local || endpoint.node.as_deref() == Some(me.as_str()))
+                .peekable();
+            if endpoints.peek().is_some() && endpoints.all(|endpoint| !endpoint.usable || endpoint.terminating) {
+                let addresses = service.cluster_ips.iter().chain(&service.external_ips).chain(&service.ingress);
+                unready.extend(addresses.map(|address| (IpNet::from(*address), key.to_string())));
+            }
+        }
+        unready
     }
 
     fn peers(&self, connected: &BTreeSet<IpAddr>) -> BTreeMap<IpAddr, TakeoverPeer> {

@@ -4,15 +4,23 @@ use std::io;
 
 use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::RouteNetlinkMessage::{GetLink, NewLink, SetLink};
-use rtnetlink::packet_route::link::LinkAttribute::IfAlias;
+use rtnetlink::packet_route::link::LinkAttribute::{self, IfAlias, IfName};
 
 use super::netlink::Netlink;
 
-/// The alias of the link with this index, if it has one.
-pub fn alias(index: u32) -> Option<String> {
+fn attributes(index: u32) -> Option<Vec<LinkAttribute>> {
     let request = GetLink(LinkUnspec::new_with_index(index).build());
     let NewLink(link) = Netlink::open().ok()?.get(request).ok()?? else { return None };
-    link.attributes.into_iter().find_map(|attribute| if let IfAlias(text) = attribute { Some(text) } else { None })
+    Some(link.attributes)
+}
+
+/// The alias of the link with this index, if it has one.
+pub fn alias(index: u32) -> Option<String> {
+    attributes(index)?.into_iter().find_map(|attribute| if let IfAlias(text) = attribute { Some(text) } else { None })
+}
+
+pub(super) fn link_name(index: u32) -> Option<String> {
+    attributes(index)?.into_iter().find_map(|attribute| if let IfName(name) = attribute { Some(name) } else { None })
 }
 
 /// Sets the alias of a link.

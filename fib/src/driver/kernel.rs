@@ -14,12 +14,14 @@ use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, R
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleHeader, RuleMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
+use super::alias::link_name;
 use super::netlink::{BATCH, Netlink};
 use super::notifications::Notifications;
 use super::route_message::{entry, family, message, route_address};
 use crate::Fib;
 use crate::kernel::{Change, Dump, Kernel, Notification, Rule, RuleChange, Selection, Selector};
-use crate::numbers::{LOOP_RULE, RETURN_PATH_RULE, TUNNEL_RULE};
+use crate::numbers::{LOOP_RULE, RETURN_PATH_RULE, RETURN_PATH_TABLES, TUNNEL_RULE};
+use crate::return_path::Gateways;
 use crate::routes::{Family, MAIN_TABLE, PROTOCOL, RouteEntry, RouteKind};
 
 const FAMILIES: [(Family, AddressFamily); 2] = [(Family::V4, AddressFamily::Inet), (Family::V6, AddressFamily::Inet6)];
@@ -50,6 +52,19 @@ pub fn read_fib(protocol: u8) -> io::Result<Fib> {
         fib.stale.insert(prefix);
     }
     Ok(fib)
+}
+
+/// Reads the gateways that an earlier process has left in the tables of the return path. What cannot be read is left out.
+pub fn read_return_gateways() -> Gateways {
+    let mut kernel = NetlinkKernel::default();
+    let mut gateways = Gateways::new();
+    for (place, table) in (1..).zip(RETURN_PATH_TABLES) {
+        let Ok(dump) = kernel.dump(&Selection { table, protocol: PROTOCOL, others: None }) else { continue };
+        for next_hop in dump.routes.iter().flat_map(|(_, route)| route.next_hops()) {
+            gateways.insert(place, (next_hop.gateway, link_name(next_hop.interface)));
+        }
+    }
+    gateways
 }
 
 // === impl NetlinkKernel ===

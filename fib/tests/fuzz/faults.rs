@@ -233,8 +233,9 @@ fn new_prefixes_are_written_before_further_next_hops() {
     for prefix in new {
         host.learn(*prefix, via(&["10.0.1.2"]));
     }
-    let widened =
-        |host: &Host| host.routes_of(PROTOCOL).iter().filter(|(_, route)| route.next_hops().len() == 2).count();
+    let widened = |host: &Host| {
+        host.routes_of(PROTOCOL).iter().filter(|entry| entry.route().unwrap().next_hops().len() == 2).count()
+    };
     while host.routes_of(PROTOCOL).len() < prefixes.len() {
         // The first route of each slice is selected in full.
         assert!(widened(&host) < 20, "{}", widened(&host));

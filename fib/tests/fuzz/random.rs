@@ -67,7 +67,7 @@ fn any_plan(rng: &mut StdRng) -> KernelPlan {
         let gateway = |_| (address(pick(rng, &["10.0.1.2", "10.0.1.3", "10.0.2.2", "fd00:1::2", "10.9.9.2"])), None);
         let mut gateways: Vec<_> = (0..3).map(gateway).collect();
         gateways.truncate(rng.random_range(0..4));
-        plan.return_path = Some(ReturnPath { gateways, mask: pick(rng, &[0xf0, 0xf00]), pools: Vec::new() });
+        plan.return_path = Some(ReturnPath { gateways, mask: pick(rng, &[0xf0, 0xf00]), ..ReturnPath::default() });
     }
     plan
 }

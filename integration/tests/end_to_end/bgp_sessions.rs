@@ -3,8 +3,8 @@
 use ferrolb_lab::{Family, Lab, Options};
 use serde_json::Value;
 
-use crate::bgp::{lab, service, sessions, times_established, vtysh};
-use crate::common::{ferrolb, nodes};
+use crate::bgp::{lab, lab_without_bfd, service, sessions, times_established, vtysh};
+use crate::common::{ferrolb, nodes, shell};
 
 /// The routers' own configuration expects the nodes in AS 64512: the first peer stays down until FRR's configuration changes.
 const INSIDE: &str = "
@@ -117,4 +117,21 @@ fn a_router_is_met_inside_the_as_at_an_interface_and_as_if_it_were_far_away() {
         inside["state"] == "Established" && inside["established"] == established,
         "a new peer is no concern of it: {inside}"
     );
+}
+
+#[test]
+fn a_router_two_hops_away_is_reached_if_only_the_local_asn_differs() {
+    let values = INSIDE.replace("peerAddress: 10.10.0.4", "localASN: 64512, peerAddress: 10.99.0.4, connectTime: 1s");
+    let Some(lab) = lab_without_bfd(Options { nodes: 1, values: Some(values), ..Options::default() }) else { return };
+    shell(&lab, "tor-1", "ip address add 10.99.0.4/32 dev lo");
+    shell(
+        &lab,
+        "gateway",
+        "cd /proc/sys/net/ipv4; echo 1 >ip_forward; echo 0 | tee conf/*/send_redirects; ip route add 10.99.0.4 via 10.10.0.4",
+    );
+    shell(&lab, "node-1", "ip route add 10.99.0.4 via 10.10.0.1");
+    lab.wait_for("the session is established", |lab| {
+        sessions(lab, "node-1").into_iter().find(|peer| peer["state"] == "Established")
+    })
+    .unwrap();
 }

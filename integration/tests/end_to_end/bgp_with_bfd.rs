@@ -16,7 +16,7 @@ l2Advertisements:
 bgpAdvertisements:
 - {name: routed, ipAddressPools: [routed]}
 bfdProfiles:
-- {name: usual, echoMode: true, echoInterval: 400}
+- {name: usual, echoInterval: 400}
 ";
 
 /// Commands for a session of bfdd's own, with which bgpd has nothing to do.
@@ -32,8 +32,11 @@ const BFDD_ALONE: [&str; 7] = [
 
 /// A lab with one node, whose BGPPeer `tor` has these fields.
 fn peering(fields: &str, prepare: impl FnOnce(&Lab)) -> Option<Lab> {
-    let options = Options { nodes: 1, family: Family::Dual, values: Some(VALUES.to_owned()), ..Options::default() };
-    let lab = lab(options)?;
+    peering_with(Family::Dual, VALUES, fields, prepare)
+}
+
+fn peering_with(family: Family, values: &str, fields: &str, prepare: impl FnOnce(&Lab)) -> Option<Lab> {
+    let lab = lab(Options { nodes: 1, family, values: Some(values.to_owned()), ..Options::default() })?;
     wait_for_frr(&lab);
     lab.wait_for_members().unwrap();
     prepare(&lab);
@@ -188,7 +191,8 @@ fn a_router_in_bfd_strict_mode_gets_its_bfd_session_first() {
 
 #[test]
 fn a_session_with_echo_packets_outlasts_a_firewall_and_returns_after_the_link_is_renamed() {
-    let Some(lab) = peering("peerAddress: 10.10.0.4", |lab| {
+    let values = VALUES.replace(", \"fd00:10:20::/112\"", "").replace("name: usual", "name: usual, echoMode: true");
+    let Some(lab) = peering_with(Family::Ipv4, &values, "peerAddress: 10.10.0.4", |lab| {
         vtysh(lab, &["configure terminal", "bfd", "profile nodes", "echo-mode"]);
     }) else {
         return;

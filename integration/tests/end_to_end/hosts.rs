@@ -32,10 +32,16 @@ type Failure = (Question, String);
 struct Scene {
     lab: Lab,
     addresses: Vec<IpAddr>,
+    rules: Option<String>,
 }
 
 /// Asks all questions.
 fn check(hosts: &[HostVariant]) {
+    check_with(hosts, None);
+}
+
+/// Asks all questions of nodes that also have these nftables rules.
+fn check_with(hosts: &[HostVariant], rules: Option<String>) {
     let options = Options {
         hosts: hosts.to_vec(),
         nodes: 2,
@@ -47,8 +53,11 @@ fn check(hosts: &[HostVariant]) {
         ..Options::default()
     };
     let Some((lab, _)) = lab_with(options) else { return };
-    let scene = Scene { addresses: lab.service_addresses(WEB).unwrap(), lab };
+    let scene = Scene { addresses: lab.service_addresses(WEB).unwrap(), lab, rules };
     assert_eq!(scene.addresses.len(), 2);
+    for node in nodes(&scene.lab) {
+        scene.load_rules(&node);
+    }
 
     if let Err((question, seen)) = scene.ask_all() {
         panic!("{question:?}: {seen}");
@@ -72,6 +81,7 @@ impl Scene {
             self.dead_pod_is_avoided(&owner)?;
         }
         lab.heal(&owner).unwrap();
+        self.load_rules(&owner);
         lab.wait_for_members().unwrap();
 
         // The node that has just booted takes over.
@@ -81,6 +91,14 @@ impl Scene {
         lab.heal(&owner).unwrap();
         lab.wait_for_members().unwrap();
         self.has_no_fault()
+    }
+
+    /// The speaker restarts, so that it relies on no probe from before the rules.
+    fn load_rules(&self, node: &str) {
+        let Some(rules) = &self.rules else { return };
+        self.lab.stop(node).unwrap();
+        shell(&self.lab, node, &format!("nft '{rules}'"));
+        self.lab.start(node).unwrap();
     }
 
     /// Which of several answers a client keeps is chance, so it is pointed at each.
@@ -260,4 +278,36 @@ fn daemons_see_no_file_and_no_variable_that_the_image_lacks() {
         );
         assert_eq!(shell(&lab, "switch", &script).trim(), program);
     }
+}
+
+/// nftables stands for Felix, which passes established flows, NDP and the failsafe port of BGP, and drops what no rule allows.
+#[test]
+fn clients_are_served_with_the_manuals_policy_for_calicos_host_endpoints() {
+    let block =
+        include_str!("../../../docs/calico.md").split("```").find(|block| block.contains("kind: GlobalNetworkPolicy"));
+    let block = block.unwrap().replace("198.51.100.0", "10.10.52.0").replace("2001:db8::", "fd00:10:10::52:0");
+    let policy: Value = serde_yaml::from_str(block.trim_start_matches("yaml")).unwrap();
+
+    let chains = [("ingress", "input", "iifname"), ("egress", "output", "oifname")].map(|(direction, hook, link)| {
+        let mut accepted = ["ct state established,related", "icmpv6 type 130-136", "tcp dport 179", "tcp sport 179"]
+            .map(String::from)
+            .to_vec();
+        for rule in policy["spec"][direction].as_array().unwrap() {
+            let protocol = rule["protocol"].as_str().unwrap_or_default().to_lowercase();
+            let set = |list: &Value| list.to_string().replace('[', "{").replace(']', "}").replace('"', "");
+            accepted.push(match (&rule["icmp"]["type"], &rule["destination"]["ports"]) {
+                (Value::Null, Value::Null) => {
+                    let nets = set(&rule["destination"]["nets"]);
+                    format!("{} daddr {nets}", if nets.contains(':') { "ip6" } else { "ip" })
+                }
+                (Value::Null, ports) => format!("{protocol} dport {}", set(ports)),
+                (kind, _) => format!("{protocol} type {kind}"),
+            });
+        }
+        format!(
+            "chain {hook} {{ type filter hook {hook} priority 0; {} accept; {link} eth0 drop; }};",
+            accepted.join(" accept; ")
+        )
+    });
+    check_with(&[Plain], Some(format!("table inet felix {{ {} }}", chains.concat())));
 }

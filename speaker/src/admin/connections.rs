@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ferrolb_netfilter::ring::MAX_MEMBERS;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, FaultCode};
+use crate::node::Node;
 use crate::rings::{Obstacle, Reach, Status};
 
 /// The connections of one node, to all Services or to one.
@@ -70,6 +72,33 @@ impl Connections {
             connections.limits.insert(format!("no packets are passed to {}: {reason}", listed(&nodes)));
         }
         connections
+    }
+
+    /// Adds the VRFs in which the node attracts clients of these addresses; `None`: of any.
+    pub(crate) fn with_vrfs(mut self, node: &Node, addresses: Option<&[IpAddr]>) -> Self {
+        let has_selected =
+            |prefix: IpNet| addresses.is_none_or(|addresses| addresses.iter().any(|address| prefix.contains(address)));
+        let links = node.links().all();
+
+        let mut vrfs = BTreeSet::new();
+        for session in node.plan().bgp.sessions.values() {
+            vrfs.extend(
+                session.peer.vrf.as_deref().filter(|_| session.routes.iter().any(|(prefix, _)| has_selected(prefix))),
+            );
+        }
+        for link in node.links().usable().filter_map(|interface| links.get(interface.index)) {
+            let Some(vrf) = links.vrf_of(link) else { continue };
+            let mut announced = node.plan().l2.iter().map(|announcement| announcement.vip);
+            if announced.any(|vip| has_selected(vip.into()) && link.subnets().any(|subnet| subnet.contains(&vip))) {
+                vrfs.insert(&vrf.name);
+            }
+        }
+
+        if self.kept {
+            self.limits
+                .extend(vrfs.into_iter().map(|vrf| format!("packets that arrive in the VRF {vrf} are not passed on")));
+        }
+        self
     }
 
     /// The limits, as remarks on a node.

@@ -94,14 +94,14 @@ fault_codes! {
     /// a restart.
     GossipKey: Fault, 3, Each(NodeFault);
     /// A link of a node [is dead, loses frames, or does not reach its gateway](checks.md#the-link).
-LinkFailed: Fault, 0, First(NodeFault);
-/// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
-MtuMismatch: Fault, 3, Each(NodeFault);
-/// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
-ApiServerUnreachable: Fault, 0, First(NodeFault);
-/// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
-DryRunFailed: Fault, 0, First(NodeFault);
-/// A Node that should have a speaker has none.
+    LinkFailed: Fault, 0, First(NodeFault);
+    /// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
+    MtuMismatch: Fault, 3, Each(NodeFault);
+    /// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
+    ApiServerUnreachable: Fault, 0, First(NodeFault);
+    /// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
+    DryRunFailed: Fault, 0, First(NodeFault);
+    /// A Node that should have a speaker has none.
     NoSpeaker: Fault, 30;
     /// A speaker runs, but other speakers receive no [gossip](gossip.md) from it.
     GossipBlocked: Fault, 10;
@@ -182,10 +182,15 @@ DryRunFailed: Fault, 0, First(NodeFault);
     /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
     AvoidanceLimited: Remark, 10;
     /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a filter drops them on all nodes.
-ChecksLimited: Remark, 10;
-/// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
+    ChecksLimited: Remark, 10;
+    /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
     /// timer expires.
     WithoutBfd: Remark, 10;
+    /// The pod network is ferrolb's, and no known program [enforces a NetworkPolicy](pod-network.md#networkpolicies).
+    PolicyNotEnforced: Remark, 0;
+    /// Routes to pods lead through a router, and the node advertises its pods to none. Pods are cut apart unless the routers have
+    /// [static routes](pod-network.md#requirements).
+    PodsBehindRouter: Remark, 30;
     /// A kernel rejects learned routes that do not lead to pods, such as a second default route.
     RouteRejected: Remark, 3;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).

@@ -136,6 +136,9 @@ pub struct Member {
     pub interfaces: Option<Vec<String>>,
     /// Whether the node is draining.
     pub draining: bool,
+    /// The confirmed impairments of the node, as sentences.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub impairments: Vec<String>,
     /// Whether the node was declared down repeatedly in the last minutes.
     pub flapping: bool,
 }

@@ -22,6 +22,9 @@ pub struct Takeover {
     pub routes: BTreeMap<IpNet, TakeoverRoute>,
     /// The nodes that the speaker knows to be down, with their blocks.
     pub down: BTreeMap<String, Vec<IpNet>>,
+    /// The addresses of Services whose endpoints for this node are all unready, each with the Service's name.
+    #[serde(default)]
+    pub unready: BTreeMap<IpNet, String>,
 }
 
 /// The program that speaks BGP for Calico on a node.

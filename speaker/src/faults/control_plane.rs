@@ -1,5 +1,6 @@
 //! The faults of the speaker that announces the address of the API server.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
 use ferrolb_gossip::ImpairmentCause;
@@ -28,6 +29,15 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
                 message = format!("{message}: {}", state.failure);
             }
             faults.push(Fault::new(FaultCode::ApiServerNotReady, "Node", name, message));
+        }
+    }
+
+    let all: BTreeSet<_> = snapshot.view.facts.values().flat_map(|facts| &facts.control_plane).collect();
+    for (name, facts) in snapshot.view.facts.iter().filter(|(_, facts)| !facts.control_plane.is_empty()) {
+        for address in all.iter().filter(|address| !facts.control_plane.contains(address)) {
+            let message =
+                format!("its --address lacks {address}, which other nodes have; give all nodes the same addresses");
+            faults.push(Fault::new(FaultCode::Configuration, "Node", name, message));
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
 
     let failures = ring_failures(node, drivers);
     let mut connections = match (&drivers.rings, &drivers.ring_obstacle) {
-        (Some(status), _) => Connections::of(Ok(status), None),
+        (Some(status), _) => Connections::of(Ok(status), None).with_vrfs(node, None),
         (None, None | Some(Obstacle::Starting)) => Connections::default(),
         (None, Some(obstacle)) => Connections::of(Err(obstacle), None),
     };

@@ -1,7 +1,7 @@
 //! The faults of pools, owners and gateways that are outside their subnets.
 
 use ferrolb_api::labels::ON_LINK;
-use ferrolb_config::{AddressRange, Config, Interfaces, Pool};
+use ferrolb_config::{AddressRange, Config, Interfaces, L2Advertisement, Pool};
 use ipnet::IpNet;
 
 use crate::admin::{Fault, FaultCode};
@@ -37,7 +37,14 @@ fn lost_subnets(node: &Node, faults: &mut Vec<Fault>) {
 
 /// Finds layer 2 pools for which no host sends ARP or NDP requests to this node.
 fn pools_outside_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) {
-    let of_members = subnets::in_elections(node.snapshot());
+    let snapshot = node.snapshot();
+    let of_members = subnets::in_elections(snapshot);
+    let has_older_member = subnets::has_older_member(&snapshot.view);
+    let is_ranked = |ad: &L2Advertisement| {
+        subnets::count_for(ad, has_older_member)
+            && snapshot.node(&snapshot.me).is_none_or(|me| ad.weight(&me.labels) == 0)
+    };
+
     for pool in config.pools.values() {
         // Routers learn such a pool by BGP, wherever it is.
         if config.bgp_advertisements.iter().any(|ad| ad.pools.contains(&pool.name))
@@ -47,7 +54,7 @@ fn pools_outside_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) 
         }
         let Some(mut subnets) = subnets_for(pool, node, config) else { continue };
         // The nodes inside are elected, or the owner reports why not.
-        if config.l2_advertisements.iter().filter(|ad| ad.pools.contains(&pool.name)).all(subnets::count_for) {
+        if config.l2_advertisements.iter().filter(|ad| ad.pools.contains(&pool.name)).all(is_ranked) {
             subnets.extend(&of_members);
         }
 

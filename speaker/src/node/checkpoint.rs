@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_config::{CopyOnWrite, Resources};
+use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::Cluster;
 
@@ -40,7 +41,8 @@ pub struct Checkpoint {
 impl Node {
     /// Takes a checkpoint of this node.
     pub fn checkpoint(&self) -> Checkpoint {
-        let Snapshot { me, options, cluster, view, links, config: _, routing_only: _, timers: _ } = &self.snapshot;
+        let Snapshot { me, options, cluster, view, links, config: _, routing_only: _, timers: _, return_gateways: _ } =
+            &self.snapshot;
         Checkpoint {
             me: me.clone(),
             options: options.clone(),
@@ -61,8 +63,17 @@ impl Node {
             (Some(timers), Some(decided)) => timers.state(decided),
             (None, _) | (_, None) => TimerState::default(),
         };
-        let mut node =
-            Self::of(Snapshot { me, options, config: None, routing_only: None, cluster, view, links, timers: state });
+        let mut node = Self::of(Snapshot {
+            me,
+            options,
+            config: None,
+            routing_only: None,
+            return_gateways: Gateways::new(),
+            cluster,
+            view,
+            links,
+            timers: state,
+        });
         // Before the first state of the source, there was no configuration at all.
         let configured = stale || in_force.is_some();
         if let Some(resources) = in_force {

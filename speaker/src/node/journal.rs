@@ -87,6 +87,18 @@ pub struct Journal {
 // === impl MoveCause ===
 
 impl MoveCause {
+    /// The causes of this version.
+    pub const ALL: [Self; 8] = [
+        Self::Crash,
+        Self::Drain,
+        Self::Impaired,
+        Self::Update,
+        Self::Conflict,
+        Self::Preference,
+        Self::Balance,
+        Self::Ineligible,
+    ];
+
     /// The cause as one word.
     pub const fn name(self) -> &'static str {
         match self {

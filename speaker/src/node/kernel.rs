@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ferrolb_fib::plan::{Desired, Owner};
 use ferrolb_fib::reconciler::Report;
+use ferrolb_fib::return_path::Gateways;
 
 use super::time::Time;
 use super::{Input, Node, Observation, Output};
@@ -48,6 +49,13 @@ impl KernelRoutes {
 // === impl Node ===
 
 impl Node {
+    /// The same node with the gateways that its kernel has, so that they keep their marks.
+    #[must_use]
+    pub fn with_return_gateways(mut self, gateways: Gateways) -> Self {
+        self.snapshot.return_gateways = gateways;
+        self
+    }
+
     /// The last report about the kernel's routes; `None`: there is none yet, or the kernel is left alone.
     pub const fn kernel_report(&self) -> Option<&Arc<Report>> {
         self.kernel.report.as_ref()

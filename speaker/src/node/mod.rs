@@ -31,6 +31,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_config::{Config, InForce, Problem};
 use ferrolb_fib::plan::Desired;
+use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{self as gossip, BgpFamilies, Departure, Facts, NodeName, RingFacts, View};
 use ferrolb_l2::Interface;
 use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
@@ -170,6 +171,7 @@ impl Node {
             options,
             config: None,
             routing_only: None,
+            return_gateways: Gateways::new(),
             cluster: Arc::default(),
             view,
             links: LinkState::default(),
@@ -513,6 +515,9 @@ impl Node {
         }
         timers.claimed(now, &self.snapshot.view, &next);
         next.bgp.share(&self.plan.bgp);
+        if let Some(path) = &next.kernel.return_path {
+            self.snapshot.return_gateways.clone_from(&path.earlier);
+        }
         // Announcing comes first, so that conflicts with other hosts are detected while the claim is made.
         if *self.plan != next {
             self.journal.follow_plan(now, &self.snapshot, &self.plan, &next);
@@ -573,10 +578,11 @@ impl Node {
             unchecked: self.snapshot.links.unchecked.clone(),
             addresses: self.snapshot.links.witness_addresses.clone(),
             in_use: self.snapshot.links.in_use.clone(),
+            control_plane: self.snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).copied().collect(),
             established: self.established.clone(),
             mesh: self.mesh_state(),
             ring: self.ring.clone(),
-            subnets: self.timers.as_ref().map(|timers| timers.subnets.published(&self.snapshot.links)),
+            subnets: self.timers.as_ref().map(|timers| timers.subnets.published(&self.snapshot)),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         if self.facts.as_ref() != Some(&facts) {

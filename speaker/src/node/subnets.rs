@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ferrolb_gossip::Facts;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
-use crate::plan::LinkState;
+use crate::plan::{LinkState, Snapshot};
 
 /// Time for which a subnet outlasts its address.
 const LINGER: Duration = Duration::from_secs(30);
@@ -35,13 +36,30 @@ impl FormerSubnets {
     }
 
     /// The present and former subnets of the interfaces that work. Those of a link without carrier end at once.
-    pub(super) fn published(&self, links: &LinkState) -> BTreeSet<IpNet> {
+    pub(super) fn published(&self, snapshot: &Snapshot) -> BTreeSet<IpNet> {
+        let links = &snapshot.links;
         let mut published = BTreeSet::new();
         for (interface, subnet) in links.subnets.iter().chain(self.0.iter().map(|(subnet, _)| subnet)) {
             if links.interfaces.as_ref().is_some_and(|working| working.contains(interface)) {
                 published.insert(*subnet);
             }
         }
-        published
+        if published.len() <= Facts::MAX_SUBNETS {
+            return published;
+        }
+
+        let mut by_use = Vec::from_iter(published);
+        by_use.sort_by_cached_key(|subnet| !is_used(subnet, snapshot));
+        by_use.into_iter().take(Facts::MAX_SUBNETS).collect()
     }
+}
+
+/// Whether a subnet has addresses of a pool or of the API server, or a gateway of the return path.
+fn is_used(subnet: &IpNet, snapshot: &Snapshot) -> bool {
+    let mut ranges = snapshot.config.iter().flat_map(|config| config.pools.values()).flat_map(|pool| &pool.ranges);
+    let mut gateways =
+        snapshot.config.iter().flat_map(|config| &config.return_path).flat_map(|path| &path.spec.gateways);
+    ranges.any(|range| subnet.contains(&range.first()) || range.contains(subnet.network()))
+        || gateways.any(|(gateway, _)| subnet.contains(gateway))
+        || snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).any(|address| subnet.contains(address))
 }

@@ -153,6 +153,18 @@ impl Node {
         None
     }
 
+    /// The first Node that is behind a router, if no session with a router carries this node's pod networks.
+    pub(crate) fn behind_router_without_routes(&self) -> Option<&str> {
+        let kernel = &self.plan.kernel;
+        let is_routed = |node: &PodNode| node.networks.iter().any(|network| kernel.static_routes.contains_key(network));
+        let (name, _) =
+            self.plan.pod_networks.others().find(|(_, node)| is_routed(node) && self.is_behind_router(node))?;
+
+        let own = self.plan.pod_networks.own();
+        let mut routers = self.plan.bgp.sessions.values().filter(|session| session.node.is_none());
+        (!routers.any(|session| session.routes.iter().any(|(prefix, _)| own.contains(&prefix)))).then_some(name)
+    }
+
     fn is_behind_router(&self, node: &PodNode) -> bool {
         let mut addresses = node.addresses.iter().filter_map(|(_, address)| *address);
         addresses.any(|address| !self.snapshot.links.networks.iter().any(|network| network.contains(&address)))

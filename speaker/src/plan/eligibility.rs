@@ -80,6 +80,9 @@ impl Eligibility {
 
     /// A sentence about an owner that is outside the subnet of an address, with the reason why a node inside does not announce.
     pub(super) fn outside_subnet(&self, view: &View, owner: &NodeName) -> Option<String> {
+        if self.eligible.get(owner).is_some_and(|priority| priority.outside == 0) {
+            return None;
+        }
         let subnet = self.subnets.missing_at(view, owner).next()?;
         let is_inside = |node: &&NodeName| self.subnets.missing_at(view, node).all(|missing| missing != subnet);
         let inside = view.members.keys().find(is_inside)?;
@@ -255,9 +258,12 @@ fn verdict(
     if !snapshot.can_announce_on(name, &allowed) {
         return Err(Reason::NoUsableInterface { allowed });
     }
+    let weight: i32 = covering.iter().map(|ad| ad.weight(&node.labels)).sum();
     Ok(Priority {
+        // A preferred node was chosen, wherever it is.
+        outside: if weight > 0 { 0 } else { priority.outside },
         terminating: !ready && snapshot.options.strategy == Strategy::Balanced,
-        preference: Reverse(covering.iter().map(|ad| ad.weight(&node.labels)).sum()),
+        preference: Reverse(weight),
         ..priority
     })
 }

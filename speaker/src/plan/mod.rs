@@ -256,7 +256,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     plan.watched = Arc::new(watched.into_iter().collect());
     plan.reflectors = sources::reflectors(snapshot, config);
     plan.kernel = Arc::new(KernelPlan {
-        return_path: snapshot.config.as_deref().and_then(packet_rules::return_path),
+        return_path: snapshot.config.as_deref().and_then(|config| packet_rules::return_path(snapshot, config)),
         ..sources::kernel_plan(snapshot, config, &plan.pod_networks)
     });
     plan.tables = Arc::new(TablePlan::new(snapshot, &plan));

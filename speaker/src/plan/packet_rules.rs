@@ -160,14 +160,17 @@ pub(super) fn kept_connections(options: &Options, cluster: &Cluster) -> Destinat
     Destinations { addresses: addresses.into_iter().collect(), udp_ports }
 }
 
-pub(super) fn return_path(config: &Config) -> Option<ReturnPath> {
+pub(super) fn return_path(snapshot: &Snapshot, config: &Config) -> Option<ReturnPath> {
     let spec = &config.return_path.as_ref()?.spec;
     let ranges = config.pools.values().flat_map(|pool| &pool.ranges);
-    Some(ReturnPath {
+    let path = ReturnPath {
         gateways: spec.gateways.clone(),
+        earlier: snapshot.return_gateways.clone(),
         mask: spec.mask.unwrap_or(RETURN_PATH_MASK),
         pools: ranges.map(|range| range.first()..=range.last()).collect(),
-    })
+    };
+    // The next plan is then equal to this one.
+    Some(ReturnPath { earlier: path.by_place(), ..path })
 }
 
 /// The addresses that this node announces or stands by for. A running ping whose first packet came before the rule would never be answered,

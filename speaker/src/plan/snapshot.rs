@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
+use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{Identity, Impairment, ImpairmentCause, NodeName, View};
 use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
@@ -69,6 +70,8 @@ pub struct Snapshot {
     pub links: LinkState,
     /// State of the node's timers.
     pub timers: TimerState,
+    /// The gateways of the return path in the last plan, or at first in the kernel.
+    pub return_gateways: Gateways,
 }
 
 /// The links of this node, as far as announcing depends on them.
@@ -332,6 +335,7 @@ impl Snapshot {
             options,
             config: Some(config),
             routing_only: None,
+            return_gateways: Gateways::new(),
             cluster,
             view: Arc::new(view),
             links: LinkState::default(),

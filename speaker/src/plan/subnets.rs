@@ -15,6 +15,7 @@ use super::strategy::Strategy;
 pub(super) struct MemberSubnets {
     all: BTreeSet<IpNet>,
     lengths: BTreeSet<u8>,
+    has_older_member: bool,
 }
 
 /// For each address of a Service, the subnets of members that contain it. An address without any is left out.
@@ -35,9 +36,14 @@ pub(crate) fn in_elections(snapshot: &Snapshot) -> BTreeSet<IpNet> {
     of_members(&snapshot.view).filter(|_| snapshot.options.strategy == Strategy::Balanced).unwrap_or_default()
 }
 
-/// Whether subnets count for an advertisement. They do not if it names interfaces or prefers nodes.
-pub(crate) fn count_for(advertisement: &L2Advertisement) -> bool {
-    advertisement.interfaces == Interfaces::All && advertisement.preferences.is_empty()
+/// Whether subnets count for an advertisement. They do not if it names interfaces, nor beside a speaker of 0.3.0 if it prefers nodes.
+pub(crate) fn count_for(advertisement: &L2Advertisement, has_older_member: bool) -> bool {
+    advertisement.interfaces == Interfaces::All && (advertisement.preferences.is_empty() || !has_older_member)
+}
+
+/// Whether a member is older than 0.4.0, the first version to publish impairments.
+pub(crate) fn has_older_member(view: &View) -> bool {
+    view.facts.values().any(|facts| facts.impairments.is_none())
 }
 
 fn of_member<'a>(view: &'a View, name: &NodeName) -> Option<&'a BTreeSet<IpNet>> {
@@ -49,12 +55,16 @@ fn of_member<'a>(view: &'a View, name: &NodeName) -> Option<&'a BTreeSet<IpNet>>
 impl MemberSubnets {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
         let all = in_elections(snapshot);
-        Self { lengths: all.iter().map(IpNet::prefix_len).collect(), all }
+        Self {
+            lengths: all.iter().map(IpNet::prefix_len).collect(),
+            all,
+            has_older_member: has_older_member(&snapshot.view),
+        }
     }
 
     pub(super) fn of_service(&self, addresses: &[IpAddr], advertisements: &[&L2Advertisement]) -> ServiceSubnets {
         let mut found = ServiceSubnets::default();
-        if !advertisements.iter().copied().all(count_for) {
+        if !advertisements.iter().all(|ad| count_for(ad, self.has_older_member)) {
             return found;
         }
 

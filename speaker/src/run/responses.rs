@@ -105,7 +105,7 @@ impl Speaker {
 
     pub(super) fn connections(&self, addresses: Option<&[IpAddr]>) -> Connections {
         let state = self.rings.state.borrow().clone();
-        Connections::of(state.as_deref(), addresses)
+        Connections::of(state.as_deref(), addresses).with_vrfs(&self.node, addresses)
     }
 
     fn add_warnings(&self, explanation: &mut Explanation) {
@@ -175,6 +175,14 @@ impl Speaker {
             version: facts.map(|facts| facts.version.clone()),
             interfaces: facts.map(|facts| facts.interfaces.keys().cloned().collect()),
             draining: facts.is_some_and(|facts| facts.draining),
+            impairments: self
+                .node
+                .snapshot()
+                .impairments(&identity.name)
+                .iter()
+                .filter(|found| found.is_confirmed)
+                .map(|found| found.cause.to_string())
+                .collect(),
             flapping: view.flapping.contains(&identity.name),
         }
     }

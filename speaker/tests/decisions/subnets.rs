@@ -88,3 +88,17 @@ fn a_shared_address_goes_to_a_node_in_the_subnets_of_all_its_services_whatever_t
         assert_eq!(world.plan("node-a").vacant[&vip()][0], name("node-c"), "{dual_stack}");
     }
 }
+
+#[test]
+fn a_preferred_node_is_exempt_and_the_others_are_still_ranked() {
+    let mut world = owned_from_outside();
+    for facts in world.view.facts.values_mut() {
+        Arc::make_mut(facts).impairments = Some([].into());
+    }
+    world.l2("preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {a: b}}}]");
+    assert_eq!(world.plan("node-c").claims, [vip()]);
+
+    world.node("node-b", |node| node.labels = [("a", "b")].into_iter().collect());
+    let plan = world.plan("node-b");
+    assert!(plan.l2.len() == 1 && plan.vacant.is_empty() && plan.outside_subnet.is_empty());
+}

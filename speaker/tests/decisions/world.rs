@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_config::{Config, Labels, Origin, Resource, Resources, parse};
+use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{self as gossip, Claim, Identity, NodeName, View, WinningClaim};
 use ferrolb_source::{Age, Cluster, ClusterIps, ObjectKey, Service, project_endpoints};
 use ferrolb_speaker::node::{Input, Output};
@@ -145,6 +146,7 @@ impl World {
             options: self.options.clone(),
             config: Some(Arc::clone(&self.config)),
             routing_only: None,
+            return_gateways: Gateways::new(),
             cluster: Arc::new(self.cluster.clone()),
             view: Arc::new(self.view.clone()),
             links: self.links.clone(),

@@ -67,6 +67,17 @@ fn a_speaker_leaves_bird_alone_names_each_difference_and_takes_over_when_bird_en
         configure(release, from, to);
         differs(&lab, problem, count);
     }
+    crate::bgp::service(&lab, "Local", &["node-1".to_owned()]);
+    lab.apply("api.yaml", &lab.read("api.yaml").unwrap().unwrap().replace("true", "false")).unwrap();
+    for (node, expected) in [("node-1", Value::from("default/api")), ("node-2", Value::Null)] {
+        let is_expected = |lab: &Lab| {
+            let state: Value =
+                serde_json::from_str(&ferrolb(lab, node, &["bgp", "takeover", "--output", "json"]).ok()?).ok()?;
+            (state["unready"]["10.96.0.77/32"] == expected).then_some(())
+        };
+        lab.wait_for("only the node of an unready pod names its Service", is_expected).unwrap();
+    }
+
     assert_eq!(connections(), before);
     has_routes(&lab, 1, "bird");
 

@@ -42,6 +42,9 @@ fn nine_services_answer_from_the_nodes_in_their_subnet_and_an_owner_outside_is_a
     let Some(scene) = Scene::in_two_networks(Options { services: 9, ..Options::default() }) else { return };
     let services: Vec<String> = (2..=9).map(|number| format!("{WEB}-{number}")).chain([WEB.to_owned()]).collect();
     let outside = settled_owner(&scene.lab, scene.vip);
+    // More subnets than a node can publish, and all sort before those of the pool.
+    let many = "for net in $(seq 17); do ip address add 10.1.$net.1/24 dev eth1; done";
+    shell(&scene.lab, &beside(&scene.lab, &outside)[0], many);
     shell(&scene.lab, "switch", &format!("ip link set {outside}-b down"));
     for service in &services {
         scene.answers(service);
@@ -66,10 +69,19 @@ fn replies_need_the_return_path_which_survives_moves_and_updates_and_is_repaired
     let first = scene.open(&Traffic::TCP);
     let owner = scene.drain(&first);
     scene.all_work("a move");
+    let rules = |lab: &Lab| shell(lab, &first, RETURN_PATH);
+    let before = rules(&scene.lab);
+    let reordered = "[fd00:10:30::1, 10.31.0.1, 10.30.0.1]";
+    scene.edit("values.yaml", GATEWAYS, reordered);
+    scene.says(&first, &["status"], "10.31.0.1");
+    scene.all_work("another order of the gateways");
     scene.lab.stop(&first).unwrap();
     scene.all_work("the end of a speaker");
     scene.lab.start(&first).unwrap();
+    scene.says(&first, &["status"], "10.31.0.1");
     scene.all_work("its start");
+    assert_eq!(rules(&scene.lab), before);
+    scene.edit("values.yaml", reordered, GATEWAYS);
 
     for damage in [
         "nft 'delete table ip ferrolb-return-path; delete table ip6 ferrolb-return-path'",

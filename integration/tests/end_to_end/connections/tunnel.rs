@@ -107,3 +107,30 @@ fn a_tunnel_whose_port_is_closed_or_whose_fragments_are_dropped_is_a_fault() {
         scene.says("node-1", &["status"], reason);
     }
 }
+
+#[test]
+fn a_node_whose_tunnel_port_is_taken_uses_the_direct_paths() {
+    let Some(mut scene) = Scene::new(2, &[TUNNEL]) else { return };
+    scene.lab.stop("node-1").unwrap();
+    shell(
+        &scene.lab,
+        "node-1",
+        "nft delete table ip ferrolb-rings; ip link delete ferrolb0; ip link add other up type vxlan external dstport 7948",
+    );
+    scene.lab.start("node-1").unwrap();
+    scene.lab.wait_for_members().unwrap();
+    scene.says("node-1", &["status"], "speaker.tunnel.port");
+    for node in nodes(&scene.lab) {
+        let chains = "nft list chains | grep --count 'chain link-' || true";
+        scene
+            .lab
+            .wait_for("both families take the link", |lab| (shell(lab, &node, chains).trim() == "2").then_some(()))
+            .unwrap();
+    }
+
+    let owner = scene.open(&Traffic::TCP);
+    scene.drain(&owner);
+    scene.all_work("a move");
+    shell(&scene.lab, "node-1", "ip link delete other");
+    scene.says("node-1", &["status"], "No faults");
+}

@@ -83,6 +83,15 @@ fn start_outside_the_cluster(lab: &Lab, address: IpAddr) {
     wait_for_answers(lab, address, &["control"]);
 }
 
+fn start_on_node(lab: &Lab, node: &str, addresses: &str) {
+    let flags = format!("--node-name {node} --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/{node}.sock");
+    shell(
+        lab,
+        node,
+        &format!("setsid --fork {} --source control-plane={addresses} {flags} >/dev/null 2>&1", speaker()),
+    );
+}
+
 fn wait_for_answers(lab: &Lab, address: IpAddr, hosts: &[&str]) {
     let answer = |lab: &Lab| {
         lab.answerers("client", &[address]).unwrap().into_values().flatten().eq(hosts.iter().copied()).then_some(())
@@ -137,13 +146,7 @@ fn without_a_trust_store_the_address_follows_the_server_that_is_ready() {
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /run/lab/tls.key";
     shell(&lab, "control", &format!("openssl req -config /dev/null -x509 -subj /CN=api {key} -out /run/lab/tls.crt"));
     for node in ["node-1", "node-2"] {
-        let flags =
-            format!("--node-name {node} --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/{node}.sock");
-        shell(
-            &lab,
-            node,
-            &format!("setsid --fork {} --source control-plane=10.10.52.5 {flags} >/dev/null 2>&1", speaker()),
-        );
+        start_on_node(&lab, node, "10.10.52.5");
     }
     lab.wait_for_members().unwrap();
 
@@ -164,13 +167,7 @@ fn the_address_leaves_a_node_whose_firewall_closes_the_port() {
     }
     let Some(lab) = up(Options { nodes: 2, no_daemons: true, ..Options::default() }) else { return };
     for node in ["node-1", "node-2"] {
-        let flags =
-            format!("--node-name {node} --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/{node}.sock");
-        shell(
-            &lab,
-            node,
-            &format!("setsid --fork {} --source control-plane=10.10.52.5 {flags} >/dev/null 2>&1", speaker()),
-        );
+        start_on_node(&lab, node, "10.10.52.5");
     }
     lab.wait_for_members().unwrap();
 
@@ -183,4 +180,18 @@ fn the_address_leaves_a_node_whose_firewall_closes_the_port() {
     );
     lab.wait_for_fault(&[&owner], "dryRunFailed").unwrap();
     wait_for_answers(&lab, address, &[&beside(&lab, &owner)[0]]);
+}
+
+#[test]
+fn a_node_that_lacks_one_of_the_addresses_is_named() {
+    let Some(lab) = up(Options { nodes: 2, family: Family::Dual, no_daemons: true, ..Options::default() }) else {
+        return;
+    };
+    start_on_node(&lab, "node-1", "10.10.52.5,fd00:10:10::52:5");
+    start_on_node(&lab, "node-2", "10.10.52.5");
+
+    // No API server runs here.
+    for (command, text) in [("status", "its --address lacks fd00:10:10::52:5"), ("members", "impaired")] {
+        lab.wait_for(text, |lab| ferrolb(lab, "node-1", &[command]).ok()?.find(text)).unwrap();
+    }
 }

@@ -379,6 +379,10 @@ fn bgp_and_bfd_in_a_vrf_report_its_deletion_and_return_with_it() {
     sh(&lab, "node-1", CREATE_RED);
     wait_for_sessions(&lab);
 
+    wait_for(&lab, "the VRF is named as a limit", || {
+        ask(&lab, "node-1", &["status"])["remarks"].to_string().find("the VRF red")
+    });
+
     sh(&lab, "node-1", "ip link del red");
     wait_for(&lab, "BGP and BFD are down, and name the device", || {
         let summary = ask(&lab, "node-1", &["bgp", "summary"]);

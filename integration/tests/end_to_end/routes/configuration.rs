@@ -154,6 +154,13 @@ fn nodes_in_two_subnets_advertise_their_pods_to_the_router_while_pools_overlap()
 
     boot_with_overlapping_pools(&lab);
     output_is(&lab, "node-3", &["bgp", "fib"], "leads to the router", |fib| fib.contains("10.10.1.4"));
+
+    output_is(&lab, "node-3", &["status"], "has no such remark", |status| !status.contains("podsBehindRouter"));
+    lab.apply("pool.yaml", "# No pool.").unwrap();
+    edit(&lab, "values.yaml", "hostname: node-3", "hostname: none");
+    output_is(&lab, "node-3", &["status"], "names the pods that are cut off", |status| {
+        status.contains("podsBehindRouter")
+    });
 }
 
 /// Splits the LAN: node-3 gets a subnet of its own, and only tor-1 connects the two.

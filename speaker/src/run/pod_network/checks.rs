@@ -8,6 +8,7 @@ use ferrolb_fib::links::Links;
 use ferrolb_netfilter::table::Family;
 use ipnet::IpNet;
 
+use crate::cni::port_mtus;
 use crate::plan::PodNetwork;
 
 /// containerd runs the plugin `loopback` for each pod unless it has `use_internal_loopback` (`cniLoadOptions`). CRI-O needs none.
@@ -34,6 +35,15 @@ pub(super) fn mtu(pods: &PodNetwork, links: &Links) -> Option<String> {
     let link = links.iter().find(|link| link.subnets().any(|own| pods.node_addresses.contains(&own.addr())))?;
     let remedy = format!("set routeDistribution.podNetwork.mtu to at most {}", link.mtu);
     (u32::from(pods.mtu?) > link.mtu).then(|| format!("the largest packets of pods do not fit {}; {remedy}", link.name))
+}
+
+pub(super) fn mixed_mtus(bridge: &str, links: &Links) -> Option<String> {
+    let mut mtus = port_mtus(bridge, links);
+    let smallest = mtus.pop_first()?;
+    let largest = mtus.pop_last()?;
+    Some(format!(
+        "its pods have the MTUs {smallest} and {largest}, so {bridge} drops large packets between them; restart the older pods"
+    ))
 }
 
 /// The problems of the kernel with the pods of one podCIDR.

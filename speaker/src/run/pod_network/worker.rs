@@ -126,6 +126,7 @@ impl Worker {
         state.problems.extend(checks::loopback(pods, &self.plugins));
         state.problems.extend(ports::problems(&pods.networks, &links));
         state.problems.extend(checks::mtu(pods, &links));
+        state.problems.extend(checks::mixed_mtus(&bridge, &links));
         state.problems.extend(pods.networks.iter().flat_map(|network| checks::kernel(*network, &bridge, &links)));
         state
     }

@@ -1,7 +1,7 @@
 //! The tables, the tunnel and the probe sockets of rings.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use ferrolb_fib::driver::TunnelWriter;
@@ -37,6 +37,8 @@ pub(super) struct Kernel {
     /// The last desired state, and the index of its tunnel device.
     desired: Option<(Arc<Rules>, Option<Tunnel>)>,
     index: Option<u32>,
+    /// The tunnel's end while another program has its port, with the error.
+    pub(super) taken_port: Option<(SocketAddr, Obstacle)>,
     pub(super) probes: ProbeSocket,
     /// The packets that were passed on, and those that were dropped.
     counters: [ChainCounter; 2],
@@ -90,6 +92,7 @@ impl Kernel {
             writers,
             desired: None,
             index: None,
+            taken_port: None,
             failure: None,
         })
     }
@@ -107,6 +110,7 @@ impl Kernel {
 
     /// Repeats a write that has failed, and restores the tunnel's device and neighbours, which a network manager may have removed.
     pub(super) async fn repair(&mut self) {
+        self.taken_port.take_if(|(local, _)| UdpSocket::bind(*local).is_ok());
         if self.failure.is_some() || self.index.is_some() {
             self.failure = self.write_all().await.err();
         }
@@ -121,6 +125,7 @@ impl Kernel {
     async fn write_all(&mut self) -> Result<(), Obstacle> {
         let Some((rules, tunnel)) = self.desired.clone() else { return Ok(()) };
         let Some(tunnel) = tunnel else {
+            self.index = None;
             self.writers.routes.send_replace(self.writers.remove_tunnel().map_err(failed("remove the tunnel"))?);
             return self.write_tables().await;
         };
@@ -135,7 +140,15 @@ impl Kernel {
         let index = self.tunnel.create(&tunnel).map_err(failed("create the tunnel's VXLAN device"))?;
         self.index = Some(index);
         self.write_tables().await?;
-        self.tunnel.configure(index, &tunnel).map_err(failed("open the tunnel at speaker.tunnel.port"))
+
+        let obstacle = failed("open the tunnel at speaker.tunnel.port");
+        match self.tunnel.configure(index, &tunnel) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                self.taken_port = Some((tunnel.local, obstacle(error)));
+                Ok(())
+            }
+            result => result.map_err(obstacle),
+        }
     }
 
     async fn write_tables(&self) -> Result<(), Obstacle> {

@@ -188,7 +188,14 @@ impl Worker {
                     Output::Status(status) => self.publish(Ok(status)),
                 }
             }
-            self.failure.send_replace(kernel.failure.as_ref().or(reading.as_ref().err()).cloned());
+            let taken_port = kernel.taken_port.as_ref().map(|(_, obstacle)| obstacle);
+            self.failure.send_replace(kernel.failure.as_ref().or(taken_port).or(reading.as_ref().err()).cloned());
+
+            // With a node that publishes no port, all nodes use the direct paths.
+            let tunnel_port = self.settings.tunnel_port.filter(|_| taken_port.is_none());
+            if tunnel_port != rings.spec().local.tunnel_port {
+                self.knowledge.mark_changed();
+            }
 
             // Answers come before deadlines, so that a busy machine takes no node for silent.
             let deadline = rings.next_deadline();
@@ -203,7 +210,8 @@ impl Worker {
                     kernel.count_packets(&self.settings.metrics);
                     next_check = now() + CHECK_INTERVAL;
                 }
-                spec = self.next_spec() => {
+                mut spec = self.next_spec() => {
+                    spec.local.tunnel_port = tunnel_port;
                     if kernel.lacks_device(&self.links) {
                         next_check = next_check.min(now() + REPAIR_PAUSE);
                     }

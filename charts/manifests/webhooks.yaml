@@ -150,3 +150,22 @@ webhooks:
         operations: [DELETE]
         resources: [ipaddresspools]
     sideEffects: None
+  # Only to warn of an edit that costs a Service its address.
+  - name: serviceupdate.ferrolb.io
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service:
+        name: metallb-webhook-service
+        namespace: ferrolb-system
+        path: /validate-v1-service
+    failurePolicy: Ignore
+    timeoutSeconds: 1
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [UPDATE]
+        resources: [services]
+    matchConditions:
+      - name: has-address
+        expression: object.spec.type == 'LoadBalancer' && has(oldObject.status.loadBalancer.ingress)
+    sideEffects: None

@@ -72,4 +72,25 @@ webhooks:
         operations: [DELETE]
         resources: [ipaddresspools]
     sideEffects: None
+{{- if semverCompare ">=1.28.0-0" .Capabilities.KubeVersion.Version }}
+  # Only to warn of an edit that costs a Service its address.
+  - name: serviceupdate.ferrolb.io
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service:
+        name: {{ include "ferrolb.webhookService" $ }}
+        namespace: {{ $.Release.Namespace }}
+        path: /validate-v1-service
+    failurePolicy: Ignore
+    timeoutSeconds: 1
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [UPDATE]
+        resources: [services]
+    matchConditions:
+      - name: has-address
+        expression: object.spec.type == 'LoadBalancer' && has(oldObject.status.loadBalancer.ingress)
+    sideEffects: None
+{{- end }}
 {{- end }}

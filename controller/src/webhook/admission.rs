@@ -88,6 +88,11 @@ fn decide(
     if new.is_none() && matches!(request.operation, Operation::Create | Operation::Update) {
         return Err(ReviewError::NoObject { operation: request.operation.clone() });
     }
+    if kind == Kind::Service {
+        let service = new.and_then(|new| serde_json::from_value(new).ok());
+        let warning = service.and_then(|service| lost_addresses::of_edit(cluster, class, &service));
+        return Ok(Verdict { denial: None, warnings: warning.into_iter().collect() });
+    }
     let is_elsewhere = request.namespace.as_deref().unwrap_or_default() != namespace;
     let mut decision = match &request.operation {
         Operation::Connect => return Ok(Verdict::default()),

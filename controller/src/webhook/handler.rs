@@ -23,6 +23,8 @@ pub const LARGEST_REVIEW: u64 = 4 * 1024 * 1024;
 pub const LARGEST_LIST: u64 = 8 * 1024 * 1024;
 /// `spec.conversion.webhook.clientConfig.service.path` of the CRD.
 pub const CONVERT: &str = "/convert";
+/// The path for updates of Services, which get warnings and are never denied.
+pub const SERVICE: &str = "/validate-v1-service";
 
 /// The paths in `ValidatingWebhookConfiguration`, each with its kind: `/validate-GROUP-VERSION-KIND`, as in MetalLB and all
 /// kubebuilder projects.
@@ -93,6 +95,7 @@ impl Handle for Webhooks {
     async fn handle(&self, request: Request<Bytes>) -> Response<Full<Bytes>> {
         let path = request.uri().path().to_owned();
         let kind = validation_paths().find(|(validate, _)| *validate == path).map(|(_, kind)| kind);
+        let kind = kind.or((path == SERVICE).then_some(Kind::Service));
         if kind.is_none() && path != CONVERT {
             return response(StatusCode::NOT_FOUND, "no webhook at this path\n");
         }

@@ -38,6 +38,16 @@ fn the_api_server_calls_the_validating_webhook_through_its_service() {
     });
     let warning = warning.unwrap();
     assert!(warning.contains("Warning: 1 service loses its address") && warning.contains("default/user"), "{warning}");
+
+    let edit = |annotation: &str| {
+        let output =
+            stage.cluster.try_kubectl(&["annotate", "service", "user", annotation, "--dry-run=server"], "").unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let warns =
+        |_: &_| edit("metallb.io/loadBalancerIPs=10.9.9.9").find("Warning: Service default/user loses 10.10.53.0");
+    stage.cluster.wait_for("an edit that costs the address gets a warning", warns).unwrap();
+    assert_eq!(edit("metallb.io/loadBalancerIPs=10.10.53.7"), "");
     stage.cluster.kubectl(&["delete", "service", "user"]).unwrap();
     stage.cluster.kubectl(&delete).unwrap();
 }

@@ -6,12 +6,14 @@ use serde::{Deserialize, Serialize};
 use crate::faults::ClusterFault;
 use crate::pending::PendingReasons;
 use crate::speakers::SpeakerArgs;
-use crate::{controllers, external_ips};
+use crate::{controllers, external_ips, network_policies};
 
 /// The results of the checks.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Checks {
     pub(crate) faults: Vec<Fault>,
+    #[serde(default)]
+    pub(crate) remarks: Vec<Fault>,
     /// `None`: not read.
     pub(crate) pending: Option<PendingReasons>,
 }
@@ -30,7 +32,7 @@ impl Checks {
                 Some(Fault::new(FaultCode::NotChecked, "Namespace", namespace, message))
             }));
         }
-        Self { faults, pending: None }
+        Self { faults, remarks: network_policies::remarks(args, namespace), pending: None }
     }
 
     /// Adds the results to the faults that the speakers report.

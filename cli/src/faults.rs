@@ -60,8 +60,8 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
 }
 
 /// Each remark of the answers once, in order.
-pub(crate) fn remarks<'a>(statuses: impl Iterator<Item = &'a Status>) -> Vec<ClusterFault> {
-    let mut remarks = BTreeSet::new();
+pub(crate) fn remarks<'a>(statuses: impl Iterator<Item = &'a Status>, of_checks: &[Fault]) -> Vec<ClusterFault> {
+    let mut remarks: BTreeSet<Fault> = of_checks.iter().cloned().collect();
     for status in statuses {
         remarks.extend(status.remarks.iter().cloned());
         // That release keeps connections, and has no remarks.
@@ -210,7 +210,7 @@ mod tests {
         let old = json!({"node": "a", "version": "0.3.0", "connections": {"kept": false, "ring": [], "limits": ["no rules"]}});
         let old: Status = serde_json::from_value(old).unwrap();
         assert_eq!(
-            rows(&remark_view(&remarks([&old].into_iter())))[1..],
+            rows(&remark_view(&remarks([&old].into_iter(), &[])))[1..],
             ["connectionsLimited Node a a move can reset connections: no rules"]
         );
     }

@@ -31,6 +31,7 @@ pub(crate) fn view<'a>(seen: impl Iterator<Item = (&'a str, &'a Member)>, nodes:
     }
     let row = |(name, (seen_by, member)): (String, (BTreeSet<&str>, &Member))| {
         let state = match (member.draining, member.flapping) {
+            _ if !member.impairments.is_empty() => "impaired",
             (true, _) => "draining",
             (false, true) => "flapping",
             (false, false) => "alive",

@@ -2,8 +2,11 @@
 
 use ferrolb_speaker::admin::{Move, Request};
 use ferrolb_speaker::node::MoveCause;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
-use crate::output::{Failure, Printer, list_cell, printable, table};
+use crate::earlier_moves;
+use crate::output::{Failure, Printer, list_cell, printable, remark, table};
 use crate::speakers::{Answers, ExecError, Speakers};
 
 /// The meaning of a gap.
@@ -20,7 +23,30 @@ pub fn moves(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> {
             answer.result = Err(ExecError::Failed("its speaker is older than 0.3.0 and keeps no journal".to_owned()));
         }
     }
+    if let Speakers::Cluster(args, _) = speakers {
+        match earlier_moves::read(args) {
+            Ok(earlier) => add_earlier(&mut answers, &earlier),
+            Err(failure) => {
+                remark(format_args!("warning: moves from before a speaker's restart are missing: {failure}"));
+            }
+        }
+    }
     answers.print(printer, |answers, _| view(answers))
+}
+
+/// Puts the moves that are older than a journal before it.
+fn add_earlier(answers: &mut Answers<Value>, earlier: &[Move]) {
+    for answer in &mut answers.all {
+        let Ok(Value::Array(journal)) = &mut answer.result else { continue };
+        // Events have whole seconds.
+        let begin = journal
+            .first()
+            .and_then(|first| Move::deserialize(first).ok())
+            .map_or(i64::MAX, |first| first.first_frame.as_second());
+        let older =
+            earlier.iter().filter(|moved| moved.to == answer.speaker.node && moved.first_frame.as_second() < begin);
+        journal.splice(..0, older.map(|moved| json!(moved)));
+    }
 }
 
 /// The gap of a move for people.

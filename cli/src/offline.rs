@@ -1,5 +1,6 @@
 //! `ferrolb validate`: checks of manifests, without an API server.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use ferrolb_api::annotations;
@@ -22,7 +23,7 @@ pub(crate) fn load(path: &Path, namespace: Option<&str>, compat: Option<Compat>)
             if let SourceError::Directory(_, reason) = &error { reason.to_string() } else { error.to_string() };
         Failure::BadInput(format!("PATH must be a directory of manifests, or one file: {}: {reason}", path.display()))
     })?;
-    let Manifests { cluster, used } = &mut manifests;
+    let Manifests { cluster, used, .. } = &mut manifests;
     cluster.resources.calico = compat == Some(Compat::Calico) || cluster.resources.calico_in_values;
 
     for skipped in &cluster.skipped {
@@ -89,19 +90,27 @@ fn refuse_or_warn(mut problems: Vec<Problem>) -> Result<(), Failure> {
 /// # Errors
 /// [`Failure::Refused`] if there are problems, after they are printed.
 pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, printer: Printer) -> Result<(), Failure> {
-    let Manifests { cluster, used } = load(path, namespace, compat)?;
+    let Manifests { cluster, used, values } = load(path, namespace, compat)?;
     let (config, mut problems) = problems_in_force(&cluster);
     let of_calico = used.iter().filter(|object| is_calico(object)).count();
     if of_calico > 0 && !cluster.resources.calico {
         remark(format_args!("warning: Calico's resources are checked, but have no effect without {CALICO_IN_FORCE}"));
         problems.extend(problems_of_calico(&cluster));
     }
+    for (object, values) in &values {
+        // The messages about pools and peers say more than those of the schema.
+        let section = |problem: &Problem| problem.field.split(['.', '[']).next().map(str::to_owned);
+        let errors =
+            problems.iter().filter(|problem| problem.object == *object && problem.class != Class::WithoutEffect);
+        let reported: BTreeSet<_> = errors.map(section).collect();
+        problems.extend(
+            crate::values::problems(object, values).into_iter().filter(|problem| !reported.contains(&section(problem))),
+        );
+    }
     warn_of_annotations(&cluster);
     let only_values = used.iter().all(|object| &*object.kind == "Values");
     if only_values && problems.is_empty() && config == Config::default() {
-        remark(format_args!(
-            "warning: the values have no pools, advertisements or peers; only helm checks their other keys"
-        ));
+        remark(format_args!("warning: the values have no pools, advertisements or peers"));
     }
 
     let result = refuse_or_warn(problems);

@@ -20,8 +20,8 @@ use crate::{connections, layer2, members};
 pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(), Failure> {
     let answers = speakers.ask(&Request::Status)?;
     let statuses = answers.parse();
-    let faults = all_faults(speakers, &statuses);
-    let remarks = faults::remarks(statuses.iter().map(|(_, status)| status));
+    let (faults, checks) = all_faults(speakers, &statuses);
+    let remarks = faults::remarks(statuses.iter().map(|(_, status)| status), &checks.remarks);
     let render = |printer| view(&statuses, &faults, &remarks, printer);
 
     if answers.cluster {
@@ -46,7 +46,7 @@ pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(
 }
 
 /// The faults that the speakers report, with those that the API server shows, and the reasons for pending Services.
-fn all_faults(speakers: Speakers<'_>, answers: &Answers<Status>) -> Vec<ClusterFault> {
+fn all_faults(speakers: Speakers<'_>, answers: &Answers<Status>) -> (Vec<ClusterFault>, Checks) {
     let (mut faults, mut checks) = match (speakers, answers.all.first()) {
         (Speakers::Cluster(args, _), Some(first)) => {
             (faults::merge(answers, args.selects_all()), Checks::of_api_server(args, &first.speaker.namespace))
@@ -57,7 +57,7 @@ fn all_faults(speakers: Speakers<'_>, answers: &Answers<Status>) -> Vec<ClusterF
         checks.pending = Some(PendingReasons::read(speakers));
     }
     checks.add_to(&mut faults);
-    faults
+    (faults, checks)
 }
 
 fn view(answers: &Answers<Status>, faults: &[ClusterFault], remarks: &[ClusterFault], printer: Printer) -> String {

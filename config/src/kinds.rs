@@ -204,7 +204,7 @@ fn letters(kind: &str) -> String {
 }
 
 /// Whether two names are equal but for case, punctuation and a typing error of at most two adjacent letters.
-pub(crate) fn resembles(a: &str, b: &str) -> bool {
+pub fn resembles(a: &str, b: &str) -> bool {
     let (a, b) = (letters(a), letters(b));
     let prefix = a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
     let suffix = a.bytes().rev().zip(b.bytes().rev()).take_while(|(a, b)| a == b).count();

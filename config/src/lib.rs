@@ -71,7 +71,7 @@ use calico::Calico;
 pub use change::{check_deletion, new_problems};
 pub use copy_on_write::CopyOnWrite;
 pub use in_force::InForce;
-pub use kinds::{CONFIG_MAP, Kind, KindInfo, KindOrigin, OPERATOR_KIND, Scope};
+pub use kinds::{CONFIG_MAP, Kind, KindInfo, KindOrigin, OPERATOR_KIND, Scope, resembles};
 pub use l2::{Interfaces, L2Advertisement, Preference};
 pub use legacy::ConfigMapData;
 pub use partition::PartitionPolicy;

@@ -34,5 +34,6 @@ speaker.checks: "move"
 speaker.keepConnections: true
 speaker.nodeSummaries: false
 speaker.ping: null
+speaker.record: false
 speaker.tunnel.enabled: false
 speaker.tunnel.port: 7948

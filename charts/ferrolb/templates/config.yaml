@@ -31,17 +31,6 @@ data:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- if .Values.returnPath.enabled }}
-  {{- /* A speaker that starts with a wrong value would announce nothing. */}}
-  {{- $octet := "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])" }}
-  {{- $address := printf "^((%s[.]){3}%s|[0-9a-f]{1,4}(:[0-9a-f]{0,4}){2,7})(%%[^ /]{1,15})?$" $octet $octet }}
-  {{- range .Values.returnPath.gateways }}
-  {{- if or (not (regexMatch $address (lower .))) (regexMatch "^fe80:[^%]*$" (lower .)) }}
-  {{- fail (printf "returnPath.gateways: %q must be an address such as 192.0.2.1, and a link-local one needs its interface, as in fe80::1%%eth1" .) }}
-  {{- end }}
-  {{- end }}
-  {{- if not (regexMatch "^((f|1e|3c|78)(0?|0{4,6})|(f|1e|3c)00|f0{7})$" (printf "%x" (int64 .Values.returnPath.mask))) }}
-  {{- fail "returnPath.mask must have four adjacent bits, such as 0xf0, and none of Kubernetes' bits 0xc000" }}
-  {{- end }}
   returnPath: |
     {{- toJson .Values.returnPath | nindent 4 }}
   {{- else if not (include "ferrolb.keepsReturnPath" .) }}

@@ -106,6 +106,9 @@ spec:
             {{- if eq (toString $values.bgp.serviceStatuses) "false" }}
             - --service-bgp-statuses=false
             {{- end }}
+            {{- if $values.record }}
+            - --record=/var/lib/ferrolb/record
+            {{- end }}
             {{- if $values.announceInUse }}
             - --announce-in-use
             {{- end }}
@@ -242,6 +245,10 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/ferrolb
+            {{- if $values.record }}
+            - name: record
+              mountPath: /var/lib/ferrolb
+            {{- end }}
             {{- if include "ferrolb.hasPodNetwork" . }}
             # At the node's own paths, which messages then name.
             - name: cni-configuration
@@ -272,6 +279,11 @@ spec:
           emptyDir:
             medium: Memory
             sizeLimit: 1Mi
+        {{- if $values.record }}
+        # The speaker limits the size itself. For a limit here, the kubelet would evict it.
+        - name: record
+          emptyDir: {}
+        {{- end }}
         {{- if include "ferrolb.hasPodNetwork" . }}
         - name: cni-configuration
           hostPath:

@@ -12,7 +12,7 @@ What the schema cannot say. All errors are reported at once.
 {{- end }}
 {{- if ne $place "image" }}
 {{- $image := default dict (index $.Values (trimSuffix ".image" $place)).image }}
-{{- if and (not $image.repository) (regexMatch "^v0\\.(9|1[0-9])\\." (default "" $image.tag)) }}
+{{- if and (not $image.repository) (regexMatch "^v0\\.(9|1[0-9])\\." (toString $image.tag)) }}
 {{- $wrong = append $wrong (printf "%s.tag: %s is a version of MetalLB, and this is ferrolb's chart; remove %s from your values" $place $image.tag $place) }}
 {{- end }}
 {{- end }}
@@ -47,6 +47,31 @@ What the schema cannot say. All errors are reported at once.
 {{- end }}
 {{- if eq (int .Values.controller.replicas) 0 }}
 {{- $wrong = append $wrong "controller.replicas: 0 assigns no addresses; set controller.enabled to false if that is intended" }}
+{{- end }}
+{{- /* A speaker that starts with a wrong value would announce nothing. */}}
+{{- $octet := "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])" }}
+{{- $address := printf "^((%s[.]){3}%s|[0-9a-f]{1,4}(:[0-9a-f]{0,4}){2,7})(%%[^ /]{1,15})?$" $octet $octet }}
+{{- range .Values.returnPath.gateways }}
+{{- if or (not (regexMatch $address (lower .))) (regexMatch "^fe80:[^%]*$" (lower .)) }}
+{{- $wrong = append $wrong (printf "returnPath.gateways: %q must be an address such as 192.0.2.1, and a link-local one needs its interface, as in fe80::1%%eth1" .) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.returnPath.gateways (not (kindIs "bool" .Values.returnPath.enabled)) }}
+{{- $wrong = append $wrong "returnPath.enabled: must be set to true (use the gateways) or false" }}
+{{- end }}
+{{- if not (regexMatch "^((f|1e|3c|78)(0?|0{4,6})|(f|1e|3c)00|f0{7})$" (printf "%x" (int64 .Values.returnPath.mask))) }}
+{{- $wrong = append $wrong "returnPath.mask must have four adjacent bits, such as 0xf0, and none of Kubernetes' bits 0xc000" }}
+{{- end }}
+{{- with .Values.routeDistribution.podNetwork }}
+{{- if and .mtu (lt (int .mtu) 1280) }}
+{{- $wrong = append $wrong "routeDistribution.podNetwork.mtu: must be at least 1280, or 0 for the MTU of the node's link" }}
+{{- end }}
+{{- $network := printf "^((%s[.]){3}%s(/([12]?[0-9]|3[0-2]))?|[0-9a-f]*(:[0-9a-f.]*){2,7}(/([0-9]{1,2}|1[01][0-9]|12[0-8]))?)$" $octet $octet }}
+{{- range .masqueradeExceptions }}
+{{- if not (regexMatch $network (lower (trim .))) }}
+{{- $wrong = append $wrong (printf "routeDistribution.podNetwork.masqueradeExceptions: %q must be an address or a network, such as 10.0.0.0/8" .) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if $wrong }}
 {{- fail (printf "the values cannot be used:\n- %s\n" (join "\n- " $wrong)) }}

@@ -113,7 +113,7 @@ impl SavedBundle {
         match self.parse(CHECKS) {
             Err(ExecError::Failed(reason)) => Checks {
                 faults: vec![Fault::new(FaultCode::NotChecked, "Checks", "of the cluster", reason)],
-                pending: None,
+                ..Checks::default()
             },
             result => result.unwrap_or_default(),
         }

@@ -15,7 +15,7 @@ use ferrolb_source::kubernetes;
 use ferrolb_speaker::admin::{Direction, Request};
 use futures::StreamExt;
 use kube::Client;
-pub(crate) use pods::{Speaker, controller_pods, find, is_ready, speaker, unavailable};
+pub(crate) use pods::{COMPONENT, Speaker, controller_pods, find, is_ready, speaker, unavailable};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -11,7 +11,7 @@ use crate::api_server::{failed_to, list_all};
 use crate::output::Failure;
 
 /// Label of the speakers' pods, whatever the release is called.
-const COMPONENT: &str = "app.kubernetes.io/component=speaker";
+pub(crate) const COMPONENT: &str = "app.kubernetes.io/component=speaker";
 /// Label of the controllers' pods.
 const CONTROLLER_COMPONENT: &str = "app.kubernetes.io/component=controller";
 /// Label with the name of the chart, unless `nameOverride` is set.

@@ -477,3 +477,23 @@ items:
         assert!(table.contains(expected), "{table}");
     }
 }
+
+#[test]
+fn validate_checks_the_values_of_a_helm_release() {
+    for (chart, values, problem) in [
+        ("ferrolb", "ipAddressPools: [{name: a, addresses: [10.0.0.0/24]}]", None),
+        ("ferrolb", "ipAddressPools: [{name: a, addresses: [10.0.0.0/33]}]", Some("10.0.0.0/33")),
+        ("ferrolb", "speaker: {keepconnections: false}", Some("did you mean keepConnections?")),
+        ("nginx", "speaker: {keepconnections: false}", None),
+    ] {
+        let spec = format!("{{chart: {{spec: {{chart: {chart}}}}}, values: {{{values}}}}}");
+        let release =
+            format!("apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {{name: lb}}\nspec: {spec}");
+        let output = ferrolb(&["validate"], folder(&[("release.yaml", &release), ("cluster.yaml", CLUSTER)]).path());
+        let printed = stdout_of(&output) + &stderr_of(&output);
+        assert!(
+            output.status.success() == problem.is_none() && printed.contains(problem.unwrap_or("valid")),
+            "{printed}"
+        );
+    }
+}

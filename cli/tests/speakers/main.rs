@@ -239,3 +239,14 @@ fn a_format_that_does_not_exist_is_refused_with_those_that_do() {
     let stderr = text(&output.stderr);
     assert!(stderr.contains("invalid value 'jsn'") && stderr.contains("table, json, yaml"), "{stderr}");
 }
+
+#[test]
+fn the_proxy_of_a_kubeconfig_is_used() {
+    let cluster = Cluster::serve(vec![pod("lb", "node-1")], vec![("node-1", status("node-1"))]);
+    let file = cluster.folder().join("config");
+    let direct = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, direct.replace(r#""server":"#, r#""server":"http://api.invalid:6443","proxy-url":"#)).unwrap();
+
+    let output = cluster.ferrolb(&["status"]);
+    assert!(text(&output.stdout).contains("node-1 announces it"), "{output:?}");
+}

@@ -100,6 +100,11 @@ fn answer(mut stream: TcpStream, pods: &[Value], behaviours: &[(&str, Behaviour)
             }
             head.push(line.trim().to_owned());
         }
+        // The server is its own proxy.
+        if head[0].starts_with("CONNECT ") {
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
+            continue;
+        }
         let target = head[0].split(' ').nth(1).unwrap().to_owned();
         let path = target.split('?').next().unwrap();
         let header = |name: &str| {

@@ -6,6 +6,7 @@
 //! `make docs` (`BLESS=1`) writes what is made of other things: the entries of `values.schema.json`, `docs/values.md`,
 //! `docs/reference.md`, `docs/faults.md`, `files/added-values.yaml`, and the picture in the README.
 
+mod agreement;
 mod alerts;
 #[cfg(test)]
 mod cluster;

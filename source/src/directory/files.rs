@@ -108,7 +108,7 @@ type FileVersions = BTreeMap<String, Option<FileVersion>>;
 #[derive(Debug)]
 pub(super) struct Files {
     root: PathBuf,
-    reader: Reader,
+    pub(super) reader: Reader,
     /// Files by name. Their manifests share the names.
     by_name: BTreeMap<Arc<str>, File>,
     /// Names of files that are changing or deleted. All others cost nothing.

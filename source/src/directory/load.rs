@@ -23,7 +23,9 @@ const METALLB_NAMESPACE: &str = "metallb-system";
 /// # Errors
 /// The directory cannot be read.
 pub fn load(path: &Path, namespace: Option<&str>) -> Result<Cluster, SourceError> {
-    Ok(combine(&read_directory(path, Component::Cli)?, namespace))
+    let mut files = files(path, Component::Cli)?;
+    read_directory(path, &mut files)?;
+    Ok(combine(&files, namespace))
 }
 
 /// Manifests that were read once, to be checked.
@@ -33,6 +35,8 @@ pub struct Manifests {
     pub cluster: Cluster,
     /// The objects and Helm values that ferrolb uses, invalid ones included. Namespaces and Secrets only serve others, and are not listed.
     pub used: Vec<ObjectRef>,
+    /// The Helm values as they were written.
+    pub values: Vec<(ObjectRef, serde_json::Value)>,
 }
 
 /// Reads a directory or a single file once, with Calico's resources.
@@ -40,13 +44,14 @@ pub struct Manifests {
 /// # Errors
 /// The directory cannot be read, or nothing is at `path`.
 pub fn load_manifests(path: &Path, namespace: Option<&str>) -> Result<Manifests, SourceError> {
-    let files = if path.is_dir() {
-        read_directory(path, Component::CalicoSpeaker)?
+    let root = if path.is_dir() { &canonical(path)? } else { path };
+    let mut files = Files::new(root, Component::CalicoSpeaker);
+    files.reader.values = Some(Vec::new());
+    if path.is_dir() {
+        read_directory(path, &mut files)?;
     } else {
-        let mut files = Files::new(path, Component::CalicoSpeaker);
         files.read_single(path).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
-        files
-    };
+    }
     let cluster = combine(&files, namespace);
 
     let skipped: BTreeSet<&ObjectRef> = cluster.skipped.iter().map(|skipped| &skipped.object).collect();
@@ -60,14 +65,13 @@ pub fn load_manifests(path: &Path, namespace: Option<&str>) -> Result<Manifests,
             used.push(manifest.object.clone());
         }
     }
-    Ok(Manifests { cluster, used })
+    Ok(Manifests { cluster, used, values: files.reader.values.unwrap_or_default() })
 }
 
-fn read_directory(path: &Path, component: Component) -> Result<Files, SourceError> {
-    let mut files = files(path, component)?;
+fn read_directory(path: &Path, files: &mut Files) -> Result<(), SourceError> {
     let events = FileEvents { all: true, ..FileEvents::default() };
     files.refresh(now(), &events).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
-    Ok(files)
+    Ok(())
 }
 
 #[expect(clippy::disallowed_methods, reason = "I/O code reads the clock")]

@@ -181,11 +181,24 @@ impl ServiceStatus {
     }
 }
 
+/// The values for ferrolb's chart in a HelmRelease of Flux, or in an Application of Argo CD.
+fn release_values(document: &Value) -> Option<&Value> {
+    let (names, values) = match document.get("kind")?.as_str()? {
+        "HelmRelease" => (["/spec/chart/spec/chart", "/spec/chartRef/name"], "/spec/values"),
+        "Application" => (["/spec/source/chart", "/spec/source/path"], "/spec/source/helm/valuesObject"),
+        _ => return None,
+    };
+    let chart = names.into_iter().chain(["/metadata/name"]).find_map(|name| document.pointer(name)?.as_str())?;
+    document.pointer(values).filter(|values| chart.contains("ferrolb") && !values.is_null())
+}
+
 /// Converts YAML documents to manifests, one document at a time.
 #[derive(Debug)]
 pub(super) struct Reader {
     /// The component that the manifests are for.
     pub(super) component: Component,
+    /// The Helm values so far, where files are read to be checked. Only then are those of a release read too.
+    pub(super) values: Option<Vec<(ObjectRef, Value)>>,
     interner: Interner,
     position: Position,
 }
@@ -194,7 +207,7 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(component: Component) -> Self {
-        Self { component, interner: Interner::default(), position: Position::default() }
+        Self { component, values: None, interner: Interner::default(), position: Position::default() }
     }
 
     /// The manifests in a part of `file`. Lists are unfolded.
@@ -254,15 +267,10 @@ impl Reader {
     }
 
     /// A document without `apiVersion`: Helm values, legacy configuration, or of another program.
-    fn without_version(&self, document: &Value) -> Manifest {
+    fn without_version(&mut self, document: &Value) -> Manifest {
         let (object, place) = (self.file(), self.position.to_string());
         if legacy::is_values(document) {
-            let mut manifest =
-                self.config(ObjectRef::new("Values", "", &*place), legacy::from_values(document, &place));
-            if manifest.problem.is_some() {
-                manifest.update_route_distribution(&legacy::route_distribution_of(document, &place));
-            }
-            return manifest;
+            return self.helm_values(document);
         }
         // The text of MetalLB's ConfigMap.
         if document.get("address-pools").is_some() {
@@ -280,7 +288,27 @@ impl Reader {
         self.skipped(object, "not read: neither a Kubernetes object (it has no apiVersion) nor Helm values")
     }
 
+    fn helm_values(&mut self, values: &Value) -> Manifest {
+        let place = self.position.to_string();
+        let object = ObjectRef::new("Values", "", &*place);
+        if let Some(all) = &mut self.values {
+            all.push((object.clone(), values.clone()));
+        }
+
+        let mut manifest = self.config(object, legacy::from_values(values, &place));
+        if manifest.problem.is_some() {
+            manifest.update_route_distribution(&legacy::route_distribution_of(values, &place));
+        }
+        manifest
+    }
+
     fn objects(&mut self, document: &Value) -> Vec<Manifest> {
+        if self.values.is_some()
+            && let Some(values) = release_values(document)
+        {
+            return vec![self.helm_values(values).measured(values)];
+        }
+
         let kind = document.get("kind").and_then(Value::as_str).unwrap_or_default();
         let Some(list) = document.get("items").filter(|_| kind.ends_with("List")) else {
             return vec![self.object(document).measured(document)];

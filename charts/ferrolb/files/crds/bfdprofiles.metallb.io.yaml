@@ -46,13 +46,13 @@ spec:
                 minimum: 2
                 type: integer
               echoInterval:
-                description: 'Interval of echo packets, in milliseconds, 10 to 60000. No effect: ferrolb sends none.'
+                description: Shortest interval of echo packets in both directions, in milliseconds, 10 to 60000.
                 format: int32
                 maximum: 60000
                 minimum: 10
                 type: integer
               echoMode:
-                description: 'Whether to use the echo function (RFC 5880 section 6.4). No effect: ferrolb does not implement it.'
+                description: Whether the node sends echo packets (RFC 5880 section 6.4). Only for single-hop sessions over IPv4.
                 type: boolean
               minimumTtl:
                 description: 'Lowest TTL accepted in multihop control packets (RFC 5883), 1 to 254; absent: 254.'

@@ -45,7 +45,7 @@ impl Move<'_> {
         let check = async || {
             let inventory = Inventory::read(self.client, Some(self.namespace)).await?;
             let mut speakers = Speakers::read(self.client, &inventory).await?;
-            before = speakers.advertised(self.node).await.clone();
+            before.clone_from(speakers.advertised(self.node).await);
             Ok(if self.allows_gaps { Vec::new() } else { speakers.last_paths(self.node).await })
         };
         let checked = wait_until(self.timeout, check).await;

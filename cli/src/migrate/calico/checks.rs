@@ -115,9 +115,9 @@ impl Cluster<'_> {
                 && !state.problems.is_empty()
                 && state.problems.iter().all(|problem| problem.contains("Secret"))
             {
-                steps
-                    .notes
-                    .push(format!("{node}: its speaker lacks the Secrets; the node is compared before it moves"));
+                steps.notes.push(format!(
+                    "{node}: its speaker lacks the Secrets; to compare it now, first run --apply --only-secrets"
+                ));
             } else {
                 steps.problems.extend(state.problems.iter().map(|problem| format!("{node}: {problem}")));
                 steps.notes.extend(state.notes.iter().map(|note| format!("{node}: {note}")));
@@ -173,7 +173,7 @@ impl Cluster<'_> {
 
     /// Compares what BIRD has agreed with routers, and advertises to them.
     async fn compare_routers(self, pod: &Pod, state: &mut Takeover) {
-        let Takeover { peers, problems, notes, .. } = state;
+        let Takeover { peers, problems, notes, unready, .. } = state;
         for (router, planned) in peers.iter().filter(|(_, peer)| peer.node.is_none() && peer.up) {
             let session = match bird::session(self.client, pod, *router).await {
                 Ok(Some(session)) => session,
@@ -206,6 +206,10 @@ impl Cluster<'_> {
                 ));
             }
             for prefix in session.prefixes.difference(&planned.prefixes) {
+                if let Some(service) = unready.get(prefix) {
+                    notes.push(format!("the speaker advertises {prefix} to {router} only once Service {service} has a ready pod for this node"));
+                    continue;
+                }
                 problems.push(format!(
                     "BIRD advertises {prefix} to {router}, and the speaker would not; `ferrolb plan` names the rule"
                 ));

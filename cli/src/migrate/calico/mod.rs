@@ -42,6 +42,7 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
 /// Options for the replacement of Calico's BIRD.
 #[derive(Debug, Clone, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of its own")]
 pub struct Calico {
     #[command(flatten)]
     api_server: ApiServerArgs,
@@ -54,6 +55,9 @@ pub struct Calico {
     /// Move only this node.
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Only copy the Secrets with BGP passwords, so that a dry run can compare the nodes.
+    #[arg(long, conflicts_with_all = ["rollback", "node"])]
+    only_secrets: bool,
     /// Continue even if a router has no graceful restart: it loses the routes of each node for some seconds.
     #[arg(long)]
     without_graceful_restart: bool,
@@ -121,7 +125,11 @@ impl Calico {
             steps.plan(inventory, None, "BIRD starts, and takes its sessions and routes back")
         } else {
             let configuration = configuration?;
-            steps = Steps::forward(inventory, &configuration, self.node.as_deref());
+            steps = if self.only_secrets {
+                Steps::copy_secrets(inventory, &configuration)
+            } else {
+                Steps::forward(inventory, &configuration, self.node.as_deref())
+            };
             cluster.check_forward(&mut steps, !configuration.secrets.is_empty()).await;
             steps.plan(
                 inventory,

@@ -82,6 +82,20 @@ impl Steps {
         steps
     }
 
+    /// The step that gives the speakers the passwords, and moves no node.
+    pub(super) fn copy_secrets(inventory: &Inventory, configuration: &Configuration) -> Self {
+        let mut problems = [&configuration.problems[..], &configuration.differing_secrets].concat();
+        if inventory.speaker.is_none() {
+            problems.push("the Secrets go to ferrolb's namespace; install ferrolb first".to_owned());
+        }
+        Self {
+            before: configuration.secrets.clone(),
+            problems,
+            next: "ferrolb migrate calico".to_owned(),
+            ..Self::default()
+        }
+    }
+
     /// The steps back to BIRD, for one node or for all.
     pub(super) fn rollback(inventory: &Inventory, only: Option<&str>) -> Self {
         let agent = &inventory.agent;

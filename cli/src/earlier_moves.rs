@@ -1,0 +1,86 @@
+//! The moves to speakers that have restarted since. Their journals are gone, but their events `nodeAssigned` remain for a while.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ferrolb_api::EventReason;
+use ferrolb_source::ingress;
+use ferrolb_speaker::admin::Move;
+use ferrolb_speaker::node::MoveCause;
+use k8s_openapi::api::core::v1::{Event, Service};
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+
+use crate::api_server::{block_on, failed_to, list_all};
+use crate::output::Failure;
+use crate::speakers::SpeakerArgs;
+
+/// The moves that events tell of, oldest first, with the present addresses of their Services.
+pub(crate) fn read(args: &SpeakerArgs) -> Result<Vec<Move>, Failure> {
+    let (events, services) = block_on(async {
+        let client = args.api_server.client().await?;
+        let failed = |error| Failure::Failed(failed_to("list events and services", &error));
+        let assigned = ListParams::default().fields(&format!("reason={}", EventReason::NodeAssigned));
+        let events = list_all(&Api::<Event>::all(client.clone()), assigned).await.map_err(failed)?;
+        Ok((events, list_all(&Api::<Service>::all(client), ListParams::default()).await.map_err(failed)?))
+    })?;
+
+    let statuses: BTreeMap<_, _> =
+        services.into_iter().filter_map(|service| Some((service.uid(), service.status?))).collect();
+    let mut moves = Vec::new();
+    for event in &events {
+        for address in statuses.get(&event.involved_object.uid).map(ingress).unwrap_or_default() {
+            moves.extend(of_event(event, address));
+        }
+    }
+    moves.sort_by_key(|moved| moved.first_frame);
+    Ok(moves)
+}
+
+/// Reads `announcing from node "b" with protocol "layer2" (moved from a, which failed; 0.31 s)`.
+fn of_event(event: &Event, address: IpAddr) -> Option<Move> {
+    let (announcement, origin) = event.message.as_ref()?.strip_suffix(')')?.split_once(" (moved from ")?;
+    let (from, cause) = origin.split_once(", ")?;
+    let (clause, gap) = cause.split_once("; ").unwrap_or((cause, ""));
+    let time = event.first_timestamp.as_ref()?.0;
+    let service = &event.involved_object;
+    Some(Move {
+        id: time.as_microsecond().unsigned_abs(),
+        address,
+        services: vec![format!("{}/{}", service.namespace.as_ref()?, service.name.as_ref()?)],
+        epoch: 0,
+        from: from.to_owned(),
+        to: announcement.split('"').nth(1)?.to_owned(),
+        cause: MoveCause::ALL.into_iter().find(|cause| cause.clause() == clause).unwrap_or(MoveCause::Other),
+        last_contact: None,
+        down: None,
+        vacated: None,
+        claim: time,
+        first_frame: time,
+        gap_seconds: gap.strip_suffix(" s").and_then(|seconds| seconds.parse().ok()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use serde_json::json;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn an_event_gives_the_nodes_the_cause_and_the_gap(
+            from in "[a-z0-9.-]{1,20}", cause in prop::sample::select(&MoveCause::ALL[..]), gap: Option<u8>
+        ) {
+            let end = gap.map(|gap| format!("; {gap}.00 s")).unwrap_or_default();
+            let event = json!({
+                "message": format!("announcing from node \"b\" with protocol \"layer2\" (moved from {from}, {}{end})", cause.clause()),
+                "firstTimestamp": "2026-01-01T00:00:00Z",
+                "involvedObject": { "namespace": "default", "name": "web" },
+            });
+            let moved = of_event(&serde_json::from_value(event).unwrap(), [192, 0, 2, 1].into()).unwrap();
+            prop_assert_eq!((moved.from, &*moved.to, moved.cause, moved.gap_seconds), (from, "b", cause, gap.map(f64::from)));
+        }
+    }
+}

@@ -240,17 +240,18 @@ async fn metallb_is_replaced_with_no_address_changed_and_no_resource_lost() {
     let plan = fixture.plans(&[]).await;
     assert_eq!(changed(&plan).len(), 14, "backup, controller, record, webhooks, Service, nine definitions: {plan:#}");
 
-    // Resources without a counterpart in ferrolb are refused, and nothing is changed.
+    // BGP beside layer 2 has a gap, so it is refused, and nothing is changed.
     let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" });
     let peer = custom("BGPPeer", "router", peer);
     fixture.kubectl(&["delete", "validatingwebhookconfiguration", "metallb-webhook-configuration"]).await;
     eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
     printed(&apply(&fixture.cluster, &peer.to_string()).await);
+    printed(&apply(&fixture.cluster, &custom("BGPAdvertisement", "router", json!({})).to_string()).await);
     let (code, plan, complaint) = fixture.migrate(&["--apply"]).await;
     assert_eq!((code, complaint.as_str()), (2, "ferrolb: nothing was changed: there are problems\n"), "{plan:#}");
-    assert!(plan["problems"][0].as_str().unwrap().starts_with("1 BGPPeers and 0 BGPAdvertisements"), "{plan:#}");
+    assert!(plan["problems"][0].as_str().unwrap().starts_with("Services use layer 2 too"), "{plan:#}");
     assert_eq!(fixture.migrated(&["--without-bgp"]).await["problems"], json!([]));
-    fixture.kubectl(&["delete", "bgppeers", "router", "--namespace", NAMESPACE]).await;
+    fixture.kubectl(&["delete", "bgppeers,bgpadvertisements", "router", "--namespace", NAMESPACE]).await;
 
     // The first half: MetalLB's controller is stopped, and Helm will keep the objects that must stay.
     fixture.migrated(&["--apply"]).await;
@@ -426,4 +427,62 @@ async fn metallb_of_manifests_with_a_legacy_config_map_is_found_and_handed_over(
     let plan = fixture.migrated(&["--namespace", NAMESPACE]).await;
     assert_eq!(changed(&plan), ["DaemonSet metallb-system/speaker"]);
     assert_eq!(address_of(client, &first).await.unwrap(), "192.0.2.12");
+}
+
+#[tokio::test]
+async fn the_pods_of_frr_k8s_leave_each_node_with_the_speaker_and_their_own_configuration_is_named() {
+    let Some(fixture) = Fixture::empty(apiserver::helm().unwrap()).await else { return };
+    fixture.helm(&["install", "metallb", &apiserver::metallb_chart().unwrap(), "--create-namespace"]).await.unwrap();
+    fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
+    fixture
+        .kubectl(&["set", "env", "daemonset/metallb-speaker", "METALLB_BGP_TYPE=frr-k8s", "--namespace", NAMESPACE])
+        .await;
+
+    let labels = json!({ "app.kubernetes.io/component": "frr-k8s" });
+    let pod =
+        json!({ "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "frr", "image": "frr" }] } });
+    let mut frr =
+        with_spec(daemon_set("metallb-frr-k8s"), json!({ "selector": { "matchLabels": labels }, "template": pod }));
+    frr["metadata"]["labels"] = labels;
+    let node = |name| json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name } });
+    let configuration = |name| {
+        let spec = json!({ "nodeSelector": { "matchLabels": { "kubernetes.io/hostname": "a" } } });
+        with_spec(object("frrk8s.metallb.io/v1beta1", "FRRConfiguration", name), spec)
+    };
+    let peer = custom("BGPPeer", "router", json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" }));
+    eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
+    let advertisement = custom("BGPAdvertisement", "all", json!({}));
+    for object in [
+        frr.clone(),
+        node("a"),
+        node("b"),
+        pool(),
+        peer,
+        advertisement,
+        configuration("metallb-a"),
+        configuration("own"),
+    ] {
+        printed(&apply(&fixture.cluster, &object.to_string()).await);
+    }
+    let before = written(&fixture.get(&frr).await);
+
+    let (code, plan, _) = fixture.migrate(&["--apply"]).await;
+    assert_eq!((code, plan["problems"].as_array().unwrap().len()), (2, 1), "{plan:#}");
+    assert!(plan["problems"][0].as_str().unwrap().starts_with("FRRConfiguration metallb-system/own"), "{plan:#}");
+    fixture.kubectl(&["delete", "frrconfiguration", "own", "--namespace", NAMESPACE]).await;
+
+    fixture.migrated(&["--apply"]).await;
+    fixture.install_ferrolb().await;
+    fixture.controller_is_available().await;
+    let plan = fixture.migrated(&["--apply", "--node=a"]).await;
+    assert_eq!(
+        changed(&plan),
+        ["DaemonSet metallb-system/metallb-speaker", "DaemonSet metallb-system/metallb-frr-k8s", "Node a"]
+    );
+    assert_eq!(changed(&fixture.migrated(&[]).await), ["Node b"]);
+
+    assert_eq!(changed(&fixture.migrated(&["--rollback", "--apply"]).await), ["Node a"]);
+    fixture.helm(&["uninstall", "ferrolb"]).await.unwrap();
+    fixture.migrated(&["--rollback", "--apply"]).await;
+    assert_eq!(written(&fixture.get(&frr).await), before);
 }

@@ -66,8 +66,12 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
     cluster.serve_from(&["web"], &stage.nodes()).unwrap();
 
     without_loss(&stage, "the move from another network plugin", &stage.nodes(), || {
-        cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
+        cluster.apply("---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed}, spec: {podSelector: {}}}").unwrap();
+        let notes = cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
+        assert!(notes.contains("Not enforced (1): default/closed"), "{notes}");
         stage.speakers_are_whole();
+        let status = String::from_utf8(cluster.ferrolb(&["status"]).unwrap().stdout).unwrap();
+        assert!(status.contains("policyNotEnforced") && status.contains("NetworkPolicy default/closed"), "{status}");
         for node in cluster.speaker_nodes() {
             let is_prepared = |cluster: &Cluster| {
                 let status = cluster.speakers(&["status", "--node", &node]).ok()?.remove(&node)?;

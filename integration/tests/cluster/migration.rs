@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ferrolb_lab::cluster::{Cluster, METALLB_NAMESPACE, Options, web};
-use ferrolb_lab::{Family, ProbeOptions, apiserver};
+use ferrolb_lab::{Family, ProbeOptions, Router, apiserver};
 use serde_json::{Value, json};
 
-use crate::common::{Stage, WEB, can_run, say};
+use crate::common::{Stage, WEB, can_run, heavy_load, say};
 
 /// Namespace of MetalLB, in which ferrolb is installed.
 const NAMESPACE: &str = METALLB_NAMESPACE;
@@ -18,7 +18,6 @@ const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb");
 /// Of `helm get values`, what remains when the images are taken out.
 const FERROLB: &str = "\
 image: {pullPolicy: Never}
-speaker: {priorityClassName: ''}
 frrk8s: {enabled: false}
 ";
 const RESOURCES: &str = "\
@@ -114,15 +113,13 @@ fn answered(stage: &Stage, addresses: &[IpAddr]) {
     }
 }
 
-/// Steps 2 to 4 of the documentation, in which only MetalLB announces.
+/// Steps 2 and 3 of the documentation, in which only MetalLB announces.
 fn prepare(stage: &Stage) {
     migrate(stage, &["--apply"]);
-    helm(&stage.cluster, &["install", "ferrolb", CHART], FERROLB);
-    let rollout = ["rollout", "status", "deployment/ferrolb-controller", "--namespace", NAMESPACE, "--timeout=3m"];
-    stage.cluster.kubectl(&rollout).unwrap();
-    // With the priority that they have otherwise they would push MetalLB's out of the nodes.
+    helm(&stage.cluster, &["install", "ferrolb", CHART, "--wait"], FERROLB);
+    // With their priority they would push MetalLB's out of the nodes.
     let speakers = stage.cluster.get(&["daemonset", "ferrolb-speaker", "--namespace", NAMESPACE]).unwrap();
-    assert_eq!(speakers["status"]["numberReady"], 0, "they wait for MetalLB's");
+    assert_eq!(speakers["status"]["desiredNumberScheduled"], 0, "they wait for MetalLB's");
 }
 
 impl Before {
@@ -170,7 +167,8 @@ fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no
     assert_eq!(preserved_state(&stage.cluster), before.preserved_state, "looking changes nothing");
 
     before.seen("ferrolb's controllers take its place", prepare);
-    assert_eq!(migrate(stage, &[]), [format!("DaemonSet {NAMESPACE}/metallb-speaker")]);
+    let nodes = stage.cluster.kubectl(&["get", "nodes", "--output=name"]).unwrap().replace("node/", "Node ");
+    assert_eq!(migrate(stage, &[]).join("\n"), format!("DaemonSet {NAMESPACE}/metallb-speaker\n{}", nodes.trim()));
     // It returns when every address is announced by one node again.
     before.seen("ferrolb's speakers take its place", |stage| drop(migrate(stage, &["--apply"])));
 
@@ -187,4 +185,84 @@ fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no
     stage.cluster.kubectl(&["delete", "secret", "ferrolb-migration", "--namespace", NAMESPACE]).unwrap();
     stage.cluster.apply(&web("later", "", "")).unwrap();
     answered(stage, &stage.addresses("default/later"));
+}
+
+const ROUTED: &str = "\
+apiVersion: metallb.io/v1beta1
+kind: IPAddressPool
+metadata: {name: routed, namespace: metallb-system}
+spec: {addresses: [10.20.0.0/24]}
+---
+apiVersion: metallb.io/v1beta1
+kind: BGPAdvertisement
+metadata: {name: routed, namespace: metallb-system}
+---
+apiVersion: metallb.io/v1beta2
+kind: BGPPeer
+metadata: {name: tor, namespace: metallb-system}
+spec: {myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4}
+";
+
+/// Runs the command, which has to fail with this exit code and say this text.
+fn fails(stage: &Stage, arguments: &[&str], code: i32, text: &str) {
+    let output = stage.cluster.ferrolb(&[&["migrate", "metallb"], arguments].concat()).unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.code() == Some(code) && printed.contains(text), "{printed}");
+}
+
+#[test]
+#[ignore = "takes four minutes: make soak"]
+fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
+    if !can_run() || apiserver::metallb().unwrap().is_none() {
+        return;
+    }
+    let _load = heavy_load();
+    let options = Options { nodes: 2, routers: vec![Router::Frr], metallb: true, ..Options::default() };
+    let stage = &Stage::new(Cluster::up(&options).unwrap());
+    let cluster = &stage.cluster;
+    cluster.install_metallb(ROUTED).unwrap();
+    cluster.apply(&web("web", "", "  externalTrafficPolicy: Local\n")).unwrap();
+    let address = stage.address(WEB);
+    let has_paths = |count: usize| {
+        let paths =
+            |cluster: &Cluster| cluster.lab().next_hops("tor-1", address).ok().filter(|nodes| nodes.len() == count);
+        cluster.wait_for(&format!("the router has {count} paths"), paths).unwrap();
+    };
+    let without_failure = |what: &str, change: &dyn Fn()| {
+        let report = stage.under_load(address, |_| change());
+        say(&format!("MetalLB with BGP, {what}: {} of {} connections failed", report.failures, report.attempts));
+        assert_eq!(report.failures, 0, "{what}: {report:?}");
+        has_paths(2);
+    };
+
+    stage.web_on(&stage.nodes()[..1]);
+    has_paths(1);
+    fails(stage, &["--apply"], 2, "only node-1 advertises 10.20.0.0/32 of Service default/web");
+    migrate(stage, &["--without-bgp"]);
+    cluster.apply(&web("web", "", "  externalTrafficPolicy: Cluster\n")).unwrap();
+    stage.web_on(&stage.nodes());
+    has_paths(2);
+    let daemon_set =
+        || cluster.get(&["daemonset", "metallb-speaker", "--namespace", NAMESPACE]).unwrap()["spec"].take();
+    let original = daemon_set();
+
+    without_failure("a speaker that cannot start", &|| {
+        prepare(stage);
+        helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
+        fails(stage, &["--apply", "--node=node-1", "--timeout=30"], 1, "the node is back with MetalLB");
+        helm(cluster, &["upgrade", "ferrolb", CHART], FERROLB);
+    });
+    without_failure("forward", &|| drop(migrate(stage, &["--apply"])));
+    without_failure("back", &|| {
+        migrate(stage, &["--rollback", "--apply"]);
+        helm(cluster, &["uninstall", "ferrolb", "--wait"], "");
+        migrate(stage, &["--rollback", "--apply"]);
+    });
+    assert_eq!(daemon_set(), original);
+    assert!(
+        !cluster
+            .kubectl(&["get", "nodes,pods", "--all-namespaces", "--output=yaml"])
+            .unwrap()
+            .contains("left-to-metallb")
+    );
 }

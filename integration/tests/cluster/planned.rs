@@ -15,13 +15,26 @@ const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers"
 fn a_rolling_update_of_controllers_and_speakers_loses_no_connection() {
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
-    let new = ["--set", "speaker.podAnnotations.round=second", "--set", "controller.podAnnotations.round=second"];
+    let new = ["--set", "speaker.record=true", "--set", "controller.podAnnotations.round=second"];
     let report = stage.under_load(address, |stage| {
         stage.cluster.install(VALUES, &new).unwrap();
         stage.speakers_are_whole();
     });
     assert_eq!(report.failures, 0, "{report:?}");
     assert_eq!(stage.address(WEB), address);
+
+    let replay = [
+        "exec",
+        "daemonset/ferrolb-speaker",
+        "--namespace",
+        NAMESPACE,
+        "--",
+        "ferrolb",
+        "replay",
+        "/var/lib/ferrolb/record",
+        "--differences",
+    ];
+    stage.cluster.kubectl(&replay).unwrap();
 }
 
 #[test]

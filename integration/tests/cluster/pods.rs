@@ -76,6 +76,11 @@ pub(crate) fn wait_until_pods_reach_each_other(stage: &Stage, nodes: &[String]) 
 
 /// Runs `disturb` while the pods of each two of these nodes ping each other in both families, and fails if a packet is lost.
 pub(crate) fn without_loss(stage: &Stage, what: &str, nodes: &[String], disturb: impl FnOnce()) {
+    without_loss_of(stage, what, nodes, &[[84, 104]], disturb);
+}
+
+/// The same with packets of these sizes, each for IPv4 and IPv6.
+pub(crate) fn without_loss_of(stage: &Stage, what: &str, nodes: &[String], sizes: &[[u16; 2]], disturb: impl FnOnce()) {
     wait_until_pods_reach_each_other(stage, nodes);
     let pods = pods(stage);
     let mut pings = Vec::new();
@@ -83,8 +88,15 @@ pub(crate) fn without_loss(stage: &Stage, what: &str, nodes: &[String], disturb:
         let [nsenter, namespace] = in_pod(stage, from);
         // The replies take the routes of the other direction.
         for address in nodes[..index].iter().flat_map(|to| &pods[to]) {
-            let ping = stage.cluster.lab().ping_by(from, &[&nsenter, &namespace, "ping"], address).unwrap();
-            pings.push((format!("{from} to {address}"), ping));
+            for [ipv4, ipv6] in sizes {
+                let payload = if address.contains(':') { ipv6 - 48 } else { ipv4 - 28 }.to_string();
+                let ping = stage
+                    .cluster
+                    .lab()
+                    .ping_by(from, &[&nsenter, &namespace, "ping", "-s", &payload], address)
+                    .unwrap();
+                pings.push((format!("{payload} bytes from {from} to {address}"), ping));
+            }
         }
     }
 

@@ -143,6 +143,13 @@ fn mistakes_are_refused_and_bird_returns_after_ferrolb_was_uninstalled() {
     kubectl("create secret generic tor --namespace ferrolb-system --from-literal=password=another");
     calico.assert_refused("--apply", "Secret");
     kubectl("delete secret tor --namespace ferrolb-system");
+    assert!(calico.migrate("").contains("--only-secrets"));
+    calico.migrate("--apply --only-secrets");
+    calico
+        .cluster()
+        .wait_for("the nodes are compared", |_| (!calico.migrate("").contains("--only-secrets")).then_some(()))
+        .unwrap();
+    calico.assert_moved(&[]);
     calico.take(Step::AllNodes);
 
     // Without any daemon the router may lose its routes, so packets are not counted.

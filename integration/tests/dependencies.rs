@@ -43,6 +43,7 @@ const ALLOWED: [(&str, &[&str]); 17] = [
             "fib",
             "netfilter",
             "daemon",
+            "cli",
             "lab",
         ],
     ),
@@ -62,7 +63,8 @@ fn metadata() -> Metadata {
 /// The crates of `cargo tree`, each with its version and features.
 fn tree(arguments: &[&str]) -> BTreeSet<String> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let tree = ["tree", "--locked", "--prefix", "none", "--format", "{p} {f}"];
+    // Without a target, a crate that macros use too is listed with the dependencies of whichever copy comes first.
+    let tree = ["tree", "--locked", "--target=host-tuple", "--prefix", "none", "--format", "{p} {f}"];
     let output = Command::new(cargo).args(tree).args(arguments).current_dir(root()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()

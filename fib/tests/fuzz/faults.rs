@@ -225,6 +225,7 @@ fn new_prefixes_are_written_before_further_next_hops() {
     for prefix in old {
         host.learn(*prefix, via(&["10.0.1.2"]));
     }
+    host.learn(old[0], via(&["10.0.1.2", "10.0.1.3"]));
     host.run(SECOND);
 
     for prefix in old {

@@ -464,6 +464,10 @@ async fn the_pods_of_frr_k8s_leave_each_node_with_the_speaker_and_their_own_conf
     ] {
         printed(&apply(&fixture.cluster, &object.to_string()).await);
     }
+    let web = service("web");
+    printed(&apply(&fixture.cluster, &web.to_string()).await);
+    let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.10" }] } } });
+    ask(&fixture.client, "PATCH", &format!("{}/status", path(&web)), &status).await.object().unwrap();
     let before = written(&fixture.get(&frr).await);
 
     let (code, plan, _) = fixture.migrate(&["--apply"]).await;

@@ -109,8 +109,11 @@ fn manifests_that_are_shown_are_valid() {
     let (mut number, mut wrong) = (0, Vec::new());
     for (path, page) in pages() {
         let blocks = page.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix("yaml\n"));
-        let is_foreign =
-            |block: &str| ["apiVersion: rbac.", "argoproj.io/", "fluxcd.io/"].iter().any(|group| block.contains(group));
+        let is_foreign = |block: &str| {
+            ["apiVersion: rbac.", "argoproj.io/", "fluxcd.io/", "GlobalNetworkPolicy"]
+                .iter()
+                .any(|group| block.contains(group))
+        };
         for block in blocks.filter(|block| block.contains("apiVersion:") && !is_foreign(block)) {
             let folder = tempfile::tempdir().unwrap();
             fs::write(folder.path().join("shown.yaml"), block).unwrap();

@@ -33,8 +33,22 @@ pub(crate) fn read(args: &SpeakerArgs) -> Result<Vec<Move>, Failure> {
             moves.extend(of_event(event, address));
         }
     }
+    Ok(merged(moves))
+}
+
+/// Each move once, oldest first. Each Service of a shared address has an event of its own.
+fn merged(mut moves: Vec<Move>) -> Vec<Move> {
+    moves.sort_by_key(|moved| (moved.address, moved.first_frame));
+    moves.dedup_by(|next, first| {
+        let is_same = (next.address, &next.from, &next.to) == (first.address, &first.from, &first.to)
+            && next.first_frame.duration_since(first.first_frame).as_secs() <= 1;
+        if is_same {
+            first.services.append(&mut next.services);
+        }
+        is_same
+    });
     moves.sort_by_key(|moved| moved.first_frame);
-    Ok(moves)
+    moves
 }
 
 /// Reads `announcing from node "b" with protocol "layer2" (moved from a, which failed; 0.31 s)`.
@@ -80,6 +94,8 @@ mod tests {
                 "involvedObject": { "namespace": "default", "name": "web" },
             });
             let moved = of_event(&serde_json::from_value(event).unwrap(), [192, 0, 2, 1].into()).unwrap();
+            let shared = merged(vec![moved.clone(), Move { services: vec!["default/db".to_owned()], ..moved.clone() }]);
+            prop_assert!(shared.len() == 1 && shared[0].services == ["default/web", "default/db"]);
             prop_assert_eq!((moved.from, &*moved.to, moved.cause, moved.gap_seconds), (from, "b", cause, gap.map(f64::from)));
         }
     }

@@ -45,6 +45,8 @@ pub(super) struct Inventory {
     pub(super) configuration: Configuration,
     /// The state that must not change, as it is now.
     pub(super) baseline: Baseline,
+    /// The names of the Services that should have an address.
+    pub(super) load_balancers: BTreeSet<String>,
     /// `ConfigurationState` of the controller and of every speaker.
     pub(super) states: Vec<DynamicObject>,
     /// `ServiceBGPStatus` objects, of either product.
@@ -182,8 +184,13 @@ impl Inventory {
     async fn read_services(&mut self, client: &Client) -> Result<(), Failure> {
         for object in list_typed(Api::<Service>::all(client.clone()), &ListParams::default()).await? {
             let service = ferrolb_source::Service::project(&object, Age::default(), ClusterIps::AsWritten);
-            if service.is_ours(Some(self.class()).filter(|class| !class.is_empty())) && !service.ingress.is_empty() {
-                let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
+            if !service.is_ours(Some(self.class()).filter(|class| !class.is_empty())) {
+                continue;
+            }
+
+            let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
+            self.load_balancers.insert(key.to_string());
+            if !service.ingress.is_empty() {
                 self.baseline.addresses.insert(key.to_string(), service.ingress.to_vec());
                 self.services.insert(key, service.into());
             }

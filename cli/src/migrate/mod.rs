@@ -83,7 +83,12 @@ pub fn migrate(product: &Migrate, namespace: Option<&str>, printer: Printer) -> 
 impl Metallb {
     async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
-        let inventory = Inventory::read(client, namespace).await?;
+        let mut inventory = Inventory::read(client, namespace).await?;
+        if self.apply && !self.rollback && inventory.metallb.daemon_sets().any(label::is_confined) {
+            Box::pin(bgp::await_earlier_moves(client, &inventory.namespace, Duration::from_secs(self.timeout))).await?;
+            inventory = Inventory::read(client, namespace).await?;
+        }
+
         let plan = self.plan(client, &inventory).await?;
         printer.print(&plan, |printer| plan.tables(printer))?;
         if !plan.problems.is_empty() {
@@ -156,6 +161,10 @@ impl Metallb {
     async fn verify(&self, client: &Client, namespace: &str, before: &Baseline) -> Result<(), Failure> {
         let check = async || {
             let now = Inventory::read(client, Some(namespace)).await?;
+            // Users may have deleted Services meanwhile.
+            let before = &mut before.clone();
+            before.addresses.retain(|service, _| now.load_balancers.contains(service));
+
             let is_replaced = now.ferrolb.speaker.is_some() && plan::has_no_node(&now);
             Ok(if is_replaced {
                 checks::failures(client, before, &now).await

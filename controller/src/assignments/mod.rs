@@ -41,6 +41,8 @@ use crate::write_state::WriteState;
 pub struct Assignments {
     /// The statuses to write and the events to publish.
     pub statuses: Statuses,
+    /// Whether these assignments are only tried out, and so not logged.
+    is_dry_run: bool,
     class: Option<String>,
     config: Option<Arc<Config>>,
     namespaces: BTreeMap<String, Labels>,
@@ -159,6 +161,17 @@ impl Assignments {
                 self.reconcile(&service.key, &mut pass);
             }
         }
+    }
+
+    /// Assignments that are only tried out.
+    pub(crate) fn dry_run(class: Option<String>) -> Self {
+        Self { is_dry_run: true, ..Self::new(class) }
+    }
+
+    /// The reason why a Service waits for an address.
+    pub(crate) fn failure(&self, key: &ObjectKey) -> Option<&str> {
+        let (_, warning) = self.statuses.get(key)?.reminder.as_deref()?;
+        Some(&warning.message)
     }
 
     /// Stores the configuration and the namespaces, and returns the extent of their change.
@@ -364,7 +377,7 @@ impl Assignments {
                 warnings::add(key, entry, &desired, config, &self.allocator, outcome);
             });
         }
-        for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning) {
+        for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning && !self.is_dry_run) {
             tracing::warn!(service = %key, reason = event.reason.as_str(), "{}", event.message);
         }
         // Keep the entry until the source reports the cleared status: an older state may still arrive.

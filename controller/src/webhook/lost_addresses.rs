@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_config::{Resources, parse};
-use ferrolb_source::{Cluster, ClusterIps, EventType, ObjectKey, Service};
+use ferrolb_source::{Cluster, ClusterIps, ObjectKey, Service};
 use k8s_openapi::api::core::v1 as core;
 
 use crate::allocator::some_of;
@@ -42,7 +42,7 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
     }
 
     let config = Arc::new(parse(&cluster.resources).config);
-    let mut assignments = Assignments::new(class.map(str::to_owned));
+    let mut assignments = Assignments::dry_run(class.map(str::to_owned));
     assignments.update(cluster, &config, now());
     assignments.allocator().assignment(&key)?;
 
@@ -53,8 +53,7 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
         return None;
     }
 
-    let mut events = assignments.statuses.take_events().into_iter();
-    let (_, cause) = events.rfind(|(service, event)| **service == key && event.event_type == EventType::Warning)?;
+    let cause = assignments.failure(&key).unwrap_or("see its events");
     let addresses: Vec<String> = before.ingress.iter().map(IpAddr::to_string).collect();
-    Some(format!("Service {key} loses {} and gets no other address: {}", addresses.join(", "), cause.message))
+    Some(format!("Service {key} loses {} and gets no other address: {cause}", addresses.join(", ")))
 }

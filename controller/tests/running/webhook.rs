@@ -397,3 +397,45 @@ async fn reviews_are_counted_by_kind_and_verdict() {
     }
     webhooks.end().await;
 }
+
+#[tokio::test]
+async fn an_edit_that_costs_a_service_its_address_is_allowed_with_a_warning() {
+    let service = |name: &str, port: u16, address: &str| {
+        let annotations = json!({ "metallb.io/allow-shared-ip": "key", "metallb.io/loadBalancerIPs": address });
+        json!({
+                        "apiVersion": "v1", "kind": "Service",
+                        "metadata": { "name": name, "namespace": "default", "uid": name, "annotations": annotations },
+                        "spec": { "type": "LoadBalancer", "clusterIP": "10.96.0.9", "ports": [{ "port": port }] },
+                        "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } },
+        })
+    };
+    let pools = [pool("first", &["192.0.2.0/28"])];
+    let webhooks = start(&pools).await;
+    let mut cluster = state(&pools);
+    for (name, port) in [("web", 80), ("db", 81)] {
+        let object = serde_json::from_value(service(name, port, "192.0.2.1")).unwrap();
+        cluster.services.insert(
+            ObjectKey::new("default", name),
+            Service::project(&object, Age::default(), ClusterIps::AsWritten).into(),
+        );
+    }
+    webhooks.cluster.send_replace(Arc::new(cluster));
+
+    let old = service("web", 80, "192.0.2.1");
+    for (port, address, warns) in [
+        (82, "192.0.2.1", false),
+        (81, "192.0.2.2", false),
+        (81, "192.0.2.1", true),
+        (80, "10.9.9.9", true),
+        (80, "junk", true),
+    ] {
+        let (allowed, _, warnings) =
+            webhooks.update("/validate-v1-service", &old, &service("web", port, address)).await;
+        assert_eq!(
+            (allowed, warnings.concat().contains("default/web loses 192.0.2.1")),
+            (true, warns),
+            "{port} {address}"
+        );
+    }
+    webhooks.end().await;
+}

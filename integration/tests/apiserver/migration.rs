@@ -427,6 +427,10 @@ async fn metallb_of_manifests_with_a_legacy_config_map_is_found_and_handed_over(
     let plan = fixture.migrated(&["--namespace", NAMESPACE]).await;
     assert_eq!(changed(&plan), ["DaemonSet metallb-system/speaker"]);
     assert_eq!(address_of(client, &first).await.unwrap(), "192.0.2.12");
+
+    fixture.kubectl(&["delete", "service", "first"]).await;
+    let (_, _, complaint) = fixture.migrate(&["--apply"]).await;
+    assert!(complaint.contains("0 of 0 are ready") && !complaint.contains("default/first"), "{complaint}");
 }
 
 #[tokio::test]

@@ -250,6 +250,23 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
         prepare(stage);
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
         fails(stage, &["--apply", "--node=node-1", "--timeout=30"], 1, "the node is back with MetalLB");
+
+        // As after an interruption.
+        cluster.kubectl(&["label", "node", "node-1", "ferrolb.io/left-to-metallb-"]).unwrap();
+        cluster
+            .kubectl(&[
+                "wait",
+                "daemonset/ferrolb-speaker",
+                "--namespace",
+                NAMESPACE,
+                "--for=jsonpath={.status.currentNumberScheduled}=1",
+            ])
+            .unwrap();
+        fails(stage, &["--apply", "--allow-gaps", "--timeout=5"], 1, "--rollback --apply --node node-1");
+        migrate(stage, &["--rollback", "--apply", "--node=node-1"]);
+
+        helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.nodeSelector.rack=none"], FERROLB);
+        fails(stage, &[], 2, "speakers excludes node-1");
         helm(cluster, &["upgrade", "ferrolb", CHART], FERROLB);
     });
     without_failure("forward", &|| drop(migrate(stage, &["--apply"])));

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ferrolb_config::PeerEndpoint;
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use kube::{Client, ResourceExt};
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::routes::Speakers;
 use crate::migrate::inventory::Inventory;
-use crate::migrate::label::Product;
+use crate::migrate::label::{LABEL, Product};
 use crate::migrate::objects::{display_name, get, list, resource, text, variable};
 use crate::output::Failure;
 
@@ -46,11 +46,30 @@ pub(in crate::migrate) async fn check(
         if to == Product::Ferrolb {
             losses.extend(unplanned(inventory, &speakers, &name));
         }
+
+        let has_routes = speakers.plan(&name, to).advertised().next().is_some();
+        if has_routes && speakers.advertised(node).await.is_empty() {
+            notes.push(format!("{name} has no established session, so its routes cannot be compared"));
+        }
+        if has_routes && inventory.workloads(to).speaker.as_ref().is_some_and(|speaker| !selects(speaker, node)) {
+            losses.push(format!(
+                "the nodeSelector of {}'s speakers excludes {name}, which advertises Services",
+                to.name()
+            ));
+        }
         if inventory.moves_by_node() {
             losses.extend(speakers.last_paths(node).await);
         }
     }
     Ok(losses)
+}
+
+fn selects(daemon_set: &DynamicObject, node: &Node) -> bool {
+    let selector = daemon_set.data.pointer("/spec/template/spec/nodeSelector").and_then(Value::as_object);
+    selector
+        .into_iter()
+        .flatten()
+        .all(|(key, value)| key == LABEL || node.labels().get(key).is_some_and(|label| value == label))
 }
 
 /// What MetalLB's `ServiceBGPStatus` objects list for a node, and ferrolb would not advertise.

@@ -21,6 +21,27 @@ use crate::output::{Failure, remark};
 /// Time for routers to install and pass on the routes of a node, before the next node withdraws its own.
 const CONVERGES_WITHIN: Duration = Duration::from_secs(3);
 
+/// Waits for the speakers of the nodes that have moved to ferrolb, since an earlier run may have been interrupted.
+pub(super) async fn await_earlier_moves(client: &Client, namespace: &str, timeout: Duration) -> Result<(), Failure> {
+    let check = async || {
+        let inventory = Inventory::read(client, Some(namespace)).await?;
+        let speakers = Speakers::read(client, &inventory).await?;
+        let mut failures = Vec::new();
+        for node in inventory.nodes.iter().filter(|node| is_node_ready(node) && Product::of(node) == Product::Ferrolb) {
+            let name = node.name_any();
+            if !inventory.pods_on(&name, Product::Ferrolb).is_empty()
+                && let Some(reason) = speakers.failure(&name, Product::Ferrolb).await
+            {
+                failures.push(format!("{name}: {reason}; mend that, or run --rollback --apply --node {name}"));
+            }
+        }
+        Ok(failures)
+    };
+    wait_until(timeout, check)
+        .await
+        .map_err(|failures| Failure::Failed(format!("an earlier move is not complete:{failures}")))
+}
+
 /// The move of one node to a product.
 pub(super) struct Move<'a> {
     pub(super) client: &'a Client,
@@ -63,7 +84,7 @@ impl Move<'_> {
 
         let Err(missing) = self.await_routes(self.to, &before).await else {
             tokio::time::sleep(CONVERGES_WITHIN).await;
-            remark(format_args!("Node {name}: done ({} routes compared)", before.len()));
+            remark(format_args!("Node {name}: done (routes compared: {})", before.len()));
             return Ok(());
         };
         from.take(self.node, "").apply(self.client).await?;

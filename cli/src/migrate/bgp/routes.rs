@@ -136,6 +136,11 @@ impl<'a> Speakers<'a> {
         missing.into_values().collect()
     }
 
+    /// The reason why a product's speaker does not work on a node.
+    pub(super) async fn failure(&self, node: &str, product: Product) -> Option<String> {
+        self.observe(node, product).await.err()
+    }
+
     /// The routes of a product's speaker, and the peers without a session, each with the reason.
     async fn observe(&self, node: &str, product: Product) -> Result<(Routes, BTreeMap<String, String>), String> {
         let pods = self.inventory.pods_on(node, product);

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 
-use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use netlink_packet_core::{DecodeError, NLM_F_DUMP, NLM_F_REQUEST, NetlinkBuffer, NetlinkMessage, NetlinkPayload};
 use netlink_packet_netfilter::nftables::NfTablesMessage;
 use netlink_packet_netfilter::none::ControlMessage;
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
@@ -108,21 +108,36 @@ impl Netlink {
 
     /// Hands each object of the next datagram to `take`. Returns whether more follow.
     pub(super) fn receive(&self, mut take: impl FnMut(NetfilterMessageInner)) -> io::Result<bool> {
-        for octets in messages(&datagram(&self.socket)?) {
+        self.receive_encoded(|octets| {
             // An object of a newer kernel that cannot be decoded does not hide the others.
-            let Ok(message) = NetlinkMessage::<NetfilterMessage>::deserialize(octets) else { continue };
-            #[expect(clippy::wildcard_enum_match_arm, reason = "the enum is not exhaustive")]
-            match message.payload {
-                NetlinkPayload::InnerMessage(object) => take(object.inner),
-                NetlinkPayload::Error(error) => return Err(error.to_io()),
-                NetlinkPayload::Done(done) if done.code != 0 => {
+            if let Ok(NetlinkPayload::InnerMessage(object)) = decode(octets) {
+                take(object.inner);
+            }
+        })
+    }
+
+    /// Like [`receive`](Self::receive), but gives each object as its netlink message.
+    pub(super) fn receive_encoded(&self, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+        for octets in messages(&datagram(&self.socket)?) {
+            if i32::from(NetlinkBuffer::new(octets).message_type()) >= nix::libc::NLMSG_MIN_TYPE {
+                take(octets);
+                continue;
+            }
+            match decode(octets) {
+                Ok(NetlinkPayload::Error(error)) => return Err(error.to_io()),
+                Ok(NetlinkPayload::Done(done)) if done.code != 0 => {
                     return Err(io::Error::from_raw_os_error(done.code.saturating_abs()));
                 }
-                _ => return Ok(false),
+                Ok(_) => return Ok(false),
+                Err(_) => {}
             }
         }
         Ok(true)
     }
+}
+
+fn decode(octets: &[u8]) -> Result<NetlinkPayload<NetfilterMessage>, DecodeError> {
+    Ok(NetlinkMessage::deserialize(octets)?.payload)
 }
 
 // === impl Batch ===
@@ -161,7 +176,7 @@ pub(super) fn datagram(socket: &Socket) -> io::Result<Vec<u8>> {
 /// The messages of a datagram.
 pub(super) fn messages(mut datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
-        let length = netlink_packet_core::NetlinkBuffer::new_checked(datagram).ok()?.length() as usize;
+        let length = NetlinkBuffer::new_checked(datagram).ok()?.length() as usize;
         let message = datagram.get(..length)?;
         datagram = datagram.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some(message)

@@ -50,7 +50,7 @@ pub(crate) async fn ask(
 pub(crate) fn review(operation: &str, namespace: &str, object: &Value, old: &Value) -> Vec<u8> {
     let subject = if object.is_null() { old } else { object };
     let (version, kind) = (subject["apiVersion"].as_str().unwrap(), subject["kind"].as_str().unwrap());
-    let (group, version) = version.split_once('/').unwrap();
+    let (group, version) = version.split_once('/').unwrap_or(("", "v1"));
     let review = json!({
         "apiVersion": "admission.k8s.io/v1",
         "kind": "AdmissionReview",

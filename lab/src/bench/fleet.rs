@@ -3,7 +3,6 @@
 use std::fs;
 use std::time::Duration;
 
-use super::WEB;
 use super::memory::{VALUES, add_services, everything_is_announced};
 use crate::clock;
 use crate::error::Error;
@@ -22,6 +21,9 @@ const GROWTH: f64 = 1.5;
 const SETTLES_WITHIN: Duration = Duration::from_secs(45);
 /// Time of a measurement: one period of the gratuitous refresh.
 const WINDOW: Duration = Duration::from_secs(60);
+
+/// The node that has the pods of all Services.
+const WITH_PODS: &str = "node-1";
 
 /// The sums of all speakers and their nodes so far.
 #[derive(Default)]
@@ -53,19 +55,13 @@ pub(super) fn measure(report: &mut Report) -> Result<bool, Error> {
         let options =
             Options { nodes, values: Some(VALUES.to_owned()), profile: Some(profile.to_owned()), ..Options::default() };
         let lab = Lab::up(options)?;
-        lab.wait_for_members()?;
-        everything_is_announced(&lab, services - 1, || add_services(&lab, 1..services))?;
+        populate(&lab, services)?;
 
-        let address = lab.wait_for_address(WEB)?;
-        clock::pause(SETTLES_WITHIN);
         let before = totals(&lab)?;
         clock::pause(WINDOW);
         let after = totals(&lab)?;
 
-        let owner = lab.wait_for_owner(address)?;
-        lab.endpoints_off(&owner)?;
-        clock::pause(Duration::from_secs(10));
-        let outage = lab.gap((address, 80), |lab| lab.kill(&owner))?.longest_gap();
+        let outage = crash(&lab)?;
         lab.down()?;
 
         let time = WINDOW * after.speakers;
@@ -89,6 +85,38 @@ pub(super) fn measure(report: &mut Report) -> Result<bool, Error> {
 
     let growth = rates.first_chunk().map_or(f64::INFINITY, |[few, many]| many / few);
     report.check("bytes of a speaker among 80, relative to one among 8", format!("{growth:.2}"), growth <= GROWTH)
+}
+
+/// Adds the Services. The speakers pause meanwhile, or they would starve the one process that writes the proxy rules of all nodes.
+fn populate(lab: &Lab, services: usize) -> Result<(), Error> {
+    let nodes = lab.layout().node_names();
+    for node in &nodes {
+        lab.pause(node)?;
+    }
+
+    add_services(lab, 1..services)?;
+    clock::until("all nodes have the rules of all Services", Duration::from_secs(600), Duration::from_secs(2), || {
+        let assigned = lab.state().ok()?.services.iter().filter(|service| !service.addresses.is_empty()).count();
+        (assigned == services && lab.endpoints_on(&[WITH_PODS]).is_ok()).then_some(())
+    })?;
+
+    everything_is_announced(lab, services, || nodes.iter().try_for_each(|node| lab.resume(node)))?;
+    // Speakers make the first dry runs of 100 Services a second.
+    clock::pause(SETTLES_WITHIN + Duration::from_secs(services as u64 / 100));
+    lab.wait_for_members()
+}
+
+/// The outage of an address whose owner crashes.
+fn crash(lab: &Lab) -> Result<Duration, Error> {
+    for address in lab.state()?.services.into_iter().flat_map(|service| service.addresses) {
+        let owner = lab.wait_for("a node answers", |lab| {
+            lab.answerers("client", &[address]).ok()?.remove(&address)?.pop_first()
+        })?;
+        if owner != WITH_PODS {
+            return Ok(lab.gap((address, 80), |lab| lab.kill(&owner))?.longest_gap());
+        }
+    }
+    Err(Error::Refused { reason: format!("{WITH_PODS} owns all addresses") })
 }
 
 fn totals(lab: &Lab) -> Result<Totals, Error> {

@@ -108,8 +108,9 @@ fn control() -> String {
 }
 
 fn start_bird(lab: &Lab, flags: &str) -> Result<(), Error> {
-    shell(lab, "node-2", &format!("bird {flags} -c /run/lab/bench.conf -s {} -P /run/lab/bench.pid", control()))
-        .map(drop)
+    // As a daemon, BIRD would have a session of its own, and so as much processor time as speaker and routers together (sched(7), autogroup).
+    let bird = format!("bird -f {flags} -c /run/lab/bench.conf -s {} -P /run/lab/bench.pid", control());
+    shell(lab, "node-2", &format!("{bird} </dev/null >/dev/null 2>&1 &")).map(drop)
 }
 
 fn birdc(lab: &Lab, command: &str) -> Result<String, Error> {
@@ -196,7 +197,7 @@ fn restart(table: &mut Table<4>, lab: &Lab) -> Result<(), Error> {
 
     let mut removed = [String::new(), String::new()];
     for (node, count) in NODES.iter().zip(&mut removed) {
-        let script = format!("kill $(cat /run/lab/{node}.pid); grep -c ^Deleted /run/lab/{node}.monitor");
+        let script = format!("kill $(cat /run/lab/{node}.pid); grep -c '^Deleted 100[.]' /run/lab/{node}.monitor");
         count.push_str(shell(lab, node, &script)?.trim());
     }
     add_row(table, "Restart", "Routes removed", removed);

@@ -427,7 +427,7 @@ async fn an_edit_that_costs_a_service_its_address_is_allowed_with_a_warning() {
         (81, "192.0.2.2", false),
         (81, "192.0.2.1", true),
         (80, "10.9.9.9", true),
-        (80, "junk", true),
+        (80, "junk", false),
     ] {
         let (allowed, _, warnings) =
             webhooks.update("/validate-v1-service", &old, &service("web", port, address)).await;

@@ -160,9 +160,18 @@ impl Reader {
 
     fn finish(self) -> Objects {
         let Self { services, slices, mut problems } = self;
+        let mut by_service: BTreeMap<String, Vec<&EndpointSlice>> = BTreeMap::new();
+        for slice in &slices {
+            let Some(name) = slice.labels().get("kubernetes.io/service-name") else { continue };
+            by_service
+                .entry(format!("{}/{name}", slice.namespace().as_deref().unwrap_or("default")))
+                .or_default()
+                .push(slice);
+        }
+
         let mut read = BTreeMap::new();
         for (key, service) in services {
-            match load_balancer(&service, &slices) {
+            match load_balancer(&service, &by_service.remove(&key).unwrap_or_default()) {
                 Ok(service) => read.extend(service.map(|service| (key, service))),
                 Err(problem) => drop(problems.insert(format!("{}: {problem}", service.name_any()))),
             }
@@ -172,18 +181,11 @@ impl Reader {
 }
 
 /// A Service with its endpoints; `None` for one of another type than `LoadBalancer`.
-fn load_balancer(service: &ApiService, slices: &[EndpointSlice]) -> Result<Option<Service>, String> {
+fn load_balancer(service: &ApiService, own: &[&EndpointSlice]) -> Result<Option<Service>, String> {
     let spec = service.spec.clone().unwrap_or_default();
     if spec.type_.as_deref() != Some("LoadBalancer") {
         return Ok(None);
     }
-    let (namespace, name) = (service.namespace(), service.name_any());
-    let own = |slice: &&EndpointSlice| {
-        let of = |namespace: Option<String>| namespace.unwrap_or_else(|| "default".to_owned());
-        of(slice.namespace()) == of(namespace.clone())
-            && slice.labels().get("kubernetes.io/service-name") == Some(&name)
-    };
-    let own: Vec<&EndpointSlice> = slices.iter().filter(own).collect();
     let port = |port: ServicePort| {
         let (name, protocol) = (port.name.unwrap_or_default(), protocol(port.protocol.as_deref())?);
         let mut endpoints: Vec<Endpoint> = own.iter().flat_map(|slice| endpoints(slice, &name, protocol)).collect();

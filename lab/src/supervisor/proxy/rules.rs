@@ -112,6 +112,11 @@ impl Chains {
         if traffic == TrafficPolicy::Cluster {
             writeln!(self.services, "    meta mark set meta mark or {MASQUERADE_MARK}").ok();
         }
+        // The kernel takes quadratic time for thousands of anonymous maps.
+        if let [only] = &endpoints[..] {
+            writeln!(self.services, "    goto {only}\n  }}").ok();
+            return;
+        }
         let choices: Vec<String> =
             endpoints.iter().enumerate().map(|(index, endpoint)| format!("{index} : goto {endpoint}")).collect();
         let (count, choices) = (choices.len(), choices.join(", "));
@@ -228,7 +233,7 @@ mod tests {
     #[test]
     fn local_traffic_stays_on_the_node_and_keeps_its_source() {
         let text = rules("node-2", &objects(TrafficPolicy::Local, &[1, 2]));
-        assert!(text.contains("mod 1 vmap { 0 : goto to_tcp_10_244_2_2_8080 }"), "{text}");
+        assert!(text.contains("    goto to_tcp_10_244_2_2_8080\n"), "{text}");
         assert!(!text.contains("10.244.1.2"), "{text}");
         assert!(!text.contains("mark set"), "{text}");
     }

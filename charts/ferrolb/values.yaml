@@ -165,7 +165,7 @@ speaker:
   announceInUse: false
   # What follows when a node fails its own checks: move (addresses leave it), report or off.
   checks: move
-  # Record the inputs and decisions of each speaker in its pod, for `ferrolb replay /var/lib/ferrolb/record`.
+  # Record the inputs and decisions of each speaker in its pod, at /var/lib/ferrolb/record.
   record: false
   # Keep established connections when an address moves. Grants speakers the capability NET_ADMIN.
   keepConnections: true

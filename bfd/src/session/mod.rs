@@ -19,7 +19,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 pub use self::echo::{EchoEvent, EchoState};
-use self::echo::{Loopback, Transmitter};
+use self::echo::{Loopback, RETRY_AFTER, Transmitter};
 use self::intervals::Intervals;
 pub use self::io::{Config, Counters, DownCause, Input, Output, Status, Timers};
 use crate::wire::{Diagnostic, Packet, State};
@@ -69,6 +69,8 @@ pub struct Session {
     extra: (Option<Instant>, u8),
     /// Whether [`Input::EchoPossible`] has come since the session is up.
     is_echo_possible: bool,
+    /// Whether an own echo packet has returned since then: the link carries such packets in both directions.
+    has_echo_returned: bool,
     echo: Transmitter,
     loopback: Loopback,
     counters: Counters,
@@ -95,6 +97,7 @@ impl Session {
             signal_until: None,
             extra: (None, 0),
             is_echo_possible: false,
+            has_echo_returned: false,
             echo: Transmitter::default(),
             loopback: Loopback::default(),
             counters: Counters::default(),
@@ -115,6 +118,7 @@ impl Session {
             Input::EchoPossible => self.is_echo_possible = true,
             Input::Echo(EchoEvent::Returned) => {
                 self.counters.echo_received += 1;
+                self.has_echo_returned = true;
                 self.echo.receive();
             }
             // The withdrawal of the offer may have been lost.
@@ -213,7 +217,7 @@ impl Session {
                 remote_detect_multiplier: self.remote.detect_multiplier,
                 polling: self.intervals.is_polling(),
             }),
-            echo: self.echo.state,
+            echo: if self.config.echo_mode { self.echo.state } else { EchoState::Unused },
             remote_echo: self.loopback.state(),
             counters: self.counters,
         }
@@ -353,11 +357,15 @@ impl Session {
     /// Starts or stops both directions of the Echo function (RFC 5880 section 6.8.9).
     fn update_echo(&mut self, now: Instant) {
         self.is_echo_possible &= self.state == State::Up && !self.config.echo_interval.is_zero();
-        self.loopback.set_possible(now, self.is_echo_possible);
+        self.has_echo_returned &= self.is_echo_possible;
+        self.loopback.set_possible(now, self.has_echo_returned);
 
+        // Without `echo_mode`, packets are sent only to try the link before the offer.
         let required = micros(self.remote.required_min_echo_rx);
-        let sends = self.is_echo_possible && self.config.echo_mode && !required.is_zero();
-        self.echo.set_interval(now, sends.then(|| required.max(self.config.echo_interval)));
+        let is_wanted = self.config.echo_mode || !self.has_echo_returned;
+        let sends = is_wanted && self.is_echo_possible && !required.is_zero();
+        let interval = if self.config.echo_mode { self.config.echo_interval } else { RETRY_AFTER };
+        self.echo.set_interval(now, sends.then(|| required.max(interval)));
     }
 
     /// Sends an echo packet, or goes down because the earlier ones have not returned (RFC 5880 section 6.8.5).

@@ -1,11 +1,14 @@
 //! The Echo function beside FRR's bfdd.
 
+use std::process::Command;
 use std::time::Duration;
 
 use ferrolb_bfd::driver::Peer;
 use ferrolb_bfd::{Config, DownCause, EchoState, Status};
 
 use crate::lab::{BFDD, Bfdd, Driver, Host, Lab, config, run};
+
+const NFT: &str = "/usr/sbin/nft";
 
 fn peer() -> Peer {
     Peer::new([192, 0, 2, 1].into())
@@ -57,23 +60,48 @@ fn echo_packets_return_in_both_directions_and_detect_a_router_that_stops_forward
 }
 
 #[test]
-fn a_session_stays_up_where_no_echo_packet_returns() {
+fn a_session_stays_up_where_the_node_does_not_forward() {
     run(BFDD, async {
         let (_lab, node, router) = Lab::pair();
         forward(&node, false);
-        forward(&router, false);
+        forward(&router, true);
         let (driver, bfdd) = start(&node, &router, "echo-mode");
-        assert_eq!(states(&driver, EchoState::Lost, EchoState::Lost).await.counters.downs, 0);
+        assert_eq!(states(&driver, EchoState::Active, EchoState::Lost).await.counters.downs, 0);
         bfdd.shows("Echo receive interval: disabled").await;
     });
 }
 
+/// Switches take a packet whose source is its destination for an attack.
 #[test]
-fn a_router_that_sends_no_echo_packets_is_offered_the_interval() {
+fn no_offer_is_made_where_the_link_drops_echo_packets() {
+    run(&[BFDD, &[NFT]].concat(), async {
+        let (_lab, node, router) = Lab::pair();
+        for host in [&node, &router] {
+            forward(host, true);
+        }
+        let filter = "table netdev switch { chain port { type filter hook ingress device eth0 priority 0; udp dport 3785 drop; }; }";
+        assert!(router.inside(|| Command::new(NFT).arg(filter).status()).unwrap().success());
+
+        let (driver, bfdd) = start(&node, &router, "echo-mode");
+        let status = driver
+            .session(&peer(), "seconds of trials", |session| {
+                session.status.counters.echo_sent > u64::from(config(300).detect_multiplier) + 4
+            })
+            .await
+            .status;
+        assert_eq!((status.echo, status.remote_echo, status.counters.downs), (EchoState::Lost, EchoState::Unused, 0));
+        let counters = bfdd.vtysh(&["show bfd peers counters"]);
+        assert!(counters.contains("Echo packet output: 0 "), "{counters}");
+    });
+}
+
+#[test]
+fn the_interval_is_offered_without_echo_mode_on_either_side() {
     run(BFDD, async {
         let (_lab, node, router) = Lab::pair();
-        let (driver, bfdd) = start(&node, &router, "echo receive-interval disabled");
-        bfdd.shows("Echo receive interval: 110ms").await;
-        assert_eq!(driver.up(&peer()).await.status.counters.echo_sent, 0);
+        forward(&router, true);
+        let (driver, bfdd) = start(&node, &router, "");
+        driver.set(&peer(), Config { echo_interval: Duration::from_millis(120), ..config(300) });
+        bfdd.shows("Echo receive interval: 120ms").await;
     });
 }

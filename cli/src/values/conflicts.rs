@@ -3,11 +3,14 @@
 use regex::Regex;
 use serde_json::Value;
 
+use super::schema::boolean;
+
 /// Each such field, with the remedy.
 pub(super) fn find(values: &Value) -> Vec<(String, String)> {
     let get = |field: &str| field.split('.').fold(values, |value, key| &value[key]);
     let text = |field: &str| get(field).as_str().unwrap_or_default();
-    let is_set = |field: &str| get(field) == true || !text(field).is_empty() || get(field).as_f64() > Some(0.0);
+    let is_set =
+        |field: &str| boolean(get(field)).unwrap_or_else(|| !text(field).is_empty() || get(field).as_f64() > Some(0.0));
 
     let mut found = Vec::new();
     let mut refuse = |field: &str, is_wrong: bool, message: &str| {

@@ -102,6 +102,15 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Helm reads YAML 1.1, which has more words for booleans.
+pub(super) fn boolean(value: &Value) -> Option<bool> {
+    match value.as_str().map(str::to_lowercase).as_deref() {
+        Some("y" | "yes" | "on") => Some(true),
+        Some("n" | "no" | "off") => Some(false),
+        _ => value.as_bool(),
+    }
+}
+
 fn has_type(value: &Value, name: &str) -> bool {
     match value {
         Value::Null => name == "null",
@@ -109,10 +118,7 @@ fn has_type(value: &Value, name: &str) -> bool {
         Value::Number(number) => {
             name == "number" || (name == "integer" && number.as_f64().is_some_and(|number| number.fract() == 0.0))
         }
-        // Helm reads YAML 1.1, where these words are booleans.
-        Value::String(text) if name == "boolean" => {
-            ["y", "n", "yes", "no", "on", "off"].contains(&&*text.to_lowercase())
-        }
+        Value::String(_) if name == "boolean" => boolean(value).is_some(),
         Value::String(_) => name == "string",
         Value::Array(_) => name == "array",
         Value::Object(_) => name == "object",

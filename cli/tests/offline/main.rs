@@ -484,6 +484,12 @@ fn validate_checks_the_values_of_a_helm_release() {
         ("ferrolb", "ipAddressPools: [{name: a, addresses: [10.0.0.0/24]}]", None),
         ("ferrolb", "ipAddressPools: [{name: a, addresses: [10.0.0.0/33]}]", Some("10.0.0.0/33")),
         ("ferrolb", "speaker: {keepconnections: false}", Some("did you mean keepConnections?")),
+        ("ferrolb", "prometheus: {podMonitor: {enabled: no}, serviceMonitor: {enabled: Off}}", None),
+        (
+            "ferrolb",
+            "prometheus: {podMonitor: {enabled: yes}, serviceMonitor: {enabled: On}}",
+            Some("keep one of them"),
+        ),
         ("nginx", "speaker: {keepconnections: false}", None),
     ] {
         let spec = format!("{{chart: {{spec: {{chart: {chart}}}}}, values: {{{values}}}}}");

@@ -1,6 +1,6 @@
 //! Values that the schema accepts, and the chart's `templates/validate.yaml` refuses.
 
-use regex::Regex;
+use regex::{Regex, RegexSet};
 use serde_json::Value;
 
 use super::schema::boolean;
@@ -63,6 +63,12 @@ pub(super) fn find(values: &Value) -> Vec<(String, String)> {
     }
     let lacks_routes = is_set("routeDistribution.podNetwork.enabled") && !is_set("routeDistribution.enabled");
     refuse("routeDistribution.podNetwork.enabled", lacks_routes, "needs routeDistribution.enabled");
+
+    // The chart accepts this, but no speaker would start.
+    let field = "speaker.excludeInterfaces.patterns";
+    let patterns = get(field).as_array().into_iter().flatten().filter_map(Value::as_str);
+    let is_invalid = is_set("speaker.excludeInterfaces.enabled") && RegexSet::new(patterns).is_err();
+    refuse(field, is_invalid, "must be regular expressions, such as ^docker.*");
 
     let version = text("tls.minVersion");
     refuse(

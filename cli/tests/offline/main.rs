@@ -490,6 +490,8 @@ fn validate_checks_the_values_of_a_helm_release() {
             "prometheus: {podMonitor: {enabled: yes}, serviceMonitor: {enabled: On}}",
             Some("keep one of them"),
         ),
+        ("ferrolb", "controller: &a {logLevel: debug}, speaker: {<<: *a}", None),
+        ("ferrolb", "speaker: {excludeInterfaces: {patterns: ['*docker']}}", Some("regular expressions")),
         ("nginx", "speaker: {keepconnections: false}", None),
     ] {
         let spec = format!("{{chart: {{spec: {{chart: {chart}}}}}, values: {{{values}}}}}");

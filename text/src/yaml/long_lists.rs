@@ -203,10 +203,12 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::yaml::document;
+    use crate::yaml::{document, merge};
 
     fn read(text: &str) -> Option<Value> {
-        Reader::new(text, LongLists::new()).next()?.ok().map(|part| part.value)
+        let mut value = Reader::new(text, LongLists::new()).next()?.ok()?.value;
+        merge(&mut value);
+        Some(value)
     }
 
     fn values() -> impl Strategy<Value = Value> {

@@ -4,11 +4,12 @@ mod error;
 mod limits;
 mod long_lists;
 
-use std::iter;
 use std::path::Path;
+use std::{iter, mem};
 
 use serde::Deserialize as _;
 use serde_json::Value;
+use serde_json::map::Entry;
 
 pub use self::error::YamlError;
 use self::error::{indentation_error, syntax_error};
@@ -21,6 +22,9 @@ pub const MAX_OBJECTS: usize = 50_000;
 pub const MAX_VALUES: usize = 250_000;
 /// Maximum nesting depth of lists and mappings; `serde_yaml` has the same limit.
 const MAX_DEPTH: usize = 128;
+
+/// The key of YAML 1.1 that includes other mappings. Helm and kubectl know it.
+const MERGE_KEY: &str = "<<";
 
 /// Extensions of the names of files with YAML or JSON.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
@@ -47,8 +51,12 @@ pub fn parts(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> {
     };
 
     let is_ascii = text.is_ascii();
+    let may_merge = text.contains(MERGE_KEY);
     parts.map(move |part| {
-        let part = part?;
+        let mut part = part?;
+        if may_merge {
+            merge(&mut part.value);
+        }
         if !is_ascii && let Some(key) = invisible_key(&part.value) {
             return Err(indentation_error(text, key));
         }
@@ -67,6 +75,30 @@ fn whole_documents(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> 
         let value = serde_yaml::Value::deserialize(events).and_then(serde_yaml::from_value);
         Ok(Part { document, item: 0, value: value.map_err(|error| syntax_error(text, &error))? })
     })
+}
+
+/// Replaces each [`MERGE_KEY`] by the entries of its mappings. A mapping's own keys win, then those of the first that it includes.
+fn merge(value: &mut Value) {
+    if let Value::Array(list) = value {
+        list.iter_mut().for_each(merge);
+    }
+    let Value::Object(map) = value else { return };
+    map.values_mut().for_each(merge);
+
+    let Entry::Occupied(mut entry) = map.entry(MERGE_KEY) else { return };
+    let included = match entry.get_mut() {
+        Value::Array(list) if list.iter().all(Value::is_object) => mem::take(list),
+        single @ Value::Object(_) => vec![single.take()],
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => return,
+    };
+    entry.remove();
+
+    for other in included {
+        let Value::Object(other) = other else { continue };
+        for (key, value) in other {
+            map.entry(key).or_insert(value);
+        }
+    }
 }
 
 /// Whether a file has a YAML or JSON extension, as in `pool.yaml` or `POOL.YML`.
@@ -153,6 +185,13 @@ mod tests {
             let message = refused(text);
             assert!(message.contains(&format!("line {line} has {cause}")), "{text}: {message}");
         }
+    }
+
+    #[test]
+    fn merge_keys_include_other_mappings() {
+        let text = "- &a {x: 1, y: 1}\n- &b {<<: *a, y: 2}\n- {<<: [*b, *a, {z: 3}]}\n- {<<: text}";
+        let merged = serde_json::json!([{"x": 1, "y": 1}, {"x": 1, "y": 2}, {"x": 1, "y": 2, "z": 3}, {"<<": "text"}]);
+        assert_eq!(document(text).unwrap(), merged);
     }
 
     #[test]

@@ -36,6 +36,7 @@ pub fn moves(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> {
 
 /// Puts the moves that are older than a journal before it.
 fn add_earlier(answers: &mut Answers<Value>, earlier: &[Move]) {
+    let mut latest = None;
     for answer in &mut answers.all {
         let Ok(Value::Array(journal)) = &mut answer.result else { continue };
         // Events have whole seconds.
@@ -45,7 +46,11 @@ fn add_earlier(answers: &mut Answers<Value>, earlier: &[Move]) {
             .map_or(i64::MAX, |first| first.first_frame.as_second());
         let older =
             earlier.iter().filter(|moved| moved.to == answer.speaker.node && moved.first_frame.as_second() < begin);
+        latest = latest.max(older.clone().map(|moved| moved.first_frame).max());
         journal.splice(..0, older.map(|moved| json!(moved)));
+    }
+    if let Some(time) = latest {
+        remark(format_args!("note: moves up to {time} may come from events, in which a partition looks like a crash"));
     }
 }
 

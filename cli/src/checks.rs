@@ -1,12 +1,14 @@
 //! The checks that no speaker can make, because they need more of the API server than a speaker reads.
 
-use ferrolb_speaker::admin::{Fault, FaultCode};
+use std::collections::BTreeSet;
+
+use ferrolb_speaker::admin::{Fault, FaultCode, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::faults::ClusterFault;
+use crate::faults::{self, ClusterFault};
 use crate::pending::PendingReasons;
 use crate::speakers::SpeakerArgs;
-use crate::{controllers, external_ips, network_policies};
+use crate::{controllers, external_ips, migrate, network_policies};
 
 /// The results of the checks.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -16,6 +18,9 @@ pub(crate) struct Checks {
     pub(crate) remarks: Vec<Fault>,
     /// `None`: not read.
     pub(crate) pending: Option<PendingReasons>,
+    /// Nodes that a migration has not moved yet.
+    #[serde(default, rename = "nodesOfMetallb")]
+    pub(crate) nodes_of_metallb: BTreeSet<String>,
 }
 
 impl Checks {
@@ -32,17 +37,60 @@ impl Checks {
                 Some(Fault::new(FaultCode::NotChecked, "Namespace", namespace, message))
             }));
         }
-        Self { faults, remarks: network_policies::remarks(args, namespace), pending: None }
+
+        // Without the list, such nodes are still reported as having no speaker.
+        let nodes_of_metallb = migrate::nodes_of_metallb(&args.api_server).unwrap_or_default();
+        Self { faults, remarks: network_policies::remarks(args, namespace), pending: None, nodes_of_metallb }
     }
 
     /// Adds the results to the faults that the speakers report.
     pub(crate) fn add_to(&self, faults: &mut Vec<ClusterFault>) {
         faults.extend(self.faults.iter().cloned().map(ClusterFault::from));
+        for each in faults.iter_mut() {
+            self.allow_for_metallb(&mut each.fault);
+        }
         faults.sort();
 
         let Some(reasons) = &self.pending else { return };
         for ClusterFault { fault, .. } in faults.iter_mut().filter(|each| each.fault.code == FaultCode::Pending) {
             fault.message = format!("no address: {}", reasons.of(fault.name_of("Service").unwrap_or_default()));
+        }
+    }
+
+    /// The remarks of the speakers and of the checks.
+    pub(crate) fn remarks_with<'a>(&self, statuses: impl Iterator<Item = &'a Status>) -> Vec<ClusterFault> {
+        let mut remarks = faults::remarks(statuses, &self.remarks);
+        for each in &mut remarks {
+            self.allow_for_metallb(&mut each.fault);
+        }
+
+        // MetalLB's native mode would reject the BFDProfile that this remark asks for.
+        remarks.retain(|each| each.fault.code != FaultCode::WithoutBfd || self.nodes_of_metallb.is_empty());
+        remarks
+    }
+
+    /// Speakers know nothing of what MetalLB does on the nodes that it still has.
+    fn allow_for_metallb(&self, fault: &mut Fault) {
+        let is_of_metallb = fault.name_of("Node").is_some_and(|node| self.nodes_of_metallb.contains(node));
+        if is_of_metallb && [FaultCode::NoSpeaker, FaultCode::WithoutSpeaker].contains(&fault.code) {
+            "it is left to MetalLB until `ferrolb migrate metallb --apply` moves it".clone_into(&mut fault.message);
+        } else if fault.code == FaultCode::NotAnnounced && !self.nodes_of_metallb.is_empty() {
+            fault.code = FaultCode::NotChecked;
+            fault.message.insert_str(0, "MetalLB's nodes may announce it; among ferrolb's, ");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_not_called_unannounced_while_metallb_has_nodes() {
+        for (node, code) in [(None, FaultCode::NotAnnounced), (Some("b".to_owned()), FaultCode::NotChecked)] {
+            let mut faults = vec![Fault::new(FaultCode::NotAnnounced, "Service", "a/b", "no node announces it").into()];
+            Checks { nodes_of_metallb: node.into_iter().collect(), ..Checks::default() }.add_to(&mut faults);
+            assert_eq!(faults[0].fault.code, code);
         }
     }
 }

@@ -126,7 +126,7 @@ fn outvoted(reporters: &BTreeMap<Fault, BTreeSet<String>>) -> BTreeSet<Fault> {
 fn missing_member(answers: &Answers<Status>, fault: Fault) -> Option<Fault> {
     let Some(answer) = answers.all.iter().find(|answer| Some(answer.speaker.name()) == fault.name_of("Node")) else {
         let message = "it has no speaker pod, so it announces nothing and gets no routes from ferrolb; \
-            compare its taints and labels with speaker.tolerations and speaker.nodeSelector, or finish the move from MetalLB";
+            compare its taints and labels with speaker.tolerations and speaker.nodeSelector";
         return Some(Fault { message: message.to_owned(), ..fault });
     };
 

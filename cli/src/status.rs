@@ -21,7 +21,7 @@ pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(
     let answers = speakers.ask(&Request::Status)?;
     let statuses = answers.parse();
     let (faults, checks) = all_faults(speakers, &statuses);
-    let remarks = faults::remarks(statuses.iter().map(|(_, status)| status), &checks.remarks);
+    let remarks = checks.remarks_with(statuses.iter().map(|(_, status)| status));
     let render = |printer| view(&statuses, &faults, &remarks, printer);
 
     if answers.cluster {

@@ -32,6 +32,13 @@ impl Baseline {
                 None => differences.push(format!("Service {service} had {}, and has none or is gone", list(before))),
             }
         }
+        differences.extend(self.edits(now));
+        differences
+    }
+
+    /// The differences of the custom resources alone.
+    pub(super) fn edits(&self, now: &Self) -> Vec<String> {
+        let mut differences = Vec::new();
         for (resource, (uid, generation)) in &self.resources {
             match now.resources.get(resource) {
                 Some((same, unchanged)) if same == uid && unchanged == generation => {}

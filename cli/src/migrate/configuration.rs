@@ -5,6 +5,21 @@ use std::collections::BTreeSet;
 use ferrolb_config::{ConfigMapData, Kind, ObjectRef, Problem, Resources, UnknownFields, read};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
+use serde_json::{Value, json};
+
+/// Fields of a BGPPeer that MetalLB supports only with FRR (0.16.1: `DiscardFRROnly`).
+const FRR_ONLY: [&str; 10] = [
+    "bfdProfile",
+    "keepaliveTime",
+    "vrf",
+    "connectTime",
+    "enableGracefulRestart",
+    "disableMP",
+    "dualStackAddressFamily",
+    "dynamicASN",
+    "interface",
+    "localASN",
+];
 
 /// Custom resources and ConfigMaps with configuration in MetalLB's namespace.
 #[derive(Debug, Default)]
@@ -15,6 +30,8 @@ pub(super) struct Configuration {
     pub(super) problems: Vec<Problem>,
     /// Names of the ConfigMaps with configuration.
     pub(super) config_maps: BTreeSet<String>,
+    /// The BFDProfiles and the fields of BGPPeers that MetalLB supports only with FRR.
+    pub(super) frr_only: Vec<String>,
 }
 
 // === impl Configuration ===
@@ -25,6 +42,18 @@ impl Configuration {
         let kind = object.types.as_ref().map_or("", |types| types.kind.as_str());
         let document = serde_json::to_value(object).unwrap_or_default();
         self.add(read(kind, &document, UnknownFields::Ignore));
+
+        let name = format!("{kind} {}", object.name_any());
+        if kind == "BGPPeer" {
+            let unset = [Value::Null, json!(false), json!(0), json!(""), json!("0s")];
+            for field in FRR_ONLY {
+                if document.pointer(&format!("/spec/{field}")).is_some_and(|value| !unset.contains(value)) {
+                    self.frr_only.push(format!("{field} of {name}"));
+                }
+            }
+        } else if kind == "BFDProfile" {
+            self.frr_only.push(name);
+        }
     }
 
     /// Adds a ConfigMap, unless it belongs to another product. One that MetalLB reads and ferrolb would not is a problem.
@@ -57,8 +86,6 @@ impl Configuration {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
-
     use super::*;
 
     fn object(api_version: &str, kind: &str, name: &str, content: (&str, Value)) -> DynamicObject {
@@ -89,7 +116,7 @@ mod tests {
             let mut configuration = Configuration::default();
             let map = object("v1", "ConfigMap", name, ("data", json!({ "config": text })));
             configuration.add_config_map(&map, is_read_by_metallb);
-            let Configuration { resources, problems, config_maps } = configuration;
+            let Configuration { resources, problems, config_maps, .. } = configuration;
             (resources.pools.len(), problems.len(), config_maps.len())
         };
         let pools = "address-pools: [{name: a, protocol: layer2, addresses: [192.0.2.0/24]}]";

@@ -1,11 +1,15 @@
 //! The label that says whose speaker a node has. The chart keeps ferrolb's speakers off labelled nodes, whatever their priority.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::ResourceExt;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, ListParams};
+use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::objects::{Change, Verb, reference};
+use crate::api_server::{ApiServerArgs, block_on, failed_to, list_all};
+use crate::output::Failure;
 
 pub(super) const LABEL: &str = "ferrolb.io/left-to-metallb";
 
@@ -45,6 +49,15 @@ impl Product {
     pub(super) fn take_all(self, nodes: &[Node], what: &str) -> Vec<Change> {
         nodes.iter().filter(|node| Self::of(node) != self).map(|node| self.take(node, what)).collect()
     }
+}
+
+/// The names of the nodes that a migration has not moved yet.
+pub(crate) fn nodes_of_metallb(args: &ApiServerArgs) -> Result<BTreeSet<String>, Failure> {
+    block_on(async {
+        let nodes = list_all(&Api::<Node>::all(args.client().await?), ListParams::default().labels(LABEL)).await;
+        let nodes = nodes.map_err(|error| Failure::Failed(failed_to("list nodes", &error)))?;
+        Ok(nodes.iter().map(ResourceExt::name_any).collect())
+    })
 }
 
 /// The change that confines a DaemonSet to labelled nodes, and restarts none of its pods.

@@ -23,6 +23,7 @@ use clap::{Args, Subcommand};
 use inventory::Inventory;
 use kube::{Client, ResourceExt};
 use label::Product;
+pub(crate) use label::nodes_of_metallb;
 use plan::{Options, Plan};
 use wait::wait_until;
 
@@ -84,8 +85,14 @@ impl Metallb {
     async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
         let mut inventory = Inventory::read(client, namespace).await?;
-        if self.apply && !self.rollback && inventory.metallb.daemon_sets().any(label::is_confined) {
-            Box::pin(bgp::await_earlier_moves(client, &inventory.namespace, Duration::from_secs(self.timeout))).await?;
+        if self.apply && inventory.metallb.daemon_sets().any(label::is_confined) {
+            let timeout = Duration::from_secs(self.timeout);
+            let earlier =
+                Box::pin(bgp::await_earlier_moves(client, &inventory.namespace, self.target(), timeout)).await;
+            // A broken speaker must not bar the way back.
+            if !self.rollback {
+                earlier?;
+            }
             inventory = Inventory::read(client, namespace).await?;
         }
 
@@ -110,10 +117,11 @@ impl Metallb {
                 remark(format_args!("{}: done", objects::display_name(&change.object)));
             }
         }
-        // Days may pass between the runs for single nodes, and BGPPeers may need a change.
+        // Days may pass between the runs for single nodes. An edit between any two runs is the user's, and the plan has named it.
         let backup = inventory.backup.as_ref().filter(|_| !inventory.moves_by_node());
-        let before = backup.map_or(&inventory.baseline, |backup| &backup.baseline);
-        self.verify(client, &inventory.namespace, before).await?;
+        let mut before = backup.map_or(&inventory.baseline, |backup| &backup.baseline).clone();
+        before.resources.clone_from(&inventory.baseline.resources);
+        self.verify(client, &inventory.namespace, &before).await?;
         remark(format_args!("Next: {}", plan.next));
         Ok(())
     }
@@ -136,14 +144,23 @@ impl Metallb {
             }
         }
 
+        if let Some(backup) = &inventory.backup {
+            let edits = backup.baseline.edits(&inventory.baseline);
+            plan.notes.extend(edits.iter().map(|edit| format!("since the migration began, {edit}")));
+        }
+
+        let mut losses = bgp::rejected_by_metallb(inventory);
+        if !self.rollback {
+            plan.notes.append(&mut losses);
+        }
         let has_sessions = if self.rollback { !plan.moves.is_empty() } else { !plan::has_no_node(inventory) };
         if has_sessions && !inventory.configuration.resources.bgp_peers.is_empty() {
-            let losses = Box::pin(bgp::check(client, inventory, self.target(), options.node, &mut plan.notes)).await?;
-            if self.allow_gaps {
-                plan.notes.extend(losses);
-            } else {
-                plan.problems.extend(losses.into_iter().map(|loss| loss + "; --allow-gaps accepts this"));
-            }
+            losses.extend(Box::pin(bgp::check(client, inventory, self.target(), options.node, &mut plan.notes)).await?);
+        }
+        if self.allow_gaps {
+            plan.notes.extend(losses);
+        } else {
+            plan.problems.extend(losses.into_iter().map(|loss| loss + "; --allow-gaps accepts this"));
         }
         Ok(plan)
     }

@@ -110,7 +110,7 @@ impl<'a> Model<'a> {
     pub(super) fn new(state: &'a State, is_whole: bool, now: Instant, time: Timestamp) -> Self {
         let missing: BTreeSet<&str> = state.current(now).flat_map(|(_, node)| node.missing_members()).collect();
         let faults = merged_faults(state, &missing, is_whole, now);
-        let remarks = faults::remarks(state.current(now).map(|(_, node)| &node.overview.status), &state.checks.remarks);
+        let remarks = state.checks.remarks_with(state.current(now).map(|(_, node)| &node.overview.status));
         let addresses = addresses(state, &[&faults[..], &remarks].concat(), &missing, now);
 
         let mut names: BTreeSet<&str> = state.nodes.keys().map(String::as_str).collect();

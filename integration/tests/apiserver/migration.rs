@@ -494,3 +494,25 @@ async fn the_pods_of_frr_k8s_leave_each_node_with_the_speaker_and_their_own_conf
     fixture.migrated(&["--rollback", "--apply"]).await;
     assert_eq!(written(&fixture.get(&frr).await), before);
 }
+
+#[tokio::test]
+async fn edits_during_a_migration_are_named_and_bar_the_way_back_only_if_metallb_rejects_them() {
+    let Some(fixture) = Fixture::empty(apiserver::helm().unwrap()).await else { return };
+    fixture.helm(&["install", "metallb", &apiserver::metallb_chart().unwrap(), "--create-namespace"]).await.unwrap();
+    fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
+    let mut peer =
+        custom("BGPPeer", "router", json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" }));
+    eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
+    printed(&apply(&fixture.cluster, &peer.to_string()).await);
+    fixture.migrated(&["--apply"]).await;
+
+    peer["spec"]["dualStackAddressFamily"] = json!(true);
+    printed(&apply(&fixture.cluster, &peer.to_string()).await);
+    let (code, plan, _) = fixture.migrate(&["--rollback", "--apply"]).await;
+    assert!(code == 2 && plan["problems"].to_string().contains("dualStackAddressFamily of BGPPeer router"), "{plan:#}");
+
+    peer["spec"]["dualStackAddressFamily"] = json!(false);
+    printed(&apply(&fixture.cluster, &peer.to_string()).await);
+    let plan = fixture.migrated(&["--rollback", "--apply"]).await;
+    assert!(plan["notes"].to_string().contains("BGPPeer router was changed"), "{plan:#}");
+}

@@ -269,8 +269,22 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
         fails(stage, &[], 2, "speakers excludes node-1");
         helm(cluster, &["upgrade", "ferrolb", CHART], FERROLB);
     });
-    without_failure("forward", &|| drop(migrate(stage, &["--apply"])));
+    without_failure("forward", &|| {
+        migrate(stage, &["--apply", "--node=node-1"]);
+        let status = cluster.wait_for("status names MetalLB's node", |cluster| {
+            String::from_utf8(cluster.ferrolb(&["status"]).ok()?.stdout)
+                .ok()
+                .filter(|text| text.contains("left to MetalLB"))
+        });
+        let status = status.unwrap();
+        assert!(!status.contains("noSpeaker") && !status.contains("withoutBfd"), "{status}");
+        migrate(stage, &["--apply"]);
+    });
     without_failure("back", &|| {
+        // As after an interruption.
+        cluster.kubectl(&["label", "node", "node-1", "ferrolb.io/left-to-metallb=true"]).unwrap();
+        let is_scheduled = "--for=jsonpath={.status.currentNumberScheduled}=1";
+        cluster.kubectl(&["wait", "daemonset/metallb-speaker", "--namespace", NAMESPACE, is_scheduled]).unwrap();
         migrate(stage, &["--rollback", "--apply"]);
         helm(cluster, &["uninstall", "ferrolb", "--wait"], "");
         migrate(stage, &["--rollback", "--apply"]);

@@ -123,13 +123,27 @@ async fn frr_configuration(client: &Client, inventory: &Inventory) -> Result<Vec
     Ok(objects.iter().map(loss).collect())
 }
 
+/// Settings that ferrolb's webhook has admitted, and for which MetalLB's speakers reject their whole configuration.
+pub(in crate::migrate) fn rejected_by_metallb(inventory: &Inventory) -> Vec<String> {
+    if mode(inventory) != Some("native") {
+        return Vec::new();
+    }
+    let loss = |setting| {
+        format!(
+            "MetalLB's native mode rejects {setting}, so a speaker of MetalLB that starts announces nothing; \
+             remove it while MetalLB is needed"
+        )
+    };
+    inventory.configuration.frr_only.iter().map(loss).collect()
+}
+
+/// MetalLB's implementation of BGP; `None`: it has no speakers.
+fn mode(inventory: &Inventory) -> Option<&str> {
+    Some(variable(inventory.metallb.speaker.as_ref()?, "METALLB_BGP_TYPE").unwrap_or("native"))
+}
+
 fn peer_notes(inventory: &Inventory, speakers: &Speakers<'_>) -> Vec<String> {
-    let mode = inventory
-        .metallb
-        .speaker
-        .as_ref()
-        .and_then(|speaker| variable(speaker, "METALLB_BGP_TYPE"))
-        .unwrap_or("native");
+    let mode = mode(inventory).unwrap_or("native");
     let mut notes = Vec::new();
     for (name, peer) in &speakers.config.peers {
         if mode == "frr-k8s" && (peer.source_address.is_some() || peer.local_asn.is_some()) {

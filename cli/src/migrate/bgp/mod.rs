@@ -10,7 +10,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Client, ResourceExt};
 
-pub(super) use self::checks::check;
+pub(super) use self::checks::{check, rejected_by_metallb};
 use self::routes::{Routes, Speakers};
 use super::inventory::Inventory;
 use super::label::{Product, needs_label};
@@ -21,16 +21,21 @@ use crate::output::{Failure, remark};
 /// Time for routers to install and pass on the routes of a node, before the next node withdraws its own.
 const CONVERGES_WITHIN: Duration = Duration::from_secs(3);
 
-/// Waits for the speakers of the nodes that have moved to ferrolb, since an earlier run may have been interrupted.
-pub(super) async fn await_earlier_moves(client: &Client, namespace: &str, timeout: Duration) -> Result<(), Failure> {
+/// Waits for the speakers of the nodes that have moved to a product, since an earlier run may have been interrupted.
+pub(super) async fn await_earlier_moves(
+    client: &Client,
+    namespace: &str,
+    to: Product,
+    timeout: Duration,
+) -> Result<(), Failure> {
     let check = async || {
         let inventory = Inventory::read(client, Some(namespace)).await?;
         let speakers = Speakers::read(client, &inventory).await?;
         let mut failures = Vec::new();
-        for node in inventory.nodes.iter().filter(|node| is_node_ready(node) && Product::of(node) == Product::Ferrolb) {
+        for node in inventory.nodes.iter().filter(|node| is_node_ready(node) && Product::of(node) == to) {
             let name = node.name_any();
-            if !inventory.pods_on(&name, Product::Ferrolb).is_empty()
-                && let Some(reason) = speakers.failure(&name, Product::Ferrolb).await
+            if !inventory.pods_on(&name, to).is_empty()
+                && let Some(reason) = speakers.failure(&name, to).await
             {
                 failures.push(format!("{name}: {reason}; mend that, or run --rollback --apply --node {name}"));
             }

@@ -100,7 +100,7 @@ impl<'a> Speakers<'a> {
             let service = service.map(|(key, _)| format!(" of Service {key}")).unwrap_or_default();
             format!(
                 "only {} advertises {prefix}{service}, which would have no path while that node moves; let a second node advertise it \
-                 (with externalTrafficPolicy Local, start a pod there)",
+                 (check the other nodes' speakers; with externalTrafficPolicy Local, start a pod there)",
                 node.name_any()
             )
         };
@@ -168,7 +168,12 @@ impl<'a> Speakers<'a> {
                 if self.config.peers.get(peer).is_some_and(|peer| sessions.is_up(&peer.endpoint)) {
                     routes.insert((peer.to_owned(), prefix));
                 } else {
-                    down.insert(peer.to_owned(), format!("see the log of {}", first.name_any()));
+                    // The pod and its log are gone once the node has returned.
+                    let error = sessions.last_error.as_ref().map(|error| format!("; its last error is {error:?}"));
+                    down.insert(
+                        peer.to_owned(),
+                        format!("{} has not connected{}", first.name_any(), error.unwrap_or_default()),
+                    );
                 }
             }
             return Ok((routes, down));

@@ -24,6 +24,8 @@ pub(super) struct Sessions {
     /// Whether a session is established, by the peer's address or interface.
     known: BTreeMap<String, bool>,
     are_others_up: bool,
+    /// The last error in the speaker's log.
+    pub(super) last_error: Option<String>,
 }
 
 impl Sessions {
@@ -72,6 +74,10 @@ impl Sessions {
         self.are_others_up &= !text.contains("MetalLB speaker starting");
         for line in text.lines().filter(|_| has_info) {
             let line: &Value = &serde_json::from_str(line).unwrap_or_default();
+            if let Some(error) = line["error"].as_str() {
+                self.last_error = Some(error.to_owned());
+            }
+
             let peer = line["peer"].as_str().unwrap_or_default();
             let Ok(address) = peer.parse::<IpAddr>().or(peer.parse().map(|peer: SocketAddr| peer.ip())) else {
                 continue;

@@ -10,6 +10,7 @@ use ferrolb_table::Table;
 use ipnet::IpNet;
 use smallvec::SmallVec;
 
+use super::attribute_cache::AttributeCache;
 use super::import::{self, ImportRejection};
 use super::{Import, Interfaces, LocalRouter, PeerFailure, Policy, PrefixCount, Retention, Session, Summary, peer};
 use crate::policy::Subject;
@@ -120,13 +121,6 @@ enum Threshold {
     Warning,
     /// The limit is exceeded, and is configured only to warn.
     Limit,
-}
-
-/// Interned attributes of received routes. Unused entries are removed when the cache has doubled since the last sweep.
-#[derive(Debug, Default)]
-pub(super) struct AttributeCache {
-    known: HashSet<Arc<Attributes>, foldhash::fast::RandomState>,
-    sweep_at: usize,
 }
 
 // === impl AdjRibIn ===
@@ -303,8 +297,13 @@ impl AdjRibIn {
     /// Ends the session. Returns the prefixes whose paths are gone.
     pub(super) fn down(&mut self, now: Instant, retention: PerFamily<Retention>) -> Vec<IpNet> {
         self.up = false;
-        let n_bit = self.session.as_ref().is_some_and(|session| session.notification_restart);
         self.counted = PerFamily::default();
+
+        // RFC 8538 section 4.1. Deviation: also without the N bit, if the session has brought no route. BIRD ends a new session when it
+        // accepts the other connection of a collision (`bgp_incoming_connection`), which is no second restart.
+        let n_bit = self.session.as_ref().is_some_and(|session| session.notification_restart);
+        let is_same_restart = n_bit || self.counts.iter().all(|(_, counts)| counts.stale == counts.all);
+
         let mut removed = Vec::new();
         for family in Family::ALL {
             let (restart_time, mut long_lived) = match *retention.get(family) {
@@ -323,8 +322,9 @@ impl AdjRibIn {
                     let left = until.saturating_duration_since(now);
                     long_lived = long_lived.min(left.saturating_sub(restart_time));
                 }
-                // RFC 8538 section 4.1. A session that loses a connection collision ends before its first UPDATE.
-                StaleTimer::Restart { since: first, .. } if n_bit && now.duration_since(first) < STALE_LIMIT => {
+                StaleTimer::Restart { since: first, .. }
+                    if is_same_restart && now.duration_since(first) < STALE_LIMIT =>
+                {
                     since = first;
                 }
                 // RFC 4724 section 4.2: stale routes do not survive another restart.
@@ -576,22 +576,5 @@ impl StaleTimer {
             Self::Stopped => None,
             Self::Restart { until, .. } | Self::LongLived { until } | Self::Refresh { until } => Some(until),
         }
-    }
-}
-
-// === impl AttributeCache ===
-
-impl AttributeCache {
-    pub(super) fn intern(&mut self, attributes: Attributes) -> Arc<Attributes> {
-        if let Some(known) = self.known.get(&attributes) {
-            return Arc::clone(known);
-        }
-        if self.known.len() >= self.sweep_at {
-            self.known.retain(|attributes| Arc::strong_count(attributes) > 1);
-            self.sweep_at = self.known.len().saturating_mul(2).max(64);
-        }
-        let attributes = Arc::new(attributes);
-        self.known.insert(Arc::clone(&attributes));
-        attributes
     }
 }

@@ -9,6 +9,7 @@
 
 mod adj_in;
 mod adj_out;
+mod attribute_cache;
 mod best_path;
 mod deferral;
 mod delta;
@@ -48,8 +49,9 @@ pub use summary::{PrefixCount, Summary};
 
 use crate::policy::Subject;
 use crate::wire::{Attributes, Family, PerFamily, Update};
-use adj_in::{AdjRibIn, AttributeCache};
+use adj_in::AdjRibIn;
 use adj_out::AdjRibsOut;
+use attribute_cache::AttributeCache;
 use deferral::Deferral;
 use learned_out::LearnedRibsOut;
 use loc_rib::LocRib;

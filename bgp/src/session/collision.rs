@@ -108,8 +108,9 @@ fn is_abandoned(unanswered: &Connection, answered: &Connection) -> bool {
 /// Whether a new connection of the peer replaces the established session: the peer has restarted, and its end of the old connection
 /// is gone (RFC 4724 section 4.2).
 ///
-/// Deviation: a session younger than 30 s stays unless the peer sets the R bit. RFC 4724 would end it for any OPEN, and so for a second
-/// connection that was opened at the same time.
+/// Deviation: a session younger than 30 s stays unless the R bit is new. RFC 4724 would end it for any OPEN, and so for a second connection
+/// that was opened at the same time. A peer that has just restarted sets the bit on both.
 fn replaces(established: &Session, new: &Open, age: Duration) -> bool {
-    established.retains_routes() && (has_restarted(new) || age >= timers::SETTLED)
+    let is_new_restart = has_restarted(new) && !established.peer_restarted;
+    established.retains_routes() && (is_new_restart || age >= timers::SETTLED)
 }

@@ -208,6 +208,22 @@ fn a_restarted_peer_replaces_its_old_session() {
 }
 
 #[test]
+fn the_second_connection_of_one_restart_is_a_collision() {
+    let peer = with_restart(speaker(2));
+    let mut harness = Harness::new(speaker_both(1));
+    let first = harness.connect();
+    harness.receive(first, restarting(&peer, true));
+    harness.receive(first, Message::Keepalive);
+
+    let (second, _) = harness.accept();
+    assert_eq!(closed(&harness.receive(second, restarting(&peer, true))), [second]);
+
+    harness.advance(S(30));
+    let (next_restart, _) = harness.accept();
+    assert_eq!(closed(&harness.receive(next_restart, restarting(&peer, true))), [first]);
+}
+
+#[test]
 fn a_peer_that_lost_its_connection_replaces_the_session_once_a_collision_is_impossible() {
     let peer = with_restart(speaker(2));
     let (mut harness, old) = Harness::established(speaker_both(1), &peer);

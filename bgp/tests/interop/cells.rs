@@ -115,6 +115,13 @@ pub(crate) const FEATURES: &[Feature] = &[
         graceful_restart::help,
     ),
     row(
+        "gr-helper-collision",
+        "Graceful restart of the router while both connect: the first session stays",
+        8,
+        graceful_restart::cannot_collide,
+        graceful_restart::help_through_collision,
+    ),
+    row(
         "llgr",
         "Long-lived graceful restart of ferrolb (RFC 9494)",
         8,

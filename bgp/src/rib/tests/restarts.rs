@@ -168,8 +168,24 @@ fn with_the_n_bit_stale_routes_survive_sessions_without_end_of_rib_for_six_minut
     for minute in 1..=6 {
         harness.pass(Duration::from_secs(60));
         harness.up();
+        harness.announce(OTHER, &[]);
         harness.down(stale(120, 0));
-        assert_eq!(harness.best().len(), if minute < 6 { 3 } else { 0 }, "minute {minute}");
+        assert_eq!(harness.best().len(), if minute < 6 { 3 } else { 1 }, "minute {minute}");
+    }
+}
+
+#[test]
+fn stale_routes_survive_sessions_without_a_route_for_six_minutes() {
+    for n_bit in [false, true] {
+        let mut harness = Harness::new(&[]);
+        harness.session.notification_restart = n_bit;
+        harness.down(stale(120, 0));
+        for minute in 1..=6 {
+            harness.pass(MINUTE);
+            harness.up();
+            harness.down(stale(120, 0));
+            assert_eq!(harness.best().len(), if minute < 6 { 3 } else { 0 }, "N bit {n_bit}, minute {minute}");
+        }
     }
 }
 

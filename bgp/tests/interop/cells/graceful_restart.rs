@@ -88,6 +88,11 @@ fn drop_messages(end: &Namespace, connections: &[Opener]) {
         writeln!(rules, "ip daddr {listener} tcp dport 179 tcp flags & psh != 0 drop").expect("text");
     }
 
+    filter_input(end, &rules);
+}
+
+/// Replaces the nftables rules for the packets that arrive at one end.
+fn filter_input(end: &Namespace, rules: &str) {
     let table =
         format!("flush ruleset; table ip loss {{ chain input {{ type filter hook input priority 0;\n{rules}}}; }}");
     assert!(end.command("nft").arg(table).status().expect("nft").success());
@@ -99,7 +104,12 @@ fn has_unacknowledged(cable: &Cable, opener: Opener) -> bool {
         Opener::Speaker => "dport = 179",
         Opener::Router => "sport = 179",
     };
-    let output = cable.a().command("ss").args(["-Htn", port]).output().expect("ss");
+    has_unacknowledged_data(&cable.a(), port)
+}
+
+/// Whether a connection that matches this filter of `ss` waits for an acknowledgement.
+fn has_unacknowledged_data(end: &Namespace, filter: &str) -> bool {
+    let output = end.command("ss").args(["-Htn", filter]).output().expect("ss");
     String::from_utf8_lossy(&output.stdout).lines().any(|socket| socket.split_whitespace().nth(2) != Some("0"))
 }
 
@@ -161,6 +171,35 @@ pub(super) fn help(kind: Kind) -> Result<(), String> {
         received.iter().any(|learned| !learned.stale)
     })?;
     if lost { Err("the route was gone for a while".to_owned()) } else { Ok(()) }
+}
+
+/// The router restarts while both sides connect. Its own connection arrives, with the R bit, when the other one has become the session.
+pub(super) fn help_through_collision(kind: Kind) -> Result<(), String> {
+    let cable = Cable::new();
+    let spec = Router { graceful_restart: true, side: Side::Both, announces: vec![THEIR_ROUTE], ..Router::default() };
+    let mut router = spec.start(kind, &cable);
+    let config = with(restarting(60), |session| session.mode = Mode::Both);
+    let speaker = Speaker::start(&cable, config, set(&[OUR_ROUTE], &Route::default()));
+    speaker.up()?;
+    eventually("we have the route", || speaker.has(THEIR_ROUTE))?;
+    router.kill();
+    speaker.wait("the session ends", |peer| peer.session.state != State::Established)?;
+    let sessions = speaker.times_up();
+    let opens = speaker.peer_status(|peer| peer.session.counters.opens_received).unwrap_or_default();
+
+    // Without the last segment of the handshake, only the router has the connection.
+    filter_input(&cable.a(), "tcp dport 179 tcp flags & syn == 0 drop;");
+    drop_messages(&cable.b(), &[Opener::Speaker]);
+    router.start_again(&cable);
+    eventually("the router sends its OPEN", || has_unacknowledged_data(&cable.b(), "dport = 179"))?;
+
+    drop_messages(&cable.b(), &[]);
+    speaker.up()?;
+
+    drop_messages(&cable.a(), &[]);
+    speaker.wait("the late OPEN arrives", |peer| peer.session.counters.opens_received >= opens + 2)?;
+    speaker.up()?;
+    if speaker.times_up() == sessions + 1 { Ok(()) } else { Err("the late OPEN has ended the session".to_owned()) }
 }
 
 pub(super) fn cannot_long_lived(kind: Kind) -> Option<&'static str> {

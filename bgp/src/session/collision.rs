@@ -3,6 +3,9 @@
 //! A connection on which this speaker has sent a KEEPALIVE may be Established at the peer already. A NOTIFICATION there ends graceful
 //! restart, and the peer drops this speaker's routes. So a collision is resolved before the first KEEPALIVE, and no OPEN is sent beside a
 //! connection in OpenConfirm.
+//!
+//! BIRD takes any connection that it accepts beside a session for a restart, and then drops stale routes (`bgp_incoming_connection`). So the
+//! peer's connection does not become the session while this speaker's own may still be in the peer's listen queue.
 
 use std::time::{Duration, Instant};
 
@@ -16,33 +19,43 @@ use crate::wire::{Notification, Open};
 // === impl Peer ===
 
 impl Peer {
-    /// Sends the OPEN, unless the other connection awaits the peer's KEEPALIVE.
+    /// Sends the OPEN, unless the other connection awaits the peer's answer.
     ///
     /// Deviation: RFC 4271 sends it regardless, and may then close the connection in OpenConfirm. Here the peer decides: it confirms that
     /// connection or closes it.
     pub(super) fn open_or_wait(&mut self, now: Instant, id: ConnectionId, endpoints: Endpoints) {
-        if !self.awaits_confirmation() {
+        let answer_deadline = self.answer_deadline(now, id);
+        if !self.awaits_confirmation() && answer_deadline.is_none() {
             return self.send_open(now, id, endpoints);
         }
 
         let Some(connection) = self.find(id) else { return };
         connection.phase = Phase::Waiting { endpoints, received: None };
-        connection.open_timer = None;
+        connection.open_timer = answer_deadline;
         connection.hold_timer = Some(now + timers::OPEN_HOLD);
     }
 
-    /// Lets a waiting connection go on once the other one has ended.
+    /// Lets a waiting connection go on once the other one has ended, or has had no OPEN in time.
     pub(super) fn resume_waiting(&mut self, now: Instant) {
         if self.awaits_confirmation() {
             return;
         }
 
-        // A session closes the other connection, so one that still waits is alone.
-        let Some(connection) = self.connections.first_mut() else { return };
-        let Phase::Waiting { endpoints, received } = &mut connection.phase else { return };
+        let Some(connection) = self.connections.iter().find(|one| matches!(one.phase, Phase::Waiting { .. })) else {
+            return;
+        };
+        let Phase::Waiting { endpoints, received } = &connection.phase else { return };
         let id = connection.id;
         let endpoints = *endpoints;
-        let received = received.take();
+        let received = received.clone();
+
+        if self.answer_deadline(now, id).is_some() {
+            // Otherwise two speakers would wait for each other.
+            if received.is_some_and(|open| self.outgoing_wins(&open)) {
+                self.close_colliding(id);
+            }
+            return;
+        }
 
         self.send_open(now, id, endpoints);
         if let Some(open) = received {
@@ -87,6 +100,24 @@ impl Peer {
         if closed.is_some_and(|connection| connection.is_connected()) {
             self.summary.counters.collisions += 1;
         }
+    }
+
+    /// The time until which this connection waits for the peer's OPEN on the outgoing one; `None`: there is no such wait.
+    fn answer_deadline(&self, now: Instant, id: ConnectionId) -> Option<Instant> {
+        let outgoing =
+            self.connections.iter().find(|other| other.id != id && other.direction == Direction::Outgoing)?;
+        let deadline = outgoing.since + timers::OPEN_ANSWER;
+        (!outgoing.is_established() && now < deadline).then_some(deadline)
+    }
+
+    /// Whether the outgoing connection has sent an OPEN that wins against this one of the peer.
+    fn outgoing_wins(&self, received: &Open) -> bool {
+        for connection in &self.connections {
+            if let Phase::OpenSent { sent, .. } = &connection.phase {
+                return surviving_direction(sent, received) == Direction::Outgoing;
+            }
+        }
+        false
     }
 
     fn awaits_confirmation(&self) -> bool {

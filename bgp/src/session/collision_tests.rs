@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::collision::surviving_direction;
 use super::connection::Direction;
 use super::testing::*;
+use super::timers::OPEN_ANSWER;
 use super::{CloseMode, Config, ConnectionId, DownReason, GracefulRestart, Input, Message, Mode, Output, State};
 use crate::wire::{Capability, Notification, Open, PerFamily};
 
@@ -33,6 +34,7 @@ fn the_connection_of_the_higher_identifier_stays_whichever_open_comes_first() {
         for incoming_first in [false, true] {
             let mut harness = Harness::new(speaker_both(own));
             let outgoing = harness.connect();
+            harness.advance(OPEN_ANSWER);
             let (incoming, _) = harness.accept();
             let (first, second) = if incoming_first { (incoming, outgoing) } else { (outgoing, incoming) };
             let mut outputs = harness.receive(first, open(&speaker(2)));
@@ -47,6 +49,46 @@ fn the_connection_of_the_higher_identifier_stays_whichever_open_comes_first() {
             assert!(matches!(outputs[0], Output::Established { connection, .. } if connection == winner));
             assert_eq!(harness.peer.summary().failures, 0, "a collision is no failure");
         }
+    }
+}
+
+/// A speaker that has begun to connect, and has then received an OPEN on a connection of the peer.
+fn overtaken(own: u8) -> (Harness, ConnectionId, ConnectionId) {
+    let mut harness = Harness::new(speaker_both(own));
+    let outgoing = connecting(&harness.outputs()).unwrap();
+    let (incoming, mut outputs) = harness.accept();
+    outputs.extend(harness.receive(incoming, open(&speaker(2))));
+    assert_eq!(messages(&outputs), [], "the peer may not have accepted the outgoing connection yet");
+    (harness, outgoing, incoming)
+}
+
+#[test]
+fn a_new_outgoing_connection_becomes_the_session_if_the_peer_answers_there() {
+    for own in [1, 3] {
+        let (mut harness, outgoing, incoming) = overtaken(own);
+        let mut outputs = harness.handle(Input::Connected { connection: outgoing, endpoints: endpoints() });
+        assert_eq!(closed(&outputs).len(), usize::from(own == 3), "of two speakers, one does not wait");
+
+        outputs.extend(harness.receive(outgoing, open(&speaker(2))));
+        outputs.extend(harness.receive(outgoing, Message::Keepalive));
+        assert_eq!(closed(&outputs), [incoming]);
+        assert_eq!(harness.peer.established().map(|(id, _)| id), Some(outgoing));
+    }
+}
+
+#[test]
+fn the_peers_connection_becomes_the_session_if_the_outgoing_one_fails_or_is_silent_for_a_second() {
+    for is_silent in [false, true] {
+        let (mut harness, outgoing, incoming) = overtaken(3);
+        let outputs = if is_silent {
+            harness.advance(S(1))
+        } else {
+            harness.handle(Input::ConnectFailed { connection: outgoing, error: "refused".to_owned() })
+        };
+        assert!(matches!(messages(&outputs)[..], [Message::Open(_), Message::Keepalive]), "{outputs:?}");
+
+        harness.receive(incoming, Message::Keepalive);
+        assert_eq!(harness.peer.established().map(|(id, _)| id), Some(incoming));
     }
 }
 
@@ -129,6 +171,7 @@ fn a_second_connection_replaces_a_session_that_ends() {
 fn the_other_connection_is_closed_when_one_is_up() {
     let mut harness = Harness::new(speaker_both(1));
     let attempt = connecting(&harness.outputs()).unwrap();
+    harness.advance(OPEN_ANSWER);
     let (incoming, _) = harness.accept();
     harness.receive(incoming, open(&speaker(2)));
     let outputs = harness.receive(incoming, Message::Keepalive);

@@ -41,7 +41,7 @@ pub(super) enum Phase {
     Connecting,
     /// TCP is established; the OPEN of this speaker is delayed (DelayOpen).
     Delayed { endpoints: Endpoints },
-    /// TCP is established; the OPEN of this speaker waits while the other connection is in OpenConfirm. `received`: the OPEN of the peer.
+    /// TCP is established; the OPEN of this speaker waits for an answer on the other connection. `received`: the OPEN of the peer.
     Waiting { endpoints: Endpoints, received: Option<Open> },
     /// The OPEN of this speaker is sent.
     OpenSent { endpoints: Endpoints, sent: Arc<Open> },

@@ -20,6 +20,9 @@ pub(super) const CARRIER_DELAY: Duration = Duration::from_secs(5);
 /// How long this side does not connect after the peer has connected: that would only cause a collision.
 pub(super) const COLLISION_AVOIDANCE: Duration = Duration::from_secs(5);
 
+/// How long after its start an unanswered outgoing connection delays the peer's connection.
+pub(super) const OPEN_ANSWER: Duration = Duration::from_secs(1);
+
 /// How long a second connection beside an established session may take to send its OPEN.
 pub(super) const SECOND_OPEN: Duration = Duration::from_secs(10);
 

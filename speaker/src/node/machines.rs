@@ -115,7 +115,9 @@ impl Node {
         let view = &self.snapshot.view;
         let mut missing: BTreeSet<&NodeName> = view.lost.keys().collect();
         missing.extend(self.prober.outages(None).map(|(name, ..)| name));
-        missing.retain(|name| self.prober.state(name.as_str()) != MachineState::WithoutSpeaker);
+        missing.retain(|name| {
+            !matches!(self.prober.state(name.as_str()), MachineState::Member | MachineState::WithoutSpeaker)
+        });
         missing.retain(|name| self.snapshot.node(name).is_some_and(|node| node.ready != Some(false)));
         view.members.len() > missing.len()
     }

@@ -27,6 +27,9 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node that has left gossip is probed, unless it is [kept](Prober::keep); by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
+/// How long a node still counts as booting when its speaker is back. The kubelet starts the speaker beside the other pods, and kube-proxy
+/// may learn only afterwards that their former addresses are gone.
+const BOOT_GRACE: Duration = Duration::from_secs(5);
 
 /// The verdict on another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +54,7 @@ pub enum Outage {
     Silent,
     /// The node has been dead for so long that its connections are given up.
     Abandoned,
-    /// The node answers again, and its speaker is not back. After a reboot its pods are not back either.
+    /// The node answers again, and its speaker is not back, or has only just come back. After a reboot its pods may not run yet.
     Booting,
 }
 
@@ -71,6 +74,8 @@ pub struct Unreachable {
 pub struct Prober {
     members: Members,
     former: BTreeMap<NodeName, FormerMember>,
+    /// The members that are still [booting](Outage::Booting), each with its address and the end of that state.
+    booting: BTreeMap<NodeName, (IpAddr, Instant)>,
     checks: Checks,
 }
 
@@ -104,6 +109,7 @@ impl Prober {
 
         for (name, member) in self.members.remove_missing(view) {
             self.checks.cancel(&name);
+            self.booting.remove(&name);
             let former = FormerMember {
                 answers: member.answers,
                 reported_until: Some(now + FORGET_AFTER),
@@ -116,8 +122,13 @@ impl Prober {
         for (name, identity) in others {
             let address = identity.addr;
             if !self.members.contains(name.as_str()) {
+                let former = self.former.remove(name);
+                if former.as_ref().is_some_and(|node| node.outage == Some(Outage::Booting)) {
+                    self.booting.insert(name.clone(), (address.ip(), now + BOOT_GRACE));
+                }
+
                 // The restart of a speaker changes no firewall.
-                let answers = self.former.remove(name).is_some_and(|node| node.answers && node.address == address);
+                let answers = former.is_some_and(|node| node.answers && node.address == address);
                 self.checks.cancel(name);
                 self.members.add(now, name, address, answers);
             }
@@ -163,6 +174,7 @@ impl Prober {
 
     /// The next probe to send. The result of each must be passed to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
+        self.booting.retain(|_, (_, until)| now < *until);
         self.former.retain(|_, node| now < node.forget_at);
         for node in self.former.values_mut() {
             node.reported_until.take_if(|until| *until <= now);
@@ -196,7 +208,8 @@ impl Prober {
         let has_room = self.checks.has_room();
         let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
         let ends = self.former.values().map(|node| node.reported_until.unwrap_or(node.forget_at));
-        due.chain(ends).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
+        let booted = self.booting.values().map(|(_, until)| *until);
+        due.chain(ends).chain(booted).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
     }
 
     /// The verdict on another node.
@@ -215,11 +228,13 @@ impl Prober {
 
     /// The outages, each with its node and the address that is probed. A node is abandoned when it has been dead for `limit`.
     pub fn outages(&self, limit: Option<Duration>) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
-        self.former.iter().filter_map(move |(name, node)| {
+        let booting = self.booting.iter().map(|(name, (address, _))| (name, *address, Outage::Booting));
+        let former = self.former.iter().filter_map(move |(name, node)| {
             let is_abandoned = node.dead_for.zip(limit).is_some_and(|((time, _), limit)| time >= limit);
             let outage = if is_abandoned { Outage::Abandoned } else { node.outage? };
             Some((name, node.address.ip(), outage))
-        })
+        });
+        former.chain(booting)
     }
 
     /// The members that have answered no probe for half a minute or more. After a crash they would be unverifiable.

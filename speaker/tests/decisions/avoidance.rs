@@ -112,7 +112,7 @@ fn an_outage_begins_at_once_and_lasts_for_as_long_as_the_node_has_endpoints() {
 }
 
 #[test]
-fn an_answer_ends_a_suspicion_at_once_and_a_death_when_the_speaker_is_back_or_after_a_minute() {
+fn an_answer_ends_a_suspicion_at_once_and_a_death_soon_after_the_speaker_is_back_or_after_a_minute() {
     for (silence, outage) in [(0, None), (5, Some(Booting))] {
         let mut scene = Scene::new();
         for rejoins in [true, false] {
@@ -122,8 +122,13 @@ fn an_answer_ends_a_suspicion_at_once_and_a_death_when_the_speaker_is_back_or_af
             assert_eq!(scene.run(2), outage);
             if rejoins {
                 scene.rejoin("node-c");
+                assert_eq!(
+                    [0, 4].map(|seconds| scene.run(seconds)),
+                    [outage; 2],
+                    "the speaker may be back before the pods"
+                );
             }
-            assert_eq!(scene.run(if rejoins { 0 } else { 60 }), None);
+            assert_eq!(scene.run(if rejoins { 2 } else { 60 }), None);
         }
     }
 }

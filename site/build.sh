@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-pages=(README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.md)
+pages=(README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.md docs/develop/*.md)
 source_url=${SOURCE_URL:-file://${PWD// /%20}}
 
 complete=true

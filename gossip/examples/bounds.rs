@@ -1,5 +1,5 @@
 //! Time from a crash until all other nodes know of it, by profile, loss and number of nodes, in virtual time: the
-//! tables of `docs/detection-bounds.md`. `cargo run --release -p ferrolb-gossip --example bounds`
+//! tables of `docs/benchmarks.md`. `cargo run --release -p ferrolb-gossip --example bounds`
 //!
 //! `KILLS=10000` measures more often, `PROFILES="default fast"`, `LOSS="0 5"` and `NODES="3 9"` measure others.
 

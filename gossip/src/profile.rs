@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// Timing of failure detection. There are four profiles by name; `docs/gossip.md` helps to choose, and
-/// `docs/detection-bounds.md` lists what each achieves.
+/// `docs/benchmarks.md` lists what each achieves.
 ///
 /// Nothing on the wire depends on the profile, so nodes with different ones understand each other while a change rolls
 /// out.

@@ -91,7 +91,7 @@ fn crates_depend_only_on_those_they_may() {
         let may = allowed.get(name).unwrap_or_else(|| panic!("the crate {name} is not in ALLOWED"));
         for dependency in &package.dependencies {
             let Some(used) = dependency.name.strip_prefix("ferrolb-") else { continue };
-            assert!(may.contains(&used), "{name} must not depend on {used}; see docs/architecture.md");
+            assert!(may.contains(&used), "{name} must not depend on {used}; see docs/develop/architecture.md");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The recipes of `docs/fixed-addresses.md`, run from its text.
+//! The recipes of `docs/services.md`, run from its text.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
@@ -9,7 +9,7 @@ use ferrolb_lab::cluster::Cluster;
 use crate::common::{NAMESPACE, Stage, stage};
 use crate::text::{block, read};
 
-const PAGE: &str = "docs/fixed-addresses.md";
+const PAGE: &str = "docs/services.md";
 
 /// The text with the lab's addresses and pods.
 fn for_lab(text: &str) -> String {

@@ -80,7 +80,7 @@ fn services_survive_an_upgrade_moves_and_a_crash_beside_flannels_vxlan() {
 /// Runs a block of the manual on each node, for both families. The lab's IPv6 pod network stands for the user's.
 fn on_each_node(stage: &Stage, beginning: &str) {
     for node in stage.cluster.speaker_nodes() {
-        let block = find_block("docs/flannel.md", beginning)
+        let block = find_block("docs/pod-network.md", beginning)
             .replace("/etc/cni/net.d", &Cluster::cni_folder(&node).to_string_lossy());
         shell(stage, &node, &block);
     }
@@ -115,7 +115,7 @@ fn replace_flannel(stage: &Stage) {
 
 fn return_to_flannel(stage: &Stage, backend: &str) {
     let cluster = &stage.cluster;
-    cluster.paste(&find_block("docs/flannel.md", "kubectl annotate")).unwrap();
+    cluster.paste(&find_block("docs/pod-network.md", "kubectl annotate")).unwrap();
     on_each_node(stage, "for family");
     for node in cluster.speaker_nodes() {
         let file = format!("$(pgrep --list-full flanneld | grep -o '[^=]*/{node}/etc/flannel.json')");

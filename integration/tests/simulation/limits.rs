@@ -1,5 +1,5 @@
 //! Bounds of the times in which the cluster must converge, for each probability of loss. Measured values:
-//! `docs/detection-bounds.md`.
+//! `docs/benchmarks.md`.
 
 use std::time::Duration;
 

@@ -198,9 +198,9 @@ fn replay() {
     }
 }
 
-/// Prints the tables of `docs/detection-bounds.md`.
+/// Prints the tables of `docs/benchmarks.md`.
 #[test]
-#[ignore = "measures for a long time; docs/detection-bounds.md says how to run it"]
+#[ignore = "measures for a long time; docs/benchmarks.md says how to run it"]
 fn measure() {
     const ROUNDS: u32 = 10;
     let count = from_environment("SEEDS").unwrap_or(2_000);

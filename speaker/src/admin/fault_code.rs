@@ -34,7 +34,7 @@ pub struct Definition {
     pub delay: Duration,
     /// The event.
     pub event: Option<(Sender, EventReason)>,
-    /// The text of the manual.
+    /// The text of the manual, in one line: what the code means, then `Remedy:` and what to do.
     pub meaning: &'static str,
 }
 
@@ -78,124 +78,243 @@ macro_rules! fault_codes {
 
 fault_codes! {
     /// No controller pod is ready, so no address is assigned.
+    ///
+    /// Remedy: The message has the pods' state. Read their events with `kubectl describe pod`, and their logs.
     NoController: Fault, 0;
     /// Controllers are ready, but none holds the Lease, so no address is assigned.
+    ///
+    /// Remedy: Read the controllers' logs. They must reach the API server, and be allowed to update the Lease.
     NoLeader: Fault, 0;
     /// A speaker does not answer: its pod is not running, or its kubelet is unreachable.
+    ///
+    /// Remedy: Check the pod and its node. You need the right `pods/exec`, and the API server must reach the kubelet.
     NoAnswer: Fault, 0;
     /// A speaker is not ready. The message and `/readyz` say what the speaker is waiting for.
+    ///
+    /// Remedy: Restore what the message names, such as the API server, the gossip key or Calico's Felix.
     Waiting: Fault, 10;
     /// A speaker has failed to read from the API server within the last minute. If packets are silently dropped, the fault appears
     /// after about 20 s.
+    ///
+    /// Remedy: Restore the node's connection to the API server. If the request was forbidden, apply this release's roles.
     WatchFailed: Fault, 10;
     /// A speaker cannot write a status object or its [NodeHealthReport](node-failure.md).
+    ///
+    /// Remedy: Read the API server's error in the message. Apply this release's CRDs and roles if one is missing.
     WriteFailed: Fault, 0;
     /// A speaker's [gossip key](gossip.md) has become invalid or was deleted. The speaker keeps its last key, but would have none after
     /// a restart.
+    ///
+    /// Remedy: Restore a [valid key](gossip.md#keys-and-rotation) in the Secret or file before a speaker restarts.
     GossipKey: Fault, 3, Each(NodeFault);
     /// A link of a node [is dead, loses frames, or does not reach its gateway](checks.md#the-link).
+    ///
+    /// Remedy: Check the cable, switch port and VLAN of the link in the message, and whether the gateway answers ARP or NDP.
     LinkFailed: Fault, 0, First(NodeFault);
     /// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
+    ///
+    /// Remedy: Raise the MTU of the switch ports, or lower that of the interface.
     MtuMismatch: Fault, 3, Each(NodeFault);
     /// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
+    ///
+    /// Remedy: Check the node's route and firewall towards the API server, and the speaker's right to list endpoint slices.
     ApiServerUnreachable: Fault, 0, First(NodeFault);
     /// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
+    ///
+    /// Remedy: Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. Otherwise restore the route,
+    /// or [open the firewall](network.md#host-firewalls).
     DryRunFailed: Fault, 0, First(NodeFault);
     /// A Node that should have a speaker has none.
+    ///
+    /// Remedy: Start the node or [its speaker](troubleshooting.md#speakers-do-not-start). If both run, see `gossipBlocked`. If the node
+    /// is gone for good, [remove it](nodes.md#remove-a-node).
     NoSpeaker: Fault, 30;
     /// A speaker runs, but other speakers receive no [gossip](gossip.md) from it.
+    ///
+    /// Remedy: Open the [gossip port](network.md#ports-and-protocols) between the nodes. Give all nodes the same key and cluster ID, and
+    /// different names.
     GossipBlocked: Fault, 10;
     /// The API server of a control plane node fails its [health check](control-plane.md#the-health-check).
+    ///
+    /// Remedy: Read the logs of kube-apiserver and etcd on that node.
     ApiServerNotReady: Fault, 0;
     /// A configuration object is invalid, or refers to an object that does not exist.
+    ///
+    /// Remedy: Correct the field that the message names, or create the missing object. `ferrolb validate` checks the manifests.
     Configuration: Fault, 0;
     /// A Node's InternalIP or podCIDR is missing, or [contradicts](routes.md#mistakes-in-node-objects) another Node or the network.
+    ///
+    /// Remedy: Delete a Node that is left over. Correct an address with the kubelet's `--node-ip`. For another podCIDR, remove the node
+    /// and add it again.
     NodeObject: Fault, 3, First(PodsUnreachable);
     /// Another BGP daemon on the node holds the BGP port or the session with a router, so [the speaker
     /// waits](troubleshooting.md#port-179-is-taken).
+    ///
+    /// Remedy: Stop that daemon, or peer with another router or from another `sourceAddress`.
     OtherDaemon: Fault, 0;
     /// A node should use [Calico's BIRD](calico.md), but BIRD is not running there. Also reported for a migrated node whose speaker
     /// lacks `compat: calico`.
+    ///
+    /// Remedy: Check the node's calico-node pod. If the values have lost `compat: calico`, restore them with `helm rollback`.
     NoDaemon: Fault, 30, Each(NodeFault);
     /// A BGP session with a router or another node is down.
+    ///
+    /// Remedy: Look up the end of the message among the [causes](troubleshooting.md#a-bgp-session-is-not-up).
     SessionDown: Fault, 30;
     /// A speaker cannot send or receive ARP and NDP on an interface.
+    ///
+    /// Remedy: The message has the kernel's error. Grant `NET_RAW` if it is missing, or leave the interface out of the advertisement's
+    /// `interfaces`.
     InterfaceFailed: Fault, 3, Each(NodeFault);
     /// A Service has no address. The message is the controller's newest warning event.
+    ///
+    /// Remedy: Add or extend a pool, or correct the Service, [as the event says](troubleshooting.md#a-service-has-no-address).
     Pending: Fault, 30;
     /// An address of a Service with endpoints has no layer 2 owner, and no established BGP session carries it.
+    ///
+    /// Remedy: Run `ferrolb explain` for each node's reason. Add an advertisement for the pool, widen its selectors, or bring a session
+    /// up.
     NotAnnounced: Fault, 3, First(AnnounceFailed);
     /// Another host answers for an address, so ferrolb does not announce the address.
+    ///
+    /// Remedy: Find the host by the MAC address in the message, and give it or the Service another address. Keep pools out of DHCP
+    /// ranges.
     AddressInUse: Fault, 0, Each(AddressInUse);
     /// Another host has used an announced address within the last ten minutes. A host that only answers requests is [not
     /// detected](l2.md#address-conflicts).
+    ///
+    /// Remedy: As for `addressInUse`. The fault ends ten minutes after the last conflict.
     AddressConflict: Fault, 0, Each(AddressConflict);
     /// An address is also configured on a node that does not own it, and that node's kernel answers for it.
+    ///
+    /// Remedy: Remove the address from that interface. For IPv4 on a loopback interface, `net.ipv4.conf.all.arp_ignore=1` is enough.
     AddressOnInterface: Fault, 3, Each(AddressConflict);
     /// Another Service lists an assigned address in `spec.externalIPs`, so kube-proxy may send the traffic there.
+    ///
+    /// Remedy: Remove the address from the other Service's `spec.externalIPs`.
     ExternalIp: Fault, 0;
-    /// A layer 2 pool is outside the subnets of the eligible nodes, and no host has asked the owner for its addresses. If your router
-    /// has an on-link route, give the pool the label `ferrolb.io/on-link: "true"`.
+    /// A layer 2 pool is outside the subnets of the eligible nodes, and no host has asked the owner for its addresses.
+    ///
+    /// Remedy: Use addresses of the nodes' subnet, or BGP. If your router has an on-link route, give the pool the label
+    /// `ferrolb.io/on-link: "true"`.
     PoolOutsideSubnet: Fault, 30;
     /// For a Service: the owner is [outside the address's subnet](several-networks.md), because no node in that subnet is eligible. For
     /// a Node: the node has lost its own address in that subnet.
+    ///
+    /// Remedy: Make a node in that subnet eligible; `ferrolb explain` says why none is. For a Node, restore its address, and check its
+    /// DHCP lease.
     OutsideSubnet: Fault, 3, Each(OutsideSubnet);
     /// A node does not meet a [requirement of the pod network](pod-network.md#requirements), another program's CNI file is active, or
     /// [pods have lost their network](pod-network.md#a-new-podcidr).
+    ///
+    /// Remedy: Meet the requirement that the message names, or remove the other CNI file. Delete pods that have lost their network.
     PodNetwork: Fault, 10, Each(NodeFault);
     /// A node has routes, masquerading or a return path whose [values were forgotten](install.md#forgotten-values).
+    ///
+    /// Remedy: Restore the values with `enabled: true` before a node reboots. To remove the feature, set `enabled: false` afterwards.
     NotMaintained: Fault, 30, Each(NodeFault);
     /// There is [no working route](routes.md#when-pods-are-not-reached) to the pods of a node, a kernel rejects routes to pods, or [a
     /// tunnel of Calico](calico.md#after-a-boot) is missing.
+    ///
+    /// Remedy: Run `ferrolb explain-route` with a pod's address for the cause, or `ferrolb bgp fib` for rejected routes. For a missing
+    /// tunnel, check the node's calico-node pod.
     PodsUnreachable: Fault, 3, Each(PodsUnreachable);
     /// A BFD session is down although its BGP session is established.
+    ///
+    /// Remedy: Configure BFD for this node on the router, and open UDP port 3784 (4784 for multihop).
     BfdDown: Fault, 30;
     /// A [kernel setting](troubleshooting.md#settings-of-the-kernel) blocks or misdirects traffic, or the kernel rejects an nftables
     /// table or a policy rule.
+    ///
+    /// Remedy: Change the setting that the message names, also in `/etc/sysctl.d`, or load the missing [module](kernels.md).
     KernelSetting: Fault, 0, Each(KernelSettings);
     /// A node [cannot keep connections](connections.md#where-it-does-not-work), because its kernel rejects a request or its tunnel does
     /// not work.
+    ///
+    /// Remedy: Load the missing [module](kernels.md). For the tunnel, choose a free UDP port, and allow it and fragments between the
+    /// nodes.
     ConnectionsNotKept: Fault, 3, Each(NodeFault);
     /// `nodeFailure.avoidEndpoints` is set, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
+    ///
+    /// Remedy: Load the module, open the firewall or add the route that the message names. With IPVS or eBPF, unset the value and use
+    /// `nodeFailure.failEndpoints`.
     EndpointsNotAvoided: Fault, 10, Each(NodeFault);
     /// With `failEndpoints`: a node answers no probe, so its crash would [not be reported](node-failure.md).
+    ///
+    /// Remedy: Allow ICMP echo or TCP port 10250 between the nodes.
     Unverifiable: Fault, 30, Each(NodeFault);
     /// A node was declared down three times in ten minutes.
+    ///
+    /// Remedy: Check the node for packet loss and overloaded CPUs. Remove a CPU limit from the speaker, or choose a slower
+    /// [profile](gossip.md#profiles).
     Flapping: Fault, 0;
     /// A check could not run, for example because a permission is missing. Also reported for speakers older than 0.3.0, which report no
     /// faults.
+    ///
+    /// Remedy: Supply what the message names: a permission, the module `tcp_diag`, or `--readyz-kubeconfig`. Finish an upgrade or a
+    /// migration that is under way.
     NotChecked: Fault, 0;
 
     /// A Node has no speaker on purpose: it runs Windows, or the speakers' DaemonSet does not select it.
+    ///
+    /// Remedy: If a Linux node should have a speaker, compare its taints and labels with `speaker.tolerations` and
+    /// `speaker.nodeSelector`.
     WithoutSpeaker: Remark, 30;
     /// A Service has no ready endpoint, so its address is not announced.
+    ///
+    /// Remedy: Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;
     /// Calico's BIRD or another program announces an address. Declare the latter with the pool's label `ferrolb.io/announced-by`, whose value
     /// names the program.
+    ///
+    /// Remedy: To let ferrolb announce it, [move the nodes from BIRD](calico.md), or add an advertisement and remove the label.
     AnnouncedElsewhere: Remark, 0;
     /// A layer 2 pool is outside the nodes' subnets, and hosts ask for its addresses all the same.
+    ///
+    /// Remedy: Keep the router's on-link route, and declare it with the pool's label `ferrolb.io/on-link: "true"`.
     OnLinkPool: Remark, 0;
     /// The network or the data plane of a node is one where [a move resets connections](connections.md#where-it-does-not-work).
+    ///
+    /// Remedy: Apply the remedy of that case. If it has none, drain nodes and update speakers when clients can reconnect.
     ConnectionsLimited: Remark, 10;
     /// New connections [avoid the endpoints](node-failure.md) of a node that does not answer, or whose speaker has not returned since.
+    ///
+    /// Remedy: Bring the node and its speaker back. The remark ends by itself.
     EndpointsAvoided: Remark, 0;
     /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
+    ///
+    /// Remedy: Apply the remedy of that case, or use `nodeFailure.failEndpoints`.
     AvoidanceLimited: Remark, 10;
     /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a filter drops them on all nodes.
+    ///
+    /// Remedy: Grant `NET_ADMIN`, or admit the [dry run's packets](checks.md#the-dry-run) in the firewall. With IPVS or eBPF, monitor the
+    /// Services from outside.
     ChecksLimited: Remark, 10;
     /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
     /// timer expires.
+    ///
+    /// Remedy: Set the peer's `bfdProfile`, and enable BFD on the router. If the router has no BFD, lower `holdTime`.
     WithoutBfd: Remark, 10;
     /// The pod network is ferrolb's, and no known program [enforces a NetworkPolicy](pod-network.md#networkpolicies).
+    ///
+    /// Remedy: Run kube-router as a firewall beside ferrolb.
     PolicyNotEnforced: Remark, 0;
     /// Routes to pods lead through a router, and the node advertises its pods to none. Pods are cut apart unless the routers have
     /// [static routes](pod-network.md#requirements).
+    ///
+    /// Remedy: Give the routers a static route to each podCIDR, or make them BGP peers.
     PodsBehindRouter: Remark, 30;
     /// A kernel rejects learned routes that do not lead to pods, such as a second default route.
+    ///
+    /// Remedy: `ferrolb bgp fib` lists the routes with the reasons. Filter them on the router that sends them.
     RouteRejected: Remark, 3;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).
+    ///
+    /// Remedy: Run a supported version of Calico, or upgrade ferrolb to a version that supports yours.
     AssumedRelease: Remark, 0;
     /// Without `failEndpoints`: a node answers no probe, so speakers cannot tell its crash from the end of its speaker.
+    ///
+    /// Remedy: Allow ICMP echo or TCP port 10250 between the nodes.
     Unprobed: Remark, 30;
 }
 

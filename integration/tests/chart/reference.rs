@@ -11,10 +11,13 @@ use crate::helm::{repository, text};
 use crate::schema::{resolved, schema};
 
 const PATH: &str = "docs/values.md";
+/// The key below which the alerts are.
+const ALERTS: &str = "prometheus.prometheusRule";
 const HEAD: &str = "# Chart values
 
 The chart rejects unknown keys. A key without a default is unset. With `helm upgrade --reuse-values`, keys that the installed release lacks
 get their defaults. See also the [fields of list entries](#list-entries) and the [ignored keys](#ignored-keys).
+`ALERT` stands for the key of an alert, such as `staleConfig`.
 
 `make docs` generates this page from `charts/ferrolb/values.schema.json` and `values.yaml`.
 ";
@@ -89,22 +92,26 @@ fn table(page: &mut String, rows: impl FnOnce(&mut String)) {
     rows(page);
 }
 
-/// A row for each value that has no values below it.
+/// A row for each value that has no values below it, and for each alert. The keys that alerts share are listed once.
 fn leaves(rows: &mut String, root: &Value, schema: &Value, values: Option<&serde_yaml::Value>, place: &str) {
     let Some(properties) = schema["properties"].as_object() else { return };
     for (key, property) in in_order(properties, values) {
         let below = resolved(root, property);
         let value = values.and_then(|values| values.get(key.as_str()));
         let place = format!("{place}.{key}");
-        if below["properties"].is_object() && value.is_some() {
-            // Alerts share their keys; what each detects is in its own description.
-            if place.starts_with("prometheus.prometheusRule.") {
+        let is_plain_alert = property["$ref"].as_str() == Some("#/$defs/alert");
+        if below["properties"].is_object() && value.is_some() && !is_plain_alert {
+            // The alerts about pools have further keys; what each detects is in its own description.
+            if place.starts_with(&format!("{ALERTS}.")) {
                 row(rows, &place, property, None);
             }
             leaves(rows, root, below, value, &place);
         } else {
             row(rows, &place, property, value);
         }
+    }
+    if place == ALERTS {
+        leaves(rows, root, &root["$defs"]["alert"], None, &format!("{ALERTS}.ALERT"));
     }
 }
 

@@ -18,7 +18,7 @@ use crate::text::{RUN, block, blocks, find_block, pages_for_users};
 /// Blocks that no test runs: page, beginning and reason.
 const NOT_RUN: [(&str, &str, &str); 2] = [
     ("README.md", "make demo", "installs packages and builds the workspace, as does `make test`, which runs this test"),
-    ("docs/install.md", "rustup target add", "downloads a toolchain for another architecture"),
+    ("docs/develop/releases.md", "rustup target add", "downloads a toolchain for another architecture"),
 ];
 
 const NODES: &str = "

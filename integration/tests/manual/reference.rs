@@ -46,15 +46,23 @@ fn conditions_and_their_reasons_are_those_of_the_code() {
     assert_eq!(captures(r"(?m)^\| `(\w+)`", &rows), kinds);
 }
 
+/// The keys of `docs/values.md`, with the pattern `ALERT` written out for each alert whose row has its defaults.
+fn chart_values() -> BTreeSet<String> {
+    let page = read("docs/values.md");
+    let mut keys = captures(r"(?m)^\| `([^`]+)`", &page);
+    let shared = captures(r"\.ALERT\.(\w+)`", &page);
+    for alert in captures(r#"`(prometheus\.prometheusRule\.\w+)` \| `\{"enabled""#, &page) {
+        keys.extend(shared.iter().map(|key| format!("{alert}.{key}")));
+    }
+    keys
+}
+
 /// Other tests keep the two pages true to the code and to the chart's schema.
 #[test]
 fn event_reasons_codes_and_chart_values_of_the_release_still_exist() {
     let codes = table("docs/reference.md", "Reasons").join("\n");
-    let today = [
-        ("event", names(EventReason::ALL)),
-        ("code", captures(r"(?m)^\| `(\w+)`", &codes)),
-        ("value", captures(r"(?m)^\| `([^`]+)`", &read("docs/values.md"))),
-    ];
+    let today =
+        [("event", names(EventReason::ALL)), ("code", captures(r"(?m)^\| `(\w+)`", &codes)), ("value", chart_values())];
     let released = read("integration/tests/manual/released.txt");
     for (list, today) in today {
         let released = captures(&format!("(?m)^{list} (.+)$"), &released);

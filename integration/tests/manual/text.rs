@@ -30,7 +30,7 @@ pub(crate) const RUN: [(&str, &str); 22] = [
     // release/test.sh
     ("docs/install.md", "openssl dgst"),
     ("docs/plain-hosts.md", "apt install"),
-    ("docs/install.md", "make release REGISTRY"),
+    ("docs/develop/releases.md", "make release REGISTRY"),
     ("docs/install.md", "skopeo copy"),
 ];
 

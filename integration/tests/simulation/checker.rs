@@ -1,5 +1,5 @@
 //! Invariants of the simulated cluster. Some hold at every moment; the others once the cluster has had time to converge
-//! after a fault.
+//! after a fault. [`Invariant`] lists them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -8,7 +8,7 @@
 //! * `KubernetesState`, `Distribution`: Nodes, Services, endpoints and configuration;
 //! * `Fault`: what happens to the cluster;
 //! * `Checker`: the invariants that hold all the same;
-//! * `run`: one random run with its checker, for Services or for the API server's address;
+//! * `run`: one random run with its checker, for Services or for the API server's address (without its discovery and local route);
 //! * `pods::run`: one random run of a cluster that distributes routes, with faults and a checker for these;
 //! * `Recovery::measure`: how long recovery takes;
 //! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;

@@ -1,4 +1,4 @@
-//! The probes of a speaker on their way, and the rule for its verdicts.
+//! The probes of a speaker on their way, and the rule for its verdicts: lost probes must neither fake nor hide a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

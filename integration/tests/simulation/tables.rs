@@ -1,4 +1,6 @@
 //! The real reconciler of nftables on a kernel in memory, and the rules for its tables.
+//!
+//! A flushed table must be restored within a second, unless an error says that the kernel refuses it.
 
 #[path = "../../../netfilter/tests/fuzz/memory.rs"]
 mod memory;

@@ -2,6 +2,8 @@
 //!
 //! Faults of nodes, links and speakers are injected as in a lab. Where a lab changes its own processes and files, this target
 //! acts as an operator would: it deletes pods and cordons nodes.
+//!
+//! Connections are checked only after kube-proxy's rules are correct on every working node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -14,7 +16,7 @@ use super::fault::Fault;
 use super::in_lab::{self, LabMeasurement, LabTarget};
 use super::model::Vantage;
 use super::target::Target;
-use crate::cluster::{Cluster, NAMESPACE, web};
+use crate::cluster::{Cluster, NAMESPACE, is_ready, web};
 use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::Flows;
@@ -87,24 +89,7 @@ impl<'a> ClusterTarget<'a> {
 
     /// Repairs a node, and waits until it is in use again.
     fn heal(&self, node: &str) -> Result<(), Error> {
-        let hosts = self.cluster.lab().state()?.hosts;
-        let was_away = hosts.iter().any(|state| state.host.name == node && !state.is_connected());
-        let lease = self.cluster.wait_for(&format!("{node} has a Lease"), |cluster| cluster.lease_renewed(node))?;
-
-        self.lab.inject(&Fault::Heal(node.to_owned()))?;
-        self.cluster.kubectl(&["uncordon", node])?;
-
-        // Kubernetes taints a node that was away for 40 s, and the node's speaker drains it until that taint goes.
-        if was_away {
-            let renewed = |cluster: &Cluster| cluster.lease_renewed(node).filter(|now| *now != lease);
-            self.cluster.wait_for(&format!("the kubelet of {node} is back"), renewed)?;
-            let in_use = |cluster: &Cluster| {
-                let object = cluster.get(&["node", node]).ok()?;
-                (is_ready(&object) && object.pointer("/spec/taints").is_none()).then_some(())
-            };
-            self.cluster.wait_for(&format!("{node} is ready and has no taint"), in_use)?;
-        }
-
+        self.cluster.heal_with(node, || self.lab.inject(&Fault::Heal(node.to_owned())))?;
         self.speaker_is_back(node, true)?;
         // Addresses move before kube-proxy has its rules; connections need both.
         self.cluster.proxies_follow(&self.services)
@@ -210,15 +195,6 @@ fn is_member(cluster: &Cluster, node: &str) -> Option<bool> {
 }
 
 const SPEAKERS: &str = "app.kubernetes.io/component=speaker";
-
-/// Whether a pod or a Node is ready.
-fn is_ready(object: &Value) -> bool {
-    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
-    conditions.into_iter().flatten().any(|condition| {
-        let field = |name: &str| condition.get(name).and_then(Value::as_str);
-        field("type") == Some("Ready") && field("status") == Some("True")
-    })
-}
 
 impl Target for ClusterTarget<'_> {
     type Measurement = LabMeasurement;

@@ -10,6 +10,12 @@
 //! - a node dies with its endpoints, which stay ready, and new connections stop failing within a bound all the same;
 //! - an established connection breaks only if a node that carries it is down, cut off from the client, or loses its link or address.
 //!
+//! The rules have these exceptions:
+//!
+//! - while frames are dropped on purpose, gaps have no bound and a planned move may lose connections;
+//! - the gap of a routed address has no bound when a node returns, since its kube-proxy may still have old endpoints;
+//! - the end of a partition of over 40 s may break established connections.
+//!
 //! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 

@@ -2,6 +2,8 @@
 //! the seed.
 //!
 //! The state of the world is a function of the faults that last at the moment, so that faults may begin and end in any order.
+//!
+//! These runs have no random packet loss, and no route reflectors with Calico's resources.
 
 mod bounds;
 mod checker;

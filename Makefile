@@ -245,7 +245,7 @@ release-tools:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh release
 	@command -v cosign >/dev/null || ! command -v micromamba >/dev/null || $(call FROM_CONDA,cosign,2.6)
 
-docs: ## Regenerate docs/values.md, docs/reference.md, docs/faults.md, docs/crash.svg and the entries of the chart's schema
+docs: ## Regenerate docs/values.md, docs/reference.md, docs/faults.md, docs/failures.svg and the entries of the chart's schema
 	BLESS=1 $(CARGO) test --locked --quiet -p ferrolb-integration --test chart -- schema
 	BLESS=1 $(CARGO) test --locked --quiet -p ferrolb-integration --test chart -- reference picture
 

@@ -1,79 +1,72 @@
-//! `docs/crash.svg`: how long new connections fail after the crash of a node, from the table that `make bench` writes.
+//! `docs/failures.svg`: how long new connections fail after each failure, from the table that `make bench` writes.
 
 use std::fmt::Write;
 
 use crate::helm::text;
 use crate::reference::current;
 
-const PATH: &str = "docs/crash.svg";
+const PATH: &str = "docs/failures.svg";
 /// The marker before the table in `docs/benchmarks.md`.
-const TABLE: &str = "<!-- table crashes -->";
-/// Width of the picture in pixels, place of the bars, and height of a row.
-const WIDTH: f64 = 760.0;
-const LEFT: f64 = 145.0;
-const HEIGHT: f64 = 36.0;
+const TABLE: &str = "<!-- table failures -->";
+const HEADINGS: &str = "| Failure | Layer 2: ferrolb | Layer 2: MetalLB | BGP: ferrolb | BGP: MetalLB | Cause named";
+const TITLE: &str = "Time for which new connections fail (shorter is better)";
+const NOTE: &str = "Percentages are the share of connections that fail in that time. A fault that does not end is cut off after a minute.";
+const PRODUCTS: [(&str, &str); 2] = [("ferrolb", "#1a5fb4"), ("MetalLB", "#b35900")];
+/// The heading and the left edge of each column, in pixels. Each has two cells of the table.
+const COLUMNS: [(&str, usize); 3] = [("Layer 2", 235), ("BGP", 520), ("Cause named", 805)];
+const WIDTH: usize = 920;
+const TOP: usize = 70;
+const ROW_HEIGHT: usize = 36;
+const PIXELS_PER_SECOND: f64 = 2.3;
 
-/// The outages of one load balancer, in seconds.
-struct Bar {
-    name: String,
-    median: f64,
-    longest: f64,
-}
-
-/// The number in a cell such as `0.34 s`.
-fn seconds(cell: &str) -> f64 {
-    cell.strip_suffix(" s").unwrap().parse().unwrap()
-}
-
-/// A bar for each row of the table.
-fn bars() -> Vec<Bar> {
-    let page = text("docs/benchmarks.md");
+/// The cells of the table's rows.
+fn rows(page: &str) -> Vec<Vec<&str>> {
     let (_, table) = page.split_once(TABLE).unwrap();
     let mut lines = table.trim_start().lines().take_while(|line| line.starts_with('|'));
-    let headings = lines.next().unwrap_or_default();
-    assert!(headings.ends_with("| Median outage | Longest outage |"), "run `make bench PARTS=crashes` first");
+    assert!(lines.next().unwrap_or_default().starts_with(HEADINGS), "run `make bench PARTS=failures` first");
+    lines.skip(1).map(|line| line.trim_matches('|').split('|').map(str::trim).collect()).collect()
+}
 
-    let mut bars = Vec::new();
-    for line in lines.skip(1) {
-        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        bars.push(Bar { name: cells[1].to_owned(), median: seconds(cells[4]), longest: seconds(cells[5]) });
-    }
-    bars
+/// The text of a cell, after a bar if the cell begins with a time.
+fn draw_cell(cell: &str, x: usize, y: usize, color: &str) -> String {
+    let seconds = cell.split_once(" s").map_or(0.0, |(number, _)| number.parse().unwrap());
+    let width = seconds * PIXELS_PER_SECOND;
+    format!(
+        r#"<g transform="translate({x} {y})" fill="{color}"><rect width="{width:.1}" height="12"/><text x="{:.1}" y="10" font-size="12">{cell}</text></g>"#,
+        width + 4.0
+    )
 }
 
 #[test]
-fn the_picture_of_a_crash_is_current() {
-    let bars = bars();
-    let longest = bars.iter().map(|bar| bar.longest).fold(0.0, f64::max);
-    let scale = (WIDTH - LEFT - 230.0) / longest;
-    let height = 80.0 + HEIGHT * f64::from(u32::try_from(bars.len()).unwrap());
+fn the_picture_of_failures_is_current() {
+    let page = text("docs/benchmarks.md");
+    let rows = rows(&page);
+    let height = TOP + ROW_HEIGHT * (rows.len() + 1);
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" font-size=\"15\" role=\"img\">\n\
-         <title>Time with failed connections after a node crash</title>\n\
-         <rect width=\"{WIDTH}\" height=\"{height}\" rx=\"8\" fill=\"#fff\"/>\n\
-         <text x=\"16\" y=\"30\" font-weight=\"bold\">Time with failed connections after a node crash (lower is better)</text>\n"
+        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="14" role="img">
+<title>{TITLE}</title>
+<rect width="{WIDTH}" height="{height}" rx="8" fill="#fff"/>
+<text x="16" y="28" font-size="16" font-weight="bold">{TITLE}</text>
+"##
     );
-    let mut y = 48.0;
-    for Bar { name, median, longest } in bars {
-        let time = format!("{median:.2} s (longest: {longest:.2} s)");
-        let [median, longest] = [median, longest].map(|time| time * scale);
-        let color = if name == "ferrolb" { "#0a7d43" } else { "#b3402a" };
-        writeln!(
-            svg,
-            "<text x=\"16\" y=\"{text}\">{name}</text>\
-             <rect x=\"{LEFT}\" y=\"{y}\" width=\"{longest:.1}\" height=\"20\" fill=\"{color}\" opacity=\"0.4\"/>\
-             <rect x=\"{LEFT}\" y=\"{y}\" width=\"{median:.1}\" height=\"20\" fill=\"{color}\"/>\
-             <text x=\"{end:.1}\" y=\"{text}\">{time}</text>",
-            text = y + 15.0,
-            end = LEFT + longest + 8.0,
-        )
-        .unwrap();
-        y += HEIGHT;
+    for ((name, color), y) in PRODUCTS.into_iter().zip([47, 62]) {
+        writeln!(svg, r#"<text x="16" y="{y}" font-size="12" fill="{color}">■ {name}</text>"#).unwrap();
     }
-    let (y, note) = (
-        y + 12.0,
-        "Every node has a pod of the Service. The dark bar is the median, and the pale bar is the longest time.",
-    );
-    writeln!(svg, "<text x=\"16\" y=\"{y}\" font-size=\"12\">{note}</text>\n</svg>").unwrap();
+    for (heading, x) in COLUMNS {
+        writeln!(svg, r#"<text x="{x}" y="60" font-weight="bold">{heading}</text>"#).unwrap();
+    }
+
+    for (number, row) in rows.iter().enumerate() {
+        let y = TOP + ROW_HEIGHT * number;
+        writeln!(svg, r##"<path d="M16 {y}H{}" stroke="#ddd"/>"##, WIDTH - 16).unwrap();
+        writeln!(svg, r#"<text x="16" y="{}">{}</text>"#, y + 23, row[0]).unwrap();
+        for ((_, x), cells) in COLUMNS.into_iter().zip(row[1..].chunks(2)) {
+            for (line, (_, color)) in PRODUCTS.into_iter().enumerate() {
+                writeln!(svg, "{}", draw_cell(cells[line], x, y + 5 + 14 * line, color)).unwrap();
+            }
+        }
+    }
+
+    writeln!(svg, "<text x=\"16\" y=\"{}\" font-size=\"12\">{NOTE}</text>\n</svg>", height - 14).unwrap();
     current(PATH, &svg);
 }

@@ -20,7 +20,7 @@ fn root() -> PathBuf {
 
 /// The pages: README and its neighbours, and all of `docs/`.
 fn pages() -> Vec<(PathBuf, String)> {
-    let files = [root(), root().join("docs")].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+    let files = ["", "docs", "docs/develop"].into_iter().flat_map(|folder| fs::read_dir(root().join(folder)).unwrap());
     let pages = files.map(|file| file.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "md"));
     let mut pages: Vec<_> = pages.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect();
     pages.sort();

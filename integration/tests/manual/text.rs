@@ -39,12 +39,13 @@ pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(path)).unwrap()
 }
 
-/// Paths of the README and of the pages in its column "Use".
+/// The pages whose commands are run: those in the README's group "Use", and some others.
 pub(crate) fn pages_for_users() -> Vec<String> {
     let readme = read("README.md");
-    let rows = readme.lines().skip_while(|line| !line.starts_with("| Use |")).map_while(|row| row.split('|').nth(1));
-    let links = rows.flat_map(|cell| cell.split("](").skip(1)).filter_map(|link| link.split(['#', ')']).next());
-    let pages: Vec<String> = links.chain(["README.md"]).map(str::to_owned).collect();
+    let group = readme.lines().find(|line| line.starts_with("| Use |")).unwrap();
+    let links = group.split("](").skip(1).filter_map(|link| link.split(['#', ')']).next());
+    let others = ["docs/routes.md", "docs/calico.md", "docs/troubleshooting.md", "docs/values.md", "README.md"];
+    let pages: Vec<String> = ["docs/install.md"].into_iter().chain(links).chain(others).map(str::to_owned).collect();
     assert!(pages.len() > 7, "{pages:?}");
     pages
 }

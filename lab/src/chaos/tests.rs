@@ -43,6 +43,7 @@ impl Measurement for FixedMeasurement {
             failures_by_kind: BTreeMap::new(),
             failing: None,
             outage: None,
+            outages: start,
             gap: Some(Gap { duration: gap, from: start, to: gap }),
             first_success: Some(start),
             last_success: Some(gap),

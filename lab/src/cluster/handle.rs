@@ -384,13 +384,17 @@ impl Cluster {
         self.signal(node, "ferrolb-speaker", signal)
     }
 
-    fn signal(&self, node: &str, program: &str, signal: &str) -> Result<(), Error> {
+    pub(super) fn signal(&self, node: &str, program: &str, signal: &str) -> Result<(), Error> {
+        self.wait_for(&format!("{program} runs on {node}"), |cluster| {
+            cluster.try_signal(node, program, signal).ok()?.then_some(())
+        })
+    }
+
+    /// Sends a signal to a program on a node, and returns whether that program runs.
+    pub(super) fn try_signal(&self, node: &str, program: &str, signal: &str) -> Result<bool, Error> {
         // With nodes in namespaces, the processes of all nodes are visible here.
         let script = format!("exec pkill -{signal} --exact --ns $$ --nslist net {program}");
-        self.wait_for(&format!("{program} runs on {node}"), |cluster| {
-            let output = cluster.lab().exec(node, &["sh", "-c", &script]).ok()?;
-            output.status.success().then_some(())
-        })
+        Ok(self.lab.exec(node, &["sh", "-c", &script])?.status.success())
     }
 
     /// Runs `action` while the API server is frozen.

@@ -28,7 +28,7 @@ fn command(environment: &[String], program: &str) -> Vec<String> {
 }
 
 /// The standard output of a program that has to succeed.
-pub(super) fn successful(program: &str, arguments: &[&str], output: &Output) -> Result<String, Error> {
+pub(crate) fn successful(program: &str, arguments: &[&str], output: &Output) -> Result<String, Error> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }

@@ -168,6 +168,12 @@ impl Probe {
         self.report()
     }
 
+    /// Ends two runs at the same time, and returns what they found.
+    pub(crate) fn finish_both(first: Self, mut second: Self) -> Result<[ProbeReport; 2], Error> {
+        second.0.close();
+        Ok([first.finish()?, second.report()?])
+    }
+
     /// Waits until the run ends by itself and returns its report.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ mod nodes;
 pub(crate) mod ports;
 mod run;
 mod sockets;
-mod tally;
+pub(crate) mod tally;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -47,6 +47,9 @@ pub struct ProbeOptions {
     /// Ask each backend for its name.
     #[arg(long)]
     pub answers: bool,
+    /// Send a request of this size. A connection then succeeds only with the answer.
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u16).range(32..=16_000))]
+    pub request_bytes: Option<u16>,
     /// Keep a long-lived connection to this address and port; may be repeated. Default: to each address of a Service.
     #[arg(long, value_name = "TARGET")]
     pub keep: Vec<SocketAddr>,
@@ -77,6 +80,9 @@ pub struct ProbeReport {
     /// dead, while the others went on answering.
     #[serde(default)]
     pub outage: Option<Gap>,
+    /// The total length of all such periods.
+    #[serde(default, rename = "outages_ms", with = "millis")]
+    pub outages: Duration,
     /// The longest time without a success; none when there was no success at all.
     pub gap: Option<Gap>,
     /// Time of the first complete handshake, from the start of the run.
@@ -180,6 +186,7 @@ impl ProbeOptions {
             every: Duration::from_millis(2),
             timeout: Duration::from_secs(1),
             answers: false,
+            request_bytes: None,
             keep: Vec::new(),
             nodes: Vec::new(),
         }
@@ -192,6 +199,7 @@ impl ProbeOptions {
             words.push(format!("--{flag}={}us", duration.as_micros()));
         }
         words.extend(self.answers.then(|| "--answers".to_owned()));
+        words.extend(self.request_bytes.map(|bytes| format!("--request-bytes={bytes}")));
         words.extend(self.keep.iter().map(|target| format!("--keep={target}")));
         words.extend(self.nodes.iter().map(|node| format!("--node={node}")));
         words

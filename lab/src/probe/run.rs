@@ -20,7 +20,7 @@ use crate::error::Error;
 
 /// The longest answer that is read.
 const ANSWER_LIMIT: usize = 4096;
-const REQUEST: &[u8] = b"GET / HTTP/1.0\r\n\r\n";
+const REQUEST_LINE: &str = "GET / HTTP/1.0\r\n";
 
 /// Result of one connection.
 struct Outcome {
@@ -72,7 +72,7 @@ pub(crate) async fn run(
                 let socket = socket(options.target, &mut ports)?;
                 let now = clock::now();
                 tally.attempt(now);
-                attempts.spawn(attempt(socket, options.target, (now, now + options.timeout), options.answers));
+                attempts.spawn(attempt(socket, options.target, (now, now + options.timeout), options.answers, options.request_bytes));
                 // Otherwise overdue attempts are started faster than tokio polls tasks, and the long-lived connections wait behind a
                 // queue that only grows.
                 tokio::task::yield_now().await;
@@ -112,17 +112,29 @@ fn count(
     Ok(())
 }
 
-async fn attempt(socket: Socket, target: SocketAddr, (begun, deadline): (Instant, Instant), answers: bool) -> Outcome {
+async fn attempt(
+    socket: Socket,
+    target: SocketAddr,
+    (begun, deadline): (Instant, Instant),
+    answers: bool,
+    request_bytes: Option<u16>,
+) -> Outcome {
     match connect(socket, target, deadline).await {
         Ok(stream) => {
-            let handshake = Ok(clock::now());
-            let backend = if answers { timeout_at(deadline.into(), ask(stream)).await.ok().flatten() } else { None };
-            Outcome { begun, handshake, backend }
+            let mut outcome = Outcome { begun, handshake: Ok(clock::now()), backend: None };
+            if answers || request_bytes.is_some() {
+                outcome.backend =
+                    timeout_at(deadline.into(), ask(stream, &request(request_bytes))).await.ok().flatten();
+            }
+            if request_bytes.is_some() && outcome.backend.is_none() {
+                outcome.handshake = Err("no answer".to_owned());
+            }
+            outcome
         }
         // A reset that a connect ends with came after the SYN-ACK; one in answer to the SYN is a refusal (RFC 9293,
         // 3.10.7.3). The handshake was complete, and what breaks the connection then is not the announcement: when the
         // address has moved meanwhile, it is conntrack on the new node.
-        Err(error) if error.kind() == ErrorKind::ConnectionReset => {
+        Err(error) if error.kind() == ErrorKind::ConnectionReset && request_bytes.is_none() => {
             Outcome { begun, handshake: Ok(clock::now()), backend: None }
         }
         Err(error) if error.kind() == ErrorKind::TimedOut => {
@@ -132,9 +144,16 @@ async fn attempt(socket: Socket, target: SocketAddr, (begun, deadline): (Instant
     }
 }
 
+/// An HTTP request, which a header pads to `bytes`.
+fn request(bytes: Option<u16>) -> String {
+    let Some(bytes) = bytes else { return format!("{REQUEST_LINE}\r\n") };
+    let head = format!("{REQUEST_LINE}X-Padding: ");
+    format!("{head:x<width$}\r\n\r\n", width = usize::from(bytes.saturating_sub(4)))
+}
+
 /// The body of the backend's answer.
-async fn ask(mut stream: TcpStream) -> Option<String> {
-    stream.write_all(REQUEST).await.ok()?;
+async fn ask(mut stream: TcpStream, request: &str) -> Option<String> {
+    stream.write_all(request.as_bytes()).await.ok()?;
     let mut answer = Vec::new();
     let limit = u64::try_from(ANSWER_LIMIT).unwrap_or(u64::MAX);
     (&mut stream).take(limit).read_to_end(&mut answer).await.ok()?;

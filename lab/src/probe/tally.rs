@@ -10,7 +10,7 @@ const OUTAGE_BREAK: Duration = Duration::from_millis(250);
 
 /// Results of the attempts so far.
 #[derive(Debug)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     began: Instant,
     attempts: u64,
     successes: u64,
@@ -27,7 +27,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn new(began: Instant) -> Self {
+    pub(crate) fn new(began: Instant) -> Self {
         Self {
             began,
             attempts: 0,
@@ -68,7 +68,7 @@ impl Tally {
     }
 
     /// Records a failed connection that was begun at `begun`. Failures may be reported out of order.
-    pub(super) fn failure(&mut self, kind: String, begun: Instant) {
+    pub(crate) fn failure(&mut self, kind: String, begun: Instant) {
         *self.failures.entry(kind).or_default() += 1;
         self.failed.push(begun);
     }
@@ -93,10 +93,11 @@ impl Tally {
     }
 
     /// The result of a run that stopped opening connections at `ended`.
-    pub(super) fn report(mut self, target: std::net::SocketAddr, ended: Instant) -> ProbeReport {
+    pub(crate) fn report(mut self, target: std::net::SocketAddr, ended: Instant) -> ProbeReport {
         self.failed.sort_unstable();
         let outages = self.failed.chunk_by(|one, next| length((*one, *next)) <= OUTAGE_BREAK);
-        let outage = outages.filter_map(span).max_by_key(|outage| length(*outage));
+        let outages: Vec<_> = outages.filter_map(span).collect();
+        let outage = outages.iter().copied().max_by_key(|outage| length(*outage));
 
         // A run that ends in an outage must not look like one without.
         let open = self.last_success.filter(|last| *last < ended).map(|last| (last, ended));
@@ -111,6 +112,7 @@ impl Tally {
             failures: self.failures.values().sum(),
             failing: span(&self.failed).map(times),
             outage: outage.map(times),
+            outages: outages.into_iter().map(length).sum(),
             gap: gap.map(times),
             first_success: self.first_success.map(|at| self.since_start(at)),
             last_success: self.last_success.map(|at| self.since_start(at)),

@@ -29,8 +29,7 @@ pub(super) fn measure(report: &mut Report, installation: &Installation<'_>, tabl
     observe(installation, table, "Upgrade", || installation.replace_pods())?;
 
     let owner = installation.owner()?;
-    let drain = ["drain", &owner, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=2m"];
-    observe(installation, table, "Drain", || cluster.kubectl(&drain).map(drop))?;
+    observe(installation, table, "Drain", || installation.drain(&owner))?;
     cluster.kubectl(&["uncordon", &owner])?;
     installation.wait_for_return(&owner)?;
 

@@ -19,10 +19,14 @@ spec: {addresses: [10.10.128.0/17]}
 apiVersion: metallb.io/v1beta1
 kind: L2Advertisement
 metadata: {name: default, namespace: metallb-system}
+spec: {ipAddressPools: [default]}
 ";
 
+/// Selects the speakers of either product.
+const SPEAKERS: &str = "--selector=app.kubernetes.io/component=speaker";
+
 /// A load balancer that is measured.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Product {
     Ferrolb,
     MetalLb,
@@ -49,7 +53,15 @@ impl Product {
         }
     }
 
-    fn namespace(self) -> &'static str {
+    /// The name of the speaker's process.
+    pub(super) fn speaker(self) -> &'static str {
+        match self {
+            Self::Ferrolb => "ferrolb-speaker",
+            Self::MetalLb => "speaker",
+        }
+    }
+
+    pub(super) fn namespace(self) -> &'static str {
         match self {
             Self::Ferrolb => NAMESPACE,
             Self::MetalLb => METALLB_NAMESPACE,
@@ -143,6 +155,26 @@ impl<'a> Installation<'a> {
     pub(super) fn replace_pods(&self) -> Result<(), Error> {
         self.rollout(&["restart"])?;
         self.wait_for_rollout()
+    }
+
+    /// Replaces the speaker of one node.
+    pub(super) fn replace_speaker(&self, node: &str) -> Result<(), Error> {
+        let on_node = format!("--field-selector=spec.nodeName={node}");
+        self.cluster.kubectl(&["delete", "pod", "--namespace", self.product.namespace(), SPEAKERS, &on_node])?;
+        self.wait_for_rollout()
+    }
+
+    /// The logs of all speakers. Each line begins with its pod and its time.
+    pub(super) fn speaker_logs(&self) -> Result<String, Error> {
+        let mut arguments = vec!["logs", "--namespace", self.product.namespace(), SPEAKERS];
+        arguments.extend(["--tail=-1", "--prefix", "--timestamps", "--request-timeout=10s"]);
+        self.cluster.wait_for("every kubelet serves logs", |cluster| cluster.kubectl(&arguments).ok())
+    }
+
+    pub(super) fn drain(&self, node: &str) -> Result<(), Error> {
+        self.cluster
+            .kubectl(&["drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=2m"])
+            .map(drop)
     }
 
     fn wait_for_rollout(&self) -> Result<(), Error> {

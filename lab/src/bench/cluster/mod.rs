@@ -4,6 +4,7 @@
 mod addresses;
 mod connections;
 mod crashes;
+mod failures;
 mod installation;
 mod memory;
 mod services;
@@ -14,10 +15,12 @@ use std::time::Duration;
 
 use clap::builder::RangedU64ValueParser;
 
+use self::failures::{Costs, FailureOptions};
 use self::installation::{Installation, Product, install_ferrolb};
 use super::Outages;
 use crate::cluster::{Cluster, MAX_NODES, Options, ProxyMode};
 use crate::error::Error;
+use crate::layout::Router;
 use crate::probe::ProbeOptions;
 use crate::releases;
 use crate::report::Report;
@@ -45,6 +48,8 @@ enum ClusterPart {
     Addresses,
     /// The owner crashes, with an endpoint on every node.
     Crashes,
+    /// Crashes, maintenance and defects of a node, in layer 2 and BGP.
+    Failures,
     /// A node crashes with an endpoint on it, which `nodeFailure.failEndpoints` takes out.
     NodeFailures,
     /// The owner crashes with an endpoint on it, while the API server is frozen.
@@ -65,7 +70,7 @@ pub(crate) struct ClusterBench {
     /// Measurements to run.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "addresses,crashes,node-failures,updates,services")]
     parts: Vec<ClusterPart>,
-    /// Also measure MetalLB, in the parts crashes, connections and memory.
+    /// Also measure MetalLB, in the parts failures, crashes, connections and memory.
     #[arg(long)]
     metallb: bool,
     /// Number of worker nodes. Crashes need at least three.
@@ -92,6 +97,8 @@ pub(crate) struct ClusterBench {
     /// Number of Services.
     #[arg(long, default_value_t = 1_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=20_000))]
     services: usize,
+    #[command(flatten)]
+    failure_options: FailureOptions,
 }
 
 /// Measures and prints; whether the bounds were kept.
@@ -105,6 +112,7 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
         proxy: options.proxy,
         image: options.image.clone(),
         metallb: options.metallb,
+        routers: if options.parts.contains(&ClusterPart::Failures) { vec![Router::Frr] } else { Vec::new() },
         ..Options::default()
     })?;
     // MetalLB and some releases distribute no routes to pods, so no load balancer does here.
@@ -131,6 +139,7 @@ fn with_traffic(
     products: &[Product],
     options: &ClusterBench,
 ) -> Result<bool, Error> {
+    let mut costs = Costs::default();
     let mut outages = Outages::new();
     let mut failures = Outages::new();
     let mut moves = Outages::new();
@@ -141,6 +150,9 @@ fn with_traffic(
         let installation = Installation::new(cluster, *product)?;
         let is_ferrolb = *product == Product::Ferrolb;
 
+        if options.parts.contains(&ClusterPart::Failures) {
+            costs.measure(report, &installation, &options.failure_options)?;
+        }
         if options.parts.contains(&ClusterPart::Connections) {
             connections::measure(report, &installation, &mut broken)?;
         }
@@ -164,6 +176,7 @@ fn with_traffic(
         product.uninstall(cluster)?;
     }
 
+    costs.print()?;
     outages.print("crashes")?;
     moves.print("moves")?;
     failures.print("dead-pods")?;

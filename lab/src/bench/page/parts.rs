@@ -13,6 +13,11 @@ pub(super) struct Part {
 /// All parts, the most important first.
 pub(super) const PARTS: &[Part] = &[
     Part {
+        name: "failures",
+        command: "lab cluster bench --metallb --parts failures --logs target/failures",
+        tables: &["failures"],
+    },
+    Part {
         name: "crashes",
         command: "lab cluster bench --metallb --parts crashes --crashes 10",
         tables: &["crashes", "moves"],

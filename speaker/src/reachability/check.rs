@@ -43,6 +43,8 @@ pub struct Probe {
 pub enum ProbeResult {
     /// The kernel replied, accepted or refused: the machine is up.
     Answered,
+    /// No answer, but a former member has sent a request of its own: the machine is up, and may receive nothing.
+    OneWay,
     /// No answer in time, or the neighbours report the host as unreachable.
     Silent,
     /// The probe could not be sent.
@@ -64,6 +66,7 @@ struct Check {
     /// The attempts that have ended without an answer.
     unanswered: BTreeSet<u8>,
     has_failed: bool,
+    is_one_way: bool,
 }
 
 // === impl Probe ===
@@ -101,7 +104,10 @@ impl Checks {
     pub(super) fn start(&mut self, now: Instant, node: NodeName, address: SocketAddr, is_member: bool) {
         self.started += 1;
         let probe = Probe { node: node.clone(), address, is_member, check: self.started, attempt: 0 };
-        self.running.insert(node, Check { probe, due: Some(now), unanswered: BTreeSet::new(), has_failed: false });
+        self.running.insert(
+            node,
+            Check { probe, due: Some(now), unanswered: BTreeSet::new(), has_failed: false, is_one_way: false },
+        );
     }
 
     /// Ends a node's check. The results of its probes are then ignored.
@@ -126,11 +132,14 @@ impl Checks {
         let check = self.running.get_mut(&probe.node).filter(|check| check.probe.check == probe.check)?;
         if result != ProbeResult::Answered {
             check.has_failed |= result == ProbeResult::Failed;
+            check.is_one_way |= result == ProbeResult::OneWay;
             check.unanswered.insert(probe.attempt);
             if check.unanswered.len() < PROBES.into() {
                 return None;
             }
-            if check.has_failed {
+            if check.is_one_way {
+                result = ProbeResult::OneWay;
+            } else if check.has_failed {
                 result = ProbeResult::Failed;
             }
         }

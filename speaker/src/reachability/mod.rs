@@ -36,7 +36,7 @@ const BOOT_GRACE: Duration = Duration::from_secs(5);
 pub enum MachineState {
     /// The node's speaker is a member of gossip.
     Member,
-    /// The speaker is gone, and the kernel answers.
+    /// The speaker is gone, and the kernel answers or sends.
     WithoutSpeaker,
     /// The speaker is gone, and the kernel has stopped answering.
     Dead(Unreachable),
@@ -273,6 +273,11 @@ impl FormerMember {
                 if self.outage.is_none() && self.reported_until.is_none() {
                     self.forget_at = now;
                 }
+            }
+            // A new firewall rule looks the same, and leaves the pods reachable. So their routes and connections stay.
+            ProbeResult::OneWay => {
+                self.state = MachineState::WithoutSpeaker;
+                self.outage = Some(Outage::Silent);
             }
             ProbeResult::Silent if self.answers => {
                 let first = Unreachable { address: self.address.ip(), since: now, checked: now };

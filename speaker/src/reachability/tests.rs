@@ -6,7 +6,7 @@ use ferrolb_gossip::Identity;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::ProbeResult::{Answered, Failed, Silent};
+use super::ProbeResult::{Answered, Failed, OneWay, Silent};
 use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -77,6 +77,7 @@ impl Scene {
                 let (delay, result) = match network(&probe) {
                     Answered if self.round_trip < probe.timeout() => (self.round_trip, Answered),
                     Answered | Silent => (probe.timeout(), Silent),
+                    OneWay => (probe.timeout(), OneWay),
                     Failed => (Duration::ZERO, Failed),
                 };
                 self.pending.push((self.now + delay, probe.clone(), result));
@@ -197,6 +198,14 @@ fn a_node_that_cannot_send_calls_no_other_dead() {
 }
 
 #[test]
+fn a_node_that_only_sends_is_avoided_but_not_dead() {
+    let mut scene = Scene::after_departure();
+    scene.run_with(SECOND * 30, |probe| if probe.tcp_ports().is_empty() { OneWay } else { Silent });
+    assert_eq!(scene.prober.state("1"), MachineState::WithoutSpeaker);
+    assert_eq!(scene.prober.outages(Some(SECOND)).next().map(|(.., outage)| outage), Some(Outage::Silent));
+}
+
+#[test]
 fn a_node_lives_for_as_long_as_it_answers_the_rings() {
     let mut scene = Scene::after_departure();
     scene.run(VERDICT / 2, Silent);
@@ -303,7 +312,8 @@ fn fuzz(seed: u64) -> usize {
             }
             _ => {
                 scene.run_with(Duration::from_millis(1 << rng.random_range(4..13)), |probe| {
-                    let result = [Answered, Failed, Silent, Silent, Silent][rng.random_range(0..5)];
+                    let result =
+                        [Answered, Failed, OneWay, Silent, Silent, Silent, Silent, Silent][rng.random_range(0..8)];
                     results.push((probe.clone(), result));
                     result
                 });

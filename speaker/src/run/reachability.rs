@@ -2,6 +2,8 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, Socket, Type};
@@ -15,10 +17,11 @@ use crate::reachability::{Probe, ProbeResult};
 /// Sends a probe, and waits for the first answer or for its timeout.
 pub(super) async fn probe(probe: &Probe) -> ProbeResult {
     let ip = probe.address.ip();
-    let is_member = probe.is_member;
+    let has_asked = Arc::new(AtomicBool::new(false));
+    let ping = echo(ip, probe.is_member, Arc::clone(&has_asked));
     let mut pending = JoinSet::new();
     // Where this node may not ping, the ports decide.
-    pending.spawn(async move { echo(ip, is_member).await.map_err(|_unknown| ErrorKind::TimedOut.into()) });
+    pending.spawn(async { ping.await.map_err(|_unknown| ErrorKind::TimedOut.into()) });
     for port in probe.tcp_ports() {
         pending.spawn(send_syn(SocketAddr::new(ip, *port)));
     }
@@ -33,10 +36,10 @@ pub(super) async fn probe(probe: &Probe) -> ProbeResult {
         match outcome.map_or_else(|error| classify_error(error.kind()), |()| ProbeResult::Answered) {
             ProbeResult::Answered => return ProbeResult::Answered,
             ProbeResult::Failed => result = ProbeResult::Failed,
-            ProbeResult::Silent => {}
+            ProbeResult::Silent | ProbeResult::OneWay => {}
         }
     }
-    result
+    if has_asked.load(Ordering::Relaxed) { ProbeResult::OneWay } else { result }
 }
 
 /// Waits for the answer to a SYN, and resets the connection before a listener can accept and log it.
@@ -62,8 +65,9 @@ async fn send_datagram(address: SocketAddr) -> io::Result<()> {
 
 /// Sends an ICMP echo request (RFC 792, RFC 4443 section 4.1), and waits for an ICMP message from the address. Needs `CAP_NET_RAW`.
 ///
-/// Any message proves life, but only a reply shows that pings are answered: a member sends echo requests of its own.
-async fn echo(ip: IpAddr, needs_reply: bool) -> io::Result<()> {
+/// Any message proves life, but only a reply shows that pings are answered. A request of the other node does not even show that
+/// the node receives anything, so it only sets `has_asked`.
+async fn echo(ip: IpAddr, needs_reply: bool, has_asked: Arc<AtomicBool>) -> io::Result<()> {
     // Identifier and sequence number are 0. The kernel fills in the checksum of ICMPv6.
     let (domain, protocol, request) = match ip {
         IpAddr::V4(_) => (Domain::IPV4, Protocol::ICMPV4, [8, 0, 0xf7, 0xff, 0, 0, 0, 0]),
@@ -81,9 +85,14 @@ async fn echo(ip: IpAddr, needs_reply: bool) -> io::Result<()> {
         // Only a raw socket of IPv4 delivers the IP header (`raw(7)`, RFC 3542 section 3). Replies have no options.
         let mut packet = [0; 21];
         socket.recv(&mut packet).await?;
-        let is_reply = if ip.is_ipv4() { matches!(packet, [0x45, .., 0]) } else { matches!(packet, [129, ..]) };
-        if is_reply || !needs_reply {
-            return Ok(());
+        match (ip, packet) {
+            (IpAddr::V4(_), [0x45, .., 0]) | (IpAddr::V6(_), [129, ..]) => return Ok(()),
+            _ if needs_reply => {}
+            // An echo request, or a Neighbor Solicitation.
+            (IpAddr::V4(_), [0x45, .., 8]) | (IpAddr::V6(_), [128 | 135, ..]) => {
+                has_asked.store(true, Ordering::Relaxed)
+            }
+            _ => return Ok(()),
         }
     }
 }

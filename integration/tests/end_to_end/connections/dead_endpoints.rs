@@ -1,6 +1,6 @@
 //! A node dies, and its endpoints stay ready.
 
-use ferrolb_lab::{Lab, Options, RouteMode, Traffic};
+use ferrolb_lab::{Defect, Lab, Options, RouteMode, Traffic};
 
 use super::Scene;
 use crate::common::{WEB, beside, failed_flows, kill_process, nodes, shell, wait_until_avoided};
@@ -56,6 +56,22 @@ fn new_connections_avoid_a_dead_pod_and_only_its_clients_are_reset_also_with_a_r
     scene.wait_until_gone(&owner, "nft list tables", "ferrolb-dead");
     scene.lab.stop(&owner).unwrap();
     scene.wait_until_gone(&owner, "ip link", "ferrolb");
+}
+
+#[test]
+fn new_connections_avoid_a_node_that_sends_pings_and_receives_nothing() {
+    let Some(scene) = Scene::with_pods(3, 1, &[]) else { return };
+    let owner = scene.owner_beside("");
+    let deaf = beside(&scene.lab, &owner).remove(0);
+    let host = scene.lab.layout().node(&owner).unwrap();
+    let (address, mac) = (host.addresses[0], host.mac);
+    // The node's speaker pings too, but not during every probe.
+    shell(&scene.lab, &deaf, &format!("ip neighbour replace {address} dev eth0 lladdr {mac}"));
+    let _ping = scene.lab.ping(&deaf, &address.to_string(), &[]).unwrap();
+
+    scene.lab.impair(&deaf, Defect::Deaf).unwrap();
+    wait_until_avoided(&scene.lab, &owner, &deaf);
+    scene.none_fails(Traffic::Idle);
 }
 
 #[test]

@@ -194,12 +194,12 @@ bench: setup $(if $(BINARIES),,image) ## Measure ferrolb, MetalLB, keepalived, B
 	@lab/setup.sh keepalived bgp cluster
 	@$(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm metallb'
 	$(CARGO) build --profile measure --locked -p ferrolb-lab -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-l2 -p ferrolb-gossip \
-	  --bin lab --example deliver --example detect --example flood --example fleet
+	  --bin lab --example deliver --example detect --example flood --example fleet --example bounds
 	install $(or $(BINARIES),$(IMAGE_BINARIES))/ferrolb{,-controller,-speaker} target/measure
 	target/measure/lab bench-page $(if $(PARTS),--parts $(PARTS))
 
 soak: export TEST_TIME_LIMIT ?= 86400
-soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the simulation, 200 crashes and 1,000 faults in the lab, 100 on a cluster, 180 crashes of the control plane
+soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the simulation, 200 crashes and 1,000 faults in the lab, 100 on a cluster, 190 faults of the control plane
 	@lab/setup.sh cluster routers keepalived browser
 	SEEDS=$${SEEDS:-100000} $(CARGO) test --release --locked -p ferrolb-integration --test simulation -- --nocapture
 	MINUTES=$${MINUTES:-60} NODES=$${NODES:-64} RUNS=$${RUNS:-3} $(CARGO) test --release --locked -p ferrolb-gossip --test simulation -- wrongly --nocapture

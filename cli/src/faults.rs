@@ -56,7 +56,21 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
         merged.push(ClusterFault { fault, nodes });
     }
     merged.sort();
-    merged
+    without_summaries(merged)
+}
+
+/// Removes what other nodes know about a node's fault from gossip, if the next row has the same with details.
+fn without_summaries(sorted: Vec<ClusterFault>) -> Vec<ClusterFault> {
+    let mut kept: Vec<ClusterFault> = Vec::new();
+    for next in sorted {
+        let Fault { code, object, message, .. } = &next.fault;
+        kept.pop_if(|last| {
+            let is_same = (last.fault.code, &last.fault.object) == (*code, object);
+            is_same && next.nodes.is_empty() && message.starts_with(&format!("{}: ", last.fault.message))
+        });
+        kept.push(next);
+    }
+    kept
 }
 
 /// Each remark of the answers once, in order.
@@ -97,10 +111,19 @@ fn unannounced_everywhere(
     answers: &Answers<Status>,
     reporters: &BTreeMap<Fault, BTreeSet<String>>,
 ) -> Vec<ClusterFault> {
-    // The reason may differ from node to node; the first is kept.
+    let mut eligible = BTreeSet::new();
+    for (node, status) in answers.iter() {
+        let verdicts = status.services.iter().filter(|verdict| verdict.announce);
+        eligible.extend(verdicts.map(|verdict| (node, Some(verdict.address))));
+    }
+
+    // The reason may differ from node to node. A node that tries to announce the address knows better than an excluded one.
     let mut by_address = BTreeMap::new();
     for (fault, nodes) in reporters.iter().filter(|(fault, _)| fault.code == FaultCode::NotAnnounced) {
-        let (_, count) = by_address.entry((&fault.object, fault.address)).or_insert((fault, 0));
+        let (kept, count) = by_address.entry((&fault.object, fault.address)).or_insert((fault, 0));
+        if nodes.iter().any(|node| eligible.contains(&(node.as_str(), fault.address))) {
+            *kept = fault;
+        }
         *count += nodes.len();
     }
 
@@ -222,6 +245,25 @@ mod tests {
         let waiting = Ok(json!({"ready": false, "faults": []}));
         let answers = cluster([("a", unannounced("x")), ("b", unannounced("y")), ("c", waiting)]);
         assert_eq!(lines(&answers), ["notAnnounced Service a/b x"]);
+    }
+
+    #[test]
+    fn the_reason_for_an_unannounced_address_is_that_of_an_eligible_node() {
+        let status = |announce: bool, why: &str| {
+            let fault =
+                json!({"code": "notAnnounced", "object": "Service a/b", "address": "192.0.2.1", "message": why});
+            let verdict = json!({"service": "a/b", "address": "192.0.2.1", "protocol": "bgp", "announce": announce, "reason": ""});
+            Ok(json!({"ready": true, "faults": [fault], "services": [verdict]}))
+        };
+        let answers = cluster([("a", status(false, "excluded")), ("b", status(true, "no session"))]);
+        assert_eq!(lines(&answers), ["notAnnounced Service a/b no session"]);
+    }
+
+    #[test]
+    fn a_failed_check_has_one_row_with_the_details_if_the_node_answers() {
+        let says = |message: &str| ready(&[fault("linkFailed", "Node a", message)]);
+        assert_eq!(lines(&cluster([("a", says("dead: eth0")), ("b", says("dead"))])), ["linkFailed Node a dead: eth0"]);
+        assert_eq!(lines(&cluster([("b", says("dead"))])), ["linkFailed Node a dead (seen on b)"]);
     }
 
     #[test]

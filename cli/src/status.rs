@@ -147,8 +147,10 @@ fn services(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer
             // The other nodes were not asked.
             (true, false) => "-".to_owned(),
         };
-        let owners: BTreeSet<&str> =
-            verdicts.iter().map(|(_, verdict)| verdict.owner.as_deref().unwrap_or("-")).collect();
+        // Only layer 2 has owners.
+        let has_layer_2 = verdicts.iter().any(|(_, verdict)| verdict.protocol == Protocol::Layer2);
+        let with_owner = verdicts.iter().filter(|(_, verdict)| !has_layer_2 || verdict.protocol == Protocol::Layer2);
+        let owners: BTreeSet<&str> = with_owner.map(|(_, verdict)| verdict.owner.as_deref().unwrap_or("-")).collect();
         // Of the nodes that do not announce the address, the owner knows the reason best.
         let owner = verdicts.iter().find(|(node, verdict)| verdict.owner.as_deref() == Some(node));
         let reason = announcing.first().copied().or(owner).or(verdicts.first());
@@ -189,6 +191,13 @@ mod tests {
         );
         assert_eq!(rows[5], "default/web 192.0.2.1 node-1 node-1 node-1 is the owner");
         assert_eq!(rows.len(), 6, "{rows:?}");
+    }
+
+    #[test]
+    fn an_address_of_both_protocols_has_one_owner() {
+        let over_bgp = json!({"service": "default/web", "address": "192.0.2.1", "protocol": "bgp", "announce": true, "reason": ""});
+        let answers = cluster([("a", Ok(node(&[verdict("a", true, "owner: it is"), over_bgp])))]);
+        assert_eq!(rows(&services(&answers, &[], Printer::new(Format::Table)))[1], "default/web 192.0.2.1 a a it is");
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Time from a crash until all other nodes know of it, by profile, loss and number of nodes, in virtual time: the
-//! tables of `docs/benchmarks.md`. `cargo run --release -p ferrolb-gossip --example bounds`
+//! table of `docs/benchmarks.md`. `cargo run --release -p ferrolb-gossip --example bounds`
 //!
 //! `KILLS=10000` measures more often, `PROFILES="default fast"`, `LOSS="0 5"` and `NODES="3 9"` measure others.
 
@@ -30,15 +30,19 @@ fn from_environment(name: &str, default: &str) -> Vec<String> {
 }
 
 fn main() {
-    let kills = from_environment("KILLS", "1000")[0].parse::<u64>().unwrap();
-    let losses: Vec<u32> = from_environment("LOSS", "0 1 5 20").iter().map(|loss| loss.parse().unwrap()).collect();
-    println!("| profile | loss | nodes | median | 99 % | 99.99 % | worst | crashes | false positives |");
-    println!("| --- | --- | --- | --- | --- | --- | --- | --- | --- |");
+    let kills = from_environment("KILLS", "200")[0].parse::<u64>().unwrap();
+    let losses: Vec<u32> = from_environment("LOSS", "0 5 20").iter().map(|loss| loss.parse().unwrap()).collect();
+    println!("<!-- table detection -->");
+    println!(
+        "| Profile | Packet loss | Nodes | Median | 99th percentile | Longest | Crashes | Live nodes declared down |"
+    );
+    println!("| --- | --- | --- | --- | --- | --- | --- | --- |");
     for profile in from_environment("PROFILES", "fast default relaxed safe") {
-        for nodes in from_environment("NODES", "3 16 64 256 1000") {
+        for nodes in from_environment("NODES", "3 16") {
             rows(&profile, &losses, nodes.parse().unwrap(), kills);
         }
     }
+    println!("<!-- end -->");
 }
 
 /// Results by loss: the time until each crash was known, and the number of running nodes that were declared down.
@@ -72,10 +76,9 @@ fn rows(profile: &str, losses: &[u32], nodes: u16, kills: u64) {
         times.sort_unstable();
         let quantile = |millionths: usize| times[(times.len() * millionths).div_ceil(1_000_000) - 1].as_millis();
         println!(
-            "| {profile} | {loss} % | {nodes} | {} | {} | {} | {} | {} | {false_positives} |",
+            "| `{profile}` | {loss} % | {nodes} | {} ms | {} ms | {} ms | {} | {false_positives} |",
             quantile(500_000),
             quantile(990_000),
-            quantile(999_900),
             quantile(1_000_000),
             times.len(),
         );

@@ -113,7 +113,7 @@ fault_codes! {
     LinkFailed: Fault, 0, First(NodeFault);
     /// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
     ///
-    /// Remedy: Raise the MTU of the switch ports, or lower that of the interface.
+    /// Remedy: Raise the MTU of the switch ports, or lower that of the interface. `ping -M do -s SIZE` on the node shows what passes.
     MtuMismatch: Fault, 3, Each(NodeFault);
     /// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
     ///
@@ -121,8 +121,8 @@ fault_codes! {
     ApiServerUnreachable: Fault, 0, First(NodeFault);
     /// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
     ///
-    /// Remedy: Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. Otherwise restore the route,
-    /// or [open the firewall](network.md#host-firewalls).
+    /// Remedy: Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. If it is not routed, restore
+    /// the route. If it is dropped, find the rule with `nft list ruleset`, and [open the firewall](network.md#host-firewalls).
     DryRunFailed: Fault, 0, First(NodeFault);
     /// A Node that should have a speaker has none.
     ///

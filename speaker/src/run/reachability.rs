@@ -90,7 +90,7 @@ async fn echo(ip: IpAddr, needs_reply: bool, has_asked: Arc<AtomicBool>) -> io::
             _ if needs_reply => {}
             // An echo request, or a Neighbor Solicitation.
             (IpAddr::V4(_), [0x45, .., 8]) | (IpAddr::V6(_), [128 | 135, ..]) => {
-                has_asked.store(true, Ordering::Relaxed)
+                has_asked.store(true, Ordering::Relaxed);
             }
             _ => return Ok(()),
         }

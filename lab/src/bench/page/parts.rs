@@ -19,7 +19,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "crashes",
-        command: "lab cluster bench --metallb --parts crashes --crashes 10",
+        command: "lab cluster bench --metallb --parts crashes --crashes 5",
         tables: &["crashes", "moves"],
     },
     Part { name: "connections", command: "lab cluster bench --metallb --parts connections", tables: &["connections"] },
@@ -31,7 +31,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "dead-pods",
-        command: "lab cluster bench --parts dead-pods,node-failures --crashes 10 --failures 2",
+        command: "lab cluster bench --parts dead-pods,node-failures --crashes 5 --failures 2",
         tables: &["dead-pods"],
     },
     Part {
@@ -44,6 +44,7 @@ pub(super) const PARTS: &[Part] = &[
         command: "lab bench --parts crashes --crashes 11 --keepalived 0 --profile fast",
         tables: &["profile-fast"],
     },
+    Part { name: "detection", command: "examples/bounds", tables: &["detection"] },
     Part { name: "takeover", command: "lab bench --parts takeover", tables: &["takeover"] },
     Part { name: "control-plane", command: "lab bench --parts control-plane --crashes 5", tables: &["control-plane"] },
     Part { name: "fleet", command: "lab bench --parts fleet", tables: &["fleet"] },

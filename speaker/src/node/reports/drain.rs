@@ -25,7 +25,7 @@ impl Reports {
             Some(DrainPhase::GracefulShutdown) => (
                 EventReason::BgpDraining,
                 format!(
-                    "node \"{node}\" is draining or impaired: {marked} Services are announced with GRACEFUL_SHUTDOWN and withdrawn 10 s later, as \
+                    "node \"{node}\" is draining or impaired: {marked} Services are announced with GRACEFUL_SHUTDOWN and withdrawn within 10 s, as \
                      other nodes announce them too{kept}"
                 ),
             ),

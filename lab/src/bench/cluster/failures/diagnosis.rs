@@ -5,10 +5,11 @@ use jiff::Timestamp;
 use super::failure::Failure;
 use crate::defect::Defect;
 
-/// Words for a lost node: ferrolb's codes, and the event in MetalLB 0.16.1's `internal/speakerlist/speakerlist.go`.
-const NODE_LOST: [&str; 3] = ["endpointsAvoided", "noSpeaker", "NodeLeave"];
-/// The error of client-go, and so of MetalLB, when the API server stops answering.
-const CONNECTION_LOST: &str = "client connection lost";
+/// Words for a lost node: two codes of ferrolb, and two messages of MetalLB 0.16.1.
+const NODE_LOST: [&str; 4] = ["endpointsAvoided", "noSpeaker", "NodeLeave", "has failed, no acks received"];
+/// The messages of MetalLB 0.16.1 that name a defect. They come from client-go and memberlist.
+const OF_METALLB: [(Defect, &str); 2] =
+    [(Defect::ApiServer, "client connection lost"), (Defect::Lossy, "network may be misconfigured")];
 
 /// The lines of `kubectl logs --prefix --timestamps` between two times.
 pub(super) fn between(logs: &str, from: Timestamp, to: Timestamp) -> Vec<&str> {
@@ -29,7 +30,9 @@ pub(super) fn cell(failure: Failure, node: &str, lines: &[&str]) -> &'static str
     let names_cause = match failure {
         Failure::Upgrade | Failure::Reboot => return "-",
         Failure::Crash | Failure::PulledCable | Failure::CrashWithoutApiServer | Failure::CrashWithBfd => names_node,
-        Failure::Defect(defect) => has(defect.fault_code()) || (defect == Defect::ApiServer && has(CONNECTION_LOST)),
+        Failure::Defect(defect) => {
+            has(defect.fault_code()) || OF_METALLB.iter().any(|(named, words)| *named == defect && has(words))
+        }
     };
 
     if names_cause {

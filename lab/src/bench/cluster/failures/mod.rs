@@ -19,6 +19,7 @@ use self::failure::{Failure, ROWS};
 use super::installation::{Installation, Product};
 use super::{PACE, SERVICE};
 use crate::clock;
+use crate::cluster::successful;
 use crate::defect::Defect;
 use crate::error::{Error, system};
 use crate::lab::Probe;
@@ -187,12 +188,14 @@ fn reset(installation: &Installation<'_>, node: &str) -> Result<(), Error> {
     // A new speaker has no back-off.
     routed::clear_session(installation, node)?;
     installation.replace_speaker(node)?;
-
-    // The next probes use the source ports of unanswered connections again. Without any entry, conntrack fails.
-    for node in &installation.nodes {
-        installation.cluster.lab().exec(node, &["conntrack", "--delete", "--proto=tcp", "--dport=80"])?;
-    }
     installation.restore(node)?;
+
+    // The next probes use the source ports of unanswered connections again. A neighbour entry for an earlier owner would lead
+    // around the next fault.
+    let script = format!("conntrack --delete --proto=tcp --dport=80; ip neighbour flush to {}", installation.address);
+    for host in installation.nodes.iter().map(String::as_str).chain(["client"]) {
+        successful("sh", &[&script], &installation.cluster.lab().exec(host, &["sh", "-c", &script])?)?;
+    }
     routed::wait_for_paths(installation)
 }
 

@@ -12,6 +12,9 @@ const HEAD: &str = "# Faults and remarks
 
 A *fault* harms clients or will, and you can mend it. A *remark* describes something that works or that you chose. A healthy cluster has no
 fault. `make docs` generates this page from the source code.
+";
+
+const REPORTS: &str = "## Alerts, logs and events
 
 Each speaker updates its list every second, or at least every 6 s if it is busy. The list appears in these places:
 
@@ -61,8 +64,8 @@ fn the_alerts_of_faults_are_those_of_the_chart() {
 
 #[test]
 fn the_reference_of_faults_is_current() {
-    let mut faults =
-        "| fault | meaning | remedy | alert | delay | event |\n| --- | --- | --- | --- | --- | --- |\n".to_owned();
+    let mut faults = "| fault | meaning | remedy |\n| --- | --- | --- |\n".to_owned();
+    let mut reports = "| fault | alert | delay | event |\n| --- | --- | --- | --- |\n".to_owned();
     let mut remarks = "| remark | meaning | remedy |\n| --- | --- | --- |\n".to_owned();
     for &code in FaultCode::ALL {
         assert_eq!(serde_json::to_value(code).unwrap(), code.to_string());
@@ -74,10 +77,11 @@ fn the_reference_of_faults_is_current() {
             let alert = alert(code).map_or_else(|| "none".to_owned(), |name| format!("`{name}`"));
             let delay = row.delay.as_secs();
             let event = row.event.map(|(_, reason)| format!("`{reason}` ")).unwrap_or_default();
-            writeln!(faults, "| `{code}` | {meaning} | {remedy} | {alert} | {delay} s | {event}|").unwrap();
+            writeln!(faults, "| `{code}` | {meaning} | {remedy} |").unwrap();
+            writeln!(reports, "| `{code}` | {alert} | {delay} s | {event}|").unwrap();
         } else {
             writeln!(remarks, "| `{code}` | {meaning} | {remedy} |").unwrap();
         }
     }
-    current("docs/faults.md", &format!("{HEAD}\n## Faults\n\n{faults}\n## Remarks\n\n{remarks}"));
+    current("docs/faults.md", &format!("{HEAD}\n## Faults\n\n{faults}\n## Remarks\n\n{remarks}\n{REPORTS}\n{reports}"));
 }

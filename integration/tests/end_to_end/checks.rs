@@ -118,8 +118,12 @@ fn a_check_that_only_reports_moves_nothing_and_no_dry_run_leaves_a_node() {
     for host in hosts {
         shell(&lab, host, count);
     }
+    // On the speaker's processor, nft cannot delete the table while a packet is between its first hook and its last.
+    let delete = "cpu=$(taskset -cp $$ | sed 's/.*[ ,-]//'); taskset -cp $cpu $$
+        taskset -acp $cpu $(pgrep --newest --exact --ns $$ --nslist net ferrolb-speaker)
+        for i in $(seq 40); do nft delete table ip ferrolb-dry-run || true; sleep 0.05; done";
     for node in nodes(&lab) {
-        shell(&lab, &node, "for i in $(seq 40); do nft delete table ip ferrolb-dry-run || true; sleep 0.05; done");
+        shell(&lab, &node, delete);
     }
 
     lab.impair(&owner, Defect::Flush).unwrap();

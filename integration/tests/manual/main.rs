@@ -130,6 +130,19 @@ fn manifests_that_are_shown_are_valid() {
 }
 
 #[test]
+fn the_failures_in_the_readme_are_measured_rows() {
+    let readme = text::read("README.md");
+    let benchmarks = text::read("docs/benchmarks.md");
+    let table = readme.lines().skip_while(|line| !line.starts_with("| Failure |"));
+    let rows: Vec<&str> = table.take_while(|line| line.starts_with('|')).collect();
+    assert!(rows.len() > 4, "{rows:?}");
+
+    for row in rows {
+        assert!(benchmarks.contains(row), "copy the figures from docs/benchmarks.md: {row}");
+    }
+}
+
+#[test]
 fn each_figure_of_the_readme_is_in_a_measured_row_of_its_product() {
     let readme = text::read("README.md");
     let benchmarks = text::read("docs/benchmarks.md");

@@ -198,7 +198,7 @@ fn replay() {
     }
 }
 
-/// Prints the tables of `docs/benchmarks.md`.
+/// Prints the times until each address has one owner.
 #[test]
 #[ignore = "measures for a long time; docs/benchmarks.md says how to run it"]
 fn measure() {

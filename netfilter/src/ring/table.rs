@@ -104,7 +104,8 @@ impl Builder<'_> {
         // Also after the lease: other nodes need a moment to notice its end.
         self.rule("stray", [CompareBits(Ttl, vec![AT_MEMBER.0], Equal, vec![AT_MEMBER.1]), goto("to-sender")]);
         self.rule("stray", [NotIn(&[InputInterface], "uplinks"), goto("other-link")]);
-        self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), goto("unknown")]);
+        self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), jump("unknown")]);
+        self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), DROP]);
         self.rule("stray", [Compare(Ttl, AtMost, vec![CLIENT_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [Compare(Ttl, Above, vec![FIRST_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [VerdictMap(Destination, "rings")]);
@@ -213,23 +214,32 @@ impl Builder<'_> {
             self.rule("unknown", [Compare(Ttl, NotEqual, vec![AT_LAST_MEMBER]), set_ttl(FINAL_TTL), ACCEPT]);
         }
 
-        self.rule("unknown", [jump("delay")]);
-        self.rule("unknown", [set_ttl(FINAL_TTL), ACCEPT]);
+        self.rule("unknown", [set_ttl(FINAL_TTL), jump("delay")]);
+        self.rule("unknown", [DROP]);
 
-        // The link may be an uplink that has just got another name. The set only ends this rule with the lease.
-        self.rule("other-link", [In(&[InputType], "link-types"), jump("delay")]);
+        // The link may be an uplink that has just got another name. The set only ends the delay with the lease.
+        self.rule("other-link", [NotIn(&[InputType], "link-types"), ACCEPT]);
+        self.rule("other-link", [jump("delay")]);
+        self.rule("other-link", [DROP]);
         let link_types = Set::new(&[InputType], SetKind::Lease(LEASE), [ETHERNET.to_ne_bytes().into()]);
         self.table.sets.insert("link-types", link_types);
 
-        let remember = Statement::Update(CLIENT, "seen", DELAYED_ONCE_IN);
+        // Two sets take turns, because a flush misses what the old rule adds before the transaction ends (Linux's `nft_set_flush`).
+        let seen = if self.rules.delay_generation.is_multiple_of(2) { "seen-even" } else { "seen-odd" };
+        let remember = Statement::Update(CLIENT, seen, DELAYED_ONCE_IN);
+        // An element keeps its first timeout, and Linux refuses to load a saved one that expires later than that.
+        let create = Statement::Update(CLIENT, "delayed", DELAYED_ONCE_IN);
         let delay = Statement::Update(CLIENT, "delayed", self.rules.reset_delay);
-        self.rule("delay", [is(Protocol, [TCP]), NotIn(CLIENT, "seen"), remember, delay]);
+        self.rule("delay", [is(Protocol, [TCP]), NotIn(CLIENT, seen), remember, create, delay]);
         self.rule("delay", [is(Protocol, [TCP]), In(CLIENT, "delayed"), DROP]);
+        self.rule("delay", [ACCEPT]);
 
         let clients = Set::new(CLIENT, SetKind::Dynamic(DELAYED_CONNECTIONS), []);
-        for name in ["seen", "delayed"] {
+        for name in ["seen-even", "seen-odd"] {
             self.table.sets.insert(name, Set { generation: self.rules.delay_generation, ..clients.clone() });
         }
+        // Never flushed: a packet may be between the two rules.
+        self.table.sets.insert("delayed", clients);
     }
 
     /// Returns the segments of other nodes' probes, and notes those that have arrived or returned.

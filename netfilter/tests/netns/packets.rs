@@ -225,7 +225,7 @@ async fn a_member_that_cannot_return_a_packet_delays_its_reset_too() {
     let packet = ack((ip(client), 2_000).into(), (ip(service), PORT).into());
     network.send_raw(service, Protocol::TCP, &packet[20..]);
     setns(&network.at_member, CloneFlags::CLONE_NEWNET).unwrap();
-    sh("for try in $(seq 600); do nft list set ip t seen | grep ' . 2000' && exit; sleep 0.1; done; false");
+    sh("for try in $(seq 600); do nft list set ip t seen-even | grep ' . 2000' && exit; sleep 0.1; done; false");
     assert_eq!(network.crossings(), 1);
 }
 
@@ -398,11 +398,94 @@ async fn resets_are_delayed_at_an_uplink_whose_new_name_the_rules_lack_but_not_a
     replies.set_read_timeout(Some(DEADLINE)).unwrap();
 
     network.send_raw(service, Protocol::TCP, &ack((ip(client), 2_000).into(), (ip(service), PORT).into())[20..]);
-    sh("for try in $(seq 600); do nft list set ip t seen | grep ' . 2000' && exit; sleep 0.1; done; false");
+    sh("for try in $(seq 600); do nft list set ip t seen-even | grep ' . 2000' && exit; sleep 0.1; done; false");
     sh("nft flush set ip t link-types");
     network.send_raw(service, Protocol::TCP, &ack((ip(client), 2_001).into(), (ip(service), PORT).into())[20..]);
 
     let mut reply = [0; 40];
     UdpSocket::from(replies).recv(&mut reply).unwrap();
     assert_eq!((reply[33], u16::from_be_bytes([reply[22], reply[23]])), (RST, 2_001));
+}
+
+/// Rules under which every connection is unknown, and has its reset delayed.
+fn delaying(seconds: u64, delay_generation: u64) -> Rules {
+    let [service, node, ..] = ADDRESSES[0];
+    Rules {
+        rings: [(ip(service), Arc::default())].into(),
+        local_addresses: vec![ip(node)],
+        reset_delay: Duration::from_secs(seconds),
+        delay_generation,
+        ..rules(1, 2)
+    }
+}
+
+fn send_ack(socket: &Socket, port: u16) {
+    let [service, .., client] = ADDRESSES[0];
+    let packet = ack((ip(client), port).into(), (ip(service), PORT).into());
+    socket.send_to(packet.get(20..).unwrap(), &SocketAddr::new(ip(service), 0).into()).unwrap();
+}
+
+#[tokio::test]
+async fn a_connection_that_appears_while_the_delay_grows_gets_the_longer_delay_and_the_table_still_loads() {
+    let Some(network) = Network::new(Duplication::Dup) else { return };
+    let socket = network.on_client(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::TCP)).unwrap());
+    let ports = 2_000..2_500;
+
+    for _ in 0..10 {
+        let mut writer = Writer::new("t");
+        writer.write(delaying(59, 0).tables(Duplication::Dup, None)).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                for port in ports.clone() {
+                    send_ack(&socket, port);
+                    #[expect(clippy::disallowed_methods, reason = "spreads the connections over the transaction")]
+                    std::thread::sleep(Duration::from_micros(10));
+                }
+            });
+            writer.write(delaying(119, 1).tables(Duplication::Dup, None)).unwrap();
+        });
+
+        let deadline = tokio::time::Instant::now() + DEADLINE;
+        let mut prolonged = 0;
+        while prolonged < ports.len() {
+            assert!(tokio::time::Instant::now() < deadline, "only {prolonged} connections have the longer delay");
+            ports.clone().for_each(|port| send_ack(&socket, port));
+            prolonged = sh("nft list set ip t delayed").matches("expires 1m").count();
+        }
+        sh("nft list table ip t | sed '1s/ t / saved /' | nft --check --file -");
+    }
+}
+
+#[tokio::test]
+async fn no_packet_of_a_delayed_connection_passes_while_the_delay_is_granted_again() {
+    // As the first node, at a renamed uplink, and as a member that cannot return packets, which delays even when it is settled.
+    for (uplink, ttl, may_settle) in [("eth0", 64, false), ("old0", 64, false), ("eth0", 9, true)] {
+        let Some(mut network) = Network::new(Duplication::Dup) else { return };
+        sh(
+            "nft 'table ip proxy { chain c { type filter hook prerouting priority -100; tcp dport 443 counter drop; }; }'",
+        );
+        let tables = |round: u64| {
+            let is_settled = may_settle && round % 2 == 1;
+            Rules { uplinks: [uplink.to_owned()].into(), is_settled, ..delaying(100 + round % 2, round) }
+                .tables(Duplication::Dup, None)
+        };
+        network.node.write(tables(0)).unwrap();
+
+        let socket = Arc::new(network.on_client(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::TCP)).unwrap()));
+        socket.set_ttl_v4(ttl).unwrap();
+        let flooding = Arc::downgrade(&socket);
+        let flood = std::thread::spawn(move || {
+            while let Some(socket) = flooding.upgrade() {
+                send_ack(&socket, 2_000);
+            }
+        });
+        sh("for try in $(seq 600); do nft list set ip t delayed | grep ' . 2000' && exit; sleep 0.1; done; false");
+
+        for round in 1..400 {
+            network.node.write(tables(round)).unwrap();
+        }
+        drop(socket);
+        flood.join().unwrap();
+        assert_eq!(Writer::new("proxy").packets("c").unwrap(), 0, "{uplink}, TTL {ttl}");
+    }
 }

@@ -32,11 +32,11 @@ pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways};
 pub use self::local_route::LocalRoutes;
-pub use self::lookup::route_prefix_len;
+pub use self::lookup::look_up_route;
 pub use self::neighbours::neighbour_mac;
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};
 pub use self::tunnel::TunnelWriter;
-pub use self::veth::{create_veth_pair, remove_veth_pair, route_to_veth};
+pub use self::veth::{create_veth_pair, has_veth_settings, remove_veth_pair, route_to_veth};
 
 use crate::links::Links;
 use crate::routes::{Gateway, OtherRoute};

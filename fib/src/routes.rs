@@ -23,6 +23,17 @@ pub(crate) const NOT_THERE: i32 = 3;
 /// `EEXIST`: the table has a route with the same prefix and metric.
 pub(crate) const EXISTS: i32 = 17;
 
+/// The route that the kernel chooses for an address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MatchedRoute {
+    /// The prefix.
+    pub prefix: IpNet,
+    /// The indexes of the outgoing links.
+    pub links: Vec<u32>,
+    /// Whether the route has a next hop other than the address itself.
+    pub has_gateway: bool,
+}
+
 /// A router that a default route leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gateway {

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::truncate;
-use crate::impairment::{Impairment, ImpairmentCause, Scope};
+use crate::impairment::{Check, Impairment, ImpairmentCause, Scope};
 use crate::ring_facts::RingFacts;
 use crate::tlv;
 
@@ -34,7 +34,8 @@ const RING: u8 = 6;
 const SUBNETS: u8 = 7;
 
 /// Tag of the impairments: one item, also for none. Each is an item itself, whose tag is the cause: a byte of flags, with bit 0 for
-/// "confirmed", then a prefix as in [`SUBNETS`], or a zero byte for all addresses.
+/// "confirmed", then the scope. That is a prefix as in [`SUBNETS`], or a zero byte for all addresses, or 1 for TCP or 2 for UDP with two
+/// bytes of the port and a host prefix.
 const IMPAIRMENTS: u8 = 8;
 /// Tag of the checks without a result: one byte for each.
 const UNCHECKED: u8 = 9;
@@ -43,6 +44,14 @@ const ADDRESSES: u8 = 10;
 const IN_USE: u8 = 11;
 /// Tag of the API server's addresses, in the same form.
 const CONTROL_PLANE: u8 = 12;
+/// Tag of further impairments. Release 0.4.0 must not see them, since it would take their addresses without having passed.
+const MORE_IMPAIRMENTS: u8 = 13;
+/// Tag of the passes: one item, also for none. They have the form of impairments, without the flags.
+const PASSES: u8 = 14;
+/// Tag of the routes to pods, as in [`SUBNETS`].
+const POD_ROUTES: u8 = 15;
+/// Tag of the wait for Felix: an empty item.
+const AWAITS_FELIX: u8 = 16;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +101,16 @@ pub struct Facts {
     /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not know this fact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairments: Option<BTreeSet<Impairment>>,
-    /// The checks that are not known to pass, so that they move no address to the node.
+    /// The checks that pass, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub passes: Option<BTreeSet<Check>>,
+    /// Some of the node's routes to the pods of other nodes; at most [`Facts::MAX_ADDRESSES`].
+    #[serde(default, rename = "podRoutes", skip_serializing_if = "BTreeSet::is_empty")]
+    pub pod_routes: BTreeSet<IpNet>,
+    /// Whether the node withholds the routes to its pods until Calico's Felix has programmed it.
+    #[serde(default, rename = "awaitsFelix", skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_felix: bool,
+    /// The checks for which release 0.4.0 moves no address to the node. That release takes all others for passed.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unchecked: BTreeSet<ImpairmentCause>,
     /// The node's addresses, by which other members check their links; at most [`Facts::MAX_ADDRESSES`].
@@ -136,7 +154,7 @@ impl Facts {
     pub const MAX_SUBNETS: usize = 16;
 
     /// Maximum number of impairments in the facts of a node; the first ones by cause and scope are kept.
-    pub const MAX_IMPAIRMENTS: usize = 16;
+    pub const MAX_IMPAIRMENTS: usize = 80;
     /// Maximum number of addresses in each list; the lowest ones are kept.
     pub const MAX_ADDRESSES: usize = 16;
 
@@ -157,7 +175,9 @@ impl Facts {
         self.ring = self.ring.map(RingFacts::bounded);
         self.subnets = self.subnets.filter(|subnets| subnets.len() <= Self::MAX_SUBNETS);
         self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
-        self.unchecked = self.unchecked.into_iter().take(Self::MAX_IMPAIRMENTS).collect();
+        self.unchecked = self.unchecked.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.passes = self.passes.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
+        self.pod_routes = self.pod_routes.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.in_use = self.in_use.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.control_plane = self.control_plane.into_iter().take(Self::MAX_ADDRESSES).collect();
@@ -165,6 +185,13 @@ impl Facts {
 
         // Released versions accept no more than this, and the other facts can fill it.
         if self.encode().len() > Self::MAX_LEN {
+            self.passes.iter_mut().for_each(|all| all.retain(|(_, scope)| !scope.is_port()));
+            self.impairments.iter_mut().for_each(|all| all.retain(|found| !found.scope.is_port()));
+        }
+        if self.encode().len() > Self::MAX_LEN {
+            self.passes.iter_mut().for_each(BTreeSet::clear);
+            self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_ADDRESSES / 2).collect());
+            self.pod_routes.clear();
             self.addresses.clear();
             self.in_use.clear();
             self.control_plane.clear();
@@ -197,7 +224,25 @@ impl Facts {
             tlv::write(&mut out, SUBNETS, &encode_subnets(subnets));
         }
         if let Some(impairments) = &self.impairments {
-            tlv::write(&mut out, IMPAIRMENTS, &encode_impairments(impairments));
+            let is_for_all = |found: &&Impairment| found.cause == ImpairmentCause::API_SERVER_NOT_READY;
+            let (for_all, more): (Vec<_>, Vec<_>) = impairments.iter().partition(is_for_all);
+            tlv::write(&mut out, IMPAIRMENTS, &encode_impairments(&for_all));
+            if !more.is_empty() {
+                tlv::write(&mut out, MORE_IMPAIRMENTS, &encode_impairments(&more));
+            }
+        }
+        if let Some(passes) = &self.passes {
+            let mut item = Vec::new();
+            for (cause, scope) in passes {
+                tlv::write(&mut item, cause.0, &encode_scope(*scope));
+            }
+            tlv::write(&mut out, PASSES, &item);
+        }
+        if !self.pod_routes.is_empty() {
+            tlv::write(&mut out, POD_ROUTES, &encode_subnets(&self.pod_routes));
+        }
+        if self.awaits_felix {
+            tlv::write(&mut out, AWAITS_FELIX, &[]);
         }
         if !self.unchecked.is_empty() {
             let causes: Vec<u8> = self.unchecked.iter().map(|cause| cause.0).collect();
@@ -236,7 +281,12 @@ impl Facts {
                 MESH if item.first() == Some(&2) => facts.mesh = MeshState::Off,
                 RING => facts.ring = Some(RingFacts::decode(item)),
                 SUBNETS => facts.subnets = decode_subnets(item),
-                IMPAIRMENTS => facts.impairments = Some(tlv::items(item).filter_map(decode_impairment).collect()),
+                IMPAIRMENTS | MORE_IMPAIRMENTS => {
+                    facts.impairments.get_or_insert_default().extend(tlv::items(item).filter_map(decode_impairment));
+                }
+                PASSES => facts.passes = Some(tlv::items(item).filter_map(decode_check).collect()),
+                POD_ROUTES => facts.pod_routes = decode_subnets(item).unwrap_or_default(),
+                AWAITS_FELIX => facts.awaits_felix = true,
                 UNCHECKED => facts.unchecked = item.iter().copied().map(ImpairmentCause).collect(),
                 ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
@@ -264,24 +314,39 @@ fn decode_subnets(mut item: &[u8]) -> Option<BTreeSet<IpNet>> {
     Some(subnets)
 }
 
-fn encode_impairments(impairments: &BTreeSet<Impairment>) -> Vec<u8> {
+fn encode_impairments(impairments: &[Impairment]) -> Vec<u8> {
     let mut out = Vec::new();
     for impairment in impairments {
-        let mut value = vec![u8::from(impairment.is_confirmed)];
-        match &impairment.scope {
-            Scope::All => value.push(0),
-            Scope::Prefix(prefix) => value.extend(encode_prefix(prefix)),
-        }
+        let value = [vec![u8::from(impairment.is_confirmed)], encode_scope(impairment.scope)].concat();
         tlv::write(&mut out, impairment.cause.0, &value);
     }
     out
 }
 
-/// `None`: the item is invalid, or has a kind of scope that this version does not know.
 fn decode_impairment((cause, value): (u8, &[u8])) -> Option<Impairment> {
     let (flags, scope) = value.split_first()?;
-    let scope = if *scope.first()? == 0 { Scope::All } else { Scope::Prefix(decode_prefix(scope)?.0) };
-    Some(Impairment { cause: ImpairmentCause(cause), scope, is_confirmed: flags & 1 != 0 })
+    let (cause, scope) = decode_check((cause, scope))?;
+    Some(Impairment { cause, scope, is_confirmed: flags & 1 != 0 })
+}
+
+fn encode_scope(scope: Scope) -> Vec<u8> {
+    match scope {
+        Scope::All => vec![0],
+        Scope::Tcp(address, port) => [&[1], &port.to_be_bytes()[..], &encode_prefix(&address.into())].concat(),
+        Scope::Udp(address, port) => [&[2], &port.to_be_bytes()[..], &encode_prefix(&address.into())].concat(),
+        Scope::Prefix(prefix) => encode_prefix(&prefix),
+    }
+}
+
+/// `None`: the item is invalid, or has a kind of scope that this version does not know.
+fn decode_check((cause, scope): (u8, &[u8])) -> Option<Check> {
+    let scope = match scope {
+        [0, ..] => Scope::All,
+        [1, high, low, host @ ..] => Scope::Tcp(decode_prefix(host)?.0.addr(), u16::from_be_bytes([*high, *low])),
+        [2, high, low, host @ ..] => Scope::Udp(decode_prefix(host)?.0.addr(), u16::from_be_bytes([*high, *low])),
+        _ => Scope::Prefix(decode_prefix(scope)?.0),
+    };
+    Some((ImpairmentCause(cause), scope))
 }
 
 fn encode_prefix(prefix: &IpNet) -> Vec<u8> {
@@ -334,6 +399,9 @@ mod tests {
             ring: Some(RingFacts::default()),
             subnets: Some(BTreeSet::new()),
             impairments: Some(BTreeSet::new()),
+            passes: Some([(ImpairmentCause::FILTERED, Scope::Udp([10, 0, 0, 4].into(), 53))].into()),
+            pod_routes: ["10.244.1.0/24".parse().unwrap()].into(),
+            awaits_felix: true,
             unchecked: [ImpairmentCause::LINK_LOSSY].into(),
             addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
             in_use: [[10, 0, 0, 2].into()].into(),
@@ -342,9 +410,10 @@ mod tests {
         }
     }
 
-    /// An impairment; for all addresses if the length is too large for a prefix.
+    /// An impairment; for a port or all addresses if the length is too large for a prefix.
     fn impairment((cause, address, len, is_confirmed): (u8, IpAddr, u8, bool)) -> Impairment {
-        let scope = IpNet::new(address, len).map_or(Scope::All, |prefix| Scope::Prefix(prefix.trunc()));
+        let other = [Scope::All, Scope::Tcp(address, len.into()), Scope::Udp(address, 443)][usize::from(len % 3)];
+        let scope = IpNet::new(address, len).map_or(other, |prefix| Scope::Prefix(prefix.trunc()));
         Impairment { cause: ImpairmentCause(cause), scope, is_confirmed }
     }
 
@@ -354,6 +423,14 @@ mod tests {
         let unknown_cause_flags_and_end = [200, 0, 5, 0xff, 4, 8, 10, 77];
         let bytes = [[8, 0, 14].as_slice(), &unknown_scope, &unknown_cause_flags_and_end].concat();
         assert_eq!(Facts::decode(&bytes).impairments, Some([impairment((200, [10, 0, 0, 0].into(), 8, true))].into()));
+    }
+
+    #[test]
+    fn release_0_4_sees_no_impairment_but_that_of_an_api_server() {
+        let [not_ready, forwarding] = [1, 2].map(|cause| impairment((cause, [0; 4].into(), 0, true)));
+        let bytes = Facts { impairments: Some([not_ready, forwarding].into()), ..facts() }.encode();
+        let (_, item) = tlv::items(&bytes).find(|(tag, _)| *tag == 8).unwrap();
+        assert_eq!(item, encode_impairments(&[not_ready]));
     }
 
     #[test]
@@ -392,6 +469,9 @@ mod tests {
             }),
             subnets: Some((0..16_u8).map(|number| IpNet::new_assert([number; 16].into(), 127).trunc()).collect()),
             impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),
+            passes: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true)).check()).collect()),
+            pod_routes: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
+            awaits_felix: true,
             unchecked: (0..100).map(ImpairmentCause).collect(),
             control_plane: [ipv6].into(),
             addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),

@@ -1,10 +1,13 @@
-//! Impairments: the checks that fail on a node, so that it should not serve some addresses.
+//! The results of the checks of a node. A check that is neither an impairment nor a pass has no result.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+
+/// A kind of check, and the addresses for which it is made.
+pub type Check = (ImpairmentCause, Scope);
 
 /// A check that fails on a node, or has failed a moment ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,7 +22,7 @@ pub struct Impairment {
     pub is_confirmed: bool,
 }
 
-/// A check, by its number on the wire. A lower number is graver. Numbers of later versions rank a node too, so that all members agree.
+/// A kind of check, by its number on the wire. Numbers of later versions rank a node too, so that all members agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ImpairmentCause(pub u8);
 
@@ -31,6 +34,19 @@ pub enum Scope {
     All,
     /// A family, a subnet or one address, depending on the length of the prefix.
     Prefix(IpNet),
+    /// One address, for which only this TCP port was tried.
+    Tcp(IpAddr, u16),
+    /// The same for a UDP port.
+    Udp(IpAddr, u16),
+}
+
+// === impl Impairment ===
+
+impl Impairment {
+    /// The check that fails.
+    pub const fn check(&self) -> Check {
+        (self.cause, self.scope)
+    }
 }
 
 // === impl ImpairmentCause ===
@@ -43,8 +59,8 @@ impl ImpairmentCause {
     pub const FORWARDING_OFF: Self = Self(2);
     /// No neighbour answers on a link.
     pub const LINK_DEAD: Self = Self(3);
-    /// A packet for a Service would not reach an endpoint.
-    pub const DRY_RUN_FAILS: Self = Self(4);
+    /// kube-proxy does not translate a packet to an endpoint. Release 0.4.0 gives this number to every failure of a dry run.
+    pub const NOT_TRANSLATED: Self = Self(4);
     /// Strict reverse path filtering drops the requests that need a return path.
     pub const REVERSE_PATH: Self = Self(5);
     /// The gateway of a link does not answer, although other neighbours do.
@@ -53,6 +69,14 @@ impl ImpairmentCause {
     pub const LINK_LOSSY: Self = Self(7);
     /// The speaker does not reach the API server, so the node's kube-proxy may be stale too.
     pub const API_SERVER_UNREACHABLE: Self = Self(8);
+    /// kube-proxy has not written its rules yet.
+    pub const NO_PROXY: Self = Self(9);
+    /// The node has no route to the pods of any other node.
+    pub const NO_POD_ROUTES: Self = Self(10);
+    /// A filter drops packets that it has passed before.
+    pub const FILTERED: Self = Self(11);
+    /// The node has no route to distant clients.
+    pub const NO_DEFAULT_ROUTE: Self = Self(12);
 }
 
 /// A clause about the node.
@@ -62,11 +86,15 @@ impl fmt::Display for ImpairmentCause {
             Self::API_SERVER_NOT_READY => f.write_str("its API server is not ready"),
             Self::FORWARDING_OFF => f.write_str("its IP forwarding is off"),
             Self::LINK_DEAD => f.write_str("no neighbour answers on its link"),
-            Self::DRY_RUN_FAILS => f.write_str("a dry run through its kernel fails"),
+            Self::NOT_TRANSLATED => f.write_str("a dry run through its kernel fails"),
             Self::REVERSE_PATH => f.write_str("its rp_filter drops requests"),
             Self::GATEWAY_SILENT => f.write_str("its gateway does not answer"),
             Self::LINK_LOSSY => f.write_str("its link loses frames"),
             Self::API_SERVER_UNREACHABLE => f.write_str("it does not reach the API server"),
+            Self::NO_PROXY => f.write_str("its kube-proxy has no rules"),
+            Self::NO_POD_ROUTES => f.write_str("it has no route to the pods of other nodes"),
+            Self::FILTERED => f.write_str("its firewall drops what it has passed before"),
+            Self::NO_DEFAULT_ROUTE => f.write_str("it has no default route"),
             Self(number) => write!(f, "it fails check {number} of a later version"),
         }
     }
@@ -75,11 +103,33 @@ impl fmt::Display for ImpairmentCause {
 // === impl Scope ===
 
 impl Scope {
+    /// All addresses of the family of an address.
+    pub fn family_of(address: IpAddr) -> Self {
+        Self::Prefix(IpNet::new_assert(address, 0).trunc())
+    }
+
+    /// Whether the scope is one port.
+    pub const fn is_port(self) -> bool {
+        matches!(self, Self::Tcp(..) | Self::Udp(..))
+    }
+
     /// Whether the set contains an address.
     pub fn contains(self, address: IpAddr) -> bool {
         match self {
             Self::All => true,
             Self::Prefix(prefix) => prefix.contains(&address),
+            Self::Tcp(own, _) | Self::Udp(own, _) => own == address,
+        }
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::All => f.write_str("all addresses"),
+            Self::Prefix(prefix) => prefix.fmt(f),
+            Self::Tcp(address, port) => SocketAddr::new(address, port).fmt(f),
+            Self::Udp(address, port) => write!(f, "{}/UDP", SocketAddr::new(address, port)),
         }
     }
 }

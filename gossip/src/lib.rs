@@ -86,7 +86,7 @@ pub use self::counters::Counters;
 pub use self::driver::{Error, Handle, spawn};
 pub use self::facts::{BgpFamilies, Facts, MeshState};
 pub use self::identity::{Identity, NodeName};
-pub use self::impairment::{Impairment, ImpairmentCause, Scope};
+pub use self::impairment::{Check, Impairment, ImpairmentCause, Scope};
 pub use self::key::{Key, KeyError, KeyRing, KeyRingError};
 pub use self::machine::{Gossip, Input, Output};
 pub use self::profile::{Profile, UnknownProfile};

@@ -2,7 +2,7 @@
 //! the check needs no speaker there, and passes host firewalls. Linux's bonding judges links in the same way (`arp_ip_target`).
 //!
 //! Requests are counted, so a stall of the process is no loss. A result turns from good to unknown long before it turns bad, and returns
-//! late. So a fault of all nodes is never bad on one while it is good on another.
+//! late. A node at rest asks seldom, so it asks quickly when another one reports a failure, and learns in time whether it shares that.
 
 mod losses;
 #[cfg(test)]
@@ -10,32 +10,37 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use pnet_base::MacAddr;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
 
 use self::losses::Losses;
 
 /// Time after which a request counts as unanswered. Also the interval of all requests of a node, at most five a second.
 pub(crate) const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval of a node's requests while all are answered. With fewer, it cannot tell in time whether it shares another node's losses.
-const REST_INTERVAL: Duration = Duration::from_millis(250);
+/// Least interval of a node's requests while all are answered. Switches limit the ARP frames of a port, which may have many nodes.
+const REST_INTERVAL: Duration = Duration::from_secs(1);
+/// The range of the random factor of both intervals. Without one, a router that polices ARP would always starve the same nodes.
+const JITTER: Range<f64> = 1.0..1.1;
 /// Requests that follow quickly after a miss.
-const QUICK_REQUESTS: u32 = 20;
+const QUICK_REQUESTS: u32 = 30;
 
 /// Misses in a row after which a link or a witness is silent, and after which a link is dead.
 const SILENT_AFTER: u32 = 3;
 const DEAD_AFTER: u32 = 8;
 /// Misses in a row that are an outage, and no random loss.
 const OUTAGE: u32 = 6;
-/// Misses in a row after which a gateway is unknown; and those after which it is bad, with their least duration.
+/// Misses in a row after which a gateway is unknown; and those after which it is bad.
 const GATEWAY_UNKNOWN_AFTER: u32 = 2;
-const GATEWAY_BAD_AFTER: (u32, Duration) = (5, Duration::from_secs(4));
+const GATEWAY_BAD_AFTER: u32 = 5;
 /// Answers in a row after which a result is good again.
 const GOOD_AFTER: u32 = 3;
 
 /// Small requests to a witness between two that have the size of the MTU.
-const SMALL_REQUESTS: u32 = 7;
+const SMALL_REQUESTS: u32 = 1;
 
 /// A link to check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +57,8 @@ pub struct CheckedLink {
     pub nodes: BTreeSet<IpAddr>,
     /// The addresses of the members that report losses, witnesses or not.
     pub lossy_nodes: BTreeSet<IpAddr>,
+    /// Number of the members on the link that report a dead link or a silent gateway.
+    pub failed_nodes: usize,
 }
 
 /// The result of a check.
@@ -101,6 +108,8 @@ pub(crate) struct LinkCheck {
     probation: u32,
     quick_requests: u32,
     last: Option<(Instant, Request)>,
+    /// The factor of the interval after the last request.
+    jitter: f64,
     /// Whether the last request is neither answered nor missed yet.
     is_waiting: bool,
     /// Whether a request has been answered since the last [`restart`](Self::restart).
@@ -113,15 +122,21 @@ pub(crate) struct LinkCheck {
 struct Witness {
     mac: Option<MacAddr>,
     asked: Option<Instant>,
-    /// Requests since the last answer, and the time of the first of them.
+    /// Requests since the last answer.
     unanswered: u32,
-    unanswered_since: Option<Instant>,
     unanswered_large: u32,
     /// Requests since the last large one.
     small_requests: u32,
     probation: u32,
     /// Whether the witness is silent although another one has answered.
     is_down: bool,
+}
+
+impl Witness {
+    /// Whether the witness has missed large requests only, and too few for a result.
+    fn doubts_mtu(&self) -> bool {
+        self.unanswered == 0 && (1..SILENT_AFTER).contains(&self.unanswered_large)
+    }
 }
 
 impl LinkCheck {
@@ -135,6 +150,7 @@ impl LinkCheck {
             probation: 1,
             quick_requests: 0,
             last: None,
+            jitter: 1.0,
             is_waiting: false,
             is_confirmed: false,
             receives: false,
@@ -149,6 +165,9 @@ impl LinkCheck {
             self.witnesses.entry(*address).or_insert(Witness { probation: 1, ..Witness::default() });
         }
 
+        if link.failed_nodes > self.link.failed_nodes {
+            self.quick_requests = self.quick_requests.max(SILENT_AFTER);
+        }
         self.losses.compare_with(&link.lossy_nodes);
         self.health.losses = self.losses.result();
         self.link = link;
@@ -177,10 +196,16 @@ impl LinkCheck {
         self.is_silent() && !self.receives && self.gateway().is_some_and(|gateway| !gateway.is_down)
     }
 
-    /// Time from which the next request is due, on a node that checks so many `links`; `None`: at once.
-    pub(crate) fn request_at(&self, links: u32) -> Option<Instant> {
-        let is_quick = self.quick_requests > 0 || self.losses.needs_requests();
-        let at = self.last?.0 + if is_quick { REQUEST_INTERVAL } else { REST_INTERVAL * links };
+    /// Whether nothing calls for quick requests.
+    fn is_at_rest(&self) -> bool {
+        self.quick_requests == 0 && !self.losses.needs_requests()
+    }
+
+    /// Time from which the next request is due, on a node whose speakers make so many `checks`; `None`: at once.
+    pub(crate) fn request_at(&self, checks: u32) -> Option<Instant> {
+        let doubts_mtu = self.witnesses.values().any(Witness::doubts_mtu);
+        let interval = if self.is_at_rest() && !doubts_mtu { REST_INTERVAL * checks } else { REQUEST_INTERVAL };
+        let at = self.last?.0 + interval.mul_f64(self.jitter);
         Some(at).max(self.gateway_at().filter(|_| self.link.nodes.is_empty()))
     }
 
@@ -190,18 +215,23 @@ impl LinkCheck {
     }
 
     /// The next request: to the gateway and to the nodes in turn.
-    pub(crate) fn request(&mut self, now: Instant) -> Option<Request> {
+    pub(crate) fn request(&mut self, now: Instant, rng: &mut StdRng) -> Option<Request> {
         let node = self.link.nodes.iter().copied().min_by_key(|node| self.witnesses.get(node).map(|node| node.asked));
         let was_gateway = self.last.map(|(_, last)| last.witness) == self.link.gateway;
         let is_gateway_due = !was_gateway && self.gateway_at() <= Some(now);
         let address = self.link.gateway.filter(|_| is_gateway_due || node.is_none()).or(node)?;
 
+        // The gateway may have a smaller MTU than the nodes. It only has to tell whose fault it is if no node receives large frames.
+        let mut nodes = self.link.nodes.iter().filter_map(|node| self.witnesses.get(node));
+        let has_missed_large = self.witnesses.get(&address)?.doubts_mtu();
+        let needs_large = has_missed_large
+            || Some(address) == node
+            || node.is_some() && nodes.all(|it| it.is_down || it.unanswered_large > 0);
+        let may_be_large = needs_large && self.is_at_rest();
+
         let witness = self.witnesses.get_mut(&address)?;
-        let is_answered = self.quick_requests == 0
-            && !self.losses.needs_requests()
-            && witness.mac.is_some()
-            && witness.unanswered == 0;
-        let is_large = is_answered && node.is_some() && witness.small_requests >= SMALL_REQUESTS;
+        let is_answered = witness.mac.is_some() && witness.unanswered == 0;
+        let is_large = may_be_large && is_answered && witness.small_requests >= SMALL_REQUESTS;
 
         // A silent witness may have another hardware address by now.
         let mac = witness.mac.filter(|_| witness.unanswered < GATEWAY_UNKNOWN_AFTER);
@@ -211,13 +241,13 @@ impl LinkCheck {
             witness.small_requests = 0;
         } else {
             witness.unanswered = witness.unanswered.saturating_add(1);
-            witness.unanswered_since.get_or_insert(now);
             witness.small_requests = witness.small_requests.saturating_add(1);
         }
 
         let request = Request { witness: address, mac, is_large };
         self.quick_requests = self.quick_requests.saturating_sub(1);
         self.last = Some((now, request));
+        self.jitter = rng.random_range(JITTER);
         self.is_waiting = true;
         Some(request)
     }
@@ -229,12 +259,12 @@ impl LinkCheck {
         if request.is_large {
             // After the first such miss, the link may have failed just now.
             if self.witnesses.values().map(|witness| u64::from(witness.unanswered_large)).sum::<u64>() == 1 {
-                self.quick_requests = SILENT_AFTER;
+                self.quick_requests = DEAD_AFTER;
             }
             for witness in self.witnesses.values_mut().filter(|witness| witness.unanswered_large < SILENT_AFTER) {
                 witness.small_requests = SMALL_REQUESTS;
             }
-            return self.judge(now);
+            return self.judge();
         }
 
         let is_expected = self.witnesses.get(&request.witness).is_some_and(|witness| witness.is_down);
@@ -259,11 +289,11 @@ impl LinkCheck {
         } else {
             self.receives = false;
         }
-        self.judge(now);
+        self.judge();
     }
 
     /// Handles an answer. A late one counts too.
-    pub(crate) fn answered(&mut self, now: Instant, address: IpAddr, mac: MacAddr) {
+    pub(crate) fn answered(&mut self, address: IpAddr, mac: MacAddr) {
         let outage = OUTAGE * self.patience();
         let was_outage = self.unanswered >= outage;
         let last = self.last.map(|(_, last)| last).filter(|last| last.witness == address);
@@ -278,7 +308,6 @@ impl LinkCheck {
         // Misses count as losses only now: a witness that has crashed says nothing about this link.
         let missed = std::mem::take(&mut witness.unanswered).saturating_sub(1);
         self.losses.answered(address, if was_outage || missed >= outage { 0 } else { missed });
-        witness.unanswered_since = None;
         witness.mac = Some(mac);
         witness.probation = witness.probation.saturating_sub(1);
 
@@ -293,14 +322,13 @@ impl LinkCheck {
         self.probation = self.probation.saturating_sub(1);
         self.is_waiting &= last.is_none();
         self.is_confirmed = true;
-        self.judge(now);
+        self.judge();
     }
 
     /// Forgets the misses that a dead link has caused.
     fn end_outage(&mut self) {
         for witness in self.witnesses.values_mut().filter(|witness| !witness.is_down) {
             witness.unanswered = 0;
-            witness.unanswered_since = None;
         }
     }
 
@@ -309,7 +337,7 @@ impl LinkCheck {
         if self.losses.has_some() || self.losses.has_recent() { 2 } else { 1 }
     }
 
-    fn judge(&mut self, now: Instant) {
+    fn judge(&mut self) {
         let factor = self.patience();
         let has_losses = factor > 1;
         let result = |is_bad, probation| match (is_bad, probation) {
@@ -320,9 +348,7 @@ impl LinkCheck {
 
         self.health.answers = result(self.unanswered >= DEAD_AFTER * factor, self.probation);
         self.health.gateway = self.gateway().map_or(CheckResult::Unknown, |gateway| {
-            let (misses, time) = GATEWAY_BAD_AFTER;
-            let has_lasted = gateway.unanswered_since.is_some_and(|since| since + time <= now);
-            result(gateway.is_down && gateway.unanswered >= misses * factor && has_lasted, gateway.probation)
+            result(gateway.is_down && gateway.unanswered >= GATEWAY_BAD_AFTER * factor, gateway.probation)
         });
 
         // A router may ignore large requests, so a node has to do so too.

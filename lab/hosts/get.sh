@@ -1,6 +1,6 @@
 #!/bin/bash
-# get.sh nft|firewalls: unpacks tools that hosts have, and prints their folder. It has `nft-VERSION` of three releases of Debian, or is a root
-# with firewalld and ufw of this machine's distribution. They are not installed, so they cannot touch its firewall. All is kept per user.
+# get.sh nft|firewalls|udev: unpacks tools that hosts have, and prints their folder. It has `nft-VERSION` of three releases of Debian, or is a root
+# with firewalld and ufw, or udev, of this machine's distribution. They are not installed, so they cannot touch its firewall. All is kept per user.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -28,6 +28,8 @@ if [[ ! -e $folder/.complete ]]; then
     unpack_nft bullseye 0.9.8
     unpack_nft bookworm 1.0.6
     unpack_nft trixie 1.1.3
+  elif [[ $1 == udev ]]; then
+    ../debian/unpack.sh host "$folder" udev systemd libsystemd-shared libkmod2 libip4tc2 libseccomp2
   else
     ../debian/unpack.sh host "$folder" firewalld python3-firewall ufw
     # What the packages' installation does.

@@ -1,11 +1,11 @@
-//! Tools that real hosts have: three versions of nft, firewalld and ufw. Crates that do not depend on the lab include this file.
+//! Tools that real hosts have: three versions of nft, firewalld, ufw and udev. Crates that do not depend on the lab include this file.
 
 use std::process::Command;
 
 /// The folder of the scripts.
 pub const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../lab/hosts");
 
-/// The folder of the tools `nft` or `firewalls`, which the first call downloads.
+/// The folder of the tools `nft`, `firewalls` or `udev`, which the first call downloads.
 ///
 /// # Errors
 /// The reason why this machine cannot get them.

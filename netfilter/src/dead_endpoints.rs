@@ -12,11 +12,12 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
+use crate::dry_run::is_dry_run;
 use crate::numbers::{AFTER_REVERSE_PATH, BEFORE_REVERSE_PATH, DEAD_ENDPOINTS, REPEATED, REQUESTS};
 use crate::return_path::{TAKE_NOTE, restore_notes};
 use crate::ring::Duplication;
 use crate::statement::Field::{
-    ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark, OriginalDestination,
+    self, ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark, OriginalDestination,
     OriginalDestinationPort, OriginalSource, Protocol, Source, Ttl,
 };
 use crate::statement::Operator::{AtMost, Equal, NotEqual};
@@ -44,6 +45,8 @@ const RATE_LIMIT: u32 = 100_000;
 /// The next hops of the copies. They are never resolved, since the devices use no ARP.
 const IPV4_GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 77, 4));
 const IPV6_GATEWAY: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
+/// The address of a Service, and the endpoint that kube-proxy has chosen.
+const CHOICE: &[Field] = &[OriginalDestination, Destination];
 
 /// The rules of one node.
 #[derive(Debug, Clone)]
@@ -52,6 +55,8 @@ pub struct Rules {
     pub avoided: BTreeSet<IpAddr>,
     /// The endpoints whose connections are given up. A segment of one is reset.
     pub abandoned: BTreeSet<IpAddr>,
+    /// The exceptions to both: the address of a Service, and an endpoint that this Service goes on using.
+    pub spared: BTreeSet<(IpAddr, IpAddr)>,
     /// The connections that the rules apply to.
     pub clients: Clients,
     /// The mask of the return path, and the marks of this node's gateways.
@@ -96,7 +101,16 @@ impl Rules {
             let avoided = address_set(family, SetKind::Lease(LEASE), &self.avoided);
             let abandoned = address_set(family, SetKind::Lease(LEASE), &self.abandoned);
 
+            if avoided.elements.is_empty() && abandoned.elements.is_empty() {
+                continue;
+            }
+
             let mut table = Table::default();
+            let spared = self.spared.iter().filter(|(address, _)| Family::of(*address) == family);
+            let spared = spared.map(|(address, endpoint)| [octets(*address), octets(*endpoint)].concat());
+            table.sets.insert("spared", Set::new(CHOICE, SetKind::Plain, spared));
+            table.rule("chosen", [In(CHOICE, "spared"), ACCEPT]);
+            table.rule("chosen", [&is_dry_run(&repeater.input)[..], &[ACCEPT]].concat());
             if !abandoned.elements.is_empty() {
                 let is_abandoned = In(&[Destination], "abandoned");
                 table.rule("chosen", [is_abandoned, is(Protocol, [TCP]), is_no_syn(), Statement::Reset]);
@@ -106,11 +120,9 @@ impl Rules {
                 self.arrive(&mut table, family, repeater);
             }
 
-            if !table.chains.is_empty() {
-                table.sets.extend([("avoided", avoided), ("abandoned", abandoned)]);
-                self.select(&mut table, family, repeater);
-                tables.insert(family, table);
-            }
+            table.sets.extend([("avoided", avoided), ("abandoned", abandoned)]);
+            self.select(&mut table, family, repeater);
+            tables.insert(family, table);
         }
         tables
     }
@@ -177,6 +189,7 @@ impl Rules {
                 table.rule(chain, [is_copy.clone(), is(Protocol, [protocol]), goto(ARRIVED_CHAIN)]);
             }
         }
+        table.rule(ARRIVED_CHAIN, [&is_dry_run(&repeater.input)[..], &[ACCEPT]].concat());
         table.rule(ARRIVED_CHAIN, [Counter]);
 
         // The original has passed the check on its real interface. IPv6 has no `rp_filter` with which the device could be exempted.

@@ -5,6 +5,8 @@
 //! ferrolb-out ─> ferrolb-in ─> arrived ─> kube-proxy ─> translated ─> routing ─> routed ─> firewall ─> passed, and dropped
 //! ```
 //!
+//! A packet that only tries the translation is dropped right after it, so that no firewall logs it.
+//!
 //! The packet is sent without a source, and has its addresses in the payload. Only this table puts them into the header. So without the
 //! table, as after `nft flush ruleset`, the kernel discards the packet.
 
@@ -12,11 +14,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use crate::control_plane::Port;
-use crate::numbers::{DRY_RUN_END, DRY_RUN_START};
+use crate::numbers::{DRY_RUN_END, DRY_RUN_START, DRY_RUN_TRANSLATED};
 use crate::probe::foreign_addresses;
 use crate::segment::{self, HEADER};
 use crate::statement::Field::{self, Addresses, Destination, InputInterface, Source, SourcePort};
-use crate::statement::Statement::{SetFrom, Update};
+use crate::statement::Statement::{self, SetFrom, Update};
 use crate::statement::{DROP, interface, is, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
@@ -54,6 +56,8 @@ pub struct Packet {
     pub port: Port,
     /// The source.
     pub source: IpAddr,
+    /// The stage at which the table drops the packet: [`Stage::Translated`] or [`Stage::Passed`].
+    pub last_stage: Stage,
 }
 
 /// The end of a packet's way.
@@ -82,7 +86,7 @@ impl Stage {
 impl Packet {
     /// The packet of a client outside the cluster.
     pub fn of_client(destination: IpAddr, port: Port) -> Self {
-        Self { destination, port, source: client(Family::of(destination)) }
+        Self { destination, port, source: client(Family::of(destination)), last_stage: Stage::Passed }
     }
 
     /// The Ethernet frame for a veth pair with this hardware address.
@@ -90,7 +94,8 @@ impl Packet {
         let family = Family::of(self.destination);
         let [_, nowhere] = foreign_addresses(family);
         let source = SocketAddr::new(unspecified(family), source_port);
-        let payload = [MAGIC.into(), octets(self.source), octets(self.destination)].concat();
+        let payload =
+            [MAGIC.into(), octets(self.source), octets(self.destination), vec![self.last_stage as u8, 0]].concat();
 
         let packet = match self.port {
             Port::Tcp(port) => segment::syn(source, (nowhere, port).into(), &payload),
@@ -113,7 +118,7 @@ pub fn table(family: Family, input: &str) -> Table {
         table.sets.insert(stage.set(), Set::new(NOTE, SetKind::Dynamic(NOTES), []));
     }
 
-    let is_dry_run = [is(InputInterface, interface(input)), is(SIGNATURE, MAGIC)];
+    let is_dry_run = is_dry_run(input);
     let addresses = Field::Transport { offset: u32::from(HEADER) + 8, len: 2 * family.address_len() };
     let set_addresses = [is(Source, octets(unspecified(family))), SetFrom(Addresses, addresses)];
     table.rule("arrival", [is_dry_run.clone(), set_addresses].concat());
@@ -134,9 +139,21 @@ pub fn table(family: Family, input: &str) -> Table {
         }
     }
 
+    let last_stage = Field::Transport { offset: u32::from(HEADER) + 8 + 2 * family.address_len(), len: 1 };
+    let ends_early = [&is_dry_run[..], &[is(last_stage, [Stage::Translated as u8])]].concat();
+    table.hook("before-filters", Hook::Prerouting, DRY_RUN_TRANSLATED);
+    for statement in [Update(NOTE, Stage::Translated.set(), NOTED_FOR), DROP] {
+        table.rule("before-filters", [&ends_early[..], &[statement]].concat());
+    }
+
     table.hook("refusals", Hook::Output, DRY_RUN_START);
     table.rule("refusals", [is(Destination, octets(client(family))), DROP]);
     table
+}
+
+/// Matches the dry runs that arrive at the device `input`.
+pub(crate) fn is_dry_run(input: &str) -> [Statement; 2] {
+    [is(InputInterface, interface(input)), is(SIGNATURE, MAGIC)]
 }
 
 fn unspecified(family: Family) -> IpAddr {

@@ -12,6 +12,8 @@ pub const RINGS: i32 = -190;
 pub const RINGS_AT_START: i32 = -189;
 /// The return path marks replies: after the table `mangle` (-150), whose rules may set a whole mark.
 pub const REPLIES: i32 = -140;
+/// A dry run that asks no filter is noted, and dropped: right after destination NAT, all of whose chains run at -100.
+pub const DRY_RUN_TRANSLATED: i32 = -99;
 /// Ping and the API server's address get what is left by the destination NAT of kube-proxy (-100) and firewalld (-90).
 pub const AFTER_DNAT: i32 = -80;
 /// The kernel's ARP for the API server's address.

@@ -9,8 +9,9 @@ use ferrolb_config::{CopyOnWrite, Labels, ObjectRef, Problem, Resources, Scope};
 use serde::{Deserialize, Serialize};
 
 use crate::calico::{Block, StatusRequest};
+use crate::endpoint::Endpoint;
 use crate::node_network::NodeNetwork;
-use crate::object::{Endpoint, Node, ObjectKey, Service};
+use crate::object::{Node, ObjectKey, Service};
 
 /// Objects by key. Copies share them, as a state of all objects is published after each change.
 pub type ByKey<T> = CopyOnWrite<BTreeMap<ObjectKey, Arc<T>>>;

@@ -3,7 +3,7 @@
 use ferrolb_api::annotations::{self, ALLOW_SHARED_IP, KEEP_UDP_FLOWS};
 use ferrolb_config::{Kind, KindInfo, Scope};
 
-use crate::object::{Service, Version};
+use crate::object::{PortNames, Service, Version};
 
 /// A program of ferrolb that reads the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +55,9 @@ impl Component {
 
     /// Strips the fields that the component does not use from a Service, so that changes of them cause no update.
     pub(crate) fn uses(self, service: Service) -> Service {
+        if self == Self::Controller {
+            return Service { port_names: PortNames::default(), ..service };
+        }
         if self != Self::Speaker {
             return service;
         }
@@ -62,7 +65,16 @@ impl Component {
         let annotations = [ALLOW_SHARED_IP, KEEP_UDP_FLOWS].into_iter().filter_map(used).collect();
 
         let Service {
-            version, labels, load_balancer, class, traffic_policy, ports, ingress, has_source_ranges, ..
+            version,
+            labels,
+            load_balancer,
+            class,
+            traffic_policy,
+            ports,
+            port_names,
+            ingress,
+            has_source_ranges,
+            ..
         } = service;
         // Events name the object by its UID.
         let version = Version { uid: version.uid, ..Version::default() };
@@ -74,6 +86,7 @@ impl Component {
             class,
             traffic_policy,
             ports,
+            port_names,
             ingress,
             has_source_ranges,
             ..Service::default()

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::object::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// Number of interned strings below which unused ones are not removed.
 const MIN_SWEEP: usize = 1000;
@@ -33,10 +33,13 @@ impl Interner {
         new
     }
 
-    /// Replaces the node names of `endpoints` by their shared copies.
-    pub(crate) fn intern_nodes(&mut self, endpoints: &mut [Endpoint]) {
-        for node in endpoints.iter_mut().filter_map(|endpoint| endpoint.node.as_mut()) {
-            *node = self.intern(node);
+    /// Replaces the names of nodes and ports by their shared copies.
+    pub(crate) fn intern_names(&mut self, endpoints: &mut [Endpoint]) {
+        for endpoint in endpoints {
+            endpoint.ports.0 = self.intern(&endpoint.ports.0);
+            if let Some(node) = &mut endpoint.node {
+                *node = self.intern(node);
+            }
         }
     }
 }

@@ -20,6 +20,7 @@ mod cluster;
 mod component;
 mod configuration_state;
 pub mod directory;
+mod endpoint;
 mod event;
 mod failures;
 mod families;
@@ -40,14 +41,14 @@ pub use cluster::{ByKey, Cluster, SkippedObject};
 pub use component::Component;
 pub use configuration_state::{ConfigurationState, KernelSetting};
 pub use directory::open as open_directory;
+pub use endpoint::{Endpoint, project_endpoints};
 pub use event::{Event, EventType, WriteError, WriteErrorClass};
 pub use families::{Families, Family, FamilyPolicy};
 pub use kubernetes::open as open_kubernetes;
 pub use location::{Location, SourceError, configured_namespace};
 pub use node_network::{NetworkCondition, NodeNetwork};
 pub use object::{
-    Addresses, Age, ClusterIps, Endpoint, Node, ObjectKey, Port, Service, TrafficPolicy, Version, ingress,
-    project_endpoints,
+    Addresses, Age, ClusterIps, Node, ObjectKey, Port, PortNames, Service, TrafficPolicy, Version, ingress,
 };
 pub use refresh::Refresh;
 pub use source::Source;

@@ -1,10 +1,9 @@
-//! Services, endpoints and nodes, reduced to the fields that ferrolb uses.
+//! Services and nodes, reduced to the fields that ferrolb uses.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::net::IpAddr;
-use std::num::NonZeroU64;
 use std::slice;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use ferrolb_config::addresses::parse_ip;
 use ipnet::IpNet;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
@@ -151,6 +150,28 @@ impl fmt::Display for Port {
     }
 }
 
+/// The names and protocols by which the ports of a Service match those of its EndpointSlices, such as `http/TCP dns/UDP`.
+///
+/// One text, which thousands of endpoints can share.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PortNames(pub(crate) Arc<str>);
+
+impl PortNames {
+    pub(crate) fn new<'a>(ports: impl Iterator<Item = (Option<&'a str>, Option<&'a str>)>) -> Self {
+        let names = ports.map(|(name, protocol)| format!("{}/{}", name.unwrap_or_default(), protocol.unwrap_or("TCP")));
+        Self(names.collect::<Vec<_>>().join(" ").into())
+    }
+
+    /// The names, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.split_whitespace()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 /// UID and version of an object; empty without an API server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -193,6 +214,9 @@ pub struct Service {
     pub selector: SmallMap,
     /// `spec.ports`.
     pub ports: Box<[Port]>,
+    /// Their names, in the same order; none if kube-proxy ignores the Service.
+    #[serde(default, skip_serializing_if = "PortNames::is_empty")]
+    pub port_names: PortNames,
     /// `spec.externalIPs`.
     #[serde(default, skip_serializing_if = "is_empty")]
     pub external_ips: Box<[IpAddr]>,
@@ -264,7 +288,9 @@ impl Service {
         let annotations = annotations.filter(|(key, value)| {
             !(annotations::is_of_another_product(key) && spec.load_balancer_ip.as_ref() == Some(*value))
         });
+        let proxied = spec.ports.iter().flatten().filter(|_| is_for_kube_proxy(&service.metadata));
         Self {
+            port_names: PortNames::new(proxied.map(|port| (port.name.as_deref(), port.protocol.as_deref()))),
             version: Version {
                 uid: service.metadata.uid.as_deref().unwrap_or_default().into(),
                 resource_version: service.metadata.resource_version.as_deref().unwrap_or_default().into(),
@@ -288,6 +314,12 @@ impl Service {
             has_source_ranges: spec.load_balancer_source_ranges.as_ref().is_some_and(|ranges| !ranges.is_empty()),
         }
     }
+}
+
+/// Whether kube-proxy watches a Service or an EndpointSlice (`ProxyServer.Run` in `cmd/kube-proxy/app/server.go`).
+pub(crate) fn is_for_kube_proxy(metadata: &ObjectMeta) -> bool {
+    let ignored = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"];
+    metadata.labels.iter().flatten().all(|(label, _)| !ignored.contains(&label.as_str()))
 }
 
 fn is_empty(list: &[IpAddr]) -> bool {
@@ -336,56 +368,6 @@ fn defaulted(families: Families, policy: FamilyPolicy) -> Families {
         (FamilyPolicy::SingleStack, _) | (FamilyPolicy::PreferDualStack, 1) => Families::only(first),
         (FamilyPolicy::RequireDualStack | FamilyPolicy::PreferDualStack, _) => Families::both(first),
     }
-}
-
-/// An endpoint of a Service, as far as ferrolb uses it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Endpoint {
-    /// Node of the endpoint. Copies share the text.
-    pub node: Option<Arc<str>>,
-    /// Whether the endpoint is ready, or terminating and still serving.
-    pub usable: bool,
-    /// Whether the endpoint is usable only because it still serves while it terminates.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub terminating: bool,
-    /// Family of the addresses; `None`: they are names.
-    pub family: Option<Family>,
-    /// The first address, which identifies an endpoint across slices. Records up to 0.3.0 lack it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub address: Option<IpAddr>,
-    /// The hash of the address in those records. A replay must be able to write their lines again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hash: Option<NonZeroU64>,
-}
-
-/// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an
-/// endpoint appears in several; it counts once, and as ready if it is ready in any.
-pub(crate) fn merge_endpoints(endpoints: &mut Vec<Endpoint>, more: &[Endpoint]) {
-    endpoints.extend_from_slice(more);
-    endpoints.sort_by_key(|endpoint| (endpoint.address, !endpoint.usable, endpoint.terminating));
-    endpoints.dedup_by(|next, first| next.address == first.address && first.address.is_some());
-}
-
-/// The Service that an EndpointSlice belongs to, and its endpoints.
-pub fn project_endpoints(slice: &EndpointSlice) -> Option<(ObjectKey, Vec<Endpoint>)> {
-    let service = slice.metadata.labels.as_ref()?.get("kubernetes.io/service-name")?;
-    let namespace = slice.metadata.namespace.as_deref().unwrap_or("default");
-    let endpoints = slice.endpoints.iter().map(|endpoint| {
-        let conditions = endpoint.conditions.as_ref();
-        let ready = conditions.and_then(|conditions| conditions.ready).unwrap_or(true);
-        let serving = conditions.and_then(|conditions| conditions.serving).unwrap_or(false);
-        let address = endpoint.addresses.iter().find_map(|address| parse_ip(address));
-        Endpoint {
-            node: endpoint.node_name.as_deref().map(Arc::from),
-            usable: ready || serving,
-            terminating: serving && !ready,
-            family: address.map(Family::of),
-            address,
-            hash: None,
-        }
-    });
-    Some((ObjectKey::new(namespace, service.as_str()), endpoints.collect()))
 }
 
 /// Keys and effects of the taints that mark a departing or departed node. Other taints only control which pods may run there.
@@ -491,32 +473,6 @@ mod tests {
         assert_eq!(*families("spec: {ipFamilies: [IPv6]}"), [Family::V6]);
         assert_eq!(*families("spec: {ipFamilyPolicy: RequireDualStack}"), [Family::V4, Family::V6]);
         assert!(service("spec: {type: LoadBalancer}", ClusterIps::AsWritten).cluster_families.is_empty());
-    }
-
-    #[test]
-    fn terminating_endpoints_that_still_serve_are_usable() {
-        let slice: EndpointSlice = serde_yaml::from_str(
-            "{metadata: {namespace: a, name: x, labels: {kubernetes.io/service-name: web}}, addressType: IPv4, endpoints: [\
-               {addresses: [10.0.0.1]}, {addresses: [10.0.0.2], conditions: {ready: false}}, \
-               {addresses: [10.0.0.3], conditions: {ready: false, serving: true, terminating: true}}]}",
-        )
-        .unwrap();
-        let (key, endpoints) = project_endpoints(&slice).unwrap();
-        assert_eq!(key, ObjectKey::new("a", "web"));
-        assert_eq!(endpoints.iter().map(|e| e.usable).collect::<Vec<_>>(), [true, false, true]);
-    }
-
-    #[test]
-    fn an_endpoint_in_two_slices_is_one_and_ready_if_it_is_ready_in_one() {
-        let read = |endpoints: &str| {
-            let text = format!(
-                "{{metadata: {{name: x, labels: {{kubernetes.io/service-name: web}}}}, addressType: IPv4, endpoints: [{endpoints}]}}"
-            );
-            project_endpoints(&serde_yaml::from_str(&text).unwrap()).unwrap().1
-        };
-        let mut all = read("{addresses: [10.0.0.1], conditions: {ready: false}}, {addresses: [10.0.0.2]}");
-        merge_endpoints(&mut all, &read("{addresses: [10.0.0.1]}, {addresses: [10.0.0.3]}"));
-        assert_eq!(all.iter().map(|endpoint| endpoint.usable).collect::<Vec<_>>(), [true; 3]);
     }
 
     #[test]

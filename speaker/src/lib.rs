@@ -17,6 +17,7 @@
 //! | [`Recorder`](record::Recorder) | writes the inputs and outputs of a `Node`; [`record::replay`] compares them with this build | |
 //! | [`Request`](admin::Request), [`Response`](admin::Response) | the protocol of the admin socket | |
 //! | [`Fault`](admin::Fault) | a condition that harms clients, or a remark, as `ferrolb status` lists it; found by [`faults`] | |
+//! | [`Network`](network::Network) | the uplinks of the node, and its way to the other nodes | |
 //! | [`Rings`](rings::Rings) | for each address, the other nodes that may have a connection to it | |
 //! | [`Avoidance`](plan::Avoidance), [`Outage`](reachability::Outage) | the endpoints that connections avoid or give up; the reason, for one node | |
 //! | [`ControlPlane`](control_plane::ControlPlane) | the address of the API server, which a speaker can announce in place of Services | kubeadm's `controlPlaneEndpoint` |
@@ -38,6 +39,7 @@ pub mod faults;
 mod learned_routes;
 #[cfg(feature = "driver")]
 pub mod metrics;
+pub mod network;
 pub mod node;
 pub mod plan;
 pub mod reachability;

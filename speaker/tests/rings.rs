@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::{Facts, Identity, LostMember, NodeName, RingFacts, View};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{MAX_MEMBERS, Rules};
+use ferrolb_speaker::network::LocalNode;
 use ferrolb_speaker::plan::Destinations;
-use ferrolb_speaker::rings::{Input, LocalNode, Output, RESET_DELAY, Rings, Spec};
+use ferrolb_speaker::rings::{Input, Output, RESET_DELAY, Rings, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -54,6 +55,24 @@ struct World {
     now: Instant,
     machines: BTreeMap<u8, Machine>,
     owner: Option<u8>,
+    silence: Option<Silence>,
+}
+
+/// A node that the others do not hear.
+#[derive(Debug, Clone, Copy)]
+struct Silence {
+    node: u8,
+    cause: Cause,
+    /// The end for packets. Gossip follows later.
+    until: Instant,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Cause {
+    Partition,
+    LostLink,
+    /// The node has booted, and its gossip is not ready.
+    Boot,
 }
 
 fn name(node: u8) -> NodeName {
@@ -82,7 +101,8 @@ impl World {
             next_view: None,
         };
         let machines = (1..=nodes).map(|node| (node, machine())).collect();
-        let mut world = Self { seed, rng: StdRng::seed_from_u64(seed), now: Instant::now(), machines, owner: None };
+        let mut world =
+            Self { seed, rng: StdRng::seed_from_u64(seed), now: Instant::now(), machines, owner: None, silence: None };
         (1..=nodes).for_each(|node| world.start(node));
         world.run(RESET_DELAY);
         world
@@ -100,8 +120,13 @@ impl World {
 
     fn spec(&self, me: u8) -> Spec {
         let identity = |node| Identity::new(name(node), (address(node), 7946).into(), self.machines[&node].boot);
-        let mut view = View { ready: true, ..View::new(identity(me)) };
+        let cause = self.silence.filter(|silence| silence.node == me).map(|silence| silence.cause);
+        let mut view = View { ready: cause != Some(Cause::Boot), ..View::new(identity(me)) };
         for (&node, machine) in &self.machines {
+            if self.silence_between(me, node).is_some() {
+                view.lost.extend(view.ready.then(|| (name(node), LostMember::default())));
+                continue;
+            }
             let ring = match &machine.speaker {
                 Speaker::Running(_, facts) => Some(facts.clone()),
                 Speaker::Old => None,
@@ -119,7 +144,7 @@ impl World {
             [OWNED, ROUTED].into_iter().filter(|it| self.announcers(*it).contains(&me)).collect();
         let subnets = vec!["10.0.0.0/24".parse().unwrap()];
         Spec {
-            is_in_minority: false,
+            is_in_minority: view.lost.len() >= view.members.len(),
             view: Arc::new(view),
             nodes: self.machines.keys().map(|node| (name(*node), vec![address(*node)])).collect(),
             kept_connections: Arc::new(kept_connections),
@@ -128,7 +153,13 @@ impl World {
             announced,
             routers: 1,
             local_clients: Vec::new(),
-            local: LocalNode { addresses: vec![address(me)], mac: Some([me; 6]), subnets, ..LocalNode::default() },
+            local: LocalNode {
+                addresses: vec![address(me)],
+                mac: Some([me; 6]),
+                subnets,
+                has_lost_link: cause == Some(Cause::LostLink),
+                ..LocalNode::default()
+            },
         }
     }
 
@@ -246,8 +277,57 @@ impl World {
     }
 
     fn answer(&self, from: u8, to: u8) -> Option<Answer> {
+        if self.silence_between(from, to).is_some_and(|silence| self.now < silence.until) {
+            return None;
+        }
         let knows_sender = self.machines[&to].rules.as_ref()?.senders.iter().any(|(mac, _)| *mac == [from; 6]);
         Some(if knows_sender { Answer::TwoWay } else { Answer::OneWay })
+    }
+
+    fn silence_between(&self, one: u8, other: u8) -> Option<Silence> {
+        self.silence.filter(|silence| (silence.node == one) != (silence.node == other))
+    }
+
+    /// Silences a node, while packets of all connections arrive at all nodes. Checks that none is reset that must survive.
+    fn silence_a_node(&mut self) {
+        let node = *self.machines.keys().choose(&mut self.rng).unwrap();
+        let (cause, seconds) = match self.rng.random_range(0..5) {
+            0 => (Cause::Partition, 1..5),
+            1 => (Cause::Partition, 10..45),
+            2 => (Cause::Partition, 60..90),
+            3 => (Cause::LostLink, 1..29),
+            _ => (Cause::Boot, 1..4),
+        };
+        let seconds = self.rng.random_range(seconds);
+        let until = self.now + Duration::from_secs(seconds);
+        self.silence = Some(Silence { node, cause, until });
+        if cause == Cause::Boot {
+            self.lose_rules(node, Speaker::Old);
+            self.start(node);
+        }
+        self.changed();
+        self.run(Duration::from_millis(GOSSIP));
+
+        let mut resets = BTreeMap::new();
+        while self.now < until + NOTICED_WITHIN {
+            for (at, _, members) in self.rings().into_iter().filter(|(_, service, _)| *service == ROUTED) {
+                let is_awaited = self.now >= until && (seconds < 50 || at == node);
+                let must_survive = seconds < 5 || is_awaited || cause == Cause::LostLink && at == node;
+                let mut holders = self.machines.iter().filter(|(_, it)| it.connections.contains(&ROUTED));
+                if must_survive && holders.any(|(holder, _)| *holder != at && !members.contains(holder)) {
+                    let rules = self.machines[&at].rules.as_ref().unwrap();
+                    let reset = self.now + if rules.is_settled { Duration::ZERO } else { rules.reset_delay };
+                    let first = resets.entry(at).or_insert(reset);
+                    *first = reset.min(*first);
+                    assert!(self.now < *first, "seed {}: {at} resets; {node} has {cause:?} for {seconds} s", self.seed);
+                }
+            }
+
+            self.run(Duration::from_millis(100));
+            if self.now > until && self.silence.take().is_some() {
+                self.changed();
+            }
+        }
     }
 
     /// The rings of all running speakers: node, address, members.
@@ -332,6 +412,9 @@ fn rings_have_every_holder_and_no_node_without_rules_and_shrink_to_the_announcin
         for (node, service, members) in world.rings() {
             assert_eq!(members, &world.announcers(service) - &[node].into(), "seed {seed}: {service} at node {node}");
         }
+
+        world.open_connections();
+        world.silence_a_node();
     }
     assert!(found > 0);
 }

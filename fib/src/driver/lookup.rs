@@ -8,12 +8,13 @@ use rtnetlink::packet_route::RouteNetlinkMessage::{GetRoute, NewRoute};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, RouteType};
 
 use super::netlink::{Netlink, family_of};
+use crate::routes::MatchedRoute;
 
-/// The prefix length of the route that packets to an address take, if that is a unicast route.
+/// The route that packets to an address take, if that is a unicast route.
 ///
 /// # Errors
 /// The kernel does not answer.
-pub fn route_prefix_len(address: IpAddr) -> io::Result<Option<u8>> {
+pub fn look_up_route(address: IpAddr) -> io::Result<Option<MatchedRoute>> {
     let mut request = RouteMessage::default();
     request.header.address_family = family_of(address);
     request.header.destination_prefix_length = IpNet::from(address).prefix_len();
@@ -21,5 +22,20 @@ pub fn route_prefix_len(address: IpAddr) -> io::Result<Option<u8>> {
     request.attributes.push(RouteAttribute::Destination(address.into()));
 
     let Some(NewRoute(route)) = Netlink::open()?.get(GetRoute(request))? else { return Ok(None) };
-    Ok((route.header.kind == RouteType::Unicast).then_some(route.header.destination_prefix_length))
+    if route.header.kind != RouteType::Unicast {
+        return Ok(None);
+    }
+
+    let prefix = IpNet::new(address, route.header.destination_prefix_length).map_err(io::Error::other)?.trunc();
+    let mut matched = MatchedRoute { prefix, links: Vec::new(), has_gateway: false };
+    for attribute in &route.attributes {
+        if let RouteAttribute::Oif(index) = attribute {
+            matched.links.push(*index);
+        } else if let RouteAttribute::MultiPath(next_hops) = attribute {
+            matched.links.extend(next_hops.iter().map(|next_hop| next_hop.interface_index));
+        }
+        matched.has_gateway |=
+            matches!(attribute, RouteAttribute::Gateway(_) | RouteAttribute::Via(_) | RouteAttribute::MultiPath(_));
+    }
+    Ok(Some(matched))
 }

@@ -57,6 +57,18 @@ pub fn create_veth_pair(output: &str, input: &str, has_ipv4: bool) -> io::Result
     Ok(output)
 }
 
+/// Whether the receiving end still has its sysctls. udev applies the host's files to each new device (systemd's `99-systemd.rules`), and
+/// `sysctl --system` to all. RHEL 9 has `net.ipv4.conf.*.rp_filter = 1` there.
+pub fn has_veth_settings(input: &str) -> bool {
+    for (name, desired) in [("forwarding", 1), ("rp_filter", LOOSE), ("accept_local", 1)] {
+        let value = std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{input}/{name}"));
+        if value.is_ok_and(|value| value.trim().parse() != Ok(desired)) {
+            return false;
+        }
+    }
+    true
+}
+
 /// Routes an address to the end with this name, so that packets from that address pass every reverse path check there. The route is in
 /// the table `local`, which no routing daemon exports, and goes with the device.
 ///

@@ -158,6 +158,26 @@ fn churn(stage: &Stage, round: usize) {
 }
 
 #[test]
+fn a_port_that_no_pod_declares_blames_no_node() {
+    let Some(stage) = crate::common::stage() else { return };
+    let cluster = &stage.cluster;
+    let service =
+        "{apiVersion: v1, kind: Service, metadata: {name: spare}, spec: {type: LoadBalancer, selector: {app: web},
+        ports: [{name: http, port: 80, targetPort: 8080}, {name: metrics, port: 9100, targetPort: metrics}]}}";
+    cluster.apply(&format!("---\n{service}")).unwrap();
+    let address = stage.address("default/spare");
+    cluster.wait_for("the Service answers", |_| stage.ask(address).starts_with("node-").then_some(())).unwrap();
+
+    // Longer than a dry run takes to fail.
+    shell(cluster, "client", "sleep 8");
+    let faults: Vec<Value> = stage.nodes().iter().flat_map(|node| faults(cluster, node).unwrap()).collect();
+    let explanation = format!("{:?}", cluster.speakers(&["explain", "default/spare"]).unwrap());
+    cluster.kubectl(&["delete", "service", "spare"]).unwrap();
+    assert!(faults.iter().all(|fault| !fault.to_string().contains(":9100")), "{faults:?}");
+    assert!(explanation.contains("TCP/9100 has no endpoint") && !explanation.contains(":9100"), "{explanation}");
+}
+
+#[test]
 #[ignore = "takes an hour (MINUTES): make soak"]
 #[expect(clippy::disallowed_methods, reason = "how long a run lasts is a matter of real time")]
 fn no_check_moves_an_address_in_a_healthy_cluster() {

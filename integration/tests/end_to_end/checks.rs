@@ -28,7 +28,7 @@ fn scene(options: Options) -> Option<(Lab, Vec<IpAddr>, String)> {
     };
     let first =
         lab.wait_for("a dry run has passed", |lab| Some(source_ports(lab)).filter(|ports| !ports.is_empty())).unwrap();
-    // The speaker has noted its routes once the next round begins.
+    // The speaker has noted the pass once the next round begins.
     let is_later = |lab: &Lab| Some(source_ports(lab)).filter(|ports| !ports.is_empty() && ports.is_disjoint(&first));
     lab.wait_for("a later dry run has passed", is_later).unwrap();
     Some((lab, addresses, owner))
@@ -72,7 +72,7 @@ fn an_address_leaves_a_node_whose_kernel_would_not_serve() {
     leaves_the_owner(Defect::StaleProxy, 1, "no ready endpoint");
     leaves_the_owner(Defect::LateProxy, 1, "kube-proxy has no rules");
     leaves_the_owner(Defect::ForwardDrop, 1, "is dropped");
-    leaves_the_owner(Defect::PodRoutes, 1, "takes the default route");
+    leaves_the_owner(Defect::PodRoutes, 1, "no route to the pods of other nodes");
 }
 
 #[test]

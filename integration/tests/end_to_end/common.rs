@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use ferrolb_lab::{Flow, HostVariant, Lab, Missing, Options, Traffic, missing_for, skip};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The service of the lab.
 pub(crate) const WEB: &str = "default/web";
@@ -158,4 +158,32 @@ pub(crate) fn failed_flows(lab: &Lab, addresses: &[IpAddr], traffic: Traffic) ->
     let mut flows = lab.flows().unwrap();
     flows.open(&addresses.iter().copied().map(target).collect::<Vec<_>>(), &[traffic; 30]).unwrap();
     flows.check().unwrap().into_iter().filter(|flow| !flow.works()).collect()
+}
+
+/// Applies an IPv4 Service with further fields of its `spec`, and returns its address. Its endpoints have only the port `http`. Each is
+/// a node's number: `1`, `1t` if it terminates, or `1=ADDRESS`.
+pub(crate) fn publish(lab: &Lab, key: &str, fields: &str, endpoints: &str) -> IpAddr {
+    let (namespace, name) = key.split_once('/').unwrap();
+    let mut spec: Value =
+        serde_yaml::from_str(&format!("{{type: LoadBalancer, ipFamilies: [IPv4], {fields}}}")).unwrap();
+    if spec["ports"].is_null() {
+        spec["ports"] = json!([{"name": "http", "port": 80}]);
+    }
+
+    let mut listed = Vec::new();
+    for endpoint in endpoints.split(' ') {
+        let (node, rest) = endpoint.split_at(1);
+        let address = rest.strip_prefix('=').map_or(format!("10.244.{node}.2"), str::to_owned);
+        let conditions = json!({"serving": true, "ready": rest != "t"});
+        listed.push(json!({"addresses": [address], "nodeName": format!("node-{node}"), "conditions": conditions}));
+    }
+
+    let metadata = json!({"name": name, "namespace": namespace, "labels": {"kubernetes.io/service-name": name}});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec});
+    let slice = json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata,
+        "addressType": "IPv4", "ports": [{"name": "http", "port": 8080}], "endpoints": listed,
+    });
+    lab.apply(&format!("{name}.yaml"), &format!("{service}\n---\n{slice}\n")).unwrap();
+    lab.wait_for_address(key).unwrap()
 }

@@ -50,6 +50,8 @@ mod process;
 #[cfg(test)]
 mod record;
 #[cfg(test)]
+mod restraint;
+#[cfg(test)]
 mod routes;
 mod status;
 #[cfg(test)]

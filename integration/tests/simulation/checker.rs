@@ -402,7 +402,10 @@ impl Checker {
                 }
             }
         }
-        let missing = simulation.kubernetes.served_by(&simulation.connected());
+        // An impaired node has withdrawn its routes, and cannot advertise them again while its speaker is stopped.
+        let mut connected = simulation.connected();
+        connected.retain(|node| running.contains(node) || !simulation.kubernetes.impaired.contains_key(node));
+        let missing = simulation.kubernetes.served_by(&connected);
         if let Some(address) = missing.difference(&simulation.routed()).next() {
             return Err(violation(simulation, Invariant::Routed, format!("the router has no route to {address}")));
         }

@@ -143,7 +143,7 @@ fn addresses_leave_a_sick_node_once_and_stay_if_all_are_sick_or_a_speaker_is_out
     });
     let mut failures: Vec<String> = results.iter().filter_map(|(_, result)| result.clone().err()).collect();
 
-    for (share, promised) in [(0.3, Duration::from_secs(10)), (0.1, Duration::from_secs(60))] {
+    for (share, promised) in [(0.3, Duration::from_secs(20)), (0.1, Duration::from_secs(60))] {
         let lossy = results.iter().filter(|(ailment, _)| *ailment == Ailment::Loss(share));
         let mut times: Vec<Duration> = lossy.filter_map(|(_, result)| result.clone().ok()?).collect();
         times.sort();

@@ -281,7 +281,7 @@ impl KubernetesState {
                 terminating: false,
                 family: Some(Family::of(service.addresses[0])),
                 address: None,
-                hash: None,
+                ..Endpoint::default()
             };
             cluster.endpoints.insert(key.clone(), Arc::new(service.endpoints.iter().map(endpoint).collect()));
         }

@@ -81,7 +81,7 @@ impl Announcer {
             && let Some(InterfaceState { interface, check: Some(check), .. }) = self.interfaces.get_mut(&index)
         {
             self.next_request = Some(now + REQUEST_INTERVAL * (self.checks.other_speakers + 1));
-            if let Some(request) = check.request(now)
+            if let Some(request) = check.request(now, &mut self.rng)
                 && let Some(frame) = frame(interface.mac, &check.link, request)
             {
                 let transmit = Transmit { index, vip: request.witness, purpose: Purpose::Check, frame };
@@ -99,7 +99,7 @@ impl Announcer {
     pub(super) fn witness_answered(&mut self, now: Instant, index: u32, address: IpAddr, mac: MacAddr) {
         let before = self.conclusions();
         if let Some(check) = self.interfaces.get_mut(&index).and_then(|state| state.check.as_mut()) {
-            check.answered(now, address, mac);
+            check.answered(address, mac);
         }
         self.conclude(now, &before);
     }
@@ -120,12 +120,12 @@ impl Announcer {
 
     /// The link whose request is due first.
     fn next_link(&self) -> Option<(Option<Instant>, u32)> {
-        let links = u32::try_from(self.checks.links.len()).ok()?;
+        let checks = u32::try_from(self.checks.links.len()).ok()? * (self.checks.other_speakers + 1);
         let mut due = Vec::new();
         for (&index, state) in &self.interfaces {
             let Some(check) = &state.check else { continue };
             let socket = if check.link.source.is_ipv4() { &state.arp } else { &state.ndp };
-            due.extend(socket.is_open().then(|| (check.request_at(links), index)));
+            due.extend(socket.is_open().then(|| (check.request_at(checks), index)));
         }
         due.into_iter().min()
     }

@@ -21,7 +21,7 @@ const RECOVERY: u32 = 30;
 /// Answers in a row since a node's report of losses which show that this link is better.
 const CLEAN_ANSWERS: usize = 40;
 /// The same number if only one node reports, and no other witness has missed a request before either.
-const CLEAN_ANSWERS_OF_CLEAN_LINK: usize = 12;
+const CLEAN_ANSWERS_OF_CLEAN_LINK: usize = 20;
 /// Answers that a loss of that node counts for.
 const LOSS_WEIGHT: usize = 2;
 /// Requests after which the comparison goes on at the normal rate.

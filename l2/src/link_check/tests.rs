@@ -21,6 +21,7 @@ fn link(me: u8, nodes: u8) -> CheckedLink {
         gateway_interval: Duration::from_secs(nodes.into()) / 7,
         nodes: (1..nodes).take(3).map(|step| host(20 + (me + step) % nodes)).collect(),
         lossy_nodes: BTreeSet::new(),
+        failed_nodes: 0,
     }
 }
 
@@ -33,18 +34,19 @@ fn time_until(
     is_found: impl Fn(LinkHealth) -> bool,
 ) -> Option<Duration> {
     let mut check = LinkCheck::new(link(nodes, nodes + 1));
+    let mut rng = StdRng::seed_from_u64(0);
     let gateway_interval = check.link.gateway_interval;
 
     let mut now = Instant::now();
     let fault = now + Duration::from_secs(10);
     let mut gateway_asked = None;
     while now < fault + Duration::from_secs(seconds) {
-        let request = check.request(now).unwrap();
+        let request = check.request(now, &mut rng).unwrap();
         if request.witness == GATEWAY {
             assert!(gateway_asked.replace(now).is_none_or(|before| before + gateway_interval <= now));
         }
         if now < fault || !is_lost(request) {
-            check.answered(now, request.witness, MacAddr(2, 0, 0, 0, 0, 1));
+            check.answered(request.witness, MacAddr(2, 0, 0, 0, 0, 1));
         }
 
         now += REQUEST_INTERVAL;
@@ -78,9 +80,9 @@ fn time_until_move(seed: u64, nodes: u8, seconds: u64, share: impl Fn([IpAddr; 2
 
             check.expire(now);
             if check.request_at(1) <= Some(now) {
-                let witness = check.request(now).unwrap().witness;
+                let witness = check.request(now, &mut rng).unwrap().witness;
                 if now < fault || rng.random_bool((1.0 - share([check.link.source, witness])).powi(2)) {
-                    check.answered(now, witness, MacAddr(2, 0, 0, 0, 0, 1));
+                    check.answered(witness, MacAddr(2, 0, 0, 0, 0, 1));
                 }
             }
         }
@@ -111,7 +113,7 @@ fn lossy(seed: u64, share: f64) -> impl FnMut(Request) -> bool {
 #[test]
 fn a_dead_link_a_silent_gateway_and_a_small_mtu_are_told_apart() {
     for nodes in 1..=3 {
-        assert!(time_until(nodes, 2, |_| true, |health| health.answers == CheckResult::Bad).is_some());
+        assert!(time_until(nodes, 4, |_| true, |health| health.answers == CheckResult::Bad).is_some());
 
         let to_gateway = |request: Request| request.witness == GATEWAY;
         assert!(time_until(nodes, 7, to_gateway, |health| health.gateway == CheckResult::Bad).is_some());
@@ -134,11 +136,25 @@ fn a_dead_link_a_silent_gateway_and_a_small_mtu_are_told_apart() {
 }
 
 #[test]
+fn at_rest_there_is_less_than_a_request_a_second_and_none_to_the_gateway_is_large() {
+    for nodes in 1..=3 {
+        let mut requests = Vec::new();
+        let note = |request| {
+            requests.push(request);
+            false
+        };
+        assert_eq!(time_until(nodes, 100, note, is_faulty), None);
+        assert!((90..100).contains(&requests.len()), "{}", requests.len());
+        assert!(requests.iter().all(|request| request.witness != GATEWAY || !request.is_large));
+    }
+}
+
+#[test]
 fn heavy_losses_are_found_in_time_and_one_percent_is_no_fault() {
     let found = |seconds, share, seeds| {
         (0..seeds).filter_map(|seed| time_until(2, seconds, lossy(seed, share), is_faulty)).count()
     };
-    let found = [found(10, 0.3, 200), found(50, 0.1, 200), found(3600, 0.01, 10)];
+    let found = [found(20, 0.3, 200), found(50, 0.1, 200), found(3600, 0.01, 10)];
     assert!(found[0] >= 194 && found[1] >= 196 && found[2] == 0, "{found:?}");
 }
 
@@ -149,7 +165,7 @@ fn a_lossy_node_has_a_successor_in_time_unless_all_nodes_are_lossy() {
             let share = |hosts: [IpAddr; 2]| if hosts.contains(&host(20)) { of_one } else { of_others };
             (0..100).filter_map(|seed| time_until_move(seed, nodes, seconds, share)).count()
         };
-        let moves = [moves(10, 0.3, 0.0), moves(60, 0.1, 0.0), moves(30, 0.1, 0.1)];
+        let moves = [moves(20, 0.3, 0.0), moves(80, 0.1, 0.0), moves(30, 0.1, 0.1)];
         assert!(moves[0] >= 97 && moves[1] == 100 && moves[2] <= 3, "{nodes} nodes: {moves:?}");
     }
 }

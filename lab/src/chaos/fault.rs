@@ -147,7 +147,9 @@ impl Fault {
 
     /// The longest gap that clients may see; generous enough for a slow machine.
     pub(super) fn bound(&self) -> Duration {
-        if matches!(self, Self::Impair(..)) {
+        if matches!(self, Self::Impair(_, Defect::Lossy)) {
+            Duration::from_secs(20)
+        } else if matches!(self, Self::Impair(..)) {
             Duration::from_secs(10)
         } else if self.is_planned() {
             Duration::from_secs(2)

@@ -91,6 +91,11 @@ impl<'a> ClusterTarget<'a> {
     fn heal(&self, node: &str) -> Result<(), Error> {
         self.cluster.heal_with(node, || self.lab.inject(&Fault::Heal(node.to_owned())))?;
         self.speaker_is_back(node, true)?;
+        let is_open = |_: &_| {
+            let status = self.cluster.speakers(&["status", "--node", node]).ok()?;
+            (!status.get(node)?.to_string().contains("its firewall drops what")).then_some(())
+        };
+        self.cluster.lab().wait_for_firewall("the speaker finds its firewall open", is_open)?;
         // Addresses move before kube-proxy has its rules; connections need both.
         self.cluster.proxies_follow(&self.services)
     }

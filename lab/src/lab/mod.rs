@@ -305,6 +305,14 @@ impl Lab {
         clock::eventually(what, WAIT_DEADLINE, || condition(self))
     }
 
+    /// The same for something that follows the repair of a firewall, which speakers ask only once a minute.
+    ///
+    /// # Errors
+    /// [`Error::TimedOut`] after that minute and the usual deadline.
+    pub fn wait_for_firewall<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
+        clock::eventually(what, Duration::from_secs(60) + WAIT_DEADLINE, || condition(self))
+    }
+
     /// Addresses that the speakers announce, by their own status.
     pub(crate) fn announced(&self) -> Result<Vec<Announcements>, Error> {
         let Reply::Announcements { announcements } = self.ask(&Request::Announcements)? else {

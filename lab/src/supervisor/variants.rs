@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::command::{Runner, run_within};
 use crate::error::Error;
 use crate::host_tools::SCRIPTS;
-use crate::layout::{BRIDGE, Host, Layout, SWITCH, second_network};
+use crate::layout::{BRIDGE, Host, Layout, SWITCH};
 
 /// Timeout of a script. firewalld needs several seconds of processor time.
 const DEADLINE: Duration = Duration::from_secs(280);
@@ -17,13 +17,7 @@ pub(super) async fn set_up(runner: &Runner, layout: &Layout, host: &Host) -> Res
         runner.ip_batch(SWITCH, &format!("link add {port} master {BRIDGE} up type veth peer {peer}\n")).await?;
     }
 
-    let addresses: Vec<String> = host.addresses.iter().map(ToString::to_string).collect();
-    let mut networks = layout.lans();
     let has_second_network = !host.second_addresses.is_empty();
-    if has_second_network {
-        networks.extend(second_network(layout.family()));
-    }
-
     for variant in &host.variants {
         let row = variant.row();
         let mut command = runner.command_in(&host.name);
@@ -31,12 +25,18 @@ pub(super) async fn set_up(runner: &Runner, layout: &Layout, host: &Host) -> Res
             Some(firewall) => command.args([&format!("{SCRIPTS}/firewall.sh"), firewall]),
             None => command.args(["bash", "-ec"]),
         };
-        command.arg(row.commands()).env("ADDRESSES", addresses.join(" "));
-        command.env("NODES", networks.join(" ")).env("PODS", layout.pod_networks().join(" "));
+        command.arg(row.commands()).env("ADDRESSES", addresses([host]));
+        command.env("NODES", addresses(layout.machines())).env("ROUTERS", addresses(layout.routers()));
+        command.env("PROMETHEUS", "").env("PODS", layout.pod_networks().join(" "));
         command.env("RETURN_PATH", has_second_network.to_string());
         run_within(DEADLINE, &mut command, None).await?;
     }
     Ok(())
+}
+
+fn addresses<'a>(hosts: impl IntoIterator<Item = &'a Host>) -> String {
+    let all = hosts.into_iter().flat_map(|host| &host.addresses);
+    all.map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// The ports of the host's further interfaces at the switch.

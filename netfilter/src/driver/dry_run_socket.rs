@@ -1,6 +1,6 @@
 //! Sends [dry runs](crate::dry_run), and reads their notes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -65,8 +65,10 @@ impl DryRunSocket {
             ports.push(port);
         }
 
-        let mut traces = self.read(packets, &[Stage::Passed])?;
-        if !ports.iter().all(|port| traces.contains_key(port)) {
+        let last_stages: BTreeSet<Stage> = packets.iter().map(|packet| packet.last_stage).collect();
+        let mut traces = self.read(packets, &Vec::from_iter(last_stages))?;
+        let has_ended = |(packet, port): (&Packet, _)| traces.get(port).is_some_and(|it| it.stage == packet.last_stage);
+        if !packets.iter().zip(&ports).all(has_ended) {
             tokio::time::sleep(BACKLOG).await;
             traces = self.read(packets, &Stage::ALL)?;
         }

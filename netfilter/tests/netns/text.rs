@@ -38,12 +38,14 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
     let ipv4 = dead_endpoints::Rules {
         avoided: [ip("10.244.3.2")].into(),
         abandoned: [ip("10.244.3.2")].into(),
+        spared: [(ip("192.0.2.1"), ip("10.244.3.2"))].into(),
         clients: Clients::External { uplinks: ["bond0".to_owned()].into(), addresses: [ip("192.0.2.1")].into() },
         return_path: Some((0xf0, vec![0x10, 0x30])),
     };
     let ipv6 = dead_endpoints::Rules {
         avoided: [ip("fd00:3::2")].into(),
         abandoned: [].into(),
+        spared: [(ip("2001:db8::1"), ip("fd00:3::2"))].into(),
         clients: Clients::All { vrfs: ["red".to_owned()].into() },
         return_path: None,
     };

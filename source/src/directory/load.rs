@@ -12,8 +12,9 @@ use super::files::{FileEvents, Files, Presence};
 use super::manifest::{Content, Manifest};
 use crate::cluster::{Cluster, SkippedObject};
 use crate::component::Component;
+use crate::endpoint::{Endpoint, merge_endpoints};
 use crate::location::SourceError;
-use crate::object::{Endpoint, ObjectKey, Position, Service, merge_endpoints};
+use crate::object::{ObjectKey, Position, Service};
 
 /// Usual namespace of MetalLB.
 const METALLB_NAMESPACE: &str = "metallb-system";

@@ -20,9 +20,10 @@ use serde_json::Value;
 use crate::calico::Block;
 use crate::cluster::SkippedObject;
 use crate::component::Component;
+use crate::endpoint::{Endpoint, project_endpoints};
 use crate::interner::Interner;
 use crate::node_network::NodeNetwork;
-use crate::object::{Addresses, Age, ClusterIps, Endpoint, Node, ObjectKey, Position, Service, project_endpoints};
+use crate::object::{Addresses, Age, ClusterIps, Node, ObjectKey, Position, Service};
 
 /// An object in a file.
 #[derive(Debug, Clone)]
@@ -457,7 +458,7 @@ impl Reader {
         });
         if let Content::Endpoints(service, endpoints) = &mut manifest.content {
             service.namespace = self.interner.intern(&service.namespace);
-            self.interner.intern_nodes(Arc::make_mut(endpoints).as_mut_slice());
+            self.interner.intern_names(Arc::make_mut(endpoints).as_mut_slice());
         }
         manifest
     }

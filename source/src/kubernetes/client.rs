@@ -69,20 +69,25 @@ pub enum AccessError {
 /// # Errors
 /// [`AccessError`] names what is missing.
 pub async fn client(kubeconfig: Option<&Path>) -> Result<Client, AccessError> {
-    monitored_client(kubeconfig, None).await
+    Ok(monitored_client(kubeconfig, false).await?.0)
 }
 
-/// The same. With a `contact` to keep up to date, the client sends PING frames more often, and replaces a silent connection after 17 s.
+/// The same. A client that `is_checked` sends PING frames more often, and comes with the contact that it keeps up to date.
 ///
 /// # Errors
 /// [`AccessError`] names what is missing.
-pub async fn monitored_client(kubeconfig: Option<&Path>, contact: Option<LastContact>) -> Result<Client, AccessError> {
+pub async fn monitored_client(
+    kubeconfig: Option<&Path>,
+    is_checked: bool,
+) -> Result<(Client, Option<LastContact>), AccessError> {
     let mut config = config(kubeconfig, None).await?;
     config.read_timeout = Some(COMPONENT_READ_TIMEOUT);
-    let client = build(config, Version::HTTP_2, contact).map_err(|error| AccessError::Client(Box::new(error)))?;
+    let contact = is_checked.then(|| LastContact::new(config.clone()));
+    let client =
+        build(config, Version::HTTP_2, contact.clone()).map_err(|error| AccessError::Client(Box::new(error)))?;
     // Open the connection now: concurrent first requests would each open their own. An unreachable API server is retried later.
     let _answer = tokio::time::timeout(CONNECT_TIMEOUT, client.apiserver_version()).await;
-    Ok(client)
+    Ok((client, contact))
 }
 
 /// A client for a command, with a context of the kubeconfig other than its current one. It speaks HTTP/1.1, which commands in
@@ -148,7 +153,7 @@ fn build(config: Config, highest: Version, contact: Option<LastContact>) -> Resu
     connector.set_read_timeout(config.read_timeout);
     connector.set_reset_reader_on_write(config.reset_reader_on_write);
     let ping_interval = if contact.is_some() { contact::PING_INTERVAL } else { PING_INTERVAL };
-    let connector = connector.map_response(move |connection| Monitored(connection, contact));
+    let connector = connector.map_response(move |connection| Monitored::new(connection, contact));
     let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .pool_timer(TokioTimer::new())

@@ -11,7 +11,8 @@ use smallvec::SmallVec;
 
 use super::transform::{ConfigObject, Object};
 use crate::cluster::{ByKey, Cluster};
-use crate::object::{Endpoint, ObjectKey, Service, merge_endpoints};
+use crate::endpoint::{Endpoint, merge_endpoints};
+use crate::object::{ObjectKey, Service};
 
 /// A change that a watch reports, of objects reduced to `T`.
 #[derive(Debug, Clone)]

@@ -29,7 +29,7 @@ fn slice(service: &str, nodes: &[&str]) -> Object {
         terminating: false,
         family: Some(Family::V4),
         address: None,
-        hash: None,
+        ..Endpoint::default()
     };
     Object::Slice(Slice { service: key(service), endpoints: Arc::new(nodes.iter().map(endpoint).collect()) }.into())
 }

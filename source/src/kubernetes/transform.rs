@@ -12,9 +12,10 @@ use kube::core::gvk::GroupVersionKind;
 
 use crate::calico::{Block, StatusRequest};
 use crate::component::Component;
+use crate::endpoint::{Endpoint, project_endpoints};
 use crate::interner::Interner;
 use crate::node_network::NodeNetwork;
-use crate::object::{Age, ClusterIps, Endpoint, Node, ObjectKey, Service, project_endpoints};
+use crate::object::{Age, ClusterIps, Node, ObjectKey, Service};
 
 /// An object of a watched kind, reduced to what ferrolb uses of it. At most two words in size: there are many Services.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,7 +67,7 @@ pub(super) fn service(service: &core::Service, component: Component) -> Object {
 pub(super) fn slice(slice: &EndpointSlice, interner: &mut Interner) -> Option<Object> {
     let (mut service, mut endpoints) = project_endpoints(slice)?;
     service.namespace = interner.intern(&service.namespace);
-    interner.intern_nodes(&mut endpoints);
+    interner.intern_names(&mut endpoints);
     Some(Object::Slice(Slice { service, endpoints: Arc::new(endpoints) }.into()))
 }
 

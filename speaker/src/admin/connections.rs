@@ -8,8 +8,9 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, FaultCode};
+use crate::network::Obstacle;
 use crate::node::Node;
-use crate::rings::{Obstacle, Reach, Status};
+use crate::rings::{Reach, Status};
 
 /// The connections of one node, to all Services or to one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,7 +113,7 @@ impl Connections {
     }
 }
 
-fn listed(nodes: &[&str]) -> String {
+pub(crate) fn listed(nodes: &[&str]) -> String {
     match nodes {
         [first, second, others @ ..] if others.len() > 1 => format!("{first}, {second} and {} more", others.len()),
         _ => nodes.join(", "),

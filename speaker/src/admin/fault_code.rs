@@ -119,10 +119,12 @@ fault_codes! {
     ///
     /// Remedy: Check the node's route and firewall towards the API server, and the speaker's right to list endpoint slices.
     ApiServerUnreachable: Fault, 0, First(NodeFault);
-    /// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy, routes or firewall would not serve a client.
+    /// A [dry run](checks.md#the-dry-run) shows that a node's kube-proxy or firewall would not serve a client, or the node
+    /// [lacks routes](checks.md#routes) that others have.
     ///
-    /// Remedy: Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. If it is not routed, restore
-    /// the route. If it is dropped, find the rule with `nft list ruleset`, and [open the firewall](network.md#host-firewalls).
+    /// Remedy: Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. If routes are missing,
+    /// check the network plugin. If the packet is dropped, [open the firewall](network.md#host-firewalls) and wait a minute. If clients
+    /// are served and the rule is intended, restart the speaker.
     DryRunFailed: Fault, 0, First(NodeFault);
     /// A Node that should have a speaker has none.
     ///
@@ -217,7 +219,7 @@ fault_codes! {
     /// tunnel of Calico](calico.md#after-a-boot) is missing.
     ///
     /// Remedy: Run `ferrolb explain-route` with a pod's address for the cause, or `ferrolb bgp fib` for rejected routes. For a missing
-    /// tunnel, check the node's calico-node pod.
+    /// tunnel, check the node's calico-node pod. If ferrolb does not distribute the routes, check that node's network plugin.
     PodsUnreachable: Fault, 3, Each(PodsUnreachable);
     /// A BFD session is down although its BGP session is established.
     ///
@@ -285,9 +287,9 @@ fault_codes! {
     ///
     /// Remedy: Apply the remedy of that case, or use `nodeFailure.failEndpoints`.
     AvoidanceLimited: Remark, 10;
-    /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a filter drops them on all nodes.
+    /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a firewall drops them that [is not judged](checks.md#firewalls).
     ///
-    /// Remedy: Grant `NET_ADMIN`, or admit the [dry run's packets](checks.md#the-dry-run) in the firewall. With IPVS or eBPF, monitor the
+    /// Remedy: Grant `NET_ADMIN`, or admit the [dry run's packets](security.md#dry-runs) in the firewall. With IPVS or eBPF, monitor the
     /// Services from outside.
     ChecksLimited: Remark, 10;
     /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold

@@ -21,7 +21,6 @@ pub use self::bgp::{
     BfdSession, Bgp, BgpFamily, BgpListener, BgpMessage, BgpPeer, BgpRoute, BgpSession, BgpTables, Direction,
     KernelNextHop, KernelRoute, RouteExplanation, RoutePath,
 };
-pub use self::connections::Connections;
 pub use self::drain::Drain;
 pub use self::fault::Fault;
 pub use self::fault_code::{Definition, FaultCode, Sender, Severity};
@@ -36,6 +35,8 @@ pub use self::status::{
     Address, AddressStatus, Condition, ConfigurationProblem, InUse, Interface, Layer2, Member, ServiceStatus, Status,
 };
 pub use self::takeover::{Daemon, Takeover, TakeoverPeer, TakeoverRoute};
+pub use connections::Connections;
+pub(crate) use connections::listed;
 
 /// Path of the socket where `--admin-socket` is not set.
 pub const DEFAULT_PATH: &str = "/run/ferrolb/speaker.sock";

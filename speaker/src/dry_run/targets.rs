@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ferrolb_gossip::Scope;
 use ferrolb_netfilter::control_plane::Port;
-use ferrolb_netfilter::dry_run::Packet;
+use ferrolb_netfilter::dry_run::{Packet, Stage};
 use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
 use ipnet::IpNet;
 
+use crate::control_plane::NAME;
+
 /// Ports of one Service that are tried, the first ones.
 const PORTS: usize = 8;
-/// kube-proxy ignores a Service with this label (`LabelServiceProxyName` in `pkg/proxy/apis`).
-const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 const DISCARD_PORT: u16 = 9;
 
 /// The targets by their packets.
@@ -29,23 +30,41 @@ pub enum Target {
     Pods(IpNet),
 }
 
+impl Target {
+    pub(super) fn endpoints(&self) -> &[Endpoint] {
+        if let Self::Service(_, endpoints) = self { endpoints } else { &[] }
+    }
+
+    /// The Service and the port that the target's packet stands for; `None`: it is no client's.
+    pub(super) fn service_port(&self, packet: Packet) -> Option<(&ObjectKey, Scope)> {
+        let (service, address) = match self {
+            Self::Service(key, _) => (key, packet.destination),
+            Self::ApiServer(address) => (&*NAME, *address),
+            Self::Pods(_) => return None,
+        };
+        match packet.port {
+            Port::Tcp(port) => Some((service, Scope::Tcp(address, port))),
+            Port::Udp(port) => Some((service, Scope::Udp(address, port))),
+        }
+    }
+}
+
 /// The ports that kube-proxy on the node `me` should translate for any client.
 pub fn of_services(cluster: &Cluster, class: Option<&str>, me: &str) -> Targets {
     let mut targets = Targets::new();
     for (key, service) in cluster.services.iter() {
-        let is_open = service.is_ours(class) && !service.has_source_ranges && service.labels.get(OTHER_PROXY).is_none();
+        let is_open = service.is_ours(class) && !service.has_source_ranges;
         let Some(endpoints) = cluster.endpoints.get(key).filter(|_| is_open) else { continue };
 
         for &address in &service.ingress {
-            let serves = |endpoint: &Endpoint| {
+            let is_chosen = |endpoint: &&Endpoint| {
                 let is_near = service.traffic_policy == TrafficPolicy::Cluster || endpoint.node.as_deref() == Some(me);
-                is_near && endpoint.usable && !endpoint.terminating && endpoint.family == Some(Family::of(address))
+                is_near && !endpoint.terminating && endpoint.family == Some(Family::of(address))
             };
-            if endpoints.iter().any(serves) {
-                for port in service.ports.iter().filter_map(port).take(PORTS) {
-                    targets
-                        .insert(Packet::of_client(address, port), Target::Service(key.clone(), Arc::clone(endpoints)));
-                }
+            let ports = service.ports.iter().zip(service.port_names.iter());
+            let served = ports.filter(|(_, name)| endpoints.iter().filter(is_chosen).any(|it| it.serves(name)));
+            for port in served.filter_map(|(served, _)| port(served)).take(PORTS) {
+                targets.insert(Packet::of_client(address, port), Target::Service(key.clone(), Arc::clone(endpoints)));
             }
         }
     }
@@ -55,7 +74,12 @@ pub fn of_services(cluster: &Cluster, class: Option<&str>, me: &str) -> Targets 
 /// A packet between the last addresses of a podCIDR, which are the last that pods get.
 pub fn of_pods(network: IpNet) -> Option<(Packet, Target)> {
     let mut hosts = network.hosts().rev();
-    let packet = Packet { source: hosts.next()?, destination: hosts.next()?, port: Port::Tcp(DISCARD_PORT) };
+    let packet = Packet {
+        source: hosts.next()?,
+        destination: hosts.next()?,
+        port: Port::Tcp(DISCARD_PORT),
+        last_stage: Stage::Passed,
+    };
     Some((packet, Target::Pods(network)))
 }
 

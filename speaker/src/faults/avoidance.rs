@@ -6,9 +6,9 @@ use std::sync::Arc;
 use ferrolb_netfilter::table::Family;
 
 use crate::admin::{Fault, FaultCode};
+use crate::network::Obstacle;
 use crate::node::Node;
 use crate::plan::Avoidance;
-use crate::rings::Obstacle;
 
 /// The observations of the thread that avoids dead endpoints.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +28,11 @@ pub struct AvoidanceState {
 }
 
 pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>) {
+    if let Some(doubt @ Obstacle::PerhapsEbpf(_)) = &state.obstacle {
+        let message = format!("new connections may still reach a dead node's endpoints: {doubt}");
+        return faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", &node.snapshot().me, message));
+    }
+
     for (name, count) in state.avoidance.nodes() {
         let endpoints = if count == 1 { "its endpoint".to_owned() } else { format!("its {count} endpoints") };
         faults.push(Fault::new(

@@ -1,61 +1,117 @@
 //! The faults that the checks of nodes find. A node names the details; the others name the check, since that node may be out of reach.
 
-use ferrolb_gossip::{ImpairmentCause, Scope};
+use std::collections::{BTreeMap, BTreeSet};
+
+use ferrolb_fib::plan::Owner;
+use ferrolb_gossip::{ImpairmentCause, NodeName};
 use ferrolb_l2::CheckResult;
 
-use crate::admin::{Fault, FaultCode};
-use crate::dry_run::{FailedRun, Failure, Report};
+use crate::admin::{Fault, FaultCode, listed};
+use crate::dry_run::Report;
+use crate::network::Obstacle;
 use crate::node::{Node, Uplink};
-use crate::rings::Obstacle;
+use crate::plan::Evidence;
 
 pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
-    of_others(node, faults);
-
-    let mut add = |code, message| faults.push(Fault::new(code, "Node", &node.snapshot().me, message));
-    for uplink in node.uplinks() {
-        if let Some((code, message)) = of_link(node, &uplink) {
-            add(code, message);
-        }
-    }
-
-    let cause = ImpairmentCause::API_SERVER_UNREACHABLE;
-    if let Some(failure) = &node.checks().api_server_failure
-        && node.confirmed_failures().any(|found| found.cause == cause)
-    {
-        add(FaultCode::ApiServerUnreachable, format!("{cause}: {failure}"));
-    }
-
-    if let Some(report) = &node.checks().dry_runs {
-        of_dry_runs(node, report, add);
-    }
-}
-
-/// The checks that fail on other members, and not on all.
-fn of_others(node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
-    for name in snapshot.view.members.keys().filter(|name| **name != snapshot.me) {
-        for cause in snapshot.impairments(name).iter().filter(|found| found.is_confirmed).map(|found| found.cause) {
-            let code = match cause {
-                ImpairmentCause::LINK_DEAD | ImpairmentCause::GATEWAY_SILENT | ImpairmentCause::LINK_LOSSY => {
-                    FaultCode::LinkFailed
-                }
-                ImpairmentCause::DRY_RUN_FAILS => FaultCode::DryRunFailed,
-                ImpairmentCause::API_SERVER_UNREACHABLE => FaultCode::ApiServerUnreachable,
-                _ => continue,
-            };
-            if snapshot.is_checked(&snapshot.me, cause)
-                && snapshot.timers.impairments.iter().all(|own| own.cause != cause)
-            {
+    let me = &snapshot.me;
+    let are_routes_explained =
+        faults.iter().any(|it| matches!(it.code, FaultCode::PodsUnreachable | FaultCode::Waiting));
+    let mut own = BTreeSet::new();
+    for (cause, names) in failing_nodes(node) {
+        let Some((code, remedy)) = remedy(cause) else { continue };
+        if is_common(node, cause, names.len()) {
+            let names = listed(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
+            faults.push(Fault::new(
+                code,
+                "Cluster",
+                "nodes",
+                format!("each of {names} reports that {cause}; {remedy}"),
+            ));
+            continue;
+        }
+
+        for name in names {
+            if name != me {
                 faults.push(Fault::new(code, "Node", name, cause.to_string()));
+            } else if code == FaultCode::LinkFailed {
+                own.insert(cause);
+            } else if cause != ImpairmentCause::NO_POD_ROUTES || !are_routes_explained {
+                let details = details(node, cause).map(|text| text + "; ").unwrap_or_default();
+                faults.push(Fault::new(code, "Node", me, format!("{cause}: {details}{remedy}")));
             }
         }
     }
+
+    for uplink in node.uplinks() {
+        if let Some((code, message)) = of_link(node, &uplink, &own) {
+            faults.push(Fault::new(code, "Node", me, message));
+        }
+    }
+    if let Some(report) = &node.checks().dry_runs {
+        of_report(node, report, faults);
+    }
 }
 
-/// The gravest fault of a link.
+/// The members that fail each check by their own fault.
+fn failing_nodes(node: &Node) -> BTreeMap<ImpairmentCause, BTreeSet<&NodeName>> {
+    let snapshot = node.snapshot();
+    let mut failures: Vec<_> = node.confirmed_failures().map(|found| (&snapshot.me, found)).collect();
+    for name in snapshot.view.members.keys() {
+        failures.extend(snapshot.impairments(name).iter().map(|found| (name, *found)));
+    }
+
+    let mut failing = BTreeMap::<_, BTreeSet<_>>::new();
+    for (name, found) in failures.into_iter().filter(|(name, found)| snapshot.is_fault_of(name, found)) {
+        failing.entry(found.cause).or_default().insert(name);
+    }
+    failing
+}
+
+/// Whether a check that so many members fail is one fault of the cluster.
+fn is_common(node: &Node, cause: ImpairmentCause, failing: usize) -> bool {
+    let snapshot = node.snapshot();
+    let members = &snapshot.view.members;
+    if cause == ImpairmentCause::NOT_TRANSLATED {
+        let mut passes = members.keys().filter_map(|name| snapshot.passes(name)).flatten();
+        return failing > 1 && passes.all(|(passed, _)| *passed != cause);
+    }
+    Evidence::of(cause) != Evidence::Proof && failing > 1 && failing * 2 > members.len()
+}
+
+/// The code of a check and its remedy; `None`: it has a fault elsewhere.
+const fn remedy(cause: ImpairmentCause) -> Option<(FaultCode, &'static str)> {
+    use FaultCode::{ApiServerUnreachable, DryRunFailed, LinkFailed};
+    Some(match cause {
+        ImpairmentCause::LINK_DEAD => (LinkFailed, "check the cable, the switch port and the VLAN"),
+        ImpairmentCause::GATEWAY_SILENT => (LinkFailed, "check the router and the VLAN"),
+        ImpairmentCause::LINK_LOSSY => (LinkFailed, "check the cable and the switch port"),
+        ImpairmentCause::NO_PROXY => (DryRunFailed, "check the pod of kube-proxy"),
+        ImpairmentCause::NOT_TRANSLATED => (DryRunFailed, "restart kube-proxy, which is stuck or has lost its rules"),
+        ImpairmentCause::NO_POD_ROUTES => (DryRunFailed, "check the pod of the network plugin"),
+        ImpairmentCause::FILTERED => (DryRunFailed, "check the firewall, and that the conntrack table is not full"),
+        ImpairmentCause::NO_DEFAULT_ROUTE => (DryRunFailed, "restore the default route, which other nodes have"),
+        ImpairmentCause::API_SERVER_UNREACHABLE => (ApiServerUnreachable, "check the API server and the way to it"),
+        _ => return None,
+    })
+}
+
+fn details(node: &Node, cause: ImpairmentCause) -> Option<String> {
+    if cause == ImpairmentCause::API_SERVER_UNREACHABLE {
+        return node.checks().api_server_failure.clone();
+    }
+
+    let runs = node.checks().dry_runs.as_ref()?.failed_runs.iter().filter(|run| run.check().0 == cause);
+    let more = if runs.clone().count() > 1 { ", and other ports fail too" } else { "" };
+    let run = runs.min_by_key(|run| !node.snapshot().passes_somewhere(run.check()))?;
+    Some(format!("{run}{more}"))
+}
+
+/// The gravest fault of a link. `own` are the confirmed failures that most nodes do not share.
 fn of_link(
     node: &Node,
     Uplink { link, check, health, is_for_gossip, scopes }: &Uplink<'_>,
+    own: &BTreeSet<ImpairmentCause>,
 ) -> Option<(FaultCode, String)> {
     let name = &link.name;
     let is_dead = health.answers == CheckResult::Bad || *is_for_gossip && node.links().layer2().is_cut_off;
@@ -64,21 +120,12 @@ fn of_link(
     } else if is_dead {
         let witnesses = check.iter().flat_map(|check| check.gateway.iter().chain(&check.nodes));
         let witnesses = witnesses.map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        (
-            ImpairmentCause::LINK_DEAD,
-            format!("it has asked {witnesses} on {name}; check the cable, the switch port and the VLAN"),
-        )
+        (ImpairmentCause::LINK_DEAD, format!("it has asked {witnesses} on {name}"))
     } else if health.gateway == CheckResult::Bad && !scopes.is_empty() {
         let gateway = check.as_ref()?.gateway?;
-        (
-            ImpairmentCause::GATEWAY_SILENT,
-            format!("other nodes answer on {name}, but {gateway} does not; check the router and the VLAN"),
-        )
+        (ImpairmentCause::GATEWAY_SILENT, format!("other nodes answer on {name}, but {gateway} does not"))
     } else if health.losses == CheckResult::Bad {
-        (
-            ImpairmentCause::LINK_LOSSY,
-            format!("several neighbours miss requests on {name}; check the cable and the switch port"),
-        )
+        (ImpairmentCause::LINK_LOSSY, format!("several neighbours miss requests on {name}"))
     } else {
         let message = format!(
             "no neighbour on {name} receives packets of {} bytes; use one MTU for the node, its switch port and its neighbours",
@@ -86,41 +133,36 @@ fn of_link(
         );
         return health.drops_large_frames.then_some((FaultCode::MtuMismatch, message));
     };
-    Some((FaultCode::LinkFailed, format!("{cause}: {details}")))
+    let (code, remedy) = remedy(cause)?;
+    (is_dead || own.contains(&cause)).then(|| (code, format!("{cause}: {details}; {remedy}")))
 }
 
-fn of_dry_runs(node: &Node, report: &Report, mut add: impl FnMut(FaultCode, String)) {
-    let cause = ImpairmentCause::DRY_RUN_FAILS;
-    let confirmed = node.confirmed_failures().filter(|found| found.cause == cause);
-    let confirmed: Vec<Scope> = confirmed.map(|found| found.scope).collect();
-
+fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
+    let snapshot = node.snapshot();
+    let mut add = |code, message| faults.push(Fault::new(code, "Node", &snapshot.me, message));
+    let lacks_proxy = report.failures.iter().any(|(cause, _)| *cause == ImpairmentCause::NO_PROXY);
     match &report.obstacle {
-        Some(Obstacle::UnknownDataPlane) if !confirmed.is_empty() => {
-            add(FaultCode::DryRunFailed, format!("{cause}: kube-proxy has no rules on the node; check its pod"));
-        }
         // A plain host needs no kube-proxy.
-        Some(Obstacle::UnknownDataPlane) if !node.snapshot().cluster.authoritative => {}
+        Some(Obstacle::UnknownDataPlane) if lacks_proxy || !snapshot.cluster.authoritative => {}
         Some(obstacle) => add(FaultCode::ChecksLimited, format!("it makes no dry runs: {obstacle}")),
-        None => {}
-    }
-
-    let failed = report.failed.iter().filter(|run| confirmed.iter().any(|scope| scope.contains(run.address)));
-    let more = if failed.clone().count() > 1 { "; other addresses fail too" } else { "" };
-    let is_doubtful = |run: &&FailedRun| !run.has_passed && matches!(run.failure, Failure::Filtered(_));
-    match failed.min_by_key(is_doubtful) {
-        Some(run) if is_doubtful(&run) && !node.snapshot().passes_elsewhere(cause) => {
-            let hint = "if clients are served, a filter by source or interface is the cause";
-            add(
-                FaultCode::ChecksLimited,
-                format!("the dry run to {run} has never passed the firewall, and passes on no other node; {hint}"),
-            );
+        None if report.is_refused => {
+            let hint = "if clients are served, it admits them by source or interface";
+            add(FaultCode::ChecksLimited, format!("its firewall drops dry runs, and is not judged; {hint}"));
         }
-        Some(run) => add(FaultCode::DryRunFailed, format!("{cause}: a packet to {run} {}{more}", run.failure)),
         None => {}
     }
 
     for network in &report.filtered_pods {
         let remedy = "accept the pods' traffic in its FORWARD chain, as docs/network.md shows";
         add(FaultCode::PodNetwork, format!("the firewall drops packets to the pods in {network}; {remedy}"));
+    }
+
+    // ferrolb knows the causes for its own routes. The pods of a node in another subnet may be known to the router.
+    for name in report.unrouted_nodes.iter().filter(|_| node.plan().kernel.owner != Owner::Ferrolb) {
+        let member = snapshot.view.members.get(&**name);
+        if member.is_some_and(|member| node.links().all().to_neighbour(member.addr.ip()).is_some()) {
+            let message = "the route to its pods is missing; check the pod of its network plugin";
+            faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", name, message));
+        }
     }
 }

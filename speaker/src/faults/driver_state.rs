@@ -9,8 +9,9 @@ use ferrolb_fib::plan::Owner;
 
 use super::AvoidanceState;
 use crate::admin::Bgp;
+use crate::network::Obstacle;
 use crate::plan::{NodePlan, PodNetworkPlan};
-use crate::rings::{self, Obstacle};
+use crate::rings;
 
 /// The observations of one moment. Errors are texts with their causes.
 #[derive(Debug, Default)]

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
-use ferrolb_config::PeerEndpoint;
 use ferrolb_fib::links::Link;
 use ferrolb_fib::numbers::{LOOP_TABLE, TUNNEL_TABLES};
 use ferrolb_fib::plan::Owner;
@@ -18,9 +17,9 @@ use super::control_plane;
 use super::driver_state::{DriverState, Feature, Sysctls};
 use super::return_path::ReturnRoutes;
 use crate::admin::{Connections, Fault, FaultCode};
+use crate::network::Obstacle;
 use crate::node::{Node, Uplink};
 use crate::plan::PodNetworkPlan;
-use crate::rings::Obstacle;
 
 /// `EOPNOTSUPP` and `EAFNOSUPPORT`: the kernel has no IPv6.
 const NO_IPV6: [i32; 2] = [95, 97];
@@ -169,7 +168,7 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
 
     warnings.retain(|warning| {
         let Some(link) = links.by_name(&warning.interface) else { return false };
-        let leads_to_router = has_bgp && has_router(node, link);
+        let leads_to_router = has_bgp && node.network().uplinks.to_peers.contains(&link.index);
         let has_default_route = node.snapshot().links.gateways.iter().any(|gateway| link.is_on_link(*gateway));
         match warning.kind {
             SysctlKind::Forwarding => {
@@ -203,13 +202,6 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
 fn may_arrive(node: &Node, link: &Link, address: IpAddr) -> bool {
     let is_known = node.snapshot().links.subnets.iter().any(|(_, subnet)| subnet.contains(&address));
     !is_known || link.is_on_link(address) || link.subnets().next().is_none()
-}
-
-fn has_router(node: &Node, link: &Link) -> bool {
-    node.plan().bgp.sessions.values().any(|session| match &session.peer.endpoint {
-        PeerEndpoint::Address(address) => link.is_on_link(*address),
-        PeerEndpoint::Interface(name) => *name == link.name,
-    })
 }
 
 fn refused_table(table: &str, error: &str) -> String {

@@ -41,9 +41,9 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     configuration::check(node, &mut faults);
     kernel::check(node, drivers, &mut faults);
     avoidance::check(node, &drivers.avoidance, &mut faults);
-    checks::check(node, &mut faults);
     pods::check(node, drivers, &mut faults);
     sessions::check(node, drivers, &mut faults);
+    checks::check(node, &mut faults);
     control_plane::check(node, drivers, &mut faults);
 
     // A speaker that is not ready does not know the other members, nor what they announce.

@@ -10,31 +10,23 @@ use std::sync::Arc;
 
 use ferrolb_config::Interfaces;
 use ferrolb_fib::links::Link;
-use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
+use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, Scope};
 use ferrolb_l2::{CheckResult, CheckedLink, Checks, LinkHealth, Yielding};
 
 use super::hold_down::HoldDown;
-use super::uplinks::{Uplinks, own_addresses};
+use super::witnesses::{self, own_addresses};
 use super::{Node, Observation, Output};
 use crate::dry_run;
+use crate::network::Network;
 use crate::plan::{CheckMode, LinkState, Strategy, l2_peers};
-use crate::rings::Obstacle;
 
-/// The checks that `--checks` governs.
-const ALL: [ImpairmentCause; 7] = [
-    ImpairmentCause::FORWARDING_OFF,
-    ImpairmentCause::LINK_DEAD,
-    ImpairmentCause::DRY_RUN_FAILS,
-    ImpairmentCause::REVERSE_PATH,
-    ImpairmentCause::GATEWAY_SILENT,
-    ImpairmentCause::LINK_LOSSY,
-    ImpairmentCause::API_SERVER_UNREACHABLE,
-];
+/// The checks that always have a result.
+const CERTAIN: [ImpairmentCause; 3] =
+    [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::REVERSE_PATH, ImpairmentCause::API_SERVER_UNREACHABLE];
 
 /// What is checked, and the last results other than those of links.
 #[derive(Debug, Default)]
 pub(crate) struct LocalChecks {
-    uplinks: Uplinks,
     /// The last order to the announcer.
     spec: Checks,
     other_speakers: u32,
@@ -87,10 +79,10 @@ impl Node {
     pub(crate) fn uplinks(&self) -> Vec<Uplink<'_>> {
         let links = self.links.all();
         let mut uplinks = Vec::new();
-        for (index, scopes) in &self.checks.uplinks.scopes {
+        for (index, scopes) in &self.network.uplinks.scopes {
             let Some(link) = links.get(*index) else { continue };
             let check = self.checks.spec.links.get(index);
-            let is_for_gossip = self.checks.uplinks.gossip == Some(*index);
+            let is_for_gossip = self.network.uplinks.gossip == Some(*index);
             let mut health = check.and(self.links.layer2().links.get(index).copied()).unwrap_or_default();
 
             // Linux keeps the routes of a link without carrier. Another interface in its subnet would announce, and no reply would leave.
@@ -111,11 +103,11 @@ impl Node {
 
     /// Finds the uplinks again, after a change of the links or of the configuration.
     pub(super) fn follow_uplinks(&mut self) {
-        self.checks.uplinks = Uplinks::new(&self.snapshot, self.links.all(), &self.links.gateways);
+        self.network = Arc::new(Network::new(&self.snapshot, &self.links.host, &self.network));
 
         let advertisements = self.snapshot.config.iter().flat_map(|config| &config.l2_advertisements);
         let is_needed = |link: &Link| {
-            self.checks.uplinks.scopes.contains_key(&link.index)
+            self.network.uplinks.scopes.contains_key(&link.index)
                 || advertisements
                     .clone()
                     .any(|ad| matches!(&ad.interfaces, Interfaces::Named(names) if names.contains(&link.name)))
@@ -128,7 +120,7 @@ impl Node {
     /// Chooses the witnesses again. Returns whether anything has changed.
     pub(super) fn follow_witnesses(&mut self) -> bool {
         let snapshot = &self.snapshot;
-        let LocalChecks { uplinks, other_speakers, .. } = &self.checks;
+        let uplinks = &self.network.uplinks;
         let has_unknown_nodes =
             snapshot.view.departures.is_empty() && snapshot.view.members.len() * 2 <= snapshot.cluster.nodes.len();
         let mut spec = Checks { has_unknown_nodes, ..Checks::default() };
@@ -136,13 +128,13 @@ impl Node {
         if snapshot.options.checks != CheckMode::Off {
             let links = self.links.all();
             for interface in self.links.usable().filter(|interface| uplinks.scopes.contains_key(&interface.index)) {
-                let check = links.get(interface.index).and_then(|link| uplinks.check(link, snapshot));
+                let check = links.get(interface.index).and_then(|link| witnesses::check(uplinks, link, snapshot));
                 spec.links.extend(check.map(|check| (interface.index, check)));
             }
             spec.gossip_link = uplinks.gossip;
             spec.lacks_carrier = snapshot.view.members.len() <= 1
                 && uplinks.gossip.and_then(|index| links.get(index)).is_some_and(|link| !link.carrier);
-            spec.other_speakers = *other_speakers;
+            spec.other_speakers = self.checks.other_speakers;
             spec.yielding = self.yielding();
         }
 
@@ -167,7 +159,11 @@ impl Node {
         let is_alone = snapshot.view.members.len() <= 1 && snapshot.options.strategy == Strategy::Balanced;
         if !snapshot.options.checks.is_move() {
             Yielding::Never
-        } else if is_alone && self.confirmed_failures().any(|failure| failure.cause == ImpairmentCause::DRY_RUN_FAILS) {
+        } else if is_alone
+            && self
+                .confirmed_failures()
+                .any(|failure| failure.scope.is_port() && snapshot.is_fault_of(&snapshot.me, &failure))
+        {
             Yielding::Always
         } else {
             Yielding::IfCutOff
@@ -181,7 +177,7 @@ impl Node {
         failed.extend(&checks.failed_settings);
 
         let uplinks = self.uplinks();
-        state.unchecked = link_results(&uplinks, failed);
+        state.passes = link_results(&uplinks, failed);
         state.witness_addresses = uplinks.iter().flat_map(|uplink| own_addresses(uplink.link, snapshot)).collect();
 
         if checks.api_server_failure.is_some() {
@@ -192,16 +188,19 @@ impl Node {
             });
         }
 
-        let report = checks.dry_runs.as_deref();
-        failed.extend(report.into_iter().flat_map(dry_run::Report::failed_checks));
-        state.lacks_proxy = report.is_some_and(|report| report.obstacle == Some(Obstacle::UnknownDataPlane));
-        if report.is_none_or(|report| report.obstacle.is_some() || report.is_incomplete) {
-            state.unchecked.insert(ImpairmentCause::DRY_RUN_FAILS);
+        if let Some(report) = &checks.dry_runs {
+            for &(cause, scope) in &report.failures {
+                // A port counts only once another member has answered. By then this node may have clients to keep.
+                failed.insert(Impairment { cause, scope, is_confirmed: report.is_first && !scope.is_port() });
+            }
+            state.passes.extend(&report.passes);
+            state.pod_routes.clone_from(&report.pod_routes);
+        }
+        if snapshot.options.checks != CheckMode::Off {
+            state.passes.extend(CERTAIN.map(|cause| (cause, Scope::All)));
         }
 
-        if !snapshot.options.checks.is_move() {
-            state.unchecked.extend(ALL);
-        } else if snapshot.options.strategy == Strategy::Balanced {
+        if snapshot.options.checks.is_move() && snapshot.options.strategy == Strategy::Balanced {
             state.is_isolated = self.links.layer2().is_cut_off && snapshot.expects_members();
         }
 
@@ -215,13 +214,13 @@ impl Node {
     }
 }
 
-/// Adds the failed checks of links, and returns those that are not known to pass. Their driver has confirmed the failures.
-fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<ImpairmentCause> {
+/// Adds the failed checks of links, and returns those that pass on all other links.
+fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<Check> {
     let all = [Scope::All].into();
-    let mut unchecked = BTreeSet::new();
+    let mut passes = BTreeSet::new();
     for cause in [ImpairmentCause::LINK_DEAD, ImpairmentCause::GATEWAY_SILENT, ImpairmentCause::LINK_LOSSY] {
         let mut results = Vec::new();
-        for Uplink { check, health, is_for_gossip, scopes, .. } in uplinks {
+        for Uplink { link, check, health, is_for_gossip, scopes } in uplinks {
             // The link to the other nodes carries the traffic of every address to the pods.
             let with_pods = if *is_for_gossip { &all } else { *scopes };
             let (result, scopes, is_asked) = match cause {
@@ -233,14 +232,14 @@ fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BT
             };
 
             if result == CheckResult::Bad {
-                failed.extend(scopes.iter().map(|&scope| Impairment { cause, scope, is_confirmed: true }));
+                failed.extend(scopes.iter().map(|&scope| Impairment { cause, scope, is_confirmed: !link.carrier }));
             } else if is_asked && !scopes.is_empty() {
                 results.push(result);
             }
         }
-        if results.is_empty() || results.contains(&CheckResult::Unknown) {
-            unchecked.insert(cause);
+        if !results.is_empty() && !results.contains(&CheckResult::Unknown) {
+            passes.insert((cause, Scope::All));
         }
     }
-    unchecked
+    passes
 }

@@ -12,22 +12,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
+use ferrolb_gossip::{Facts, Impairment, ImpairmentCause};
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
-use crate::plan::Snapshot;
+use crate::plan::{Snapshot, confirm_after};
 
-/// Time for which a check fails until the impairment is confirmed.
-const CONFIRM_AFTER: Duration = Duration::from_secs(5);
-/// The same time for the dry run and the API server, which take some seconds to fail.
-const CONFIRM_SLOW_CHECK_AFTER: Duration = Duration::from_secs(4);
 /// Time for which a check passes until the impairment ends; doubles with each confirmed relapse.
 const INITIAL_HOLD: Duration = Duration::from_secs(10);
 const MAX_HOLD: Duration = Duration::from_secs(600);
 /// The same time for an API server. It does not grow: an upgrade restarts the servers in turn, and each needs a successor.
 const API_SERVER_HOLD: Duration = Duration::from_secs(3);
-/// The same time for a node whose kube-proxy has started after its speaker.
+/// The same time for a node whose kube-proxy or network plugin has started after its speaker.
 const BOOT_HOLD: Duration = Duration::from_secs(2);
 /// Time from the end of an impairment after which a failure is no relapse.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
@@ -50,10 +46,10 @@ struct CheckHistory {
     /// many checks, and none of them counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     is_own: Option<bool>,
-    /// Whether the dry run has not passed since the speaker's start.
+    /// Whether the check has not passed since the speaker's start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_booting: bool,
-    /// Whether the failure is only reported.
+    /// Whether the failure is only reported. The other members never see it confirmed, and still compare their results with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_passive: bool,
 }
@@ -69,24 +65,23 @@ impl HoldDown {
     pub(super) fn update(&mut self, now: Time, snapshot: &Snapshot) {
         let mut failures: Vec<Impairment> = snapshot.links.failed_checks.iter().flatten().copied().collect();
         failures.retain(|failure| harms_clients(snapshot, failure));
-        // Where other nodes have kube-proxy, this one needs it too.
-        let cause = ImpairmentCause::DRY_RUN_FAILS;
-        if snapshot.links.lacks_proxy && snapshot.passes_elsewhere(cause) {
-            failures.push(Impairment { cause, scope: Scope::All, is_confirmed: true });
-        }
 
         self.0.retain(|check| check.fails || now < check.deadline + FORGET_AFTER);
         for failure in &failures {
             if !self.0.iter().any(|check| check.is_of(failure)) {
                 // A speaker that starts has no clients to keep, and should attract none.
-                let deadline = if snapshot.is_ready() { now + confirm_after(failure.cause) } else { now };
+                let deadline = if snapshot.is_ready() || failure.scope.is_port() {
+                    now + confirm_after(failure.cause)
+                } else {
+                    now
+                };
                 self.0.push(CheckHistory {
                     impairment: *failure,
                     fails: true,
                     deadline,
                     recoveries: 0,
                     is_own: None,
-                    is_booting: failure.cause == cause && failure.is_confirmed,
+                    is_booting: (failure.is_confirmed || failure.scope.is_port()) && now.elapsed() < INITIAL_HOLD,
                     is_passive: !snapshot.options.checks.is_move()
                         && failure.cause != ImpairmentCause::API_SERVER_NOT_READY,
                 });
@@ -101,18 +96,20 @@ impl HoldDown {
 
             if check.fails && snapshot.view.members.len() <= 1 {
                 check.is_own = Some(false);
-            } else if check.impairment.is_confirmed && snapshot.passes_elsewhere(check.impairment.cause) {
+            } else if check.impairment.is_confirmed && snapshot.passes_somewhere(check.impairment.check()) {
                 check.is_own.get_or_insert(true);
             }
         }
     }
 
     pub(super) fn impairments(&self, now: Time) -> BTreeSet<Impairment> {
-        let current = self.0.iter().filter(|check| !check.is_passive && (check.fails || now < check.deadline));
-        let mut impairments: Vec<Impairment> = current.map(|check| check.impairment).collect();
+        let mut impairments = Vec::new();
+        for CheckHistory { impairment, is_passive, .. } in self.0.iter().filter(|it| it.fails || now < it.deadline) {
+            impairments.push(Impairment { is_confirmed: impairment.is_confirmed && !is_passive, ..*impairment });
+        }
 
         // The other members learn only so many, and have to rank this node as it does itself.
-        impairments.sort_by_key(|impairment| (!impairment.is_confirmed, prefix_len(impairment.scope)));
+        impairments.sort_by_key(|impairment| (impairment.scope.is_port(), !impairment.is_confirmed));
         impairments.into_iter().take(Facts::MAX_IMPAIRMENTS).collect()
     }
 
@@ -123,20 +120,6 @@ impl HoldDown {
 
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Time> {
         self.0.iter().map(|check| check.deadline)
-    }
-}
-
-const fn confirm_after(cause: ImpairmentCause) -> Duration {
-    match cause {
-        ImpairmentCause::DRY_RUN_FAILS | ImpairmentCause::API_SERVER_UNREACHABLE => CONFIRM_SLOW_CHECK_AFTER,
-        _ => CONFIRM_AFTER,
-    }
-}
-
-fn prefix_len(scope: Scope) -> u8 {
-    match scope {
-        Scope::All => 0,
-        Scope::Prefix(prefix) => prefix.prefix_len(),
     }
 }
 
@@ -183,7 +166,10 @@ impl CheckHistory {
         };
         self.fails = false;
         self.deadline = now + hold;
-        self.recoveries = self.recoveries.saturating_add((self.is_own.take() == Some(true) && !self.is_booting).into());
+        let was_own_fault = self.is_own.take() == Some(true);
+        if was_own_fault && !self.is_booting {
+            self.recoveries = self.recoveries.saturating_add(1);
+        }
 
         self.is_booting = false;
         self.impairment.is_confirmed = false;

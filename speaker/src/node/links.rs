@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use ferrolb_fib::links::{Link, Links};
-use ferrolb_fib::routes::{Gateway, OtherRoute};
+use ferrolb_fib::routes::OtherRoute;
 use ferrolb_gossip::{Impairment, ImpairmentCause, NodeName, Scope};
 use ferrolb_l2::driver::ObservedState as Layer2Status;
 use ferrolb_l2::{IPVS_DEVICE, Interface, MacAddr, SysctlKind};
@@ -15,19 +15,16 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
 use crate::control_plane::{CONFLICTING_HOST, LocalState, NOT_READY};
-use crate::excluded_interfaces::ExcludedInterfaces;
+use crate::network::HostLinks;
 use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
 
 /// The observed state of the links of this node.
 #[derive(Debug)]
 pub struct LocalLinks {
-    /// The interfaces that do not announce.
-    pub(super) excluded: ExcludedInterfaces,
+    pub(super) host: HostLinks,
     /// The gossip address.
     pub(super) address: SocketAddr,
-    links: Arc<Links>,
     interfaces: Vec<NodeInterface>,
-    pub(super) gateways: Arc<Vec<Gateway>>,
     other_routes: Arc<BTreeSet<OtherRoute>>,
     pub(super) other_sockets: BTreeSet<OtherSocket>,
     /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
@@ -50,11 +47,9 @@ pub struct LocalLinks {
 impl Default for LocalLinks {
     fn default() -> Self {
         Self {
-            excluded: ExcludedInterfaces::default(),
+            host: HostLinks::default(),
             address: (Ipv4Addr::UNSPECIFIED, 0).into(),
-            links: Arc::default(),
             interfaces: Vec::new(),
-            gateways: Arc::default(),
             other_routes: Arc::default(),
             other_sockets: BTreeSet::new(),
             felix_rules: None,
@@ -74,8 +69,10 @@ impl LocalLinks {
     /// Applies an observation. Returns whether it concerns links.
     pub(super) fn observe(&mut self, observation: &Observation) -> bool {
         match observation {
-            Observation::Links(links) => self.links = Arc::clone(links),
-            Observation::Gateways(gateways) => self.gateways = Arc::clone(gateways),
+            Observation::Links(links) => self.host.links = Arc::clone(links),
+            Observation::Gateways(gateways) => self.host.gateways = Arc::clone(gateways),
+            Observation::LinksToPeers(links) if *links == self.host.to_distant_peers => return false,
+            Observation::LinksToPeers(links) => self.host.to_distant_peers.clone_from(links),
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
             Observation::OtherSockets(_) => {}
             Observation::FelixRules(seen) => self.felix_rules = Some(*seen),
@@ -107,7 +104,7 @@ impl LocalLinks {
     /// Selects the interfaces that can announce, with the bridges of containers that are needed. Returns whether they have changed.
     pub(super) fn select_interfaces(&mut self, is_needed: impl Fn(&Link) -> bool) -> bool {
         let before: Vec<Interface> = self.usable().cloned().collect();
-        self.interfaces = interfaces::interfaces(&self.links, &self.excluded, is_needed);
+        self.interfaces = interfaces::interfaces(&self.host.links, &self.host.excluded, is_needed);
         self.usable().ne(&before)
     }
 
@@ -119,7 +116,7 @@ impl LocalLinks {
         let works = |interface: &&Interface| {
             !self.hangs && status(interface).is_some_and(|status| status.open && status.error.is_none())
         };
-        let known = !self.links.is_empty() && self.usable().all(tried);
+        let known = !self.host.links.is_empty() && self.usable().all(tried);
         let working = self.usable().filter(works).map(|interface| interface.name.clone()).collect();
         LinkState {
             interfaces: (known || before.interfaces.is_some()).then_some(working),
@@ -161,7 +158,7 @@ impl LocalLinks {
 
     fn local_addresses(&self) -> BTreeSet<IpAddr> {
         // IPVS has the addresses of all Services on its device, but the replies of pods are forwarded.
-        let links = self.links.iter().filter(|link| link.name != IPVS_DEVICE);
+        let links = self.host.links.iter().filter(|link| link.name != IPVS_DEVICE);
         let addresses = links.flat_map(|link| &link.addresses).map(IpNet::addr);
         addresses
             .filter(|address| self.forwarding_off.contains(&Family::of(*address)) && !is_link_local(*address))
@@ -169,12 +166,12 @@ impl LocalLinks {
     }
 
     fn missing_tunnels(&self) -> BTreeSet<String> {
-        if self.felix_rules.is_none() || self.links.is_empty() {
+        if self.felix_rules.is_none() || self.host.links.is_empty() {
             return BTreeSet::new();
         }
 
         // The module ipip creates tunl0 by itself, but leaves it down.
-        let missing = TUNNELS.into_iter().filter(|name| self.links.by_name(name).is_none_or(|link| !link.up));
+        let missing = TUNNELS.into_iter().filter(|name| self.host.links.by_name(name).is_none_or(|link| !link.up));
         missing.map(str::to_owned).collect()
     }
 
@@ -184,7 +181,7 @@ impl LocalLinks {
 
     fn subnets(&self) -> BTreeSet<(String, IpNet)> {
         let mut subnets = BTreeSet::new();
-        for link in self.usable().filter_map(|interface| self.links.get(interface.index)) {
+        for link in self.usable().filter_map(|interface| self.host.links.get(interface.index)) {
             subnets.extend(link.on_link().into_keys().map(|subnet| (link.name.clone(), subnet)));
         }
         subnets
@@ -193,7 +190,7 @@ impl LocalLinks {
     /// The networks of the links outside of VRFs. Link-local and single addresses are left out: they come and go with pods and Services.
     fn connected_networks(&self) -> BTreeSet<IpNet> {
         let mut networks = BTreeSet::new();
-        for link in self.links.iter().filter(|link| !link.loopback && self.links.vrf_of(link).is_none()) {
+        for link in self.host.links.iter().filter(|link| !link.loopback && self.host.links.vrf_of(link).is_none()) {
             networks.extend(link.subnets());
             for network in &link.addresses {
                 if network.prefix_len() < network.max_prefix_len() && !is_link_local(network.addr()) {
@@ -206,7 +203,7 @@ impl LocalLinks {
 
     /// The default gateways. One that is an address of this node is left out: Cilium has such a route to its proxy.
     fn global_gateways(&self) -> BTreeSet<IpAddr> {
-        let addresses = self.gateways.iter().map(|gateway| gateway.address);
+        let addresses = self.host.gateways.iter().map(|gateway| gateway.address);
         addresses.filter(|address| !is_link_local(*address) && self.is_gone(*address)).collect()
     }
 
@@ -223,14 +220,14 @@ impl LocalLinks {
 
     /// The kernel's links, with their addresses.
     pub fn all(&self) -> &Links {
-        &self.links
+        &self.host.links
     }
 
     /// The interfaces that could announce, by the index of their VRF; `None`: the default VRF.
     pub fn usable_by_vrf(&self) -> BTreeMap<Option<u32>, Vec<Interface>> {
         let mut by_vrf = BTreeMap::<_, Vec<_>>::new();
         for interface in self.usable() {
-            let vrf = self.links.get(interface.index).and_then(|link| self.links.vrf_of(link));
+            let vrf = self.host.links.get(interface.index).and_then(|link| self.host.links.vrf_of(link));
             by_vrf.entry(vrf.map(|vrf| vrf.index)).or_default().push(interface.clone());
         }
         by_vrf
@@ -260,12 +257,12 @@ impl LocalLinks {
 
     /// Whether an address is on no link of this node. False while the links are not known.
     pub fn is_gone(&self, address: IpAddr) -> bool {
-        interfaces::is_gone(&self.links, address)
+        interfaces::is_gone(&self.host.links, address)
     }
 
     /// The networks of this node, from which the controller detects addresses that would be unreachable.
     pub(super) fn network(&self) -> NodeNetwork {
-        let mut network = interfaces::network(&self.links, &self.interfaces, &self.gateways);
+        let mut network = interfaces::network(&self.host.links, &self.interfaces, &self.host.gateways);
         network.addresses.extend(self.control_plane_addresses().into_iter().map(IpNet::from));
         network
     }
@@ -275,7 +272,7 @@ impl LocalLinks {
         let route = |route: &OtherRoute| {
             let OtherRoute { prefix, interface, metric, connected } = *route;
             let origin = if connected { ForeignOrigin::Connected } else { ForeignOrigin::Kernel { metric } };
-            Some(ForeignRoute { prefix, interface: self.links.get(interface)?.name.clone(), origin })
+            Some(ForeignRoute { prefix, interface: self.host.links.get(interface)?.name.clone(), origin })
         };
         self.other_routes.iter().filter_map(route).collect()
     }

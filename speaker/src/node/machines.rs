@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::NodeName;
 
 use super::{Node, Phase};
+use crate::network::is_outnumbered;
 use crate::plan::Avoidance;
 use crate::reachability::{MachineState, Outage, Probe, ProbeResult, Prober};
 
@@ -110,7 +111,7 @@ impl Node {
         object.is_none_or(|object| object.addresses().any(|own| own == address))
     }
 
-    /// Whether the members outnumber the missing nodes. A node does not count if it answers, or if Kubernetes too has given it up.
+    /// Whether the members outnumber the missing nodes. A node does not count if it answers.
     fn has_majority(&self) -> bool {
         let view = &self.snapshot.view;
         let mut missing: BTreeSet<&NodeName> = view.lost.keys().collect();
@@ -118,8 +119,7 @@ impl Node {
         missing.retain(|name| {
             !matches!(self.prober.state(name.as_str()), MachineState::Member | MachineState::WithoutSpeaker)
         });
-        missing.retain(|name| self.snapshot.node(name).is_some_and(|node| node.ready != Some(false)));
-        view.members.len() > missing.len()
+        !is_outnumbered(view, &self.snapshot.cluster, missing.into_iter())
     }
 
     /// The node of each usable endpoint that would be avoided.

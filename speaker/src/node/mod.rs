@@ -5,6 +5,7 @@ mod checkpoint;
 mod checks;
 mod conflicts;
 mod disputes;
+mod facts;
 mod hand_over;
 mod hold_down;
 mod interfaces;
@@ -21,8 +22,8 @@ mod sessions;
 mod subnets;
 mod time;
 mod timers;
-mod uplinks;
 mod without_route;
+mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -38,10 +39,8 @@ use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
 
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
-use crate::plan::{
-    Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, appears_draining, awaits_felix, l2_peers,
-    replan,
-};
+use crate::network::Network;
+use crate::plan::{Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
 use crate::reachability::Prober;
 pub use checkpoint::Checkpoint;
 use checks::LocalChecks;
@@ -147,6 +146,7 @@ pub struct Node {
     /// The boot stamp of this node at the last decision.
     boot: Option<u64>,
     links: LocalLinks,
+    network: Arc<Network>,
     checks: LocalChecks,
     sessions: Sessions,
     kernel: KernelRoutes,
@@ -196,7 +196,7 @@ impl Node {
     /// Sets the interfaces that do not announce.
     #[must_use]
     pub(crate) fn with_excluded_interfaces(mut self, excluded: ExcludedInterfaces) -> Self {
-        self.links.excluded = excluded;
+        self.links.host.excluded = excluded;
         self
     }
 
@@ -214,6 +214,7 @@ impl Node {
 
         Self {
             links,
+            network: Arc::default(),
             sessions: Sessions::new(snapshot.me.as_str()),
             checks: LocalChecks::default(),
             kernel: KernelRoutes::default(),
@@ -351,6 +352,11 @@ impl Node {
     /// The links of this node.
     pub const fn links(&self) -> &LocalLinks {
         &self.links
+    }
+
+    /// The network of this node.
+    pub const fn network(&self) -> &Arc<Network> {
+        &self.network
     }
 
     /// Kernel settings that prevent or misdirect traffic.
@@ -559,35 +565,5 @@ impl Node {
     fn request_confirmation(&mut self) {
         self.requests = self.requests.max(self.snapshot.view.confirmed) + 1;
         self.outputs.push_back(Output::Gossip(gossip::Input::Confirm(self.requests)));
-    }
-
-    /// Sends gossip the connectivity of this node and its facts for the other members, if they have changed.
-    fn publish(&mut self) {
-        let connected = self.snapshot.links.is_connected();
-        if self.connected.replace(connected) != Some(connected) {
-            self.outputs.push_back(Output::Gossip(gossip::Input::Network { up: connected }));
-        }
-        let Some(interfaces) = self.snapshot.links.with_macs() else { return };
-        let facts = Facts {
-            interfaces,
-            // Speakers of every version rank a draining node last for layer 2.
-            draining: self.snapshot.is_drained()
-                || awaits_felix(&self.snapshot)
-                || appears_draining(&self.snapshot, &self.snapshot.me),
-            impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
-            unchecked: self.snapshot.links.unchecked.clone(),
-            addresses: self.snapshot.links.witness_addresses.clone(),
-            in_use: self.snapshot.links.in_use.clone(),
-            control_plane: self.snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).copied().collect(),
-            established: self.established.clone(),
-            mesh: self.mesh_state(),
-            ring: self.ring.clone(),
-            subnets: self.timers.as_ref().map(|timers| timers.subnets.published(&self.snapshot)),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-        };
-        if self.facts.as_ref() != Some(&facts) {
-            self.facts = Some(facts.clone());
-            self.outputs.push_back(Output::Gossip(gossip::Input::Publish(facts)));
-        }
     }
 }

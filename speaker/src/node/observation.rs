@@ -31,6 +31,8 @@ pub enum Observation {
     Links(Arc<Links>),
     /// The default gateways of this node.
     Gateways(Arc<Vec<Gateway>>),
+    /// The indexes of the links by which the kernel reaches BGP peers outside its subnets.
+    LinksToPeers(BTreeSet<u32>),
     /// The kernel routes that ferrolb did not install.
     OtherRoutes(Arc<BTreeSet<OtherRoute>>),
     /// The sockets of other processes on BGP ports.
@@ -94,7 +96,13 @@ impl Node {
             self.observe_other_sockets(now, sockets);
         }
         if self.links.observe(&observation) || self.checks.observe(&observation) {
-            if matches!(observation, Observation::Links(_) | Observation::Gateways(_) | Observation::OtherSpeakers(_)) {
+            if matches!(
+                observation,
+                Observation::Links(_)
+                    | Observation::Gateways(_)
+                    | Observation::LinksToPeers(_)
+                    | Observation::OtherSpeakers(_)
+            ) {
                 self.follow_uplinks();
                 self.follow_witnesses();
             }
@@ -194,6 +202,7 @@ impl Node {
             Observation::SessionStatuses(statuses) => reports.sessions(now, statuses),
             Observation::Unwritten(unwritten) => reports.unwritten(now, unwritten),
             Observation::OtherRoutes(_)
+            | Observation::LinksToPeers(_)
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)

@@ -186,6 +186,7 @@ impl Timers {
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
             disputed: self.disputes.waiting(now),
+            draining: self.withdrawals.keys().cloned().collect(),
             withdrawn: self
                 .withdrawals
                 .iter()

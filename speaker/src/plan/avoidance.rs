@@ -1,4 +1,6 @@
 //! The endpoints that connections avoid or give up, from the outages of their nodes.
+//!
+//! Each Service is judged by its own EndpointSlices, since those of another may name any address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,6 +19,12 @@ pub struct Avoidance {
     pub endpoints: BTreeMap<IpAddr, (NodeName, Outage)>,
     /// Those that new connections avoid: their Service has another.
     pub avoided: BTreeSet<IpAddr>,
+    /// The exceptions: the address of a Service, and an avoided endpoint that lives by its slices, or is all that it has.
+    pub spared: BTreeSet<(IpAddr, IpAddr)>,
+    /// The endpoints of each Service, with their nodes.
+    pub by_service: BTreeMap<ObjectKey, BTreeMap<IpAddr, NodeName>>,
+    /// The connections that have another endpoint to go to, by destination (`None`: any) and endpoint.
+    replaceable: BTreeSet<(Option<IpAddr>, IpAddr)>,
     /// The addresses of their Services; `None`: connections to any address are concerned.
     pub addresses: Option<BTreeSet<IpAddr>>,
 }
@@ -32,30 +40,41 @@ impl Avoidance {
             return avoidance;
         }
 
-        let affected = addresses_with_outage(cluster, outages, before);
-        let outage_of = |endpoint: &Endpoint| affected.get_key_value(&endpoint.address?);
-        let mut addresses = before.addresses.clone().unwrap_or_default();
-        for (_, service, endpoints) in Self::services(options, cluster) {
-            let living = endpoints.iter().filter(|endpoint| endpoint.usable && outage_of(endpoint).is_none());
-            let families: BTreeSet<Family> = living.filter_map(|endpoint| endpoint.family).collect();
+        let is_for_all = options.avoid_endpoints == AvoidanceScope::All;
+        let mut addresses = BTreeSet::new();
+        for (key, service, endpoints) in Self::services(options, cluster) {
+            let dead = dead_endpoints(cluster, outages, endpoints, before.by_service.get(key));
+            if dead.is_empty() {
+                continue;
+            }
 
-            for (&address, &(node, outage)) in endpoints.iter().filter_map(outage_of) {
-                avoidance.endpoints.insert(address, (node.clone(), *outage));
-                addresses.extend(service.ingress.iter().copied());
-                if families.contains(&Family::of(address)) {
+            let usable = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
+            let living: BTreeSet<Family> =
+                usable.filter(|address| !dead.contains_key(address)).map(Family::of).collect();
+            for (&address, node) in &dead {
+                avoidance.endpoints.extend(outages.get(node).map(|outage| (address, (node.clone(), *outage))));
+                if living.contains(&Family::of(address)) {
                     avoidance.avoided.insert(address);
+                    avoidance.replaceable.extend(service.ingress.iter().map(|own| (Some(*own), address)));
+                    avoidance.replaceable.extend(is_for_all.then_some((None, address)));
+                }
+            }
+            addresses.extend(service.ingress.iter().copied());
+            avoidance.by_service.insert(key.clone(), dead);
+        }
+
+        for (_, service, endpoints) in Self::services(options, cluster) {
+            for endpoint in endpoints.iter().filter_map(|it| it.address).filter(|it| avoidance.avoided.contains(it)) {
+                for &address in service.ingress.iter().filter(|address| address.is_ipv4() == endpoint.is_ipv4()) {
+                    if !avoidance.replaceable.contains(&(Some(address), endpoint)) {
+                        avoidance.spared.insert((address, endpoint));
+                        avoidance.replaceable.remove(&(None, endpoint));
+                    }
                 }
             }
         }
 
-        for (&address, &(node, outage)) in &affected {
-            if before.endpoints.contains_key(&address) && !avoidance.endpoints.contains_key(&address) {
-                avoidance.endpoints.insert(address, (node.clone(), *outage));
-                avoidance.avoided.extend(before.avoided.get(&address));
-            }
-        }
-
-        avoidance.addresses = (options.avoid_endpoints != AvoidanceScope::All).then_some(addresses);
+        avoidance.addresses = (!is_for_all).then_some(addresses);
         avoidance
     }
 
@@ -76,13 +95,18 @@ impl Avoidance {
             if !is_covered {
                 return None;
             }
-            Some((key, &**service, cluster.endpoints.get(key)?.as_slice()))
+            Some((key, &**service, cluster.endpoints.get(key).map_or(&[][..], |all| all)))
         })
     }
 
-    /// The endpoints with this outage.
-    pub fn with_outage(&self, outage: Outage) -> impl Iterator<Item = IpAddr> {
-        self.endpoints.iter().filter(move |(_, (_, own))| *own == outage).map(|(address, _)| *address)
+    /// The endpoints whose connections are reset.
+    pub fn abandoned(&self) -> impl Iterator<Item = IpAddr> {
+        let endpoints = self.replaceable.iter().map(|(_, endpoint)| *endpoint);
+        endpoints.filter(|endpoint| self.outage(*endpoint) == Some(Outage::Abandoned))
+    }
+
+    fn outage(&self, endpoint: IpAddr) -> Option<Outage> {
+        self.endpoints.get(&endpoint).map(|(_, outage)| *outage)
     }
 
     /// The number of avoided endpoints on each node.
@@ -96,59 +120,59 @@ impl Avoidance {
 
     /// Whether [`ends`](Self::ends) may hold for connections for which it did not hold `before`.
     pub fn ends_more_than(&self, before: &Self) -> bool {
-        let mut endpoints = self.with_outage(Outage::Silent).chain(self.with_outage(Outage::Abandoned));
-        endpoints.any(|address| {
-            self.endpoints.get(&address) != before.endpoints.get(&address)
-                || (self.avoided.contains(&address) && !before.avoided.contains(&address))
+        self.replaceable.iter().any(|connections @ (_, endpoint)| {
+            let outage = self.outage(*endpoint);
+            let is_new = outage != before.outage(*endpoint) || !before.replaceable.contains(connections);
+            is_new && matches!(outage, Some(Outage::Silent | Outage::Abandoned))
         })
     }
 
     /// Whether the entry of a connection is deleted, so that kube-proxy chooses again at its next packet.
     pub fn ends(&self, connection: &Connection) -> bool {
         let Some(endpoint) = connection.endpoint else { return false };
-        if self.addresses.as_ref().is_some_and(|addresses| !addresses.contains(&connection.destination.ip())) {
+        if [Some(connection.destination.ip()), None].iter().all(|to| !self.replaceable.contains(&(*to, endpoint))) {
             return false;
         }
 
-        match self.endpoints.get(&endpoint) {
-            Some((_, Outage::Abandoned)) => true,
+        match self.outage(endpoint) {
+            Some(Outage::Abandoned) => true,
             // The client has nothing to lose yet.
-            Some((_, Outage::Silent)) => !connection.has_reply && self.avoided.contains(&endpoint),
-            Some((_, Outage::Suspected | Outage::Booting)) | None => false,
+            Some(Outage::Silent) => !connection.has_reply,
+            Some(Outage::Suspected | Outage::Booting) | None => false,
         }
     }
 }
 
-/// The addresses of the nodes with an outage, and of their endpoints. Pod CIDRs would not do, since Calico's IPAM ignores them.
-fn addresses_with_outage<'a>(
+/// The endpoints of one Service whose nodes have an outage. Pod CIDRs would not do, since Calico's IPAM ignores them.
+fn dead_endpoints(
     cluster: &Cluster,
-    outages: &'a BTreeMap<NodeName, Outage>,
-    before: &Avoidance,
-) -> BTreeMap<IpAddr, (&'a NodeName, &'a Outage)> {
-    let mut addresses = BTreeMap::new();
-    for (address, (name, _)) in &before.endpoints {
-        addresses.extend(outages.get_key_value(name).map(|outage| (*address, outage)));
-    }
+    outages: &BTreeMap<NodeName, Outage>,
+    endpoints: &[Endpoint],
+    before: Option<&BTreeMap<IpAddr, NodeName>>,
+) -> BTreeMap<IpAddr, NodeName> {
+    let mut dead = before.cloned().unwrap_or_default();
+    dead.retain(|_, node| outages.contains_key(node));
 
-    // The endpoints of API servers name no node.
-    for (name, outage) in outages {
-        let Some(node) = cluster.nodes.get(name.as_str()) else { continue };
-        addresses.extend(node.internal_ips.iter().map(|address| (*address, (name, outage))));
-    }
-
-    let endpoints = || cluster.endpoints.values().flat_map(|endpoints| endpoints.iter());
-    for endpoint in endpoints() {
-        let outage = endpoint.node.as_deref().and_then(|name| outages.get_key_value(name));
-        addresses.extend(endpoint.address.zip(outage));
+    let mut living = Vec::new();
+    for endpoint in endpoints {
+        let Some(address) = endpoint.address else { continue };
+        let has_address = |name: &&NodeName| {
+            cluster.nodes.get(name.as_str()).is_some_and(|node| node.internal_ips.contains(&address))
+        };
+        let node = match endpoint.node.as_deref() {
+            Some(name) => outages.get_key_value(name).map(|(name, _)| name),
+            // The endpoints of API servers name no node.
+            None => outages.keys().find(has_address),
+        };
+        match node {
+            Some(node) => drop(dead.insert(address, node.clone())),
+            None => living.push(address),
+        }
     }
 
     // A pod on a living node may have got the address since.
-    for endpoint in endpoints() {
-        if let (Some(address), Some(name)) = (endpoint.address, endpoint.node.as_deref())
-            && !outages.contains_key(name)
-        {
-            addresses.remove(&address);
-        }
+    for address in living {
+        dead.remove(&address);
     }
-    addresses
+    dead
 }

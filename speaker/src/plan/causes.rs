@@ -1,21 +1,70 @@
-//! Sets of checks, ordered by gravity.
+//! The table of all checks, with the weight of each, and sets of checks.
+//!
+//! A missed move leaves a client where it would be without checks, while a wrong move is an outage. So an address leaves a node only for
+//! one on which the same check has passed, and weak evidence moves less.
 
 use std::ops::BitOr;
+use std::time::Duration;
 
 use ferrolb_gossip::ImpairmentCause;
+
+/// The checks, the gravest first, each with its weight and the seconds for which it must fail. In that time the other nodes find out
+/// whether they fail too.
+const CHECKS: [(ImpairmentCause, Evidence, u64); 12] = [
+    (ImpairmentCause::API_SERVER_NOT_READY, Evidence::Proof, 5),
+    (ImpairmentCause::FORWARDING_OFF, Evidence::Proof, 5),
+    (ImpairmentCause::LINK_DEAD, Evidence::Proof, 2),
+    (ImpairmentCause::NO_PROXY, Evidence::Proof, 0),
+    (ImpairmentCause::NOT_TRANSLATED, Evidence::Proof, 4),
+    (ImpairmentCause::REVERSE_PATH, Evidence::Proof, 5),
+    (ImpairmentCause::NO_POD_ROUTES, Evidence::Hint, 4),
+    (ImpairmentCause::FILTERED, Evidence::Hint, 4),
+    (ImpairmentCause::NO_DEFAULT_ROUTE, Evidence::Hint, 4),
+    (ImpairmentCause::GATEWAY_SILENT, Evidence::GradualHint, 2),
+    (ImpairmentCause::LINK_LOSSY, Evidence::GradualHint, 0),
+    (ImpairmentCause::API_SERVER_UNREACHABLE, Evidence::Hint, 4),
+];
+
+/// The weight of a failed check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// The node cannot serve.
+    Proof,
+    /// The node may still serve. At most half of the nodes yield, and none to a node that drains or whose pods all terminate.
+    Hint,
+    /// A hint that nodes reach at very different times, and have no result before. A node without one counts among those that fail.
+    GradualHint,
+}
+
+impl Evidence {
+    /// The weight of a check. One of a later version is a hint.
+    pub(crate) fn of(cause: ImpairmentCause) -> Self {
+        CHECKS.get(row(cause)).map_or(Self::Hint, |(_, evidence, _)| *evidence)
+    }
+}
+
+/// Time for which a check fails until its impairment is confirmed.
+pub(crate) fn confirm_after(cause: ImpairmentCause) -> Duration {
+    CHECKS.get(row(cause)).map_or(Duration::ZERO, |(.., seconds)| Duration::from_secs(*seconds))
+}
+
+/// The position of a check in the table. Those of later versions follow by their numbers, and count as one from 31 on.
+fn row(cause: ImpairmentCause) -> usize {
+    CHECKS.iter().position(|(known, ..)| *known == cause).unwrap_or(usize::from(cause.0).clamp(CHECKS.len(), 31))
+}
 
 /// A set of checks. Of two sets, the one with the gravest check that the other lacks is the greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Causes(u32);
 
 impl Causes {
-    /// The set of one check. All numbers from 31 on count as one.
     pub(super) fn of(cause: ImpairmentCause) -> Self {
-        Self(1 << 31_u8.saturating_sub(cause.0))
+        Self(1 << (31 - row(cause)))
     }
 
     pub(super) fn gravest(self) -> Option<ImpairmentCause> {
-        u8::try_from(self.0.leading_zeros()).ok().filter(|_| self.0 != 0).map(ImpairmentCause)
+        let row = u8::try_from(31 - self.0.checked_ilog2()?).ok()?;
+        Some(CHECKS.get(usize::from(row)).map_or(ImpairmentCause(row), |(cause, ..)| *cause))
     }
 
     pub(super) const fn without(self, other: Self) -> Self {
@@ -24,12 +73,6 @@ impl Causes {
 
     pub(super) const fn is_subset(self, other: Self) -> bool {
         self.without(other).0 == 0
-    }
-}
-
-impl FromIterator<ImpairmentCause> for Causes {
-    fn from_iter<T: IntoIterator<Item = ImpairmentCause>>(causes: T) -> Self {
-        causes.into_iter().map(Self::of).fold(Self::default(), Self::bitor)
     }
 }
 

@@ -9,7 +9,7 @@ use ferrolb_config::{Config, Interfaces, L2Advertisement, PartitionPolicy, Pool,
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
-use super::priority::{Priority, Scopes, priority};
+use super::priority::{Priority, Scopes, common_hints, priority};
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
 
@@ -230,8 +230,9 @@ impl<'a> EligibilityCache<'a> {
 }
 
 fn eligible(verdicts: &VerdictsByNode) -> Arc<EligibleNodes> {
-    let eligible = verdicts.iter().filter_map(|(node, verdict)| Some((node.clone(), *verdict.as_ref().ok()?)));
-    Arc::new(eligible.collect())
+    let eligible = verdicts.iter().filter_map(|(node, verdict)| Some((node, *verdict.as_ref().ok()?)));
+    let common = common_hints(&eligible.clone().map(|(_, priority)| priority));
+    Arc::new(eligible.map(|(node, priority)| (node.clone(), priority.without(common))).collect())
 }
 
 /// The priority of a node for a Service, or what prevents the node from announcing it.

@@ -72,6 +72,13 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
         endpoints: (endpoints.iter().filter(|endpoint| endpoint.usable).count(), endpoints.len()),
         ..Explanation::default()
     };
+    for (port, name) in service.ports.iter().zip(service.port_names.iter()) {
+        if explanation.endpoints.0 > 0 && !endpoints.iter().any(|endpoint| endpoint.serves(name)) {
+            explanation
+                .warnings
+                .push(format!("port {port} has no endpoint; check that the pods declare its targetPort"));
+        }
+    }
     for (other, of_other) in snapshot.cluster.services.iter() {
         if other != key && of_other.ingress.iter().any(|address| service.ingress.contains(address)) {
             explanation.shared_with.push(other.to_string());
@@ -173,11 +180,13 @@ fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owne
     let reason = match eligibility.nodes.get(node) {
         None => Reason::NotAMember.to_string(),
         Some(Err(reason)) => reason.to_string(),
-        Some(Ok(priority)) if owner == Some(node) => match priority.impaired.gravest() {
+        Some(Ok(priority)) if owner == Some(node) => match priority.impaired().gravest() {
             Some(cause) => format!("announces it; {cause}"),
             None => "announces it".to_owned(),
         },
-        Some(Ok(priority)) => standby(snapshot, node, eligibility, priority.demotion()),
+        Some(Ok(_)) => {
+            standby(snapshot, node, eligibility, eligibility.eligible.get(node).and_then(|it| it.demotion()))
+        }
     };
     NodeVerdict { node: node.to_string(), eligible: eligibility.blocker(node).is_none(), reason }
 }

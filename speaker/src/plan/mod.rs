@@ -53,6 +53,7 @@ pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,
 };
+pub(crate) use causes::{Evidence, confirm_after};
 pub use check_mode::CheckMode;
 pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ferrolb_gossip::{ImpairmentCause, NodeName, Scope};
+use ferrolb_gossip::{Check, ImpairmentCause, NodeName};
 
-use super::causes::Causes;
+use super::causes::{Causes, Evidence};
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
 
@@ -15,19 +15,24 @@ use super::{Reason, Snapshot, Strategy};
 pub(super) struct Priority {
     /// Number of the Service's addresses that are outside the node's subnets, and inside those of another member.
     pub(super) outside: u8,
-    /// The causes of confirmed impairments.
-    pub(super) impaired: Causes,
-    /// The causes of all impairments, confirmed or not.
-    pub(super) held_down: Causes,
+    pub(super) proofs: Failures,
     pub(super) draining: bool,
     /// The node was declared down repeatedly in the last minutes.
     pub(super) flapping: bool,
     /// All endpoints on the node are terminating, with `externalTrafficPolicy: Local`.
     pub(super) terminating: bool,
+    pub(super) hints: Failures,
     /// The sum of the weights of all preferences for the node.
     pub(super) preference: Reverse<i32>,
     /// The checks that fail on some member, and have no result on this one.
     pub(super) unchecked: Causes,
+}
+
+/// The impairments of one weight.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Failures {
+    confirmed: Causes,
+    all: Causes,
 }
 
 /// The reason why an eligible node ranks below others.
@@ -49,7 +54,7 @@ pub enum Demotion {
 
 /// Scopes in which members are impaired, with the causes. Services in the same scopes share their priorities.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Scopes(BTreeSet<(Scope, ImpairmentCause)>);
+pub(super) struct Scopes(BTreeSet<Check>);
 
 /// The priority of a member for addresses in these subnets and scopes, or what prevents it from announcing any address. Layer 2 adds what
 /// only its advertisements and endpoints tell.
@@ -67,16 +72,20 @@ pub(super) fn priority(
         return Err(Reason::NodeLabeledExcludeBalancers);
     }
 
-    let impairments = snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&(found.scope, found.cause)));
-    let held_down: Causes = impairments.clone().map(|impairment| impairment.cause).collect();
-    let unchecked: Causes =
-        scopes.0.iter().map(|(_, cause)| *cause).filter(|cause| !snapshot.is_checked(name, *cause)).collect();
-    let mut priority = Priority {
-        impaired: impairments.filter(|impairment| impairment.is_confirmed).map(|impairment| impairment.cause).collect(),
-        held_down,
-        unchecked: unchecked.without(held_down),
-        ..Priority::default()
-    };
+    let mut priority = Priority::default();
+    for found in snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&found.check())) {
+        // Release 0.4.0 would take an address back from a draining node, whose passes it cannot read.
+        let is_understood = snapshot.passes(name).is_some() || found.cause == ImpairmentCause::API_SERVER_NOT_READY;
+        let is_proof = is_understood && Evidence::of(found.cause) == Evidence::Proof;
+        let failures = if is_proof { &mut priority.proofs } else { &mut priority.hints };
+
+        let all = Causes::of(found.cause);
+        let confirmed = if found.is_confirmed { all } else { Causes::default() };
+        *failures = failures.union(Failures { confirmed, all });
+    }
+    for (cause, _) in scopes.0.iter().filter(|check| !snapshot.has_passed(name, **check)) {
+        priority.unchecked = priority.unchecked | Causes::of(*cause).without(priority.held_down());
+    }
 
     if snapshot.options.strategy == Strategy::Balanced {
         priority.outside = subnets.missing_at(&snapshot.view, name).count().try_into().unwrap_or(u8::MAX);
@@ -86,15 +95,59 @@ pub(super) fn priority(
     Ok(priority)
 }
 
+/// The hints that move nothing among the eligible nodes of an address, since more than half of them fail.
+pub(super) fn common_hints(nodes: &(impl Iterator<Item = Priority> + Clone)) -> Causes {
+    let is_majority = |count| count * 2 > nodes.clone().count();
+    let all = nodes.clone().fold(Causes::default(), |all, node| all | node.hints.all);
+
+    let mut common = Causes::default();
+    let mut rest = all;
+    while let Some(cause) = rest.gravest() {
+        let hint = Causes::of(cause);
+        let is_gradual = Evidence::of(cause) == Evidence::GradualHint;
+        let fails = |node: &Priority| hint.is_subset(node.hints.all) || is_gradual && hint.is_subset(node.unchecked);
+        if is_majority(nodes.clone().filter(fails).count()) {
+            common = common | hint;
+        }
+        rest = rest.without(hint);
+    }
+
+    // Several minorities may be a majority.
+    if is_majority(nodes.clone().filter(|node| !node.hints.all.is_subset(common)).count()) { all } else { common }
+}
+
+impl Failures {
+    fn union(self, other: Self) -> Self {
+        Self { confirmed: self.confirmed | other.confirmed, all: self.all | other.all }
+    }
+}
+
 // === impl Priority ===
 
 impl Priority {
+    /// The causes of confirmed impairments.
+    pub(super) fn impaired(self) -> Causes {
+        self.proofs.confirmed | self.hints.confirmed
+    }
+
+    /// The causes of all impairments, confirmed or not.
+    pub(super) fn held_down(self) -> Causes {
+        self.proofs.all | self.hints.all
+    }
+
+    /// The priority as if the node had passed these hints.
+    pub(super) const fn without(self, hints: Causes) -> Self {
+        let unchecked = self.unchecked.without(hints);
+        let hints = Failures { confirmed: self.hints.confirmed.without(hints), all: self.hints.all.without(hints) };
+        Self { hints, unchecked, ..self }
+    }
+
     /// The gravest reason why the node ranks below others.
     pub(super) fn demotion(self) -> Option<Demotion> {
         let by_gravity = [
             (self.outside > 0).then_some(Demotion::OutsideSubnet),
-            self.impaired.gravest().map(Demotion::Impaired),
-            self.held_down.gravest().map(Demotion::HeldDown),
+            self.impaired().gravest().map(Demotion::Impaired),
+            self.held_down().gravest().map(Demotion::HeldDown),
             self.draining.then_some(Demotion::Draining),
             self.flapping.then_some(Demotion::Flapping),
             self.terminating.then_some(Demotion::Terminating),
@@ -110,16 +163,17 @@ impl Priority {
 
         // A hold-down begins before its impairment is confirmed, and ends later. So a fault of both nodes moves nothing, although they
         // notice it at different times.
-        let own = self.held_down | self.unchecked;
-        let others = other.held_down | other.unchecked;
-        if let Some(cause) = self.impaired.without(others).gravest()
+        let own = self.held_down() | self.unchecked;
+        let others = other.held_down() | other.unchecked;
+        let reasons = if other.draining || other.terminating { self.proofs.confirmed } else { self.impaired() };
+        if let Some(cause) = reasons.without(others).gravest()
             && others.without(own) < Causes::of(cause)
         {
             return Some(Demotion::Impaired(cause));
         }
 
         // Every move lowers that set or leaves a draining node, so there is no circle, and some node yields to no other.
-        let is_no_worse = others.is_subset(own) && other.impaired.is_subset(self.impaired | self.unchecked);
+        let is_no_worse = others.is_subset(own) && other.impaired().is_subset(self.impaired() | self.unchecked);
         (is_no_worse && self.draining && !other.draining).then_some(Demotion::Draining)
     }
 
@@ -127,8 +181,8 @@ impl Priority {
     pub(super) fn worst(self, other: Self) -> Self {
         Self {
             outside: self.outside.max(other.outside),
-            impaired: self.impaired | other.impaired,
-            held_down: self.held_down | other.held_down,
+            proofs: self.proofs.union(other.proofs),
+            hints: self.hints.union(other.hints),
             unchecked: self.unchecked | other.unchecked,
             terminating: self.terminating || other.terminating,
             preference: self.preference.max(other.preference),
@@ -145,22 +199,31 @@ impl Scopes {
     pub(super) fn of_members(snapshot: &Snapshot) -> Self {
         // Every release publishes facts. A member without any has just joined, which must not undo a hand-over.
         let is_understood = snapshot.view.facts.values().all(|facts| facts.impairments.is_some());
-        let do_all_count = is_understood && snapshot.options.strategy == Strategy::Balanced;
+        let do_all_count =
+            is_understood && snapshot.options.checks.is_move() && snapshot.options.strategy == Strategy::Balanced;
 
         let mut scopes = Self::default();
         for impairment in snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name)) {
             if do_all_count || impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
-                scopes.0.insert((impairment.scope, impairment.cause));
+                scopes.0.insert(impairment.check());
             }
         }
+
+        // A port that passes nowhere is its Service's fault, and must not hide the other ports of its address.
+        scopes.0.retain(|check| !check.1.is_port() || snapshot.passes_somewhere(*check));
         scopes
+    }
+
+    /// Keeps only the failures of whole nodes, for a route that several namespaces share.
+    pub(super) fn remove_ports(&mut self) {
+        self.0.retain(|(_, scope)| !scope.is_port());
     }
 
     /// The scopes that contain one of the addresses.
     pub(super) fn containing(&self, addresses: &[IpAddr]) -> Self {
         let mut found = Self::default();
         for address in addresses {
-            found.0.extend(self.0.iter().filter(|(scope, _)| scope.contains(*address)));
+            found.0.extend(self.0.iter().filter(|(_, scope)| scope.contains(*address)));
         }
         found
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
 use ferrolb_fib::return_path::Gateways;
-use ferrolb_gossip::{Identity, Impairment, ImpairmentCause, NodeName, View};
+use ferrolb_gossip::{Check, Identity, Impairment, ImpairmentCause, NodeName, Scope, View};
 use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -127,12 +127,15 @@ pub struct LinkState {
     /// The addresses that the node serves itself, in the families in which it does not forward.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub local_addresses: BTreeSet<IpAddr>,
-    /// The checks that are not known to pass.
+    /// The checks that pass at this moment, unless they are among the failed ones.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub passes: BTreeSet<Check>,
+    /// The checks without a result in a record of release 0.4.0. A replay must be able to write its lines again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unchecked: BTreeSet<ImpairmentCause>,
-    /// Whether the node shows no sign of kube-proxy, or of a replacement.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lacks_proxy: bool,
+    /// Some routes to the pods of other nodes, with which the other members compare theirs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pod_routes: BTreeSet<IpNet>,
     /// Whether the link to the other nodes is dead, and the node leaves its traffic to them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_isolated: bool,
@@ -238,6 +241,8 @@ pub struct TimerState {
     pub joins: u32,
     /// Whether this node has reconnected and still waits for other members.
     pub rejoining: bool,
+    /// Services that the node has begun to drain, withdrawn or not.
+    pub draining: BTreeSet<ObjectKey>,
     /// Services that a draining node has advertised with GRACEFUL_SHUTDOWN for long enough.
     pub withdrawn: BTreeSet<ObjectKey>,
     /// With [`Options::control_plane`]: the highest number of members so far, without those that have left on purpose.
@@ -293,22 +298,29 @@ impl Snapshot {
         }
     }
 
-    /// Whether a check passes on a member unless that has an impairment.
-    pub(crate) fn is_checked(&self, name: &NodeName, cause: ImpairmentCause) -> bool {
-        let unchecked = if *name == self.me {
-            Some(&self.links.unchecked)
-        } else {
-            self.view.facts.get(name).map(|facts| &facts.unchecked)
-        };
-        unchecked.is_some_and(|unchecked| !unchecked.contains(&cause))
+    /// The passes of a member; `None`: its release publishes none.
+    pub(crate) fn passes(&self, name: &NodeName) -> Option<&BTreeSet<Check>> {
+        if *name == self.me { Some(&self.links.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
     }
 
-    /// Whether a check passes on another member.
-    pub(crate) fn passes_elsewhere(&self, cause: ImpairmentCause) -> bool {
-        self.view.facts.iter().any(|(name, facts)| {
-            let passes = facts.impairments.as_ref().is_some_and(|all| all.iter().all(|found| found.cause != cause));
-            passes && *name != self.me && self.is_checked(name, cause)
-        })
+    /// Whether a check passes on a member, unless that has an impairment.
+    pub(crate) fn has_passed(&self, name: &NodeName, (cause, scope): Check) -> bool {
+        // In every release, an API server is not ready until it has passed.
+        cause == NOT_READY.cause
+            || self.passes(name).is_some_and(|all| all.contains(&(cause, scope)) || all.contains(&(cause, Scope::All)))
+    }
+
+    /// Whether a check passes on some member, and has not failed there lately.
+    pub(crate) fn passes_somewhere(&self, check: Check) -> bool {
+        let mut passing = self.view.members.keys().filter(|name| self.has_passed(name, check));
+        passing.any(|name| self.impairments(name).iter().all(|found| found.check() != check))
+    }
+
+    /// Whether an impairment is confirmed, and the member's own fault. A port that passes nowhere while others pass is its Service's.
+    pub(crate) fn is_fault_of(&self, name: &NodeName, found: &Impairment) -> bool {
+        let (Scope::Tcp(address, _) | Scope::Udp(address, _)) = found.scope else { return found.is_confirmed };
+        let do_others_pass = self.has_passed(name, (found.cause, Scope::family_of(address)));
+        found.is_confirmed && (!do_others_pass || self.passes_somewhere(found.check()))
     }
 
     /// Whether the Node object marks this node as drained.

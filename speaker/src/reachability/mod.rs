@@ -54,7 +54,7 @@ pub enum Outage {
     Silent,
     /// The node has been dead for so long that its connections are given up.
     Abandoned,
-    /// The node answers again, and its speaker is not back, or has only just come back. After a reboot its pods may not run yet.
+    /// The node answers again, and its speaker is not back, has only just come back, or waits for Felix. After a reboot its pods may not run yet.
     Booting,
 }
 
@@ -74,8 +74,8 @@ pub struct Unreachable {
 pub struct Prober {
     members: Members,
     former: BTreeMap<NodeName, FormerMember>,
-    /// The members that are still [booting](Outage::Booting), each with its address and the end of that state.
-    booting: BTreeMap<NodeName, (IpAddr, Instant)>,
+    /// The members that are still [booting](Outage::Booting), each with its address and the end of that state; `None`: it waits for Felix.
+    booting: BTreeMap<NodeName, (IpAddr, Option<Instant>)>,
     checks: Checks,
 }
 
@@ -102,6 +102,14 @@ impl Prober {
     /// Follows the members of gossip.
     pub fn members(&mut self, now: Instant, view: &View) {
         let others = view.members.iter().filter(|(name, _)| **name != view.me.name);
+        for (name, identity) in others.clone() {
+            if view.facts.get(name).is_some_and(|facts| facts.awaits_felix) {
+                self.booting.insert(name.clone(), (identity.addr.ip(), None));
+            } else if let Some((_, until)) = self.booting.get_mut(name) {
+                until.get_or_insert(now + BOOT_GRACE);
+            }
+        }
+
         // Most views differ only in claims and facts.
         if others.clone().map(|(name, identity)| (name, identity.addr)).eq(self.members.addresses()) {
             return;
@@ -109,11 +117,12 @@ impl Prober {
 
         for (name, member) in self.members.remove_missing(view) {
             self.checks.cancel(&name);
-            self.booting.remove(&name);
+            let awaited_felix = matches!(self.booting.remove(&name), Some((_, None)));
+            let suspicion = view.lost.contains_key(&name).then_some(Outage::Suspected);
             let former = FormerMember {
                 answers: member.answers,
                 reported_until: Some(now + FORGET_AFTER),
-                outage: view.lost.contains_key(&name).then_some(Outage::Suspected),
+                outage: if awaited_felix { Some(Outage::Booting) } else { suspicion },
                 ..FormerMember::new(now, member.address)
             };
             self.former.insert(name, former);
@@ -124,7 +133,7 @@ impl Prober {
             if !self.members.contains(name.as_str()) {
                 let former = self.former.remove(name);
                 if former.as_ref().is_some_and(|node| node.outage == Some(Outage::Booting)) {
-                    self.booting.insert(name.clone(), (address.ip(), now + BOOT_GRACE));
+                    self.booting.entry(name.clone()).or_insert((address.ip(), Some(now + BOOT_GRACE)));
                 }
 
                 // The restart of a speaker changes no firewall.
@@ -174,7 +183,7 @@ impl Prober {
 
     /// The next probe to send. The result of each must be passed to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
-        self.booting.retain(|_, (_, until)| now < *until);
+        self.booting.retain(|_, (_, until)| until.is_none_or(|until| now < until));
         self.former.retain(|_, node| now < node.forget_at);
         for node in self.former.values_mut() {
             node.reported_until.take_if(|until| *until <= now);
@@ -208,7 +217,7 @@ impl Prober {
         let has_room = self.checks.has_room();
         let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
         let ends = self.former.values().map(|node| node.reported_until.unwrap_or(node.forget_at));
-        let booted = self.booting.values().map(|(_, until)| *until);
+        let booted = self.booting.values().filter_map(|(_, until)| *until);
         due.chain(ends).chain(booted).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
     }
 

@@ -314,7 +314,9 @@ impl Comparison {
                 for failure in failed_checks.iter().flatten() {
                     lines.push(match failure.scope {
                         Scope::All => failure.cause.to_string(),
-                        Scope::Prefix(prefix) => format!("{} for {prefix}", failure.cause),
+                        Scope::Prefix(_) | Scope::Tcp(..) | Scope::Udp(..) => {
+                            format!("{} for {}", failure.cause, failure.scope)
+                        }
                     });
                 }
                 lines

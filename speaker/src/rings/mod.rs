@@ -8,9 +8,9 @@
 //!
 //! [`ferrolb_netfilter::ring`] describes the way of a packet. The machine runs beside the [`Node`](crate::Node), so no takeover waits for it.
 
+mod doubt;
 mod holdings;
 mod members;
-mod obstacle;
 mod path;
 mod peers;
 mod spec;
@@ -25,24 +25,15 @@ use ferrolb_gossip::{NodeName, RingFacts};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{NextHop, Rules};
 
+pub use self::doubt::RESET_DELAY;
+use self::doubt::{Doubt, History};
 use self::holdings::Holdings;
 use self::members::Owners;
 pub use self::members::{Member, Members, Role};
-pub use self::obstacle::Obstacle;
 use self::peers::Peers;
 pub use self::peers::{Reach, tunnel_mac};
-pub use self::spec::{LocalNode, Spec};
+pub use self::spec::Spec;
 
-/// The delay of a reset. TCP retransmits after about 0.2, 0.6 and 1.4 s, so the third retransmission after a crash is reset.
-pub const RESET_DELAY: Duration = Duration::from_millis(700);
-/// The delay of a reset until gossip has been ready for this time: routers may send packets before the other nodes are known.
-const START_DELAY: Duration = Duration::from_secs(5);
-/// The delay of a reset while this node's own link is cut off: every member is silent then, but packets of clients may still arrive.
-const CUT_OFF_DELAY: Duration = Duration::from_secs(30);
-/// Time after a change of the nodes for which resets are delayed.
-const SETTLES_IN: Duration = Duration::from_secs(5);
-/// The same after a member has gone. It may be behind a partition with connections, whose packets come before the news of its return.
-const AWAITED_FOR: Duration = Duration::from_secs(50);
 /// Time for the first probes, during which the rules of an earlier process stay.
 const FIRST_PROBES: Duration = Duration::from_millis(100);
 
@@ -94,12 +85,7 @@ pub struct Rings {
     holdings: Holdings,
     /// Whether the kernel has the rules of an earlier process, which stay until this one knows as much.
     has_inherited: bool,
-    /// Time at which gossip became ready.
-    ready_since: Option<Instant>,
-    /// Time from which resets are no longer delayed.
-    settles_at: Instant,
-    /// The former members, each with the time until which resets are delayed for it.
-    awaited: BTreeMap<NodeName, Instant>,
+    history: History,
     /// Time of the last input or deadline.
     now: Instant,
     /// Whether rules and status have to be computed again.
@@ -119,9 +105,7 @@ impl Rings {
             holdings: Holdings::new(now, &spec),
             spec: spec.clone(),
             has_inherited,
-            ready_since: None,
-            settles_at: now + SETTLES_IN,
-            awaited: BTreeMap::new(),
+            history: History::default(),
             now,
             is_dirty: true,
             kernel: None,
@@ -186,30 +170,23 @@ impl Rings {
 
     fn advance(&mut self, now: Instant) {
         self.is_dirty |= self.next_phase().is_some_and(|at| at <= now);
-        self.awaited.retain(|_, until| now < *until);
         self.now = now;
     }
 
     fn unsettle(&mut self) {
-        self.settles_at = self.now + SETTLES_IN;
+        self.history.changed = Some(self.now);
         self.peers.shorten_turn(self.now);
         self.is_dirty = true;
     }
 
     /// The next time at which a phase of the start ends, or the rings settle.
     fn next_phase(&self) -> Option<Instant> {
-        let since = self.ready_since?;
-        let phases = [since + FIRST_PROBES, since + START_DELAY, self.settles_at];
-        phases.into_iter().chain(self.awaited.values().copied()).filter(|at| *at > self.now).min()
-    }
-
-    fn is_ready_for(&self, time: Duration) -> bool {
-        self.ready_since.is_some_and(|since| since + time <= self.now)
+        self.history.deadlines().chain([self.history.ready? + FIRST_PROBES]).filter(|at| *at > self.now).min()
     }
 
     fn set_spec(&mut self, now: Instant, spec: Spec) {
-        if spec.view.ready && self.ready_since.is_none() {
-            self.ready_since = Some(now);
+        if spec.view.ready && self.history.ready.is_none() {
+            self.history.ready = Some(now);
             self.peers.add_nodes(now, &spec);
         }
         self.peers.follow(now, &spec);
@@ -222,11 +199,7 @@ impl Rings {
             self.unsettle();
         }
 
-        for name in self.spec.view.members.keys().filter(|name| !spec.view.members.contains_key(*name)) {
-            self.awaited.insert(name.clone(), now + AWAITED_FOR);
-        }
-        self.awaited.retain(|name, _| !spec.view.members.contains_key(name));
-
+        self.history.follow_members(now, &self.spec, &spec);
         self.owners.follow(now, &self.spec, &spec);
         self.holdings.follow(now, &self.spec, &spec);
         self.spec = spec;
@@ -237,10 +210,10 @@ impl Rings {
         let members = members::of_addresses(&self.spec, &self.peers, &self.owners);
         self.peers.set_in_use(self.now, &members::in_use(&self.spec, &members));
 
-        if !self.has_inherited || self.is_ready_for(FIRST_PROBES) {
+        if !self.has_inherited || self.history.ready.is_some_and(|at| at + FIRST_PROBES <= self.now) {
             let may_skip_member = self.kernel.as_ref().is_some_and(|(before, _)| may_skip_member(before, &members));
             if may_skip_member {
-                self.settles_at = self.now + SETTLES_IN;
+                self.history.changed = Some(self.now);
             }
 
             let kernel = (Arc::new(self.rules(&members, may_skip_member)), self.peers.tunnel(&self.spec));
@@ -262,16 +235,8 @@ impl Rings {
     }
 
     fn rules(&self, members: &BTreeMap<IpAddr, Arc<Members>>, may_skip_member: bool) -> Rules {
-        let is_starting = !self.is_ready_for(START_DELAY);
-        // When a cut ends, the packets of other nodes' connections come before their gossip.
-        let awaits_members = !self.awaited.is_empty() || self.spec.is_in_minority || self.spec.local.is_cut_off;
-        let reset_delay = if self.spec.local.is_cut_off {
-            CUT_OFF_DELAY
-        } else if is_starting {
-            START_DELAY
-        } else {
-            RESET_DELAY
-        };
+        let doubt = self.history.doubt(self.now, &self.spec);
+        let reset_delay = doubt.map_or(RESET_DELAY, Doubt::reset_delay);
 
         let mut rules = Rules {
             instance: self.spec.instance(),
@@ -281,8 +246,8 @@ impl Rings {
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
             reset_delay,
-            is_settled: !is_starting && !awaits_members && self.settles_at <= self.now,
-            is_starting,
+            is_settled: doubt.is_none(),
+            is_starting: doubt == Some(Doubt::Starting) || self.kernel.is_none(),
             delay_generation: 0,
         };
         // A connection that has used up its delay while a member was missing will need it again the next time.

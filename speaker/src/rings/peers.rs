@@ -15,7 +15,8 @@ use ferrolb_netfilter::ring::{LEASE, NextHop};
 use ferrolb_netfilter::table::Family;
 
 use super::path::Path;
-use super::spec::{LocalNode, Spec};
+use super::spec::Spec;
+use crate::network::LocalNode;
 
 /// Time for a speaker that starts or rejoins to count its connections and publish their addresses.
 const FACTS_WITHIN: Duration = Duration::from_secs(20);

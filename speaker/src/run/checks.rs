@@ -41,5 +41,6 @@ impl Speaker {
     pub(super) fn observe_api_server(&mut self) {
         let failure = self.api_server_failure.borrow_and_update().clone();
         self.node.observe(now(), Observation::ApiServerFailure(failure));
+        self.update_checks();
     }
 }

@@ -15,7 +15,7 @@ use super::resets::{self, Cause};
 use super::responses::{json, send};
 use super::speaker::Speaker;
 use crate::admin::{Drain, Reply};
-use crate::rings::Obstacle;
+use crate::network::Obstacle;
 
 /// Time without a packet after which a connection is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(10);

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::driver::{route_prefix_len, route_to_veth};
+use ferrolb_fib::driver::{look_up_route, route_to_veth};
 use ferrolb_fib::links::Links;
-use ferrolb_gossip::{Handle, View};
+use ferrolb_fib::routes::MatchedRoute;
+use ferrolb_gossip::{Handle, ImpairmentCause, Scope, View};
 use ferrolb_netfilter::driver::DryRunSocket;
 use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
@@ -19,18 +20,15 @@ use tokio::sync::watch;
 
 use super::clock::now;
 use super::data_plane::has_network_policies;
-use super::host::{spawn_thread, uptime};
+use super::host::spawn_thread;
 use super::rings::failed;
 use super::tables::TableThread;
 use super::veth_pair::{VethKeeper, VethPair, VethState};
 use crate::dry_run::targets::{self, Targets};
-use crate::dry_run::{DryRuns, Host, INTERVAL, OtherResults, Report};
+use crate::dry_run::{BATCHES, Circumstances, DryRuns, INTERVAL, Report, Routes};
+use crate::network::Obstacle;
 use crate::plan::{CheckMode, Options, table_name};
-use crate::rings::Obstacle;
 
-/// Uptime below which a speaker waits for the routes to pods, and the longest time that it waits.
-const BOOT: Duration = Duration::from_secs(300);
-const ROUTES_WITHIN: Duration = Duration::from_secs(30);
 /// Time for the watches to resume after the API server has returned, without that in which a failure is confirmed.
 const WATCHES_WITHIN: Duration = Duration::from_secs(3);
 /// Longest time that the first plan waits for the first result.
@@ -38,10 +36,6 @@ const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
 
 /// Unseen rounds after which the node counts as not checked. A table or device that another program removes is back sooner.
 const BLIND_AFTER: u32 = 4;
-
-/// Addresses whose routes stand for those to distant clients (AS112, RFC 7534). No list of bogons has them, and nothing is sent to them.
-const FAR_IPV4: Ipv4Addr = Ipv4Addr::new(192, 175, 48, 1);
-const FAR_IPV6: Ipv6Addr = Ipv6Addr::new(0x2620, 0x4f, 0x8000, 0, 0, 0, 0, 1);
 
 /// What only the main loop knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -72,6 +66,9 @@ struct Worker {
     handles: Handles,
     veth: watch::Receiver<VethState>,
     runs: DryRuns,
+    routes: Routes,
+    /// The families of all addresses, tried or not.
+    announced: BTreeSet<Scope>,
     /// The pair, with the families that have a table, and the socket.
     open: Option<(VethPair, BTreeSet<Family>, DryRunSocket)>,
     families: BTreeSet<Family>,
@@ -79,18 +76,10 @@ struct Worker {
     unseen: BTreeMap<Family, u32>,
     /// Whether Services were tried in the last round.
     had_services: bool,
-    booting_until: Option<Instant>,
+    /// Whether no result was compared with the other members' since the speaker or kube-proxy has started.
+    is_first: bool,
     stale_until: Instant,
     has_policies: bool,
-}
-
-/// The node during one round.
-struct LocalHost {
-    view: Arc<View>,
-    cluster: Arc<Cluster>,
-    has_policies: bool,
-    is_booting: bool,
-    may_be_stale: bool,
 }
 
 impl Handles {
@@ -121,11 +110,13 @@ impl DryRunThread {
             handles,
             veth: veth.state.subscribe(),
             runs: DryRuns::default(),
+            routes: Routes::default(),
+            announced: BTreeSet::new(),
             open: None,
             families: BTreeSet::new(),
             unseen: BTreeMap::new(),
             had_services: false,
-            booting_until: uptime().is_some_and(|uptime| uptime < BOOT).then(|| now() + ROUTES_WITHIN),
+            is_first: true,
             stale_until: now(),
             has_policies: false,
         };
@@ -167,21 +158,27 @@ impl Worker {
         self.veth.wait_for(|state| state.pair != Err(Obstacle::Starting)).await.ok();
         knowledge.wait_for(Option::is_some).await.ok();
 
+        self.has_policies = has_network_policies();
+
         let mut last = None;
         loop {
             let known = knowledge.borrow_and_update().clone().unwrap_or_default();
             let veth = self.veth.borrow().clone();
             let has_changed = last.replace(known.clone()).as_ref() != Some(&known);
-            self.follow_targets(&known, veth.for_services().is_ok(), has_changed);
+            self.follow_targets(&known, veth.data_plane.is_ok() && veth.pair.is_ok(), has_changed);
 
             if known.lacks_api_server {
                 self.stale_until = now() + WATCHES_WITHIN;
             }
-            let report = match self.round(&veth).await {
-                Ok(()) => Report { obstacle: veth.data_plane.err().or_else(|| self.blindness()), ..self.runs.report() },
-                Err(obstacle) => Report { obstacle: veth.data_plane.err().or(Some(obstacle)), ..Report::default() },
-            };
-            let report = Arc::new(report);
+            let obstacle = self.round(&veth).await.err().or_else(|| self.blindness());
+            if published.borrow().is_none() && self.handles.cluster.borrow().nodes.len() > 1 {
+                // The first result depends on those of the other members.
+                tokio::time::timeout(INTERVAL, self.handles.view.wait_for(|view| view.ready)).await.ok();
+            }
+
+            let view = Arc::clone(&self.handles.view.borrow());
+            let report = Arc::new(self.report(&view, veth.data_plane, obstacle));
+            self.is_first &= !view.ready;
             published.send_if_modified(|before| before.replace(Arc::clone(&report)) != Some(report));
 
             if tokio::time::timeout(INTERVAL, knowledge.wait_for(|_| false)).await.is_ok() {
@@ -194,14 +191,15 @@ impl Worker {
         let Handles { cluster, view, links, .. } = &mut self.handles;
         if std::mem::replace(&mut self.had_services, has_services) != has_services {
             self.runs = DryRuns::default();
+            self.is_first |= has_services;
         } else if !has_changed && !cluster.has_changed().unwrap_or_default() && !links.has_changed().unwrap_or_default()
         {
             return;
         }
 
         let cluster = Arc::clone(&cluster.borrow_and_update());
-        let local: BTreeSet<IpAddr> =
-            links.borrow_and_update().iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
+        let links = Arc::clone(&links.borrow_and_update());
+        let local: BTreeSet<IpAddr> = links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
         let me = view.borrow().me.name.clone();
 
         let mut targets = Targets::new();
@@ -213,6 +211,12 @@ impl Worker {
         targets.extend(known.targets.clone());
         self.families.extend(targets.keys().map(|packet| Family::of(packet.destination)));
         self.runs.set_targets(now(), targets);
+
+        let services = cluster.services.values().filter(|service| service.is_ours(self.options.class.as_deref()));
+        let of_control_plane = self.options.control_plane.iter().flat_map(|own| &own.addresses);
+        let addresses = services.flat_map(|service| &service.ingress).chain(of_control_plane);
+        self.announced = addresses.copied().map(Scope::family_of).collect();
+        self.routes.set_cluster(me.as_str(), &cluster, &links, &route);
     }
 
     async fn round(&mut self, veth: &VethState) -> Result<(), Obstacle> {
@@ -220,35 +224,50 @@ impl Worker {
         let Some((pair, families, socket)) = &mut self.open else { return Ok(()) };
 
         let view = Arc::clone(&self.handles.view.borrow());
-        self.runs.set_others(now(), OtherResults::of(&view));
-        let packets = self.runs.round(now());
+        self.runs.begin_round(now(), &view);
+        let mut is_seen = BTreeMap::new();
+        for _ in 0..BATCHES {
+            let packets = self.runs.batch(self.has_policies);
+            if packets.is_empty() {
+                break;
+            }
 
-        let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
-        let is_seen: BTreeMap<Family, bool> = packets
-            .iter()
-            .zip(&traces)
-            .map(|(packet, trace)| (Family::of(packet.destination), trace.is_some()))
-            .collect();
+            let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
+            let traces: Vec<_> = packets.into_iter().zip(traces).collect();
+            is_seen.extend(traces.iter().map(|(packet, trace)| (Family::of(packet.destination), trace.is_some())));
+            if traces.iter().any(|(packet, trace)| trace.is_some_and(|trace| trace.stage < packet.last_stage)) {
+                add_routes(pair, families);
+            }
+            if traces.iter().flat_map(|(_, trace)| trace).any(|it| matches!(it.stage, Stage::Arrived | Stage::Routed)) {
+                self.has_policies = self.has_policies || has_network_policies();
+            }
+
+            let known = Circumstances { has_policies: self.has_policies, may_be_stale: now() < self.stale_until };
+            self.runs.handle(now(), &traces, known);
+        }
+
         for (family, is_seen) in is_seen {
             let rounds = self.unseen.entry(family).or_default();
             *rounds = if is_seen { 0 } else { rounds.saturating_add(1) };
         }
+        Ok(())
+    }
 
-        if traces.iter().flatten().any(|trace| trace.stage < Stage::Routed) {
-            add_routes(pair, families);
+    /// All results. Dry runs that have met an `obstacle` have none.
+    fn report(&mut self, view: &View, data_plane: Result<(), Obstacle>, obstacle: Option<Obstacle>) -> Report {
+        let mut report = Report::default();
+        if self.had_services || data_plane == Err(Obstacle::UnknownDataPlane) {
+            report.compare((ImpairmentCause::NO_PROXY, Scope::All), self.had_services, view);
         }
 
-        let is_filtered = traces.iter().flatten().any(|trace| trace.stage == Stage::Routed);
-        self.has_policies = self.has_policies || is_filtered && has_network_policies();
-        let host = LocalHost {
-            view,
-            cluster: Arc::clone(&self.handles.cluster.borrow()),
-            has_policies: self.has_policies,
-            is_booting: self.booting_until.is_some_and(|until| now() < until),
-            may_be_stale: now() < self.stale_until,
-        };
-        self.runs.handle(now(), &packets.into_iter().zip(traces).collect::<Vec<_>>(), &host);
-        Ok(())
+        let cluster = Arc::clone(&self.handles.cluster.borrow());
+        let links = Arc::clone(&self.handles.links.borrow());
+        self.routes.refresh(&cluster, &links, &route);
+        self.routes.report(&self.announced, view, &route, &mut report);
+        if obstacle.is_none() {
+            self.runs.report(now(), view, &mut report);
+        }
+        Report { obstacle: data_plane.err().or(obstacle), is_first: self.is_first, ..report }
     }
 
     /// The obstacle of a node whose packets vanish before the first rule. It must not look as if they had passed.
@@ -292,38 +311,6 @@ fn add_routes(pair: &VethPair, families: &BTreeSet<Family>) {
     }
 }
 
-impl Host for LocalHost {
-    fn takes_default_route(&self, address: IpAddr) -> bool {
-        matches!(route_prefix_len(address), Ok(Some(0)))
-    }
-
-    fn reaches_other_networks(&self, family: Family) -> bool {
-        !matches!(route_prefix_len(family.select(FAR_IPV4.into(), FAR_IPV6.into())), Ok(None))
-    }
-
-    fn has_network_policies(&self) -> bool {
-        self.has_policies
-    }
-
-    fn is_me(&self, node: &str) -> bool {
-        self.view.me.name.as_str() == node
-    }
-
-    fn is_down(&self, node: &str) -> bool {
-        let is_ready = self.cluster.nodes.get(node).is_some_and(|node| node.ready != Some(false));
-        !self.view.members.contains_key(node)
-            && (!is_ready || self.view.lost.contains_key(node) || self.view.departures.contains_key(node))
-    }
-
-    fn is_draining(&self, node: &str) -> bool {
-        self.view.facts.get(node).is_some_and(|facts| facts.draining)
-    }
-
-    fn is_booting(&self) -> bool {
-        self.is_booting
-    }
-
-    fn may_be_stale(&self) -> bool {
-        self.may_be_stale
-    }
+fn route(address: IpAddr) -> Option<MatchedRoute> {
+    look_up_route(address).ok()?
 }

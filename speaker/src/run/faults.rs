@@ -53,7 +53,7 @@ impl Speaker {
 
     fn driver_state(&self, sysctls: Sysctls) -> DriverState {
         let keys = self.keys.borrow();
-        let rings = self.rings.state.borrow().clone();
+        let rings = self.rings.certain_state();
 
         DriverState {
             has_net_admin: has_net_admin(),

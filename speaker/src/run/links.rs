@@ -1,12 +1,16 @@
 //! Passes the state of links, gateways, and ARP and NDP to the node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ferrolb_config::PeerEndpoint;
+use ferrolb_fib::driver::look_up_route;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_l2::MacAddr;
 
 use super::clock::now;
 use super::speaker::Speaker;
+use crate::network::peers;
 use crate::node::Observation;
 
 // === impl Speaker ===
@@ -21,6 +25,20 @@ impl Speaker {
         let gateways = Arc::clone(&self.gateways.borrow_and_update());
         self.l2.gateways(gateways.iter().map(gateway).collect());
         self.node.observe(now(), Observation::Gateways(gateways));
+    }
+
+    /// Asks the kernel for the way to the peers that no subnet shows: behind a router, or at the end of a tunnel.
+    pub(super) fn observe_links_to_peers(&mut self) {
+        let mut links = BTreeSet::new();
+        for peer in peers(self.node.snapshot()) {
+            if let PeerEndpoint::Address(address) = peer
+                && self.node.links().all().iter().all(|link| !link.is_on_link(address))
+                && let Ok(Some(route)) = look_up_route(address)
+            {
+                links.extend(route.links);
+            }
+        }
+        self.node.observe(now(), Observation::LinksToPeers(links));
     }
 
     pub(super) fn observe_layer2(&mut self) {

@@ -53,7 +53,7 @@ use dry_run::DryRunThread;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Access, Probes, Watchdog, observable_counter};
 use ferrolb_gossip::{self as gossip, NodeName, Profile};
-use ferrolb_source::kubernetes::{self, Identity, LastContact, OwnDaemonSet};
+use ferrolb_source::kubernetes::{self, Identity, OwnDaemonSet};
 use ferrolb_source::permission::{Permission, Permissions};
 use ferrolb_source::{Location, Source, SourceError, configured_namespace};
 pub use ignored::IgnoredArgs;
@@ -119,15 +119,16 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let Some(own) = startup.wait_for_links(args, links.clone()).await else { return Ok(()) };
     let address = own.first().map_or_else(|| args.gossip_address(&first), |ip| Ok((*ip, args.ml_bindport).into()))?;
     let api_addresses = control_plane::follow_addresses(node, source.cluster.clone(), tasks, shutdown.clone()).await;
-    let settings = rings::Settings::new(args, address, excluded.clone(), metrics.rings.clone());
+    let data_plane = data_plane::follow(&args.options(), address.ip(), links.clone()).map_err(RunError::Thread)?;
+    let settings = rings::Settings::new(args, data_plane.clone(), metrics.rings.clone());
     let routes = Routes::spawn(links.clone()).map_err(RunError::Thread)?;
     let tables = TableThread::spawn(address.port(), links.clone()).map_err(RunError::Thread)?;
     let writers = rings::Writers::new(address.port(), tables.clone(), routes.tunnel.clone());
     let rings = RingThread::spawn(settings, writers).map_err(RunError::Thread)?;
-    rings.load(args, address, first, links.clone()).await;
+    rings.load(args, address, first, excluded.clone(), links.clone()).await;
     let ((l2, addresses_seen), gossip) = spawn_real_time(args, address, &cluster_id, profile, &keys)?;
     let handles = dry_run::Handles::new(&source, &gossip, &links, &tables);
-    let (avoidance, dry_runs) = spawn_veth_users(args, address, &excluded, handles, &metrics)?;
+    let (avoidance, dry_runs) = spawn_veth_users(args, address, data_plane, handles, &metrics)?;
     let mut speaker = Speaker {
         avoidance,
         dry_runs,
@@ -139,8 +140,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         bgp_end: None,
         routes,
         rings,
-        daemon_set: daemon_set
-            .map(|object| DaemonSet::follow(object, source.cluster.clone(), gossip.view.clone(), &io)),
+        daemon_set: daemon_set.map(|own| DaemonSet::follow(own, source.cluster.clone(), gossip.view.clone(), &io)),
         endpoint: None,
         api_addresses,
         pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &tables, &io).map_err(RunError::Thread)?,
@@ -196,20 +196,13 @@ fn spawn_real_time(
 fn spawn_veth_users(
     args: &SpeakerArgs,
     address: SocketAddr,
-    excluded: &ExcludedInterfaces,
+    data_plane: data_plane::DataPlaneState,
     handles: dry_run::Handles,
     metrics: &Metrics,
 ) -> Result<(AvoidanceThread, DryRunThread), RunError> {
-    let veth = VethKeeper::new(args, address);
+    let veth = VethKeeper::new(args, address, data_plane);
     let tables = handles.tables.clone();
-    let avoidance = AvoidanceThread::spawn(
-        args,
-        address,
-        excluded.clone(),
-        tables,
-        metrics.avoidance.clone(),
-        veth.state.subscribe(),
-    );
+    let avoidance = AvoidanceThread::spawn(args, address, tables, metrics.avoidance.clone(), veth.state.subscribe());
     let dry_runs = DryRunThread::spawn(args.options(), handles, veth);
     Ok((avoidance.map_err(RunError::Thread)?, dry_runs.map_err(RunError::Thread)?))
 }
@@ -273,10 +266,10 @@ async fn open(
             Ok((source, None, failure))
         }
         Location::Kubernetes => {
-            let contact = (args.checks != CheckMode::Off).then(LastContact::default);
-            let client = kubernetes::monitored_client(args.kubeconfig.as_deref(), contact.clone())
-                .await
-                .map_err(SourceError::from)?;
+            let (client, contact) =
+                kubernetes::monitored_client(args.kubeconfig.as_deref(), args.checks != CheckMode::Off)
+                    .await
+                    .map_err(SourceError::from)?;
             let permissions = Permissions::new(client.clone());
             let ask = move |token, path| {
                 let asked = permissions.clone().may_get(token, path);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use ferrolb_fib::links::Kind;
 use ferrolb_gossip::Identity;
@@ -19,9 +18,7 @@ use crate::admin::{
 };
 use crate::faults;
 use crate::node::{Node, NodeInterface};
-use crate::plan::{
-    Announcement, Avoidance, Explanation, explain, explain_control_plane, find_service, unannounced_addresses,
-};
+use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
 use crate::reachability::MachineState;
 
 // === impl Speaker ===
@@ -86,6 +83,7 @@ impl Speaker {
         with_sessions(&mut explanation, &self.bgp.describe(self.node.sessions()).peers);
         self.add_machines(&mut explanation);
         self.add_avoidance(&key, &mut explanation);
+        self.add_dry_runs(&key, &mut explanation);
         self.add_warnings(&mut explanation);
         for found in unannounced_addresses(self.node.snapshot(), self.node.plan(), self.node.established()) {
             if found.service == key {
@@ -104,7 +102,7 @@ impl Speaker {
     }
 
     pub(super) fn connections(&self, addresses: Option<&[IpAddr]>) -> Connections {
-        let state = self.rings.state.borrow().clone();
+        let state = self.rings.certain_state();
         Connections::of(state.as_deref(), addresses).with_vrfs(&self.node, addresses)
     }
 
@@ -120,22 +118,33 @@ impl Speaker {
         }
     }
 
+    /// Adds the ports of a Service whose dry runs pass on no node.
+    fn add_dry_runs(&self, key: &ObjectKey, explanation: &mut Explanation) {
+        let runs = self.node.checks().dry_runs.iter().flat_map(|report| &report.failed_runs);
+        for run in runs.filter(|run| run.service == *key && !self.node.snapshot().passes_somewhere(run.check())) {
+            if self.node.confirmed_failures().any(|found| found.check() == run.check()) {
+                explanation.warnings.push(format!("a dry run passes on no node: {run}"));
+            }
+        }
+    }
+
     /// Adds the endpoints of a Service whose nodes have an outage.
     fn add_avoidance(&self, key: &ObjectKey, explanation: &mut Explanation) {
-        let snapshot = self.node.snapshot();
-        let mut services = Avoidance::services(&snapshot.options, &snapshot.cluster);
-        let Some((.., endpoints)) = services.find(|(other, ..)| *other == key) else { return };
+        let state = self.avoidance.state.borrow();
+        let Some(dead) = state.avoidance.by_service.get(key) else { return };
 
-        let avoidance = Arc::clone(&self.avoidance.state.borrow().avoidance);
         let mut warnings = BTreeSet::new();
+        let endpoints = self.node.snapshot().cluster.endpoints_of(key);
         let addresses = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
         // Another Service may be the reason why a pod is avoided.
-        let has_living = addresses.clone().any(|address| !avoidance.endpoints.contains_key(&address));
-        for address in addresses {
-            if let Some((node, _)) = avoidance.endpoints.get(&address) {
-                let verb = if has_living && avoidance.avoided.contains(&address) { "avoid" } else { "cannot avoid" };
-                warnings.insert(format!("new connections {verb} the endpoints on {node}, which has failed"));
-            }
+        let has_living = addresses.clone().any(|address| !dead.contains_key(&address));
+        for (address, node) in addresses.filter_map(|address| dead.get_key_value(&address)) {
+            let verb = match (has_living && state.avoidance.avoided.contains(address), &state.obstacle) {
+                (true, None) => "avoid",
+                (true, Some(_)) => "may still reach",
+                (false, _) => "cannot avoid",
+            };
+            warnings.insert(format!("new connections {verb} the endpoints on {node}, which has failed"));
         }
         explanation.warnings.extend(warnings);
     }
@@ -165,6 +174,10 @@ impl Speaker {
             jiff::Timestamp::from_millisecond(millis).map_or_else(|_| boot.to_string(), |time| time.to_string())
         };
         let facts = view.facts.get(&identity.name);
+        let snapshot = self.node.snapshot();
+        let impairments = snapshot.impairments(&identity.name).iter();
+        let causes: BTreeSet<_> =
+            impairments.filter(|it| snapshot.is_fault_of(&identity.name, it)).map(|it| it.cause).collect();
         Member {
             name: identity.name.to_string(),
             address: identity.addr.to_string(),
@@ -175,14 +188,7 @@ impl Speaker {
             version: facts.map(|facts| facts.version.clone()),
             interfaces: facts.map(|facts| facts.interfaces.keys().cloned().collect()),
             draining: facts.is_some_and(|facts| facts.draining),
-            impairments: self
-                .node
-                .snapshot()
-                .impairments(&identity.name)
-                .iter()
-                .filter(|found| found.is_confirmed)
-                .map(|found| found.cause.to_string())
-                .collect(),
+            impairments: causes.iter().map(ToString::to_string).collect(),
             flapping: view.flapping.contains(&identity.name),
         }
     }

@@ -241,6 +241,7 @@ impl Speaker {
         let hangs = self.watchdog.is_stalled(stall::L2_ANNOUNCER);
         self.node.observe(now(), Observation::Layer2Hangs(hangs));
         self.update_checks();
+        self.observe_links_to_peers();
         self.poll_other_sockets();
         self.answer_status_requests();
         self.update_faults(false);
@@ -339,8 +340,7 @@ impl Speaker {
             outages: self.node.outages(reset_after),
             cluster: Arc::clone(&self.node.snapshot().cluster),
             tables: Arc::clone(&self.node.plan().tables),
-            links: Arc::clone(&self.links.borrow()),
-            gateways: Arc::clone(&self.gateways.borrow()),
+            network: Arc::clone(self.node.network()),
         });
     }
 
@@ -350,8 +350,7 @@ impl Speaker {
             view: Arc::clone(&snapshot.view),
             cluster: Arc::clone(&snapshot.cluster),
             plan: Arc::clone(self.node.plan()),
-            links: Arc::clone(&self.links.borrow()),
-            gateways: Arc::clone(&self.gateways.borrow()),
+            network: Arc::clone(self.node.network()),
         });
     }
 

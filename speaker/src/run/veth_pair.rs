@@ -4,21 +4,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_fib::driver::{create_veth_pair, remove_veth_pair};
+use ferrolb_fib::driver::{create_veth_pair, has_veth_settings, remove_veth_pair};
 use ferrolb_fib::links::Links;
 use ferrolb_netfilter::dead_endpoints::INPUT_PREFIX;
 use ferrolb_netfilter::driver::can_rewrite;
 use tokio::sync::watch;
 
 use super::args::SpeakerArgs;
-use super::data_plane::DataPlane;
+use super::data_plane::{DataPlaneState, INTERVAL, permits_rules};
 use super::host::has_net_admin;
 use super::rings::failed;
+use crate::network::Obstacle;
 use crate::plan::{CheckMode, DEFAULT_INSTANCE};
-use crate::rings::{LocalNode, Obstacle};
 
-/// Interval in which the data plane is checked. kube-proxy may start after the speaker.
-const INTERVAL: Duration = Duration::from_secs(1);
 /// Least time between two repairs, and the pause after one that has failed.
 const PAUSE: Duration = Duration::from_millis(100);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -44,6 +42,7 @@ pub(super) struct VethState {
 /// The state of the task.
 pub(super) struct VethKeeper {
     gossip: SocketAddr,
+    data_plane: DataPlaneState,
     /// Whether Services need the pair, and whether something does on any data plane.
     is_for_services: bool,
     is_for_host: bool,
@@ -53,17 +52,18 @@ pub(super) struct VethKeeper {
 impl VethState {
     /// The pair, if it suits the packets of Services.
     pub(super) fn for_services(&self) -> Result<VethPair, Obstacle> {
-        self.data_plane.clone().and(self.pair.clone())
+        permits_rules(&self.data_plane).and(self.pair.clone())
     }
 }
 
 impl VethKeeper {
-    pub(super) fn new(args: &SpeakerArgs, gossip: SocketAddr) -> Self {
+    pub(super) fn new(args: &SpeakerArgs, gossip: SocketAddr, data_plane: DataPlaneState) -> Self {
         let options = args.options();
         let has_checks = options.checks != CheckMode::Off;
         let is_control_plane = options.control_plane.is_some();
         Self {
             gossip,
+            data_plane,
             is_for_services: !is_control_plane && (has_checks || !options.avoid_endpoints.is_none()),
             is_for_host: has_checks && (is_control_plane || args.cni_conf_dir.is_some()),
             state: watch::Sender::new(VethState { pair: Err(Obstacle::Starting), data_plane: Ok(()) }),
@@ -81,19 +81,17 @@ impl VethKeeper {
 
     async fn keep(&self, mut changes: watch::Receiver<Arc<Links>>) {
         changes.wait_for(|links| !links.is_empty()).await.ok();
-        let mut data_plane = DataPlane::new(false);
+        self.data_plane.clone().wait_for(|found| *found != Err(Obstacle::Starting)).await.ok();
         loop {
             let links = Arc::clone(&changes.borrow_and_update());
-            let local = LocalNode::new(self.gossip.ip(), &[], &links, &[], |_| true).unwrap_or_default();
-            let data_plane = if self.is_for_services { data_plane.uses_conntrack(&links, &local) } else { Ok(()) };
-            let pair = match &data_plane {
+            let data_plane = self.data_plane.borrow().clone();
+            let pair = match permits_rules(&data_plane) {
                 _ if !has_net_admin() => Err(Obstacle::NoCapability),
-                Err(obstacle) if !self.is_for_host => Err(obstacle.clone()),
+                Err(obstacle) if !self.is_for_host => Err(obstacle),
                 Ok(()) | Err(_) => self.open(&links),
             };
 
-            // Without the capability, kube-proxy's rules cannot be seen either.
-            let state = VethState { data_plane: if has_net_admin() { data_plane } else { Ok(()) }, pair };
+            let state = VethState { pair, data_plane };
             self.state.send_if_modified(|before| std::mem::replace(before, state.clone()) != state);
 
             tokio::time::sleep(if matches!(state.pair, Err(Obstacle::Failed(..))) { RETRY_AFTER } else { PAUSE }).await;
@@ -123,11 +121,16 @@ impl VethKeeper {
     }
 }
 
-/// Whether no other program has deleted a device, taken it down, or changed its addresses.
+/// Whether no other program has deleted a device, taken it down, or changed its addresses or settings.
 fn is_intact(pair: &VethPair, links: &Links) -> bool {
     let (Some(input), Some(output)) = (links.by_name(&pair.input), links.get(pair.index)) else { return false };
     let has_address = input.addresses.iter().any(|address| address.addr().is_ipv4());
-    (has_address || !has_ipv4(links)) && input.up && output.up && !output.arp && input.mac == output.mac
+    (has_address || !has_ipv4(links))
+        && input.up
+        && output.up
+        && !output.arp
+        && input.mac == output.mac
+        && has_veth_settings(&input.name)
 }
 
 fn has_ipv4(links: &Links) -> bool {

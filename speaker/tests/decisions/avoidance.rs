@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Identity, LostMember};
 use ferrolb_netfilter::connection::Connection;
+use ferrolb_source::{ObjectKey, Service};
 use ferrolb_speaker::Node;
+use ferrolb_speaker::network::LocalNode;
 use ferrolb_speaker::node::Input;
 use ferrolb_speaker::plan::{Avoidance, AvoidanceScope};
 use ferrolb_speaker::reachability::Outage::{self, Abandoned, Booting, Silent, Suspected};
 use ferrolb_speaker::reachability::ProbeResult;
-use ferrolb_speaker::rings::{LocalNode, Output, Rings, Spec};
+use ferrolb_speaker::rings::{Output, Rings, Spec};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -197,6 +199,38 @@ fn a_deleted_endpoint_is_avoided_until_its_address_appears_on_a_living_node() {
     }
 }
 
+#[test]
+fn each_service_is_judged_by_its_own_slices() {
+    let mut world = with_pods(&[(1, "node-a", true), (3, "node-c", true)]);
+    let (tenant, address) = (ObjectKey::new("tenant", "other"), IpAddr::from([10, 0, 0, 9]));
+    let service =
+        Service { ingress: [address].into_iter().collect(), ..Service::clone(&world.cluster.services[&web()]) };
+    world.cluster.services.insert(tenant.clone(), Arc::new(service));
+
+    let outages = [(name("node-c"), Abandoned)].into();
+    for pods in [&[(3, "node-c", true)][..], &[(1, "node-c", true), (3, "node-a", true)]] {
+        world.cluster.endpoints.insert(tenant.clone(), Arc::clone(&with_pods(pods).cluster.endpoints[&web()]));
+        let avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default());
+        for (to, number, is_dead) in [(vip(), 3, true), (vip(), 1, false), (address, 3, false)] {
+            let is_avoided = avoidance.avoided.contains(&pod(number)) && !avoidance.spared.contains(&(to, pod(number)));
+            assert_eq!((is_avoided, avoidance.ends(&answered(to, number))), (is_dead, is_dead), "{pods:?}: {to}");
+        }
+    }
+}
+
+fn answered(address: IpAddr, number: u8) -> Connection {
+    Connection {
+        is_tcp: true,
+        source: ([198, 51, 100, 1], 1024).into(),
+        destination: (address, 80).into(),
+        endpoint: Some(pod(number)),
+        masqueraded: None,
+        has_reply: true,
+        timeout: Duration::ZERO,
+        mark: 0,
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(54), ..ProptestConfig::default() })]
 
@@ -232,17 +266,8 @@ proptest! {
         for &(number, ..) in &pods {
             prop_assert_eq!(avoidance.avoided.contains(&pod(number)), is_dead(number) && has_living);
 
-            let answered = Connection {
-                is_tcp: true,
-                source: ([198, 51, 100, 1], 1024).into(),
-                destination: (vip(), 80).into(),
-                endpoint: Some(pod(number)),
-                masqueraded: None,
-                has_reply: true,
-                timeout: Duration::ZERO,
-                mark: 0,
-            };
-            prop_assert_eq!(avoidance.ends(&answered), is_dead(number) && outage == Abandoned);
+            let answered = answered(vip(), number);
+            prop_assert_eq!(avoidance.ends(&answered), is_dead(number) && has_living && outage == Abandoned);
             let to_cluster_ip = Connection { destination: ([10, 96, 0, 1], 80).into(), ..answered };
             prop_assert!(!avoidance.ends(&to_cluster_ip));
         }

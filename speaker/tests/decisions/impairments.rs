@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use crate::bgp::{self, TOR};
 use crate::sources::{calico_tor, cluster};
 use crate::verdicts::{event, service_range};
-use crate::world::{VIP, World, claimed, name, start, take_outputs, vip, web};
+use crate::world::{VIP, World, claimed, endpoints, name, start, take_outputs, vip, web};
 
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
 const CONFIRMED: Impairment =
@@ -33,7 +33,9 @@ fn impair(world: &mut World, me: &str, impairments: [Option<Impairment>; 3]) {
         facts.interfaces.insert("eth0".to_owned(), [2; 6]);
         facts.established.insert("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: true });
         facts.impairments = Some(impairment.into_iter().collect());
+        facts.passes.get_or_insert((0..=20).map(|cause| (ImpairmentCause(cause), Scope::All)).collect());
     }
+    world.links.passes = facts(world, me).passes.clone().unwrap();
     world.links.failed_checks = Some([].into());
     world.timers.impairments = facts(world, me).impairments.clone().unwrap();
 }
@@ -92,8 +94,8 @@ fn states(mut world: World, checks: &str) -> String {
 }
 
 #[test]
-fn an_impaired_owner_yields_to_a_healthy_node_even_if_that_is_drained_or_the_cause_unknown() {
-    for cause in [ImpairmentCause::FORWARDING_OFF, ImpairmentCause(20)] {
+fn an_impaired_owner_yields_to_a_healthy_node_even_if_that_is_drained() {
+    for cause in [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::NOT_TRANSLATED] {
         let mut world = owned_by_impaired_node(Impairment { cause, ..CONFIRMED });
         world.node("node-c", |node| node.drained = true);
         assert_eq!(world.plan("node-c").demotions, [(vip(), Demotion::Impaired(cause))].into());
@@ -133,11 +135,76 @@ fn an_address_moves_only_to_a_node_that_passes_the_check_and_fails_no_graver_one
         (Some(Cause::GATEWAY_SILENT), true, true),
         (Some(Cause::LINK_DEAD), true, false),
     ] {
-        let mut world = owned_by_impaired_node(Impairment { cause: Cause::DRY_RUN_FAILS, ..CONFIRMED });
+        let mut world = owned_by_impaired_node(Impairment { cause: Cause::NOT_TRANSLATED, ..CONFIRMED });
         world.timers.impairments.extend(of_standby.map(|cause| Impairment { cause, ..CONFIRMED }));
-        world.links.unchecked.extend((!is_checked).then_some(Cause::DRY_RUN_FAILS));
+        world.links.passes.retain(|(cause, _)| is_checked || *cause != Cause::NOT_TRANSLATED);
         assert_eq!(world.plan("node-c").claims == [vip()], moves, "{of_standby:?}, {is_checked}");
     }
+}
+
+/// Whether node-b leaves the address to node-c, in layer 2 and with BGP. node-a is draining.
+fn moves(impairments: [Option<Impairment>; 3], change: fn(&mut World)) -> [bool; 2] {
+    let mut layer2 = World::new();
+    layer2.claim("node-b", 1);
+    let mut routed = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+    for world in [&mut layer2, &mut routed] {
+        world.node("node-a", |node| node.drained = true);
+        impair(world, "node-b", impairments);
+        change(world);
+    }
+    [!layer2.plan("node-b").vacant.is_empty(), bgp::code(&routed, "node-b") != "eligible"]
+}
+
+#[test]
+fn a_hint_moves_only_a_minority_and_nothing_to_a_node_that_drains_or_whose_pods_terminate() {
+    let terminate = |world: &mut World| {
+        world.edit("externalTrafficPolicy: Local");
+        let pods = "[{addresses: [10.244.0.2], nodeName: node-b},
+            {addresses: [10.244.0.3], nodeName: node-c, conditions: {ready: false, serving: true}}]";
+        world.cluster.endpoints.insert(web(), Arc::new(endpoints(pods)));
+    };
+    for (causes, is_proof) in [(&[2, 3, 4, 5, 9][..], true), (&[6, 7, 8, 10, 11, 12, 20], false)] {
+        for &cause in causes {
+            let failure = Some(Impairment { cause: ImpairmentCause(cause), ..CONFIRMED });
+            assert_eq!(moves([None, failure, None], |_| {}), [true; 2], "{cause}");
+
+            for other in [cause, 19] {
+                let other = Some(Impairment { cause: ImpairmentCause(other), ..HELD_DOWN });
+                assert_eq!(moves([other, failure, None], |_| {}), [is_proof; 2], "{cause}");
+            }
+            for change in [|world: &mut World| world.node("node-c", |node| node.drained = true), terminate] {
+                assert_eq!(moves([None, failure, None], change), [is_proof; 2], "{cause}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_hint_brings_no_route_back_to_a_node_whose_drain_has_begun() {
+    let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+    world.node("node-a", |node| node.drained = true);
+    world.view.members.remove("node-c");
+    impair(&mut world, "node-a", [None, Some(Impairment { cause: ImpairmentCause::FILTERED, ..CONFIRMED }), None]);
+    assert_eq!(bgp::code(&world, "node-a"), "eligible");
+    world.timers.draining.insert(web());
+    assert_eq!(bgp::code(&world, "node-a"), "draining");
+}
+
+#[test]
+fn only_a_pass_of_the_same_port_attracts_and_a_port_that_fails_everywhere_hides_no_other() {
+    fn port(number: u16) -> Impairment {
+        Impairment { cause: ImpairmentCause::NOT_TRANSLATED, scope: Scope::Tcp(vip(), number), is_confirmed: true }
+    }
+    fn with_passes(world: &mut World, passes: Option<Scope>) {
+        world.timers.impairments.insert(port(80));
+        facts(world, "node-a").passes = None;
+        facts(world, "node-c").passes = passes.map(|scope| [(ImpairmentCause::NOT_TRANSLATED, scope)].into());
+    }
+
+    let spare = [Some(port(9100)); 3];
+    assert_eq!(moves(spare, |world| with_passes(world, Some(port(80).scope))), [true; 2]);
+    assert_eq!(moves(spare, |world| with_passes(world, Some(Scope::family_of(vip())))), [false; 2]);
+    assert_eq!(moves([None, Some(CONFIRMED), None], |world| with_passes(world, None)), [false; 2], "release 0.4.0");
 }
 
 #[test]
@@ -241,21 +308,21 @@ proptest! {
     }
 
     #[test]
-    fn the_last_path_is_never_withdrawn(states: [Option<(u8, bool)>; 3], unchecked: [u8; 3], drained: [bool; 3]) {
+    fn the_last_path_is_never_withdrawn(states: [Option<(u8, bool)>; 3], unchecked: [u8; 3], drained: [bool; 3], has_begun: bool) {
         let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
+        world.timers.draining.extend(has_begun.then(web));
         for (node, drained) in NODES.into_iter().zip(drained) {
             world.node(node, |node| node.drained = drained);
         }
 
-        let cause = |number: u8| ImpairmentCause(2 + number % 3);
+        let cause = |number: u8| ImpairmentCause([2, 4, 6, 8, 9][usize::from(number % 5)]);
         let impairments = states.map(|state| state.map(|(number, is_confirmed)| Impairment { cause: cause(number), is_confirmed, ..CONFIRMED }));
         for (node, number) in NODES.into_iter().zip(unchecked) {
-            facts(&mut world, node).unchecked = [cause(number)].into();
+            facts(&mut world, node).passes = Some((0..5).map(cause).filter(|it| *it != cause(number)).map(|it| (it, Scope::All)).collect());
         }
         let mut codes = Vec::new();
         for node in NODES {
             impair(&mut world, node, impairments);
-            world.links.unchecked = facts(&mut world, node).unchecked.clone();
             codes.push(bgp::code(&world, node));
         }
         prop_assert!(codes.contains(&"eligible"));

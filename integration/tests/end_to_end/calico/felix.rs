@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use ferrolb_lab::{Defect, Lab, Options, RouteMode, Router, skip};
+use ferrolb_lab::{Defect, Lab, Options, RouteMode, Router, Traffic, missing_rewriting, skip};
 use serde_json::Value;
 
 use super::{VALUES, blocks, has_bird, nodes, object, version};
-use crate::common::{ferrolb, lab_with, run, shell};
+use crate::common::{can_run, client_is_served, failed_flows, ferrolb, lab_with, run, shell};
 use crate::routes::reaches_address;
 
 /// The commands that create and delete the chain, for nftables and for both backends of iptables.
@@ -169,10 +169,34 @@ fn a_service_range_leaves_a_node_that_cannot_serve_and_returns() {
     is_routed_to(&lab, SERVICES, &[1, 2]);
 
     lab.endpoints_on(&["node-2"]).unwrap();
-    lab.impair("node-1", Defect::ForwardDrop).unwrap();
+    lab.impair("node-1", Defect::Flush).unwrap();
     is_routed_to(&lab, SERVICES, &[2]);
     shell(&lab, "tor-1", &format!("for _ in $(seq 10); do curl -sSf --noproxy '*' -m 20 {address}; done"));
 
     lab.heal("node-1").unwrap();
     is_routed_to(&lab, SERVICES, &[1, 2]);
+}
+
+#[test]
+fn the_pod_of_a_node_that_has_booted_is_avoided_until_felix_has_programmed_it() {
+    let options = Options { routers: Vec::new(), profile: Some("relaxed".to_owned()), ..options() };
+    let Some((lab, address)) = can_run(missing_rewriting()).then(|| lab_with(options)).flatten() else { return };
+    lab.apply("calico.yaml", &[object("IPPool", "pods", "cidr: 10.244.0.0/16"), blocks(2)].concat()).unwrap();
+    lab.apply("nodes.yaml", &nodes(&lab, &[None; 2]).replace("projectcalico.org/IPv6", "example.org/IPv6")).unwrap();
+    program(&lab, 2);
+    reaches_address(&lab, "node-2", "10.244.1.2");
+
+    lab.kill("node-1").unwrap();
+    let is_avoided = |lab: &Lab| shell(lab, "node-2", "nft list tables").contains("ferrolb-dead-endpoints");
+    lab.wait_for("the pod is avoided", |lab| is_avoided(lab).then_some(())).unwrap();
+    lab.heal("node-1").unwrap();
+    lab.wait_for_fault(&["node-1"], "waiting").unwrap();
+    // Longer than a node counts as booting for other reasons.
+    shell(&lab, "client", "sleep 8");
+    client_is_served(&lab, address);
+    assert_eq!(failed_flows(&lab, &[address], Traffic::Idle), []);
+
+    shell(&lab, "node-1", MODES[0].0);
+    let is_used = |lab: &Lab| run(lab, "client", &["curl", "-sm2", &address.to_string()]).1.find("node-1");
+    lab.wait_for("the pod answers again", is_used).unwrap();
 }

@@ -1,9 +1,11 @@
 //! A node dies, and its endpoints stay ready.
 
-use ferrolb_lab::{Defect, Lab, Options, RouteMode, Traffic};
+use std::time::Duration;
+
+use ferrolb_lab::{Defect, Lab, Options, ProbeOptions, RouteMode, Traffic, host_tools, skip};
 
 use super::Scene;
-use crate::common::{WEB, beside, failed_flows, kill_process, nodes, shell, wait_until_avoided};
+use crate::common::{WEB, beside, binary, failed_flows, kill_process, nodes, publish, shell, wait_until_avoided};
 
 impl Scene {
     fn with_pods(nodes: u8, networks: u8, flags: &[&str]) -> Option<Self> {
@@ -75,13 +77,108 @@ fn new_connections_avoid_a_node_that_sends_pings_and_receives_nothing() {
 }
 
 #[test]
-fn idle_clients_of_the_only_pod_are_reset() {
+fn idle_clients_of_the_only_pod_are_reset_only_when_it_has_a_replacement() {
     let Some(mut scene) = Scene::new(3, &["--reset-after=1"]) else { return };
     let dead = beside(&scene.lab, &scene.owner_beside("")).remove(0);
     scene.lab.endpoints_on(&[&dead]).unwrap();
-    scene.open(&[Traffic::Idle; 3]);
-    scene.lab.kill(&dead).unwrap();
+    let owner = scene.open(&[Traffic::Idle; 3]);
+    scene.lab.cut(&dead).unwrap();
+    scene.says(&owner, &["explain", WEB], "its address does not answer either");
+    shell(&scene.lab, "client", "sleep 4");
+    assert_eq!(shell(&scene.lab, "client", "ss --no-header --tcp state established").lines().count(), 6);
+
+    scene.lab.endpoints_on(&[&owner]).unwrap();
     scene.wait_until_client_has(0);
+}
+
+#[test]
+fn a_dead_pod_is_avoided_after_udev_and_sysctl_have_overwritten_the_settings_of_the_devices() {
+    if let Err(reason) = host_tools::folder("udev") {
+        return skip(reason);
+    }
+    let Some(scene) = Scene::with_pods(2, 1, &[]) else { return };
+    let lab = &scene.lab;
+    let has_value = |device: &str, value: &str| {
+        let read = format!("cat /proc/sys/net/ipv4/conf/{device}/rp_filter || true");
+        let is_set = |lab: &Lab| (shell(lab, "node-1", &read).trim() == value).then_some(());
+        lab.wait_for(&format!("{device} has rp_filter {value}"), is_set).unwrap();
+    };
+
+    // RHEL 9's settings.
+    lab.stop("node-1").unwrap();
+    let udev = format!("{}/udev.sh 'net.ipv4.conf.*.rp_filter = 1'", host_tools::SCRIPTS);
+    shell(lab, "node-1", &format!("sysctl net.ipv4.conf.all.rp_filter=0; {udev}"));
+    lab.start("node-1").unwrap();
+    has_value("ferrolb-out", "1");
+    lab.wait_for_members().unwrap();
+    lab.kill("node-2").unwrap();
+    wait_until_avoided(lab, "node-1", "node-2");
+    scene.owner_beside("node-2");
+    scene.none_fails(Traffic::Idle);
+
+    shell(lab, "node-1", "sysctl net.ipv4.conf.ferrolb-in.forwarding=0 net.ipv4.conf.ferrolb-in.rp_filter=1");
+    has_value("ferrolb-in", "2");
+    scene.none_fails(Traffic::Idle);
+}
+
+#[test]
+fn the_slices_of_another_namespace_end_no_avoidance_and_dry_runs_hide_no_lost_repeats() {
+    let Some(scene) = Scene::with_pods(3, 1, &[]) else { return };
+    let lab = &scene.lab;
+    let owner = scene.owner_beside("");
+    let dead = beside(lab, &owner).remove(0);
+    // The dead pod is listed on a living node, and the living ones on the dead node.
+    let place = |node: &String| {
+        format!("{}=10.244.{}.2", if *node == dead { &owner } else { &dead }, node).replace("node-", "")
+    };
+    let endpoints: Vec<String> = nodes(lab).iter().map(place).collect();
+    publish(lab, "tenant/forged", "", &endpoints.join(" "));
+    scene.says(&owner, &["explain", "tenant/forged"], "3 of 3");
+
+    lab.kill(&dead).unwrap();
+    wait_until_avoided(lab, &owner, &dead);
+    scene.none_fails(Traffic::Idle);
+
+    // NixOS's reverse path check, which passes dry runs.
+    let check = "type filter hook prerouting priority -140; fib saddr . iif oif missing drop";
+    shell(lab, &owner, &format!("nft 'table ip wall {{ chain c {{ {check}; }}; }}'"));
+    let options = ProbeOptions { every: Duration::from_millis(20), ..ProbeOptions::new(scene.targets[0]) };
+    let _probe = lab.probe(&ProbeOptions { duration: Duration::from_secs(60), ..options }).unwrap();
+    scene.says(&owner, &["status"], "repeated IPv4 packets were lost");
+}
+
+#[test]
+fn clients_behind_a_tunnel_to_a_router_avoid_a_dead_pod_and_nothing_is_claimed_beside_cilium() {
+    let Some(scene) = Scene::with_pods(2, 1, &[]) else { return };
+    let lab = &scene.lab;
+    let owner = scene.owner_beside("");
+    let ends = [("client", 1), (&*owner, 2)];
+    for ((host, own), (other, peer)) in [(ends[0], ends[1]), (ends[1], ends[0])] {
+        let remote = lab.layout().host(other).unwrap().addresses[0];
+        let script = format!(
+            "ip link add tunnel0 address 02:77:00:00:00:0{own} arp off up type vxlan id 7 remote {remote} dstport 4789
+             ip address add 10.77.0.{own}/32 dev tunnel0; ip route add 10.77.0.{peer} dev tunnel0
+             ip neighbour replace 10.77.0.{peer} dev tunnel0 lladdr 02:77:00:00:00:0{peer}"
+        );
+        shell(lab, host, &script);
+    }
+    shell(lab, "client", &format!("ip route add {} via 10.77.0.2", scene.vip));
+    let peer = "{apiVersion: metallb.io/v1beta2, kind: BGPPeer, metadata: {name: far, namespace: ferrolb-system},
+        spec: {myASN: 64512, peerASN: 64601, peerAddress: 10.77.0.1}}";
+    lab.apply("peer.yaml", peer).unwrap();
+    scene.says(&owner, &["bgp", "summary"], "10.77.0.1");
+    scene.crash_beside_owner();
+    scene.none_fails(Traffic::Idle);
+    let uplinks = shell(lab, &owner, "nft list set ip ferrolb-rings uplinks");
+    assert!(uplinks.contains("tunnel0"), "{uplinks}");
+
+    let listen = format!("'{}' backend --listen 127.0.0.1:10249 --answer kube-proxy", binary("lab").display());
+    shell(lab, &owner, &format!("{listen} >/dev/null 2>&1 & ip link add cilium_host type bridge"));
+    for limit in ["a dead node's endpoints", "can reset connections", "makes no dry runs"] {
+        scene.says(&owner, &["status"], &format!("{limit}: an eBPF data plane may serve"));
+    }
+    assert!(!lab.ferrolb(&owner, &["status"]).unwrap().contains("connections avoid"));
+    scene.none_fails(Traffic::Idle);
 }
 
 #[test]

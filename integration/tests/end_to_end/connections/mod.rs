@@ -216,6 +216,25 @@ fn a_crash_resets_the_connections_of_its_node_and_no_others() {
 }
 
 #[test]
+fn connections_survive_a_short_silence_of_their_owner() {
+    let Some(mut scene) = Scene::new(3, &[]) else { return };
+    let owner = scene.open(&[Traffic::Idle; 10]);
+    for node in nodes(&scene.lab) {
+        let has_started =
+            |lab: &Lab| (!shell(lab, &node, "nft list chains").contains("prerouting-again")).then_some(());
+        scene.lab.wait_for("the start delays no reset any more", has_started).unwrap();
+    }
+
+    scene.lab.cut(&owner).unwrap();
+    let has_moved = |lab: &Lab| lab.client_arp(scene.vip).unwrap().filter(|mac| Some(*mac) != lab.mac_of(&owner));
+    scene.lab.wait_for("the address moves", has_moved).unwrap();
+    // Each client sends to the successor, and retransmits three times.
+    scene.flows.check_within(Duration::from_secs(2)).unwrap();
+    scene.lab.uncut(&owner).unwrap();
+    scene.all_work("the silence");
+}
+
+#[test]
 fn udp_flows_survive_only_with_the_annotation() {
     // In a second network, the reply to a flow's first datagram needs the return path, although a ring has returned that datagram.
     for networks in [1, 2] {

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use ferrolb_gossip::{Facts, Input};
+use ferrolb_gossip::{Facts, ImpairmentCause, Input, Scope};
 use ferrolb_l2::InterfaceCounters;
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
-use ferrolb_netfilter::control_plane::Port;
-use ferrolb_source::ObjectKey;
 use ferrolb_speaker::control_plane::LocalState;
-use ferrolb_speaker::dry_run::{FailedRun, Failure, Report};
+use ferrolb_speaker::dry_run::Report;
 use ferrolb_speaker::node::Observation;
 use ferrolb_speaker::plan::CheckMode;
 
@@ -20,17 +18,8 @@ impl Process {
     /// The checks find a defect, or none.
     pub(crate) fn check(&mut self, defect: Option<Defect>, kubernetes: &KubernetesState) {
         let mut report = Report::default();
-        for (address, _) in kubernetes.addresses().filter(|_| defect == Some(Defect::DryRunFails)).take(9) {
-            let service = ObjectKey::new("default", "any");
-            report.failed.push(FailedRun {
-                service,
-                address,
-                port: Port::Tcp(80),
-                failure: Failure::NotTranslated,
-                has_passed: true,
-                is_from_start: false,
-            });
-        }
+        let results = if defect == Some(Defect::DryRunFails) { &mut report.failures } else { &mut report.passes };
+        results.insert((ImpairmentCause::NOT_TRANSLATED, Scope::All));
         self.checks = vec![Observation::DryRuns(Arc::new(report))];
 
         if kubernetes.control_plane.is_some() {
@@ -65,10 +54,11 @@ impl Process {
 
     /// A speaker without checks stands for one of release 0.3.0, which publishes none of their facts.
     pub(super) fn in_own_version(&self, mut input: Input<'static>) -> Input<'static> {
-        if let Input::Publish(Facts { impairments, unchecked, addresses, .. }) = &mut input
+        if let Input::Publish(Facts { impairments, passes, unchecked, addresses, .. }) = &mut input
             && self.node.snapshot().options.checks == CheckMode::Off
         {
             *impairments = None;
+            *passes = None;
             unchecked.clear();
             addresses.clear();
         }

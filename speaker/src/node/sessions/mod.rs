@@ -201,6 +201,7 @@ impl Sessions {
             | Observation::ControlPlaneAddresses(_)
             | Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
+            | Observation::LinksToPeers(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)
             | Observation::DryRuns(_)

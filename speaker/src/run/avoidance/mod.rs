@@ -21,7 +21,6 @@ use super::host::spawn_thread;
 use super::resets::Resets;
 use super::tables::TableThread;
 use super::veth_pair::VethState;
-use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
 
@@ -38,13 +37,12 @@ impl AvoidanceThread {
     pub(super) fn spawn(
         args: &SpeakerArgs,
         gossip: SocketAddr,
-        excluded: ExcludedInterfaces,
         tables: TableThread,
         metrics: AvoidanceMetrics,
         veth: watch::Receiver<VethState>,
     ) -> io::Result<Self> {
         let knowledge = watch::Sender::default();
-        let worker = Worker::new(args, gossip, excluded, tables, metrics, veth);
+        let worker = Worker::new(args, gossip, tables, metrics, veth);
         let state = worker.state.subscribe();
         let resets = worker.resets.clone();
 
@@ -57,7 +55,7 @@ impl AvoidanceThread {
         self.knowledge.send_if_modified(|last| {
             let is_same = last.is_ready == next.is_ready
                 && last.outages == next.outages
-                && Arc::ptr_eq(&last.links, &next.links)
+                && Arc::ptr_eq(&last.network, &next.network)
                 && (next.outages.is_empty() || Arc::ptr_eq(&last.cluster, &next.cluster));
             *last = next;
             !is_same

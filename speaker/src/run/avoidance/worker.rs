@@ -6,8 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::links::{Kind, Links};
-use ferrolb_fib::routes::Gateway;
+use ferrolb_fib::links::Kind;
 use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, Repeater, Rules, SENT_CHAIN, TABLE};
 use ferrolb_netfilter::driver::{can_repeat, duplication};
@@ -19,12 +18,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::repeats::Repeats;
-use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
+use crate::network::{Network, Obstacle};
 use crate::plan::{Avoidance, AvoidanceScope, Options, TablePlan, table_name};
 use crate::reachability::Outage;
-use crate::rings::{LocalNode, Obstacle};
 use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
 use crate::run::veth_pair::{VethPair, VethState};
@@ -47,8 +45,7 @@ pub(in crate::run) struct Knowledge {
     pub(in crate::run) outages: BTreeMap<NodeName, Outage>,
     pub(in crate::run) cluster: Arc<Cluster>,
     pub(in crate::run) tables: Arc<TablePlan>,
-    pub(in crate::run) links: Arc<Links>,
-    pub(in crate::run) gateways: Arc<Vec<Gateway>>,
+    pub(in crate::run) network: Arc<Network>,
 }
 
 /// The state of the thread.
@@ -56,13 +53,10 @@ pub(super) struct Worker {
     options: Options,
     is_plain_host: bool,
     gossip: SocketAddr,
-    excluded: ExcludedInterfaces,
     tables: TableThread,
     metrics: AvoidanceMetrics,
     pub(super) resets: Resets,
     pub(super) state: watch::Sender<AvoidanceState>,
-    /// The last one that had the gossip address.
-    local: LocalNode,
     veth: watch::Receiver<VethState>,
     pair: Result<VethPair, Obstacle>,
     repeater: Result<Repeater, Obstacle>,
@@ -81,7 +75,6 @@ impl Worker {
     pub(super) fn new(
         args: &SpeakerArgs,
         gossip: SocketAddr,
-        excluded: ExcludedInterfaces,
         tables: TableThread,
         metrics: AvoidanceMetrics,
         veth: watch::Receiver<VethState>,
@@ -93,11 +86,9 @@ impl Worker {
             is_plain_host: !matches!(args.source.parse(), Ok(Location::Kubernetes)),
             resets: Resets::new(gossip.port(), tables.clone(), metrics.reset.clone()),
             gossip,
-            excluded,
             tables,
             metrics,
             state: watch::Sender::new(state),
-            local: LocalNode::default(),
             veth,
             pair: Err(Obstacle::Starting),
             repeater: Err(Obstacle::Starting),
@@ -113,7 +104,7 @@ impl Worker {
     pub(super) async fn run(mut self, mut knowledge: watch::Receiver<Knowledge>) {
         self.resets.clear().await.ok();
         let mut is_running = self.options.avoid_endpoints != AvoidanceScope::None
-            && knowledge.wait_for(|known| !known.links.is_empty()).await.is_ok();
+            && knowledge.wait_for(|known| !known.network.links.is_empty()).await.is_ok();
         while is_running {
             let known = knowledge.borrow_and_update().clone();
             self.check(&known);
@@ -140,12 +131,8 @@ impl Worker {
         }
     }
 
-    /// Follows the links and the veth pair.
+    /// Follows the veth pair.
     fn check(&mut self, known: &Knowledge) {
-        let is_excluded = |name: &str| self.excluded.contains(name);
-        if let Some(local) = LocalNode::new(self.gossip.ip(), &[], &known.links, &known.gateways, is_excluded) {
-            self.local = local;
-        }
         if known.is_ready {
             self.ready_since.get_or_insert_with(now);
         }
@@ -190,9 +177,9 @@ impl Worker {
     }
 
     fn rules(&self, known: &Knowledge, avoidance: &Avoidance) -> Rules {
-        let links = &known.links;
+        let links = &known.network.links;
         let clients = if let Some(addresses) = avoidance.addresses.clone() {
-            let mut uplinks = self.local.uplinks.clone();
+            let mut uplinks = known.network.uplinks.names.clone();
             uplinks.insert(tunnel_device(self.gossip.port()));
             Clients::External { uplinks, addresses }
         } else {
@@ -203,7 +190,8 @@ impl Worker {
         let return_path = known.tables.return_path.as_ref().filter(|path| !path.gateways.is_empty());
         Rules {
             avoided: avoidance.avoided.clone(),
-            abandoned: avoidance.with_outage(Outage::Abandoned).collect(),
+            abandoned: avoidance.abandoned().collect(),
+            spared: avoidance.spared.clone(),
             clients,
             return_path: return_path
                 .map(|path| (path.mask, path.routes(links).0.iter().map(|route| route.mark).collect())),
@@ -243,12 +231,13 @@ impl Worker {
     fn publish(&self, avoidance: Arc<Avoidance>) {
         // Without kube-proxy, a plain host chooses no endpoints.
         let is_needed = !self.is_plain_host || self.repeater != Err(Obstacle::UnknownDataPlane);
+        let obstacle = self.repeater.clone().and(self.veth.borrow().data_plane.clone()).err();
         let lost = self.repeats.iter().filter(|(_, (.., repeats))| repeats.were_lost(now()));
         let without_route = avoidance.avoided.iter().copied().find(|address| !has_route(*address));
 
         self.metrics.avoided.set(avoidance.avoided.len().try_into().unwrap_or(i64::MAX));
         self.state.send_modify(|state| {
-            state.obstacle = self.repeater.clone().err().filter(|_| is_needed);
+            state.obstacle = obstacle.filter(|_| is_needed);
             state.lost = lost.map(|(family, _)| *family).collect();
             state.without_route = without_route;
             state.avoidance = avoidance;

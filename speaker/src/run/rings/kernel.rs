@@ -15,8 +15,8 @@ use ferrolb_netfilter::table::{self, Tables};
 use tokio::sync::watch;
 
 use crate::metrics::RingMetrics;
+use crate::network::Obstacle;
 use crate::plan::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, table_name};
-use crate::rings::Obstacle;
 use crate::run::tables::{ChainCounter, TableThread};
 
 /// The owners of the kernel's tables and routes, and the names that the rings of one installation have there.

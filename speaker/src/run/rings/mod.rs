@@ -20,9 +20,11 @@ pub(super) use self::kernel::{Writers, failed, tunnel_device};
 use self::worker::Worker;
 pub(super) use self::worker::{Knowledge, Settings, State};
 use super::args::SpeakerArgs;
+use super::data_plane::DataPlaneState;
 use super::host::spawn_thread;
-use crate::plan::NodePlan;
-use crate::rings::Obstacle;
+use crate::excluded_interfaces::ExcludedInterfaces;
+use crate::network::{HostLinks, Network, Obstacle};
+use crate::plan::{NodePlan, Snapshot};
 
 /// Longest wait for the first rules. The kernel may have to load modules.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,6 +40,7 @@ pub(super) struct RingThread {
     pub(super) failure: watch::Receiver<Option<Obstacle>>,
     /// The addresses that have answered a probe, and are those of no member.
     pub(super) answers: mpsc::Receiver<IpAddr>,
+    data_plane: DataPlaneState,
     writers: Writers,
     end: DropGuard,
 }
@@ -50,6 +53,7 @@ impl RingThread {
     pub(super) fn spawn(settings: Settings, writers: Writers) -> io::Result<Self> {
         let knowledge = watch::Sender::new(None);
         let (answered, answers) = mpsc::channel(ANSWERS);
+        let data_plane = settings.data_plane.clone();
         let worker = Worker::new(settings, writers.clone(), knowledge.subscribe(), answered);
         let state = worker.state.subscribe();
         let failure = worker.failure.subscribe();
@@ -57,7 +61,7 @@ impl RingThread {
         let end = CancellationToken::new();
         let run = end.clone().run_until_cancelled_owned(worker.run());
         spawn_thread("rings", async { run.await.unwrap_or_default() })?;
-        Ok(Self { knowledge, state, failure, answers, writers, end: end.drop_guard() })
+        Ok(Self { knowledge, state, failure, answers, data_plane, writers, end: end.drop_guard() })
     }
 
     /// Waits for the first rules, before gossip and BGP start. Without them the node would reset every connection that moves to it.
@@ -66,6 +70,7 @@ impl RingThread {
         args: &SpeakerArgs,
         gossip: SocketAddr,
         cluster: Arc<Cluster>,
+        excluded: ExcludedInterfaces,
         mut links: watch::Receiver<Arc<Links>>,
     ) {
         if !args.keep_connections {
@@ -77,10 +82,23 @@ impl RingThread {
             };
             let view = Arc::new(View::new(Identity::new(args.node_name.as_str(), gossip, 0)));
             let plan = Arc::new(NodePlan::without_config(&args.options(), &cluster));
-            self.set(Knowledge { view, cluster, plan, links, gateways: Arc::default() });
+            let offline = Snapshot::offline(view.me.name.clone(), args.options(), Arc::default(), cluster, &[]);
+            let snapshot = Snapshot { view, ..offline };
+            let host = HostLinks { links, excluded, ..HostLinks::default() };
+            let network = Arc::new(Network::new(&snapshot, &host, &Network::default()));
+            self.set(Knowledge { view: snapshot.view, cluster: snapshot.cluster, plan, network });
             self.state.clone().wait_for(|state| *state != Err(Obstacle::Starting)).await.ok();
         };
         tokio::time::timeout(START_TIMEOUT, load).await.ok();
+    }
+
+    /// The state for `status`, which claims nothing of rules that clients may bypass.
+    pub(super) fn certain_state(&self) -> State {
+        let status = self.state.borrow().clone()?;
+        match &*self.data_plane.borrow() {
+            Err(doubt @ Obstacle::PerhapsEbpf(_)) => Err(doubt.clone()),
+            Ok(()) | Err(_) => Ok(status),
+        }
     }
 
     /// Passes on what the speaker knows.

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_fib::driver::neighbour_mac;
 use ferrolb_fib::links::Links;
-use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
 use ferrolb_netfilter::probe::Answer;
@@ -19,13 +18,13 @@ use ferrolb_source::{Cluster, Location};
 use tokio::sync::{mpsc, watch};
 
 use super::kernel::{Kernel, Writers, failed};
-use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::metrics::RingMetrics;
+use crate::network::{LocalNode, Network, Obstacle};
 use crate::plan::NodePlan;
-use crate::rings::{Input, LocalNode, Obstacle, Output, Rings, Spec, Status};
+use crate::rings::{Input, Output, Rings, Spec, Status};
 use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
-use crate::run::data_plane::DataPlane;
+use crate::run::data_plane::{DataPlaneState, check_reverse_path, permits_rules};
 use crate::run::host::has_net_admin;
 
 /// Interval in which data plane and tunnel are checked and the counters are read; also the pause after an obstacle.
@@ -39,9 +38,8 @@ pub(in crate::run) type State = Result<Arc<Status>, Obstacle>;
 pub(in crate::run) struct Settings {
     is_enabled: bool,
     is_plain_host: bool,
-    gossip: SocketAddr,
     tunnel_port: Option<u16>,
-    excluded: ExcludedInterfaces,
+    pub(super) data_plane: DataPlaneState,
     metrics: RingMetrics,
 }
 
@@ -51,8 +49,7 @@ pub(in crate::run) struct Knowledge {
     pub(in crate::run) view: Arc<View>,
     pub(in crate::run) cluster: Arc<Cluster>,
     pub(in crate::run) plan: Arc<NodePlan>,
-    pub(in crate::run) links: Arc<Links>,
-    pub(in crate::run) gateways: Arc<Vec<Gateway>>,
+    pub(in crate::run) network: Arc<Network>,
 }
 
 /// The state of the thread.
@@ -64,9 +61,6 @@ pub(super) struct Worker {
     pub(super) state: watch::Sender<State>,
     pub(super) failure: watch::Sender<Option<Obstacle>>,
     links: Arc<Links>,
-    /// The last one that had the gossip address.
-    local: Option<LocalNode>,
-    data_plane: DataPlane,
 }
 
 /// A running reading of conntrack.
@@ -79,21 +73,9 @@ struct Reading {
 // === impl Settings ===
 
 impl Settings {
-    pub(in crate::run) fn new(
-        args: &SpeakerArgs,
-        gossip: SocketAddr,
-        excluded: ExcludedInterfaces,
-        metrics: RingMetrics,
-    ) -> Self {
+    pub(in crate::run) fn new(args: &SpeakerArgs, data_plane: DataPlaneState, metrics: RingMetrics) -> Self {
         let is_plain_host = !matches!(args.source.parse(), Ok(Location::Kubernetes));
-        Self {
-            is_enabled: args.keep_connections,
-            is_plain_host,
-            gossip,
-            tunnel_port: args.tunnel_port,
-            excluded,
-            metrics,
-        }
+        Self { is_enabled: args.keep_connections, is_plain_host, tunnel_port: args.tunnel_port, data_plane, metrics }
     }
 }
 
@@ -105,8 +87,7 @@ impl Knowledge {
         Arc::ptr_eq(&self.view, &other.view)
             && (self.view.lost.len() < self.view.members.len() || Arc::ptr_eq(&self.cluster, &other.cluster))
             && Arc::ptr_eq(&self.plan, &other.plan)
-            && Arc::ptr_eq(&self.links, &other.links)
-            && Arc::ptr_eq(&self.gateways, &other.gateways)
+            && Arc::ptr_eq(&self.network, &other.network)
     }
 }
 
@@ -120,7 +101,6 @@ impl Worker {
         answers: mpsc::Sender<IpAddr>,
     ) -> Self {
         Self {
-            data_plane: DataPlane::new(settings.is_plain_host),
             settings,
             writers,
             answers,
@@ -128,7 +108,6 @@ impl Worker {
             state: watch::Sender::new(Err(Obstacle::Starting)),
             failure: watch::Sender::new(None),
             links: Arc::default(),
-            local: None,
         }
     }
 
@@ -146,6 +125,7 @@ impl Worker {
         }
 
         self.writers.write(None).await.ok();
+        self.settings.data_plane.wait_for(|found| *found != Err(Obstacle::Starting)).await.ok();
         loop {
             let Err(obstacle) = self.run_rings().await;
             // Only rules that do harm are removed. After an error, those of an earlier process still serve.
@@ -165,7 +145,7 @@ impl Worker {
 
     async fn run_rings(&mut self) -> Result<Infallible, Obstacle> {
         let spec = self.next_spec().await;
-        self.data_plane.suits_rings(&self.links, &spec.local)?;
+        self.suits_rings(&spec.local)?;
         let mut kernel = Kernel::open(spec.instance(), self.writers.clone())?;
 
         let mut has_rules = kernel.has_rules();
@@ -204,7 +184,7 @@ impl Worker {
                 (next_hop, answer) = kernel.probes.receive() => self.answered(&mut rings, next_hop, answer),
                 () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
-                    self.data_plane.suits_rings(&self.links, &rings.spec().local)?;
+                    self.suits_rings(&rings.spec().local)?;
                     kernel.repair().await;
                     reading = reading.or_else(|_| Reading::start().map(Some));
                     kernel.count_packets(&self.settings.metrics);
@@ -226,6 +206,13 @@ impl Worker {
         }
     }
 
+    fn suits_rings(&self, local: &LocalNode) -> Result<(), Obstacle> {
+        match permits_rules(&self.settings.data_plane.borrow()) {
+            Err(obstacle) if obstacle != Obstacle::UnknownDataPlane || !self.settings.is_plain_host => Err(obstacle),
+            Ok(()) | Err(_) => check_reverse_path(&self.links, local),
+        }
+    }
+
     fn answered(&self, rings: &mut Rings, next_hop: NextHop, answer: Answer) {
         if rings.spec().view.members.values().all(|member| member.addr.ip() != next_hop.address) {
             self.answers.try_send(next_hop.address).ok();
@@ -243,19 +230,10 @@ impl Worker {
     async fn next_spec(&mut self) -> Spec {
         while self.knowledge.changed().await.is_ok() {
             let knowledge = self.knowledge.borrow_and_update().clone();
-            let Some(Knowledge { view, cluster, plan, links, gateways }) = knowledge else { continue };
-
-            let Settings { gossip, tunnel_port, ref excluded, .. } = self.settings;
-            let internal_ips = cluster.nodes.get(view.me.name.as_str()).map_or(&[][..], |node| &node.internal_ips);
-            if let Some(local) =
-                LocalNode::new(gossip.ip(), internal_ips, &links, &gateways, |name| excluded.contains(name))
-            {
-                self.local = Some(LocalNode { tunnel_port, ..local });
-            } else if let Some(local) = &mut self.local {
-                local.is_cut_off = true;
-            }
-            self.links = links;
-            if let Some(local) = self.local.clone() {
+            let Some(Knowledge { view, cluster, plan, network }) = knowledge else { continue };
+            self.links = Arc::clone(&network.links);
+            if let Some(local) = network.local.clone() {
+                let local = LocalNode { tunnel_port: self.settings.tunnel_port, ..local };
                 return Spec::new(view, &cluster, &plan, local);
             }
         }

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 
 use super::{Local, origins};
 use crate::plan::Demotion;
-use crate::plan::priority::{Scopes, priority};
+use crate::plan::priority::{Priority, Scopes, common_hints, priority};
 use crate::plan::subnets::ServiceSubnets;
 
 /// Those of this node's `prefixes` that a better node advertises to a router too, each with the failed check.
@@ -31,16 +31,33 @@ pub(super) fn withdrawals(local: &Local<'_>, prefixes: &BTreeSet<IpNet>) -> BTre
 
     for prefix in prefixes {
         let covered = services.range(prefix.network()..=prefix.broadcast());
-        let addresses: Vec<IpAddr> = covered.map(|(address, _)| *address).collect();
-        let cached = successors.entry((all_scopes.containing(&addresses), prefix.addr().is_ipv4()));
-        let better = cached.or_insert_with_key(|(scopes, ipv4)| better_nodes(local, scopes, *ipv4));
+        let addresses: Vec<IpAddr> = covered.clone().map(|(address, _)| *address).collect();
+        let namespaces: BTreeSet<_> = covered.flat_map(|(_, all)| all).map(|(key, _)| &key.namespace).collect();
+        let is_host = prefix.prefix_len() == prefix.max_prefix_len();
+
+        let mut scopes = all_scopes.containing(&addresses);
+        if !is_host && namespaces.len() > 1 {
+            scopes.remove_ports();
+        }
+        let Ok(own) = priority(snapshot, &snapshot.me, &ServiceSubnets::default(), &scopes) else { continue };
+        let cached = successors.entry((scopes, prefix.addr().is_ipv4()));
+        let others = cached.or_insert_with_key(|(scopes, ipv4)| other_nodes(local, scopes, *ipv4));
 
         // Every node advertises a range, but a host route may need an endpoint.
-        let of_host = services.get(&prefix.addr()).filter(|_| prefix.prefix_len() == prefix.max_prefix_len());
-        for (node, cause) in better {
+        let of_host = services.get(&prefix.addr()).filter(|_| is_host);
+        let mut eligible = vec![own];
+        for (node, priority) in others {
             let mut of_host = of_host.into_iter().flatten();
             if of_host.all(|(key, service)| origins::is_host_route(local, node, key, service, prefix.addr())) {
-                withdrawn.insert(*prefix, *cause);
+                eligible.push(*priority);
+            }
+        }
+
+        // A draining node may wait for Felix, and advertises nothing then.
+        let common = common_hints(&eligible.iter().copied());
+        for other in eligible.iter().filter(|other| !other.draining) {
+            if let Some(Demotion::Impaired(cause)) = own.without(common).yields_to(other.without(common)) {
+                withdrawn.insert(*prefix, cause);
                 break;
             }
         }
@@ -48,21 +65,15 @@ pub(super) fn withdrawals(local: &Local<'_>, prefixes: &BTreeSet<IpNet>) -> BTre
     withdrawn
 }
 
-/// The nodes that reach a router in a family, and pass a check that this node fails.
-fn better_nodes<'a>(local: &Local<'a>, scopes: &Scopes, ipv4: bool) -> Vec<(&'a str, ImpairmentCause)> {
+/// The other nodes that reach a router in a family, with their priorities.
+fn other_nodes<'a>(local: &Local<'a>, scopes: &Scopes, ipv4: bool) -> Vec<(&'a str, Priority)> {
     let snapshot = local.snapshot;
-    let subnets = ServiceSubnets::default();
     let mut nodes = Vec::new();
-    let Ok(own) = priority(snapshot, &snapshot.me, &subnets, scopes) else { return nodes };
-
-    for name in snapshot.view.members.keys() {
-        // A draining node may wait for Felix, and advertises nothing then.
-        if let Ok(other) = priority(snapshot, name, &subnets, scopes)
-            && !other.draining
-            && let Some(Demotion::Impaired(cause)) = own.yields_to(other)
+    for name in snapshot.view.members.keys().filter(|name| **name != snapshot.me) {
+        if let Ok(priority) = priority(snapshot, name, &ServiceSubnets::default(), scopes)
             && reaches_router(local, name, ipv4)
         {
-            nodes.push((name.as_str(), cause));
+            nodes.push((name.as_str(), priority));
         }
     }
     nodes

@@ -29,7 +29,7 @@ pub(super) struct Advertiser<'a, 'r> {
     excluded: Option<Reason>,
     scopes: Scopes,
     /// Cache of [`replacements`], by the scopes of a Service.
-    replacements: BTreeMap<Scopes, Option<(Demotion, OtherNodes<'a>)>>,
+    replacements: BTreeMap<Scopes, Option<(Priority, OtherNodes<'a>)>>,
     /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
     fallback_for: Option<OtherNodes<'a>>,
     /// The advertisements on this node, by pool. Pools that are advertised from other nodes only have none.
@@ -131,7 +131,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         service: &Service,
     ) -> Option<(Demotion, DrainPhase)> {
         let cached = self.replacements.entry(self.scopes.containing(&service.ingress));
-        let (demotion, others) =
+        let (own, others) =
             cached.or_insert_with_key(|scopes| replacements(self.snapshot, self.config, scopes)).as_mut()?;
 
         let mut carried = AddressFamilies::default();
@@ -139,13 +139,14 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             carried = carried.union(AddressFamilies::of_session(&neighbor.peer));
         }
         let families = carried.intersection(AddressFamilies::of(&service.ingress));
-        if families == AddressFamilies::default() || !others.advertised(pool, key, service).is_superset(families) {
+        let (demotion, replaced) = others.replace(*own, pool, key, service)?;
+        if families == AddressFamilies::default() || !replaced.is_superset(families) {
             return None;
         }
         let due = self.snapshot.timers.withdrawn.contains(key);
         let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
         self.draining.insert(key.clone(), phase);
-        Some((*demotion, phase))
+        Some((demotion, phase))
     }
 
     /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.
@@ -217,14 +218,14 @@ impl<'a, 'r> Advertiser<'a, 'r> {
     }
 }
 
-/// The reason why this node yields the Services in some scopes, and the nodes to which it does; `None`: no node can be better.
-fn replacements<'a>(snapshot: &'a Snapshot, config: &'a Config, scopes: &Scopes) -> Option<(Demotion, OtherNodes<'a>)> {
+/// The priority of this node for the Services in some scopes, and the other nodes; `None`: no node can be better.
+fn replacements<'a>(snapshot: &'a Snapshot, config: &'a Config, scopes: &Scopes) -> Option<(Priority, OtherNodes<'a>)> {
     let mut own = priority(snapshot, &snapshot.me, &ServiceSubnets::default(), scopes).ok()?;
     // After an uncordon, the routes do not wait for this node's own fact to come back from gossip.
     own.draining &= snapshot.is_drained();
 
-    let demotion = own.yields_to(Priority::default())?;
-    Some((demotion, OtherNodes::with_priority(snapshot, config, scopes, |other| own.yields_to(other).is_some())))
+    own.yields_to(Priority::default())?;
+    Some((own, OtherNodes::in_scopes(snapshot, config, scopes)))
 }
 
 /// Whether this node may advertise as a fallback for other nodes (`fallbackToAllNodes`).

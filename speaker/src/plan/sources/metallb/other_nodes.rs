@@ -9,59 +9,90 @@ use ferrolb_gossip::NodeName;
 use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, usable};
-use crate::plan::Snapshot;
-use crate::plan::priority::{Priority, Scopes, priority};
+use crate::plan::priority::{Failures, Priority, Scopes, common_hints, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
 use crate::plan::subnets::ServiceSubnets;
+use crate::plan::{Demotion, Snapshot};
 
 /// The other live nodes that may advertise, with their advertised address families.
 #[derive(Debug)]
 pub(in crate::plan) struct OtherNodes<'a> {
     snapshot: &'a Snapshot,
     config: &'a Config,
-    nodes: Vec<(&'a NodeName, &'a Node)>,
+    nodes: Vec<(&'a NodeName, &'a Node, Priority)>,
     /// Cache by pool and advertisements.
     cache: BTreeMap<(&'a str, Advertisements), Advertising<'a>>,
 }
 
-/// Nodes that advertise a Service, and the address families in which routers receive it.
-type Advertising<'a> = Arc<[(&'a str, AddressFamilies)]>;
+/// Nodes that advertise a Service, with the address families in which routers receive it, and their priorities.
+type Advertising<'a> = Arc<[(&'a str, AddressFamilies, Priority)]>;
 
 // === impl OtherNodes ===
 
 impl<'a> OtherNodes<'a> {
     /// The eligible nodes.
     pub(in crate::plan) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
-        Self::with_priority(snapshot, config, &Scopes::default(), |_| true)
+        Self::in_scopes(snapshot, config, &Scopes::default())
     }
 
-    /// The eligible nodes for whose priority in these scopes `counts` holds.
-    pub(super) fn with_priority(
-        snapshot: &'a Snapshot,
-        config: &'a Config,
-        scopes: &Scopes,
-        counts: impl Fn(Priority) -> bool,
-    ) -> Self {
+    /// The eligible nodes, with their priorities in these scopes.
+    pub(super) fn in_scopes(snapshot: &'a Snapshot, config: &'a Config, scopes: &Scopes) -> Self {
         let mut nodes = Vec::new();
         for name in snapshot.view.members.keys().filter(|name| **name != snapshot.me) {
-            if priority(snapshot, name, &ServiceSubnets::default(), scopes).is_ok_and(&counts) {
-                nodes.extend(snapshot.node(name).map(|node| (name, node)));
+            if let Ok(priority) = priority(snapshot, name, &ServiceSubnets::default(), scopes) {
+                nodes.extend(snapshot.node(name).map(|node| (name, node, priority)));
             }
         }
         Self { snapshot, config, nodes, cache: BTreeMap::new() }
     }
 
-    /// The address families in which routers receive a Service of a pool from these nodes. With
-    /// `externalTrafficPolicy: Local` only nodes with endpoints count.
+    /// The address families in which routers receive a Service of a pool from these nodes.
     pub(super) fn advertised(&mut self, pool: &'a str, key: &ObjectKey, service: &Service) -> AddressFamilies {
-        let endpoints = self.snapshot.cluster.endpoints_of(key);
-        let serves = |node: &str| match service.traffic_policy {
-            TrafficPolicy::Cluster => true,
-            TrafficPolicy::Local => usable(endpoints).any(|endpoint| endpoint.node.as_deref() == Some(node)),
-        };
+        let eligible = self.eligible(pool, key, service);
+        eligible.iter().fold(AddressFamilies::default(), |all, (_, families, _)| all.union(*families))
+    }
+
+    /// The reason why a node with the priority `own` leaves a Service to these nodes, and the families in which the better ones advertise it.
+    pub(super) fn replace(
+        &mut self,
+        own: Priority,
+        pool: &'a str,
+        key: &ObjectKey,
+        service: &Service,
+    ) -> Option<(Demotion, AddressFamilies)> {
+        let eligible = self.eligible(pool, key, service);
+        let common = common_hints(&eligible.iter().map(|(.., priority)| *priority).chain([own]));
+        let own = own.without(common);
+        // The hints of other nodes undo no drain.
+        let has_begun = own.draining && self.snapshot.timers.draining.contains(key);
+
+        let mut families = AddressFamilies::default();
+        for (_, advertised, other) in eligible.iter() {
+            let other = if has_begun { Priority { hints: Failures::default(), ..*other } } else { *other };
+            if own.yields_to(other.without(common)).is_some() {
+                families = families.union(*advertised);
+            }
+        }
+        Some((own.yields_to(Priority::default())?, families))
+    }
+
+    /// The nodes that may advertise a Service. With `externalTrafficPolicy: Local` only those with endpoints count.
+    fn eligible(&mut self, pool: &'a str, key: &ObjectKey, service: &Service) -> Advertising<'a> {
         let advertising = self.advertising(pool, service);
-        let advertising = advertising.iter().filter(|(node, _)| serves(node));
-        advertising.fold(AddressFamilies::default(), |all, (_, families)| all.union(*families))
+        if service.traffic_policy == TrafficPolicy::Cluster {
+            return advertising;
+        }
+
+        let endpoints = self.snapshot.cluster.endpoints_of(key);
+        let mut eligible = Vec::new();
+        for &(node, families, priority) in advertising.iter() {
+            let mut local = usable(endpoints).filter(|endpoint| endpoint.node.as_deref() == Some(node)).peekable();
+            if local.peek().is_some() {
+                let terminating = local.all(|endpoint| endpoint.terminating);
+                eligible.push((node, families, Priority { terminating, ..priority }));
+            }
+        }
+        eligible.into()
     }
 
     /// Whether a router receives one address of a Service from these nodes.
@@ -83,8 +114,9 @@ impl<'a> OtherNodes<'a> {
         if let Some(cached) = self.cache.get(&key) {
             return Arc::clone(cached);
         }
-        let families =
-            |(name, node): &(&'a NodeName, &Node)| Some((name.as_str(), self.families_of(name, node, pool, &key.1)?));
+        let families = |(name, node, priority): &(&'a NodeName, &Node, Priority)| {
+            Some((name.as_str(), self.families_of(name, node, pool, &key.1)?, *priority))
+        };
         let found: Advertising<'a> = self.nodes.iter().filter_map(families).collect();
         self.cache.insert(key, Arc::clone(&found));
         found

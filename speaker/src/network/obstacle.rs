@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// The reason why a node has no rings, or cannot avoid dead endpoints.
+/// The reason why a node has no rings, cannot avoid dead endpoints, or makes no dry runs.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Obstacle {
     /// The speaker has not found the link with its gossip address yet.
@@ -20,6 +20,9 @@ pub enum Obstacle {
     /// A program at this interface translates packets before netfilter sees them.
     #[error("an eBPF data plane replaces kube-proxy ({0} exists, and kube-proxy does not listen on port 10249)")]
     Ebpf(&'static str),
+    /// kube-proxy runs, but the program at this interface may translate packets first. Rings and avoidance stay on, and claim nothing.
+    #[error("an eBPF data plane may serve Services beside kube-proxy ({0} exists)")]
+    PerhapsEbpf(&'static str),
     /// Another program does the work of kube-proxy.
     #[error("{name} serves Services in place of kube-proxy ({interface} exists)")]
     OtherProxy {

@@ -1,0 +1,44 @@
+//! What this node publishes through gossip.
+
+use ferrolb_gossip::{self as gossip, Facts, ImpairmentCause};
+
+use super::{Node, Output};
+use crate::plan::{appears_draining, awaits_felix};
+
+impl Node {
+    /// Sends gossip the connectivity of this node and its facts for the other members, if they have changed.
+    pub(super) fn publish(&mut self) {
+        let connected = self.snapshot.links.is_connected();
+        if self.connected.replace(connected) != Some(connected) {
+            self.outputs.push_back(Output::Gossip(gossip::Input::Network { up: connected }));
+        }
+        let Some(interfaces) = self.snapshot.links.with_macs() else { return };
+        let facts = Facts {
+            interfaces,
+            // Speakers of every version rank a draining node last for layer 2.
+            draining: self.snapshot.is_drained()
+                || awaits_felix(&self.snapshot)
+                || appears_draining(&self.snapshot, &self.snapshot.me),
+            impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
+            passes: Some(self.snapshot.links.passes.clone()),
+            pod_routes: self.snapshot.links.pod_routes.clone(),
+            awaits_felix: awaits_felix(&self.snapshot),
+            // Release 0.4.0 would leave all its addresses to the first node that is upgraded.
+            unchecked: (ImpairmentCause::FORWARDING_OFF.0..=ImpairmentCause::API_SERVER_UNREACHABLE.0)
+                .map(ImpairmentCause)
+                .collect(),
+            addresses: self.snapshot.links.witness_addresses.clone(),
+            in_use: self.snapshot.links.in_use.clone(),
+            control_plane: self.snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).copied().collect(),
+            established: self.established.clone(),
+            mesh: self.mesh_state(),
+            ring: self.ring.clone(),
+            subnets: self.timers.as_ref().map(|timers| timers.subnets.published(&self.snapshot)),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+        };
+        if self.facts.as_ref() != Some(&facts) {
+            self.facts = Some(facts.clone());
+            self.outputs.push_back(Output::Gossip(gossip::Input::Publish(facts)));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The witnesses that show whether an uplink works.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ferrolb_fib::links::Link;
+use ferrolb_gossip::ImpairmentCause;
+use ferrolb_l2::CheckedLink;
+
+use crate::network::Uplinks;
+use crate::plan::Snapshot;
+
+/// Number of nodes that are witnesses on one link.
+const WITNESSES: usize = 3;
+/// Requests a second to one gateway: from all speakers of Services, and from all those of the control plane. Routers police ARP.
+const GATEWAY_RATES: (u32, u32) = (7, 3);
+
+/// The check of a link, by ARP if that has a gateway to ask or NDP has none; `None`: the link has no witness.
+pub(super) fn check(uplinks: &Uplinks, link: &Link, snapshot: &Snapshot) -> Option<CheckedLink> {
+    let checks = own_addresses(link, snapshot).into_iter().map(|source| check_from(uplinks, source, link, snapshot));
+    let checks = checks.filter(|check| check.gateway.is_some() || !check.nodes.is_empty());
+    checks.min_by_key(|check| check.gateway.is_none())
+}
+
+fn check_from(uplinks: &Uplinks, source: IpAddr, link: &Link, snapshot: &Snapshot) -> CheckedLink {
+    let Snapshot { me, view, .. } = snapshot;
+    let is_neighbour = |address: &IpAddr| {
+        let is_link_local = matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+        address.is_ipv4() == source.is_ipv4()
+            && (is_link_local || link.is_on_link(*address))
+            && link.addresses.iter().all(|own| own.addr() != *address)
+    };
+
+    let mut members = Vec::new();
+    let mut failed_nodes = 0;
+    let mut lossy_nodes = BTreeSet::new();
+    for (name, member) in view.members.iter().filter(|(name, _)| *name != me) {
+        let published = view.facts.get(name).into_iter().flat_map(|facts| facts.addresses.iter().copied());
+        let Some(address) = published.chain([member.addr.ip()]).find(is_neighbour) else { continue };
+        let has = |cause| snapshot.impairments(name).iter().any(|found| found.is_confirmed && found.cause == cause);
+        lossy_nodes.extend(has(ImpairmentCause::LINK_LOSSY).then_some(address));
+        let silences = [ImpairmentCause::LINK_DEAD, ImpairmentCause::GATEWAY_SILENT];
+        failed_nodes += usize::from(snapshot.impairments(name).iter().any(|found| silences.contains(&found.cause)));
+        members.push((has(ImpairmentCause::LINK_DEAD), name < me, address));
+    }
+    // Each node asks those that follow it by name, so none is asked by many.
+    members.sort_by_key(|(is_dead, precedes, _)| (*is_dead, *precedes));
+    let mut nodes: Vec<IpAddr> = members.into_iter().map(|(.., address)| address).collect();
+
+    // A node that has lost all members finds out whether only their gossip is missing.
+    let lost = view.lost.values().filter_map(|lost| lost.facts.addresses.iter().copied().find(is_neighbour));
+    let mut askers = nodes.len() + lost.clone().count() + 1;
+    if view.members.len() <= 1 {
+        askers = askers.max(snapshot.cluster.nodes.len());
+        nodes.extend(lost.filter(|_| uplinks.gossip == Some(link.index)));
+    }
+
+    let routers = uplinks.routers.iter().filter(|(index, _)| *index == link.index);
+    let gateway = routers.map(|(_, address)| *address).find(is_neighbour);
+    let rate = if snapshot.options.control_plane.is_some() { GATEWAY_RATES.1 } else { GATEWAY_RATES.0 };
+    CheckedLink {
+        source,
+        mtu: link.mtu,
+        gateway,
+        gateway_interval: Duration::from_secs(askers as u64) / rate,
+        nodes: nodes.into_iter().filter(|node| Some(*node) != gateway).take(WITNESSES).collect(),
+        lossy_nodes,
+        failed_nodes,
+    }
+}
+
+/// One address of the node on a link for each family, IPv4 first.
+pub(super) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
+    let internal = snapshot.node(&snapshot.me).map(|node| node.internal_ips.as_slice()).unwrap_or_default();
+    let mut addresses: Vec<IpAddr> = link.subnets().map(|subnet| subnet.addr()).collect();
+    addresses.sort_by_key(|address| {
+        (address.is_ipv6(), *address != snapshot.view.me.addr.ip(), !internal.contains(address))
+    });
+    addresses.dedup_by_key(|address| address.is_ipv6());
+    addresses
+}

@@ -1,0 +1,93 @@
+//! The one rule for the delay of resets.
+//!
+//! A reset is final, and a dropped packet is sent again. So while the rings may lack the node that has a connection, its packets are
+//! dropped for as long as that node needs to appear. Without a doubt, a delay would cost an idle connection a whole keepalive interval.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use ferrolb_gossip::NodeName;
+
+use super::spec::Spec;
+
+/// Time for gossip and probes to follow a change. TCP retransmits after about 0.2, 0.6 and 1.4 s, so the third retransmission is reset.
+pub const RESET_DELAY: Duration = Duration::from_millis(700);
+/// Time for which a start, a loss or another change is recent. MetalLB takes about as long to move an address from a silent node.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for which a node that is out of reach is expected back. Kubernetes gives it up after that.
+const AWAITED_FOR: Duration = Duration::from_secs(50);
+/// Time for a port to come back: twice the forward delay of a spanning tree.
+const LINK_DOWN_DELAY: Duration = Duration::from_secs(30);
+
+/// A reason why the rings may be incomplete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// This node's link to the others is down. Every member is silent then, but packets of clients may still arrive.
+    LinkDown,
+    /// The speaker starts. Routers may send packets before the other nodes are known.
+    Starting,
+    /// A member has just been lost. Its port or its machine may only stall.
+    MemberLost,
+    /// Nodes may be behind a partition. When that ends, the packets of their connections come before their gossip.
+    Partition,
+    /// The nodes or their addresses have just changed.
+    Change,
+}
+
+/// The events that give rise to doubts.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// Time at which gossip became ready.
+    pub(super) ready: Option<Instant>,
+    pub(super) changed: Option<Instant>,
+    lost: Option<Instant>,
+    /// The former members, each with the time until which it is awaited.
+    awaited: BTreeMap<NodeName, Instant>,
+}
+
+impl Doubt {
+    /// Time for which the packets of an unknown connection are dropped.
+    pub(super) const fn reset_delay(self) -> Duration {
+        match self {
+            Self::LinkDown => LINK_DOWN_DELAY,
+            Self::Starting | Self::MemberLost => PATIENCE,
+            Self::Partition | Self::Change => RESET_DELAY,
+        }
+    }
+}
+
+impl History {
+    pub(super) fn follow_members(&mut self, now: Instant, before: &Spec, after: &Spec) {
+        for name in before.view.members.keys().filter(|name| !after.view.members.contains_key(*name)) {
+            self.awaited.insert(name.clone(), now + AWAITED_FOR);
+            if after.view.lost.contains_key(name) {
+                self.lost = Some(now);
+            }
+        }
+        self.awaited.retain(|name, until| now < *until && !after.view.members.contains_key(name));
+    }
+
+    /// The doubt with the longest delay; `None`: the rings are complete.
+    pub(super) fn doubt(&self, now: Instant, spec: &Spec) -> Option<Doubt> {
+        let is_recent = |event: Option<Instant>| event.is_some_and(|at| now < at + PATIENCE);
+        if spec.local.has_lost_link {
+            Some(Doubt::LinkDown)
+        } else if self.ready.is_none() || is_recent(self.ready) {
+            Some(Doubt::Starting)
+        } else if is_recent(self.lost) {
+            Some(Doubt::MemberLost)
+        } else if spec.is_in_minority || self.awaited.values().any(|until| now < *until) {
+            Some(Doubt::Partition)
+        } else if is_recent(self.changed) {
+            Some(Doubt::Change)
+        } else {
+            None
+        }
+    }
+
+    /// The times at which doubts end, past ones too.
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        let events = [self.ready, self.changed, self.lost].into_iter().flatten();
+        events.map(|at| at + PATIENCE).chain(self.awaited.values().copied())
+    }
+}

@@ -1,7 +1,7 @@
 //! The same questions for each kind of host, judged by the client in both families.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ferrolb_lab::HostVariant::{
@@ -19,6 +19,7 @@ use crate::common::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Question {
     ServicesAnswer,
+    FirewallAdmitsNoMore,
     StatusHasNoFault,
     DrainKeepsConnections,
     CrashMovesAddress,
@@ -69,6 +70,7 @@ impl Scene {
         let lab = &self.lab;
         lab.wait_for_members().unwrap();
         self.every_port_that_answers_serves()?;
+        self.firewall_admits_no_more()?;
         self.has_no_fault()?;
         if can_run(missing_rewriting()) {
             self.drain_keeps_connections()?;
@@ -116,6 +118,40 @@ impl Scene {
             shell(&self.lab, "client", &format!("ip neighbour delete {address} dev eth0"));
         }
         Ok(())
+    }
+
+    /// Behind the manual's firewalls, a client in the nodes' subnet reaches neither a pod's own address nor a port of the node.
+    fn firewall_admits_no_more(&self) -> Result<(), Failure> {
+        let lab = &self.lab;
+        let node = lab.layout().node("node-1").unwrap();
+        let has_firewall = node.variants.contains(&Firewalld) || node.variants.contains(&Ufw);
+        let mut closed = Vec::new();
+        for (own, pod) in node.addresses.iter().zip(&node.pod.as_ref().unwrap().addresses) {
+            if has_firewall {
+                closed.extend([179, 7947, 9120, 10250].map(|port| SocketAddr::new(*own, port)));
+            }
+            // Docker closes only IPv4.
+            if has_firewall || node.variants == [Docker].into() && pod.is_ipv4() {
+                shell(lab, "client", &format!("ip route replace {pod} via {own}"));
+                closed.push(SocketAddr::new(*pod, 8080));
+            }
+        }
+
+        let count = |hook| {
+            let rule =
+                format!("ether saddr {} tcp flags syn ct status & dnat == 0 counter", lab.mac_of("client").unwrap());
+            format!("chain {hook} {{ type filter hook {hook} priority 50; {rule}; }};")
+        };
+        shell(lab, "node-1", &format!("nft 'table inet admitted {{ {} {} }}'", count("input"), count("forward")));
+        let requests: Vec<String> = closed.iter().map(|target| format!("curl -gs -m 1 {target} &")).collect();
+        shell(lab, "client", &format!("{} wait", requests.concat()));
+
+        let admitted = shell(lab, "node-1", "nft list table inet admitted");
+        if admitted.matches("packets 0 ").count() == 2 {
+            Ok(())
+        } else {
+            Err((Question::FirewallAdmitsNoMore, admitted))
+        }
     }
 
     fn drain_keeps_connections(&self) -> Result<(), Failure> {
@@ -295,14 +331,20 @@ fn clients_are_served_with_the_manuals_policy_for_calicos_host_endpoints() {
         for rule in policy["spec"][direction].as_array().unwrap() {
             let protocol = rule["protocol"].as_str().unwrap_or_default().to_lowercase();
             let set = |list: &Value| list.to_string().replace('[', "{").replace(']', "}").replace('"', "");
-            accepted.push(match (&rule["icmp"]["type"], &rule["destination"]["ports"]) {
+            let matches = match (&rule["icmp"]["type"], &rule["destination"]["ports"]) {
                 (Value::Null, Value::Null) => {
                     let nets = set(&rule["destination"]["nets"]);
                     format!("{} daddr {nets}", if nets.contains(':') { "ip6" } else { "ip" })
                 }
                 (Value::Null, ports) => format!("{protocol} dport {}", set(ports)),
                 (kind, _) => format!("{protocol} type {kind}"),
-            });
+            };
+            let source = match (rule["source"].get("selector"), rule["source"].get("nets")) {
+                (Some(_), _) => "ether saddr 02:00:00:00:00:01-02:00:00:00:00:02".to_owned(),
+                (None, Some(nets)) => format!("ip saddr {}", set(nets)),
+                (None, None) => String::new(),
+            };
+            accepted.push(format!("{source} {matches}"));
         }
         format!(
             "chain {hook} {{ type filter hook {hook} priority 0; {} accept; {link} eth0 drop; }};",

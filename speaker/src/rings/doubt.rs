@@ -65,6 +65,11 @@ impl History {
             }
         }
         self.awaited.retain(|name, until| now < *until && !after.view.members.contains_key(name));
+
+        // Without its own address, this node loses all members in that family.
+        if after.local.addresses.len() < before.local.addresses.len() {
+            self.lost = Some(now);
+        }
     }
 
     /// The doubt with the longest delay; `None`: the rings are complete.

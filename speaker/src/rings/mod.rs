@@ -254,6 +254,10 @@ impl Rings {
         if let Some((before, _)) = &self.kernel {
             let delays_again = may_skip_member || reset_delay > before.reset_delay;
             rules.delay_generation = before.delay_generation + u64::from(delays_again);
+
+            // A family without an address has no table, so nothing would delay its resets.
+            let is_awaited = |address: &&IpAddr| doubt.is_some() && self.spec.local.address_like(**address).is_none();
+            rules.local_addresses.extend(before.local_addresses.iter().filter(is_awaited));
         }
         rules
     }

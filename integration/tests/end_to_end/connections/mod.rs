@@ -235,6 +235,30 @@ fn connections_survive_a_short_silence_of_their_owner() {
 }
 
 #[test]
+fn a_node_whose_addresses_return_one_by_one_resets_no_connection_of_another() {
+    let Some(mut scene) = Scene::new(3, &[]) else { return };
+    let first = scene.open(&[Traffic::Busy; 8]);
+    let second = scene.drain(&first);
+    let flows = scene.flows.check().unwrap();
+    scene.flows.close(flows.iter().filter(|flow| flow.backend.as_ref().unwrap().0 == second)).unwrap();
+
+    // The client misses the announcements of the next move.
+    let mac = scene.lab.mac_of(&second).unwrap();
+    for target in &scene.targets {
+        shell(&scene.lab, "client", &format!("ip neighbour replace {} dev eth0 lladdr {mac}", target.ip()));
+    }
+
+    let ipv4 = shell(&scene.lab, &second, "ip -4 -brief address show eth0 | awk '{ print $3 }'");
+    shell(&scene.lab, &second, "ip address flush dev eth0 scope global");
+    scene.flows.check_within(Duration::from_millis(400)).unwrap();
+    shell(&scene.lab, &second, &format!("ip address add dev eth0 {ipv4}"));
+    // Duplicate address detection takes that long.
+    scene.flows.check_within(Duration::from_secs(2)).unwrap();
+    scene.lab.carrier(&second, Carrier::Up).unwrap();
+    scene.all_work("the return of the addresses");
+}
+
+#[test]
 fn udp_flows_survive_only_with_the_annotation() {
     // In a second network, the reply to a flow's first datagram needs the return path, although a ring has returned that datagram.
     for networks in [1, 2] {

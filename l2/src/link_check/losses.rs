@@ -33,6 +33,8 @@ pub(super) struct Losses {
     /// The last requests, the newest first. A lost one has its witness.
     history: VecDeque<Option<IpAddr>>,
     result: CheckResult,
+    /// Whether a bad result has ended. With light losses, that happens by chance.
+    has_recovered: bool,
     answers_in_a_row: u32,
     lossy_nodes: BTreeSet<IpAddr>,
     /// The witness of the last miss, and its misses since that of any other.
@@ -103,6 +105,7 @@ impl Losses {
             // The second condition is for a link that has recovered beside a lossy witness.
             if self.answers_in_a_row >= RECOVERY || self.own(HISTORY / 2) == 0 {
                 self.history.clear();
+                self.has_recovered = true;
                 self.clean_answers = 0;
                 self.result = CheckResult::Unknown;
             }
@@ -129,6 +132,10 @@ impl Losses {
 
     /// Whether this link lacks the losses that others report.
     fn is_better(&self) -> bool {
+        if self.has_recovered && self.history.len() < HISTORY {
+            return false;
+        }
+
         let mut recent = self.history.iter().take(HISTORY / 2).flatten();
         let is_clean = self.own(HISTORY) <= 1 && recent.all(|witness| self.lossy_nodes.contains(witness));
         if !is_clean || self.lossy_nodes.len() > 1 {

@@ -170,6 +170,22 @@ fn a_lossy_node_has_a_successor_in_time_unless_all_nodes_are_lossy() {
     }
 }
 
+#[test]
+fn a_short_lucky_run_is_no_pass_for_a_link_that_was_lossy() {
+    let mut losses = Losses::default();
+    losses.compare_with(&[host(22)].into());
+    let mut result_after = |answers, lost| {
+        for witness in [GATEWAY, host(21)].into_iter().cycle().take(answers) {
+            losses.answered(witness, lost);
+        }
+        losses.result()
+    };
+
+    assert_eq!(result_after(10, 1), CheckResult::Bad);
+    assert_eq!(result_after(80, 0), CheckResult::Unknown);
+    assert_eq!(result_after(100, 0), CheckResult::Good);
+}
+
 proptest! {
     #[test]
     fn fuzz_whatever_one_other_node_does_is_no_fault_of_this_link(nodes in 1..=3_u8, losses: Vec<bool>) {

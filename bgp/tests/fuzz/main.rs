@@ -6,7 +6,6 @@
 #[cfg(test)]
 mod corpus;
 #[cfg(test)]
-#[path = "../../examples/codec/counting.rs"]
 mod counting;
 
 #[cfg(test)]

@@ -46,6 +46,8 @@ impl Timer {
             let Ok(mut guard) = self.ready.readable().await else { return future::pending().await };
             // An earlier setting may have left the timer readable. Then reading would block, and the wait goes on.
             if guard.try_io(|_| Ok(self.timer.wait()?)).is_ok() {
+                // The next wait has to pass through the event loop, which alone notices received frames.
+                guard.clear_ready();
                 return;
             }
         }
@@ -54,9 +56,27 @@ impl Timer {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixDatagram;
     use std::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn deadlines_that_are_always_due_hide_no_received_frame() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().expect("an event loop");
+        runtime.block_on(async {
+            let timer = Timer::new().expect("a timer");
+            let (sender, receiver) = UnixDatagram::pair().expect("sockets");
+            let receiver = sys::register(receiver, Interest::READABLE).expect("registered");
+
+            for _ in 0..100 {
+                sender.send(b"frame").expect("sent");
+                timer.sleep(Some(Duration::ZERO)).await;
+                receiver.try_io(Interest::READABLE, |socket| socket.recv(&mut [])).expect("known to be readable");
+                receiver.readable().await.expect("still marked").clear_ready();
+            }
+        });
+    }
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the clock is what is tested")]

@@ -14,6 +14,8 @@ use crate::plan::Snapshot;
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// Least time between two events of a fault that comes and goes.
 const RELAPSE_INTERVAL: Duration = Duration::from_secs(60);
+/// Time that the controller has for a new Service. Until then, its lack of an address is no fault.
+const ASSIGNED_WITHIN: Duration = Duration::from_secs(3);
 /// Log lines, and events for Nodes, of one code in one update. One cause may concern all Services or Nodes.
 const MAX_OF_CODE: usize = 10;
 /// Events in one update. The others follow in the next ones, and leave room for statuses in the writer's queue.
@@ -29,6 +31,8 @@ pub struct FaultList {
 
 #[derive(Debug)]
 struct Entry {
+    /// `None`: the fault is shown.
+    show_at: Option<Time>,
     /// Whether the fault is in the log, with this message or an earlier one.
     is_logged: bool,
     /// `None`: this message is in the log.
@@ -39,7 +43,7 @@ struct Entry {
 impl FaultList {
     /// The faults and remarks, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Fault> {
-        self.present.keys()
+        self.present.iter().filter(|(_, entry)| entry.show_at.is_none()).map(|(fault, _)| fault)
     }
 
     /// Replaces the faults, logs the changes, and returns the events that are due.
@@ -52,6 +56,7 @@ impl FaultList {
 
         let mut due = Vec::new();
         for (fault, entry) in &mut self.present {
+            entry.show_at.take_if(|at| *at <= now);
             if entry.log_at.take_if(|at| *at <= now).is_some() {
                 entry.is_logged = true;
                 due.push(fault);
@@ -83,10 +88,11 @@ impl FaultList {
 
         for fault in new {
             let at = now + fault.code.definition().delay;
+            let show_at = (fault.code == FaultCode::Pending).then_some(now + ASSIGNED_WITHIN);
             // A message may change while its fault lasts, as a session's last error does.
             let entry = match remove_with_any_message(&mut previous, &fault) {
                 Some(old) => Entry { log_at: old.log_at.or(Some(at)), event_at: old.event_at.min(at), ..old },
-                None => Entry { is_logged: false, log_at: Some(at), event_at: at },
+                None => Entry { show_at, is_logged: false, log_at: Some(at), event_at: at },
             };
             self.present.insert(fault, entry);
         }

@@ -519,7 +519,7 @@ impl Node {
             drop(next);
             next = replan(&self.snapshot, &mut self.ranks);
         }
-        timers.claimed(now, &self.snapshot.view, &next);
+        timers.claimed(now, &self.snapshot, &next);
         next.bgp.share(&self.plan.bgp);
         if let Some(path) = &next.kernel.return_path {
             self.snapshot.return_gateways.clone_from(&path.earlier);

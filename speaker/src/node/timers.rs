@@ -101,6 +101,9 @@ pub struct Timers {
     /// See [`TimerState::in_use`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     in_use: BTreeSet<IpAddr>,
+    /// See [`TimerState::idle`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    idle: BTreeSet<IpAddr>,
     /// See [`TimerState::expected_members`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expected_members: Option<usize>,
@@ -126,6 +129,7 @@ impl Timers {
             subnets: FormerSubnets::default(),
             hold_down: HoldDown::default(),
             in_use: BTreeSet::new(),
+            idle: BTreeSet::new(),
             expected_members: None,
         }
     }
@@ -182,6 +186,7 @@ impl Timers {
             handing_over: self.hand_overs.iter().map(|(vip, hand_over)| (*vip, hand_over.to.clone())).collect(),
             joins: self.joins,
             in_use: self.in_use.clone(),
+            idle: self.idle.clone(),
             impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
@@ -280,8 +285,19 @@ impl Timers {
     }
 
     /// Records the claims of the final plan.
-    pub(super) fn claimed(&mut self, now: Time, view: &View, plan: &NodePlan) {
+    pub(super) fn claimed(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan) {
+        let view = &snapshot.view;
         self.recent_claims.add(now, view, plan);
+        if snapshot.config.is_none() || !view.ready {
+            return;
+        }
+
+        self.idle.clear();
+        for (vip, held) in &view.claims {
+            if held.claim.owner == view.me.name && plan.l2.binary_search_by_key(vip, |it| it.vip).is_err() {
+                self.idle.insert(*vip);
+            }
+        }
     }
 
     /// Remembers the addresses that other hosts use, until another owner has found them free.

@@ -412,6 +412,8 @@ fn l2_reason(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, elec
         return reason.clone();
     }
     let successor = election.successors.first();
+    let may_serve = blocker.is_none() && snapshot.view.owner(claim).is_some();
+    let has_clients = may_serve || !snapshot.timers.idle.contains(&claim);
     match &election.owner {
         Some(owner) if *owner == snapshot.me => Reason::Owner,
         Some(owner) if snapshot.timers.handing_over.get(&claim) == Some(owner) => {
@@ -419,8 +421,10 @@ fn l2_reason(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, elec
         }
         Some(owner) => blocker.unwrap_or(Reason::OwnedBy { owner: owner.clone() }),
         None => match (&election.outgoing, successor, blocker) {
-            // The old owner keeps announcing until a successor has claimed.
-            (Some(outgoing), Some(to), _) if *outgoing == snapshot.me => Reason::HandingOver { to: to.clone() },
+            // The old owner keeps announcing until a successor has claimed. It does not begin anew with an address that was idle.
+            (Some(outgoing), Some(to), _) if *outgoing == snapshot.me && has_clients => {
+                Reason::HandingOver { to: to.clone() }
+            }
             (_, _, Some(reason)) => reason,
             (Some(owner), _, None) if snapshot.timers.disputed.contains(&claim) => {
                 Reason::Disputed { owner: owner.clone() }

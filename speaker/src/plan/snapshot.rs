@@ -251,6 +251,8 @@ pub struct TimerState {
     pub impairments: BTreeSet<Impairment>,
     /// The addresses that another host used when their last owner probed.
     pub in_use: BTreeSet<IpAddr>,
+    /// The addresses whose last claim is this node's, and that it does not announce.
+    pub idle: BTreeSet<IpAddr>,
 }
 
 impl Snapshot {

@@ -306,3 +306,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_service_is_pending_only_when_the_controller_has_had_its_time() {
+    let snapshot = World::new().snapshot("node-a");
+    let mut list = FaultList::default();
+    for (second, count) in [(0, 0), (2, 0), (3, 1)] {
+        let pending = Fault::new(FaultCode::Pending, "Service", "default/web", "no address is assigned");
+        list.update(Time::default() + Duration::from_secs(second), vec![pending], &snapshot);
+        assert_eq!(list.iter().count(), count, "after {second} s");
+    }
+}

@@ -9,7 +9,7 @@ use ferrolb_gossip::{self as gossip, Identity, View, WinningClaim};
 use ferrolb_speaker::node::{Input, Output};
 use ferrolb_speaker::{Node, Strategy};
 
-use crate::world::{World, announced, name, start, take_outputs};
+use crate::world::{World, announced, name, start, take_outputs, vip};
 
 /// Whether an output claims or releases addresses.
 fn is_claim_or_release(output: &Output) -> bool {
@@ -222,4 +222,26 @@ fn under_metallb_the_rank_alone_decides() {
     group.advance(600);
     assert_eq!(group.sample().0, ranked);
     assert!(group.world.view.claims.is_empty());
+}
+
+#[test]
+fn an_idle_address_that_returns_is_announced_only_by_its_next_owner() {
+    for is_released in [true, false] {
+        let mut world = World::new();
+        let mut returned = world.cluster.clone();
+        world.claim("node-a", 1);
+        if is_released {
+            world.cluster.services.clear();
+            Arc::make_mut(world.view.claims.get_mut(&vip()).unwrap()).claim.released = true;
+        } else {
+            world.cluster.endpoints.clear();
+            Arc::make_mut(returned.nodes.get_mut("node-a").unwrap()).network_unavailable = true;
+        }
+
+        let now = start();
+        let (mut node, _) = world.machine("node-a", now);
+        node.handle(now, Input::Cluster(Arc::new(returned)));
+        assert!(node.plan().vacant.contains_key(&vip()));
+        assert!(announced(&node).is_empty(), "released: {is_released}");
+    }
 }

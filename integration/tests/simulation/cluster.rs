@@ -10,9 +10,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Config, Gossip, Input, Key, Profile, View};
+use ferrolb_gossip::{Config, Gossip, Input, Key, View};
+use ferrolb_source::Family;
 use ferrolb_speaker::node::Phase;
-use ferrolb_speaker::plan::{CheckMode, Options};
+use ferrolb_speaker::plan::{AvoidanceScope, CheckMode, Options};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -21,7 +22,7 @@ use super::bgp::Bgp;
 use super::kubernetes::Defect;
 use super::log::Log;
 use super::machine::{Machine, links};
-use super::process::{Process, ThreadOutput};
+use super::process::{DryRunThread, Process, ThreadOutput};
 use super::router::Routers;
 use super::tcp::{Daemon, Socket, Tcp};
 use super::{KubernetesState, Network, Node};
@@ -99,7 +100,7 @@ pub(crate) struct Simulation {
     /// Byte of which the gossip key of a node consists, if it is not 0.
     keys: BTreeMap<Node, u8>,
     /// The defects of machines, which outlast a reboot.
-    defects: BTreeMap<Node, Defect>,
+    defects: BTreeMap<Node, Vec<Defect>>,
     changes: Vec<Change>,
 }
 
@@ -187,7 +188,7 @@ impl Simulation {
         let config = Config {
             name: node.name(),
             advertise: self.kubernetes.gossip_address(node),
-            profile: Profile::default(),
+            profile: self.kubernetes.profile.clone(),
             cluster_id: "simulation".to_owned(),
             keys: Key::from_bytes([self.keys.get(&node).copied().unwrap_or_default(); Key::LEN]).into(),
             boot: EPOCH_MS.saturating_add(elapsed).saturating_add_signed(skew_ms),
@@ -208,14 +209,25 @@ impl Simulation {
         // Runs with routes to pods skip minutes in which nothing happens.
         let is_off = self.kubernetes.distribution.is_some() || self.kubernetes.outdated.contains(&node);
         let checks = if is_off { CheckMode::Off } else { CheckMode::Move };
-        let options =
-            Options { labelled_nodes_only, checks, ping: control_plane.is_none(), control_plane, ..Options::default() };
+        let makes_dry_runs = self.kubernetes.has_data_plane && !is_off;
+        let avoid_endpoints = if makes_dry_runs { AvoidanceScope::External } else { AvoidanceScope::None };
+        let options = Options {
+            labelled_nodes_only,
+            checks,
+            avoid_endpoints,
+            ping: control_plane.is_none(),
+            control_plane,
+            ..Options::default()
+        };
         let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
             .with_address(self.kubernetes.gossip_address(node))
             .with_uptime(Some(machine.uptime(self.now)));
         let bgp = Bgp::new(seed, machine.had_session);
         let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);
-        process.check(self.defects.get(&node).copied(), &self.kubernetes);
+        if makes_dry_runs {
+            process.dry_runs = Some(DryRunThread::new(self.now, seed));
+        }
+        process.check(self.defects.entry(node).or_default(), &self.kubernetes);
         self.processes.insert(node, process);
         if !self.network.has_address(node) {
             self.set_address(node, false);
@@ -258,12 +270,20 @@ impl Simulation {
         }
     }
 
-    /// Gives a machine a defect, or repairs it.
+    /// Gives a machine one more defect, or repairs all.
     pub(crate) fn set_defect(&mut self, node: Node, defect: Option<Defect>) {
-        self.defects.remove(&node);
-        self.defects.extend(defect.map(|defect| (node, defect)));
+        let defects = self.defects.entry(node).or_default();
+        match defect {
+            Some(defect) => defects.push(defect),
+            None => defects.clear(),
+        }
+
+        if let Some(Machine { data_plane, .. }) = self.machines.get_mut(&node) {
+            data_plane.has_rules = !defects.contains(&Defect::FlushedProxy);
+            data_plane.forwards = !defects.contains(&Defect::ForwardingOff(Family::V4));
+        }
         if let Some(process) = self.processes.get_mut(&node) {
-            process.check(defect, &self.kubernetes);
+            process.check(defects, &self.kubernetes);
             self.wake_task(node);
         }
     }
@@ -292,6 +312,9 @@ impl Simulation {
 
     /// Publishes the present resources. Each node receives them after a delay of its own.
     pub(crate) fn publish(&mut self) {
+        for (_, machine) in self.machines.iter_mut().filter(|(node, _)| !self.without_api.contains(node)) {
+            machine.data_plane.follow(self.now, self.kubernetes.cluster());
+        }
         for node in self.processes() {
             let delay = self.rng.random_range(WATCH_US);
             let at = self.after(Duration::from_micros(delay));

@@ -31,7 +31,7 @@ const AILMENTS: [Ailment; 7] = [
     Ailment::WithoutGateway,
     Ailment::Loss(0.3),
     Ailment::Loss(0.1),
-    Ailment::Check(Defect::DryRunFails),
+    Ailment::Check(Defect::FlushedProxy),
     Ailment::Check(Defect::ApiServerUnreachable),
     Ailment::Check(Defect::ForwardingOff(Family::V4)),
 ];
@@ -80,7 +80,7 @@ fn run(seed: u64, ailment: Ailment) -> Result<Option<Duration>, String> {
     let is_steady = !matches!(ailment, Ailment::Deaf | Ailment::Loss(_));
     let is_mixed = is_steady && seed % 5 == 3;
     let is_common = (is_steady || ailment == Ailment::Loss(0.1)) && seed % 5 == 4;
-    simulation.kubernetes.has_gateway = true;
+    simulation.kubernetes.has_data_plane = true;
     simulation.kubernetes.outdated.extend(is_mixed.then_some(Node(0)));
     for node in &nodes {
         simulation.start_process(*node, 0);

@@ -75,7 +75,8 @@ fn a_planned_move_has_its_cause_and_no_gap() {
             }
             if cause == MoveCause::Impaired {
                 simulation.set_defect(owner, Some(Defect::ForwardingOff(Family::V4)));
-                return pass(simulation, CONFIRM_AFTER);
+                pass(simulation, CONFIRM_AFTER);
+                return;
             }
             simulation.kubernetes.drain(owner, cause == MoveCause::Drain);
             simulation.kubernetes.exclude(owner, cause == MoveCause::Ineligible);

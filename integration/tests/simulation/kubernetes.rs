@@ -8,7 +8,8 @@ use ferrolb_api::v1beta1::{IPAddressPoolSpec, L2AdvertisementSpec};
 use ferrolb_api::{EXCLUDE_LABEL, labels};
 use ferrolb_bgp::wire;
 use ferrolb_config::{Labels, Origin, PartitionPolicy, Resource, Resources};
-use ferrolb_source::{Cluster, Endpoint, Family, Node as KubernetesNode, ObjectKey, Service, TrafficPolicy};
+use ferrolb_gossip::Profile;
+use ferrolb_source::{Cluster, Family, Node as KubernetesNode, ObjectKey, TrafficPolicy};
 use ferrolb_speaker::control_plane::ControlPlane;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::Node;
 use super::distribution::Distribution;
+use super::service::LoadBalancer;
 
 /// Namespace of the configuration.
 pub(crate) const NAMESPACE: &str = "ferrolb-system";
@@ -43,7 +45,7 @@ pub(crate) struct RouterOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     ForwardingOff(Family),
-    DryRunFails,
+    FlushedProxy,
     ApiServerUnreachable,
     ApiServerUnready,
     ApiServerStopped,
@@ -57,7 +59,9 @@ pub(crate) struct KubernetesState {
     drained: BTreeSet<Node>,
     /// The partition policy of the pool.
     partition_policy: PartitionPolicy,
-    services: BTreeMap<ObjectKey, LoadBalancer>,
+    pub(crate) services: BTreeMap<ObjectKey, LoadBalancer>,
+    /// The number of rolling updates, each of which gives all pods new addresses.
+    pub(crate) revision: u8,
     router: RouterOptions,
     /// `None`: routes are not distributed, and each node has one session, with [`ROUTER`].
     pub(crate) distribution: Option<Arc<Distribution>>,
@@ -67,20 +71,14 @@ pub(crate) struct KubernetesState {
     pub(crate) control_plane: Option<ControlPlane>,
     /// The nodes that are expected to hand over because of a defect.
     pub(crate) impaired: BTreeMap<Node, Defect>,
-    /// Whether the nodes have a default route although they distribute none.
-    pub(crate) has_gateway: bool,
-    /// The nodes whose speakers make no checks and publish no impairments, like those of release 0.3.0.
+    /// Whether the nodes have a default route, kube-proxy and another network plugin, and so make dry runs.
+    pub(crate) has_data_plane: bool,
+    /// Whether that plugin uses the Nodes' podCIDRs.
+    pub(crate) has_pod_cidrs: bool,
+    /// The speakers' gossip profile.
+    pub(crate) profile: Profile,
+    /// The nodes whose speakers make no checks, publish no impairments and avoid no endpoints, like those of release 0.3.0.
     pub(crate) outdated: BTreeSet<Node>,
-}
-
-/// A Service of type LoadBalancer.
-#[derive(Clone, Debug)]
-struct LoadBalancer {
-    /// One address, or two of a dual stack; the first one is what is claimed.
-    addresses: Vec<IpAddr>,
-    policy: TrafficPolicy,
-    /// Nodes on which the Service's endpoints run.
-    endpoints: BTreeSet<Node>,
 }
 
 // === impl KubernetesState ===
@@ -106,7 +104,9 @@ impl KubernetesState {
                 endpoints.clone_from(&nodes);
             }
             let key = ObjectKey::new("default", format!("s{number}"));
-            kubernetes.services.insert(key, LoadBalancer { addresses, policy, endpoints });
+            kubernetes
+                .services
+                .insert(key, LoadBalancer { addresses, number, policy, endpoints, ..LoadBalancer::default() });
         }
         kubernetes
     }
@@ -251,6 +251,7 @@ impl KubernetesState {
             let object = KubernetesNode {
                 labels: excluded.into_iter().collect(),
                 internal_ips: vec![node.address(wire::Family::Ipv4).addr()],
+                pod_cidrs: self.has_pod_cidrs.then(|| node.pod_network(wire::Family::Ipv4)).into_iter().collect(),
                 drained: self.drained.contains(node),
                 ..KubernetesNode::default()
             };
@@ -267,23 +268,8 @@ impl KubernetesState {
             cluster.resources = self.resources().into();
         }
         for (key, service) in &self.services {
-            let object = Service {
-                cluster_ips: vec![IpAddr::from([10, 96, 0, 1])].into(),
-                load_balancer: true,
-                traffic_policy: service.policy,
-                ingress: service.addresses.clone().into(),
-                ..Service::default()
-            };
-            cluster.services.insert(key.clone(), Arc::new(object));
-            let endpoint = |node: &Node| Endpoint {
-                node: Some(node.to_string().into()),
-                usable: true,
-                terminating: false,
-                family: Some(Family::of(service.addresses[0])),
-                address: None,
-                ..Endpoint::default()
-            };
-            cluster.endpoints.insert(key.clone(), Arc::new(service.endpoints.iter().map(endpoint).collect()));
+            cluster.services.insert(key.clone(), Arc::new(service.object()));
+            cluster.endpoints.insert(key.clone(), Arc::new(service.endpoint_objects(self.revision)));
         }
         Arc::new(cluster)
     }

@@ -12,6 +12,7 @@ use ferrolb_fib::routes::{BIRD, Gateway, Hop, MAIN_TABLE, OtherRoute, PROTOCOL, 
 use ipnet::IpNet;
 
 use super::bird::Bird;
+use super::data_plane::DataPlane;
 use super::tables::MemoryTables;
 use super::{KubernetesState, Node};
 
@@ -35,6 +36,7 @@ pub(crate) const GATEWAY: Node = Node(253);
 pub(crate) struct Machine {
     pub(crate) kernel: MemoryKernel,
     pub(crate) tables: MemoryTables,
+    pub(crate) data_plane: DataPlane,
     pub(crate) bird: Option<Bird>,
     /// Whether a speaker has had a BGP session since the boot, and has left its marker.
     pub(crate) had_session: bool,
@@ -62,11 +64,19 @@ impl Machine {
                 }
             }
         }
-        if kubernetes.has_gateway {
+        if kubernetes.has_data_plane {
             let gateway = kubernetes.gossip_address(GATEWAY).ip();
             kernel.add(RouteEntry::via(BOOT, IpNet::new(gateway, 0).unwrap().trunc(), gateway, INTERFACE));
         }
-        Self { kernel, tables: MemoryTables::default(), bird: None, had_session: false, uptime: (now, uptime) }
+        let data_plane = DataPlane::new(now, node, kubernetes.cluster());
+        Self {
+            kernel,
+            data_plane,
+            tables: MemoryTables::default(),
+            bird: None,
+            had_session: false,
+            uptime: (now, uptime),
+        }
     }
 
     /// Time since the boot.

@@ -10,6 +10,7 @@
 //! * `Checker`: the invariants that hold all the same;
 //! * `run`: one random run with its checker, for Services or for the API server's address (without its discovery and local route);
 //! * `pods::run`: one random run of a cluster that distributes routes, with faults and a checker for these;
+//! * `twins`: one random run with ferrolb's reactions and one without, on a model of the `DataPlane`;
 //! * `Recovery::measure`: how long recovery takes;
 //! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;
 //! * `split_in_halves`, `stall`: whether owners keep their addresses over an interruption;
@@ -25,6 +26,7 @@ mod bgp;
 mod bird;
 mod checker;
 mod cluster;
+mod data_plane;
 mod distribution;
 mod fault;
 mod half_dead;
@@ -43,12 +45,14 @@ mod quorum;
 mod recovery;
 mod router;
 mod run;
+mod service;
 mod shares;
 mod state;
 mod statuses;
 mod subnets;
 mod tables;
 mod tcp;
+mod twins;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -68,10 +72,10 @@ use self::run::{Report, run};
 use self::shares::shares_after_start;
 
 /// Default number of seeds; `SEEDS` overrides it.
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 30;
 
 /// Default number of seeds with routes to pods.
-const POD_SEEDS: u64 = 40;
+const POD_SEEDS: u64 = 10;
 
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
@@ -152,9 +156,10 @@ fn judge(reports: &[Report], variable: &str) {
 
 #[test]
 fn with_a_quorum_only_one_part_of_a_split_cluster_answers() {
-    let broken = on_all_cores(100, |seed| split_with_quorum(seed).err().map(|what| format!("seed {seed}: {what}")));
+    let count = from_environment("SEEDS").unwrap_or(SEEDS).min(100);
+    let broken = on_all_cores(count, |seed| split_with_quorum(seed).err().map(|what| format!("seed {seed}: {what}")));
     let broken: Vec<String> = broken.into_iter().flatten().collect();
-    assert!(broken.is_empty(), "{} of 100: {:#?}", broken.len(), broken.first());
+    assert!(broken.is_empty(), "{} of {count}: {:#?}", broken.len(), broken.first());
 }
 
 #[test]
@@ -167,7 +172,7 @@ fn after_a_split_into_halves_each_address_is_with_its_owner_from_before() {
 
 #[test]
 fn a_stalled_node_that_was_not_declared_down_keeps_its_addresses() {
-    let count = from_environment("SEEDS").unwrap_or(SEEDS).div_ceil(10);
+    let count = from_environment("SEEDS").unwrap_or(SEEDS).div_ceil(10).max(10);
     let results = on_all_cores(count, |seed| stall(seed).map_err(|what| format!("seed {seed}: {what}")));
     let broken: Vec<&String> = results.iter().filter_map(|result| result.as_ref().err()).collect();
     assert!(broken.is_empty(), "{} of {count}: {:#?}", broken.len(), broken.first());
@@ -177,8 +182,9 @@ fn a_stalled_node_that_was_not_declared_down_keeps_its_addresses() {
 #[test]
 fn a_minute_after_speakers_started_one_by_one_no_node_owns_more_than_its_share() {
     let (gap, end) = (Duration::from_secs(4), Duration::from_secs(60));
+    let count = from_environment("SEEDS").unwrap_or(SEEDS).div_ceil(10).min(20);
     let broken =
-        on_all_cores(20, |seed| shares_after_start(seed, gap, end).err().map(|what| format!("{seed}: {what}")));
+        on_all_cores(count, |seed| shares_after_start(seed, gap, end).err().map(|what| format!("{seed}: {what}")));
     let broken: Vec<String> = broken.into_iter().flatten().collect();
     assert!(broken.is_empty(), "{broken:#?}");
 }

@@ -70,6 +70,13 @@ impl Node {
         (node.address(Family::of(&address.into())).addr() == address).then_some(node)
     }
 
+    /// The node whose podCIDR has an IPv4 address.
+    pub(crate) fn of_pod(address: IpAddr) -> Option<Self> {
+        let IpAddr::V4(address) = address else { return None };
+        let [172, 20, node, _] = address.octets() else { return None };
+        Some(Self(node))
+    }
+
     /// The node of that name.
     pub(crate) fn named(name: &NodeName) -> Option<Self> {
         name.as_str().strip_prefix("node-")?.parse().ok().map(Self)

@@ -5,6 +5,7 @@
 //! may act on state that the other has changed already.
 
 mod checks;
+mod dry_runs;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -20,8 +21,9 @@ use ferrolb_source::Cluster;
 use ferrolb_speaker::LearnedRoutes;
 
 use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
-use ferrolb_speaker::plan::{Announcement, l2_peers};
+use ferrolb_speaker::plan::{Announcement, Avoidance, l2_peers};
 
+pub(crate) use self::dry_runs::DryRunThread;
 use super::bgp::Bgp;
 use super::checker::Invariant;
 use super::distribution::{Distribution, Values};
@@ -70,6 +72,8 @@ pub(crate) struct Process {
     links_changed: bool,
     /// The newest result of the checks, while the task has not seen it.
     checks: Vec<Observation>,
+    pub(crate) dry_runs: Option<DryRunThread>,
+    pub(crate) avoidance: Avoidance,
     bgp: Bgp,
     routers: Routers,
     /// Events of BGP's sockets, while the process has not seen them.
@@ -127,6 +131,8 @@ impl Process {
             has_address: true,
             links_changed: true,
             checks: Vec::new(),
+            dry_runs: None,
+            avoidance: Avoidance::default(),
             bgp,
             routers,
             socket_events: VecDeque::new(),
@@ -349,6 +355,12 @@ impl Process {
     /// The task's next deadline.
     pub(crate) fn task_due(&self) -> Option<Instant> {
         let mut deadlines = vec![self.node.next_deadline(), self.bgp.next_deadline(), self.routers.next_deadline()];
+        if let Some(thread) = &self.dry_runs {
+            if thread.report.is_none() {
+                return Some(thread.due);
+            }
+            deadlines.push(Some(thread.due));
+        }
         if self.phase() == Phase::Working {
             deadlines.extend([
                 self.reconciler.next_deadline(),
@@ -393,6 +405,11 @@ impl Process {
         seeds: &[SocketAddr],
         answering: &BTreeSet<(super::Node, u16)>,
     ) -> Vec<Input<'static>> {
+        if self.run_dry_runs(now, machine) {
+            self.commands.push_back(Input::Seeds(seeds.to_vec()));
+            return vec![Input::Seeds(seeds.to_vec())];
+        }
+
         let mut commands = Vec::new();
         // One thing after the other, as the select! of the real task takes them.
         if std::mem::take(&mut self.ends) {
@@ -444,6 +461,9 @@ impl Process {
         }
         while let Some(observation) = self.run_drivers(now, &mut machine.kernel) {
             self.observe(now, observation, &mut commands);
+        }
+        if self.dry_runs.is_some() {
+            self.run_avoidance();
         }
         machine.had_session |= self.bgp.established().next().is_some();
         if let Some(unwritten) = self.statuses.take_unwritten() {

@@ -9,7 +9,7 @@ use rand::RngExt;
 use super::checker::agreement;
 use super::fault::{ms, pick};
 use super::log::Log;
-use super::{KubernetesState, Node, Simulation};
+use super::{Change, KubernetesState, Node, Simulation};
 
 /// Addresses in the measured cluster.
 const ADDRESSES: u8 = 8;
@@ -152,13 +152,13 @@ pub(crate) fn rest(simulation: &mut Simulation) {
 }
 
 /// Lets time pass.
-pub(crate) fn pass(simulation: &mut Simulation, time: Duration) {
+pub(crate) fn pass(simulation: &mut Simulation, time: Duration) -> Vec<Change> {
     let end = simulation.now().checked_add(time).unwrap_or(simulation.now());
     while simulation.next().is_some_and(|at| at <= end) {
         simulation.step();
     }
     simulation.wait_until(end);
-    simulation.changes();
+    simulation.changes()
 }
 
 /// Lets time pass until the condition holds; how long that took.

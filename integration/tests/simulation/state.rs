@@ -80,6 +80,12 @@ impl Simulation {
         self.working().into_iter().filter(wrong).collect()
     }
 
+    /// The nodes that advertise an address to the router.
+    pub(crate) fn next_hops(&self, address: IpAddr) -> BTreeSet<Node> {
+        let advertises = |node: &Node| self.processes[node].bgp().advertised(&ROUTER.into()).contains(&address.into());
+        self.processes.keys().copied().filter(advertises).collect()
+    }
+
     /// The addresses that the router can reach.
     pub(crate) fn routed(&self) -> BTreeSet<IpAddr> {
         let prefixes = self.processes.values().flat_map(|process| process.bgp().advertised(&ROUTER.into()));

@@ -5,6 +5,7 @@
 
 mod entry;
 mod report;
+mod rounds;
 mod routes;
 pub mod targets;
 #[cfg(test)]
@@ -21,6 +22,7 @@ pub use self::entry::Circumstances;
 use self::entry::{Entry, SETTLES_IN, fails};
 use self::report::MAX_PORTS;
 pub use self::report::{FailedRun, Failure, Report};
+pub use self::rounds::{Rounds, Surroundings};
 pub use self::routes::Routes;
 use self::targets::{Target, Targets};
 
@@ -29,7 +31,7 @@ pub const INTERVAL: Duration = Duration::from_millis(500);
 /// Interval in which a filter is asked again after it has dropped a packet. Such filters log.
 const FILTER_INTERVAL: Duration = Duration::from_secs(60);
 /// The most batches in a round, and the most packets in a batch.
-pub const BATCHES: usize = 16;
+const BATCHES: usize = 16;
 const BATCH: usize = 64;
 
 /// The state machine.

@@ -52,7 +52,7 @@ enum Route {
 }
 
 /// The kernel's choice of a route.
-type LookUp<'a> = &'a dyn Fn(IpAddr) -> Option<MatchedRoute>;
+pub(super) type LookUp<'a> = &'a dyn Fn(IpAddr) -> Option<MatchedRoute>;
 
 impl Routes {
     /// Follows the Nodes and endpoints.

@@ -162,7 +162,7 @@ impl<'a> EligibilityCache<'a> {
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
-        let scopes = self.scopes.containing(&service.ingress);
+        let scopes = self.scopes.of_service(self.snapshot, service, endpoints);
         let key = CacheKey { advertisements: about_nodes.collect(), policy, local, subnets, scopes };
         self.eligibility(&advertisements, key)
     }

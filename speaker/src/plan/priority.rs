@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ferrolb_gossip::{Check, ImpairmentCause, NodeName};
+use ferrolb_source::{Endpoint, Service, TrafficPolicy};
 
 use super::causes::{Causes, Evidence};
 use super::subnets::ServiceSubnets;
@@ -108,6 +109,10 @@ pub(super) fn common_hints(nodes: &(impl Iterator<Item = Priority> + Clone)) -> 
         let fails = |node: &Priority| hint.is_subset(node.hints.all) || is_gradual && hint.is_subset(node.unchecked);
         if is_majority(nodes.clone().filter(fails).count()) {
             common = common | hint;
+            // The few nodes that pass it may be the only ones that serve, so they stay despite lesser hints.
+            for node in nodes.clone().filter(|node| !hint.is_subset(node.hints.all | node.unchecked)) {
+                common = common | node.hints.all.without(all.without(rest));
+            }
         }
         rest = rest.without(hint);
     }
@@ -217,6 +222,28 @@ impl Scopes {
     /// Keeps only the failures of whole nodes, for a route that several namespaces share.
     pub(super) fn remove_ports(&mut self) {
         self.0.retain(|(_, scope)| !scope.is_port());
+    }
+
+    /// The scopes that count for a Service. A node without routes to other pods still serves its own, which the others may not reach either.
+    /// So no hint counts if such a node has most of the endpoints.
+    pub(super) fn of_service(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> Self {
+        let mut scopes = self.containing(&service.ingress);
+        let is_of_routes = |check: &Check| check.0 == ImpairmentCause::NO_POD_ROUTES;
+        if service.traffic_policy == TrafficPolicy::Local || !scopes.0.iter().any(is_of_routes) {
+            return scopes;
+        }
+
+        // Only the median can be a majority.
+        let mut nodes: Vec<Option<&str>> =
+            endpoints.iter().filter(|it| it.usable).map(|it| it.node.as_deref()).collect();
+        nodes.sort_unstable();
+        if let Some(&Some(median)) = nodes.get(nodes.len() / 2)
+            && nodes.iter().filter(|node| **node == Some(median)).count() * 2 > nodes.len()
+            && snapshot.impairments(&median.into()).iter().any(|found| is_of_routes(&found.check()))
+        {
+            scopes.0.retain(|(cause, _)| Evidence::of(*cause) == Evidence::Proof);
+        }
+        scopes
     }
 
     /// The scopes that contain one of the addresses.

@@ -67,7 +67,7 @@ impl Simulation {
             let announces = arp.is_some_and(|arp| arp.is_announcement())
                 || ndp.is_some_and(|ndp| ndp.message != Message::Solicitation);
             if announces
-                && self.kubernetes.has_gateway
+                && self.kubernetes.has_data_plane
                 && GATEWAY.receives(frame)
                 && self.network.carry_frame(&mut self.rng, node, GATEWAY).is_some()
             {

@@ -1,37 +1,55 @@
-//! The results of a speaker's checks. Those of its link are measured by the real announcer; the others follow from its defect.
+//! The results of a speaker's checks. The real announcer measures its link, and dry runs its data plane; the others follow from its defect.
 
-use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Facts, ImpairmentCause, Input, Scope};
+use ferrolb_gossip::{Facts, Input};
 use ferrolb_l2::InterfaceCounters;
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
+use ferrolb_source::Family;
 use ferrolb_speaker::control_plane::LocalState;
-use ferrolb_speaker::dry_run::Report;
 use ferrolb_speaker::node::Observation;
-use ferrolb_speaker::plan::CheckMode;
+use ferrolb_speaker::plan::{Avoidance, CheckMode, Snapshot};
 
 use super::Process;
 use crate::kubernetes::{Defect, KubernetesState};
-use crate::machine::{INTERFACE, INTERFACE_NAME};
+use crate::machine::{INTERFACE, INTERFACE_NAME, Machine};
+
+/// The default of `--reset-after`.
+const RESET_AFTER: Duration = Duration::from_secs(10);
 
 impl Process {
-    /// The checks find a defect, or none.
-    pub(crate) fn check(&mut self, defect: Option<Defect>, kubernetes: &KubernetesState) {
-        let mut report = Report::default();
-        let results = if defect == Some(Defect::DryRunFails) { &mut report.failures } else { &mut report.passes };
-        results.insert((ImpairmentCause::NOT_TRANSLATED, Scope::All));
-        self.checks = vec![Observation::DryRuns(Arc::new(report))];
-
+    /// The checks find these defects.
+    pub(crate) fn check(&mut self, defects: &[Defect], kubernetes: &KubernetesState) {
         if kubernetes.control_plane.is_some() {
-            let is_stopped = defect == Some(Defect::ApiServerStopped);
-            let is_ready = !is_stopped && defect != Some(Defect::ApiServerUnready);
-            self.checks.push(Observation::ControlPlane(LocalState { is_ready, is_stopped, is_served: true }));
-        } else {
-            let family = if let Some(Defect::ForwardingOff(family)) = defect { Some(family) } else { None };
-            self.checks.push(Observation::ForwardingOff(family.into_iter().collect()));
-            self.checks
-                .push(Observation::ApiServerFailure((defect == Some(Defect::ApiServerUnreachable)).then(String::new)));
+            let is_stopped = defects.contains(&Defect::ApiServerStopped);
+            let is_ready = !is_stopped && !defects.contains(&Defect::ApiServerUnready);
+            self.checks = vec![Observation::ControlPlane(LocalState { is_ready, is_stopped, is_served: true })];
+        } else if self.node.snapshot().options.checks != CheckMode::Off {
+            let families =
+                [Family::V4, Family::V6].into_iter().filter(|it| defects.contains(&Defect::ForwardingOff(*it)));
+            let lacks_api_server = defects.contains(&Defect::ApiServerUnreachable);
+            self.checks = vec![
+                Observation::ForwardingOff(families.collect()),
+                Observation::ApiServerFailure(lacks_api_server.then(String::new)),
+            ];
+            if let Some(thread) = &mut self.dry_runs {
+                thread.lacks_api_server = lacks_api_server;
+            }
         }
+    }
+
+    /// Runs the thread of the dry runs. Returns whether the task still waits for the first result.
+    pub(super) fn run_dry_runs(&mut self, now: Instant, machine: &Machine) -> bool {
+        let Some(thread) = &mut self.dry_runs else { return false };
+        let cluster = self.resources.as_ref().map_or(&self.node.snapshot().cluster, |(newer, _)| newer);
+        self.checks.extend(thread.run(now, machine, cluster, &self.gossip.view()).map(Observation::DryRuns));
+        thread.report.is_none()
+    }
+
+    /// Runs the thread that avoids endpoints.
+    pub(super) fn run_avoidance(&mut self) {
+        let Snapshot { options, cluster, .. } = self.node.snapshot();
+        self.avoidance = Avoidance::new(options, cluster, &self.node.outages(Some(RESET_AFTER)), &self.avoidance);
     }
 
     /// Whether the announcer has results that the task has not seen.

@@ -130,7 +130,8 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         key: &ObjectKey,
         service: &Service,
     ) -> Option<(Demotion, DrainPhase)> {
-        let cached = self.replacements.entry(self.scopes.containing(&service.ingress));
+        let scopes = self.scopes.of_service(self.snapshot, service, self.snapshot.cluster.endpoints_of(key));
+        let cached = self.replacements.entry(scopes);
         let (own, others) =
             cached.or_insert_with_key(|scopes| replacements(self.snapshot, self.config, scopes)).as_mut()?;
 

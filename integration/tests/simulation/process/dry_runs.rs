@@ -1,0 +1,83 @@
+//! The thread of the dry runs, on the model of a data plane.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use ferrolb_gossip::View;
+use ferrolb_source::Cluster;
+use ferrolb_speaker::dry_run::targets::Targets;
+use ferrolb_speaker::dry_run::{INTERVAL, Report, Rounds, Surroundings};
+use ferrolb_speaker::network::Obstacle;
+use ferrolb_speaker::plan::Options;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use crate::machine::Machine;
+
+pub(crate) struct DryRunThread {
+    rounds: Rounds,
+    /// The source of kube-proxy's choices.
+    rng: StdRng,
+    /// Time of the next round. The first one comes as soon as gossip is ready.
+    pub(super) due: Instant,
+    pub(super) report: Option<Arc<Report>>,
+    pub(super) lacks_api_server: bool,
+    cluster: Arc<Cluster>,
+    has_found_proxy: bool,
+}
+
+impl DryRunThread {
+    pub(crate) fn new(now: Instant, seed: u64) -> Self {
+        Self {
+            rounds: Rounds::default(),
+            rng: StdRng::seed_from_u64(seed),
+            due: now + INTERVAL,
+            report: None,
+            lacks_api_server: false,
+            cluster: Arc::default(),
+            has_found_proxy: false,
+        }
+    }
+
+    /// Runs a round if one is due. Returns the report if it has changed.
+    pub(super) fn run(
+        &mut self,
+        now: Instant,
+        machine: &Machine,
+        cluster: &Arc<Cluster>,
+        view: &View,
+    ) -> Option<Arc<Report>> {
+        if now < self.due && (self.report.is_some() || !view.ready) {
+            return None;
+        }
+        self.due = now + INTERVAL;
+
+        let plane = &machine.data_plane;
+        let node =
+            Surroundings { cluster, links: machine.kernel.links(), view, look_up: &|address| plane.route(address) };
+        if !Arc::ptr_eq(&self.cluster, cluster) || plane.has_rules && !self.has_found_proxy {
+            self.cluster = Arc::clone(cluster);
+            self.has_found_proxy |= plane.has_rules;
+            self.rounds.set_targets(now, &Options::default(), node, self.has_found_proxy, Targets::new());
+        }
+
+        self.rounds.begin(now, view, self.lacks_api_server);
+        while let Some(packets) = self.rounds.batch(plane.has_policies) {
+            let mut traces = Vec::new();
+            for packet in packets {
+                let destination = plane.choices(now, packet).choose(&mut self.rng).copied();
+                traces.push((packet, Some(plane.trace(packet, destination.unwrap_or(packet.destination)))));
+            }
+            self.rounds.handle(now, &traces, plane.has_policies);
+        }
+
+        let data_plane = if self.has_found_proxy { Ok(()) } else { Err(Obstacle::UnknownDataPlane) };
+        let report = Some(Arc::new(self.rounds.report(now, node, data_plane, None)));
+        if report == self.report {
+            return None;
+        }
+        self.report.clone_from(&report);
+        report
+    }
+}

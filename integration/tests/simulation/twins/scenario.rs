@@ -1,0 +1,252 @@
+//! What happens to both twins. It is drawn before either runs, so no reaction changes it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ferrolb_source::{Family, ObjectKey, TrafficPolicy};
+use ipnet::IpNet;
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::fault::ms;
+use crate::kubernetes::Defect;
+use crate::machine::GATEWAY;
+use crate::service::{Backends, LoadBalancer};
+use crate::{KubernetesState, Node, Simulation};
+
+/// The namespace whose Services are wrong, and the backend of most of them.
+pub(super) const TENANT: &str = "tenant";
+const TENANT_BACKEND: [u8; 4] = [10, 0, 0, 201];
+
+/// A state of a node that differs from the usual one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Condition {
+    /// A program such as Felix admits only the client.
+    HostPolicy,
+    /// A plain firewall does.
+    FirewallBySource,
+    /// The firewall drops what goes to the tenant's backend.
+    TenantBlocked,
+    SlowProxy,
+    /// The clients are on the link, so they need neither of these.
+    NoDefaultRoute,
+    SilentGateway,
+    /// The default route carries the traffic to pods.
+    PodsBehindRouter,
+    Drained,
+
+    FlushedProxy,
+    StuckProxy,
+    ForwardingOff,
+    ClosedFirewall,
+    NoPodRoutes,
+    /// No other node has a route to this one's pods.
+    UnroutedPods,
+    NoApiServer,
+    /// Its endpoints stay ready.
+    Crashed,
+}
+
+const ODDITIES: [Condition; 8] = [
+    Condition::HostPolicy,
+    Condition::FirewallBySource,
+    Condition::TenantBlocked,
+    Condition::SlowProxy,
+    Condition::NoDefaultRoute,
+    Condition::SilentGateway,
+    Condition::PodsBehindRouter,
+    Condition::Drained,
+];
+const DEFECTS: [Condition; 8] = [
+    Condition::FlushedProxy,
+    Condition::StuckProxy,
+    Condition::ForwardingOff,
+    Condition::ClosedFirewall,
+    Condition::NoPodRoutes,
+    Condition::UnroutedPods,
+    Condition::NoApiServer,
+    Condition::Crashed,
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Start(Node),
+    /// SIGTERM and SIGKILL to a speaker.
+    Stop(Node),
+    Kill(Node),
+    Begin(Condition, Node),
+    RollingUpdate,
+    Wait(Duration),
+}
+
+#[derive(Debug)]
+pub(super) struct Scenario {
+    pub(super) kubernetes: KubernetesState,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Scenario {
+    /// One or two conditions, each on one, most or all nodes. Pods and speakers are replaced in between.
+    pub(super) fn draw(seed: u64) -> Self {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let kubernetes = ordinary_cluster(rng);
+        let mut nodes: Vec<Node> = kubernetes.nodes().iter().copied().collect();
+        let mut scenario = Self { kubernetes, steps: nodes.iter().copied().map(Step::Start).collect() };
+        scenario.steps.push(Step::Wait(Duration::from_secs(6)));
+
+        for _ in 0..rng.random_range(1..=2) {
+            let is_oddity = rng.random();
+            let condition = *if is_oddity { ODDITIES } else { DEFECTS }.choose(rng).unwrap();
+            let is_from_boot = is_oddity && rng.random_ratio(1, 3);
+            let count = *[1, nodes.len() / 2 + 1, nodes.len()].choose(rng).unwrap();
+
+            nodes.shuffle(rng);
+            for &node in nodes.iter().take(count.min(nodes.len() - usize::from(condition == Condition::Crashed))) {
+                if is_from_boot {
+                    scenario.steps.insert(0, Step::Begin(condition, node));
+                } else {
+                    scenario.steps.extend([Step::Begin(condition, node), Step::Wait(ms(rng, 0..300))]);
+                }
+            }
+            if condition == Condition::TenantBlocked {
+                add_blocked_services(&mut scenario.kubernetes);
+            }
+            scenario.add_replacements(rng, &nodes);
+        }
+        scenario
+    }
+
+    fn add_replacements(&mut self, rng: &mut StdRng, nodes: &[Node]) {
+        if rng.random() {
+            self.steps.push(Step::RollingUpdate);
+        }
+        self.steps.push(Step::Wait(ms(rng, 0..9_000)));
+
+        let node = *nodes.choose(rng).unwrap();
+        if rng.random() && !self.has(node, Condition::Crashed) && !self.has(node, Condition::NoApiServer) {
+            let end = if rng.random() { Step::Stop(node) } else { Step::Kill(node) };
+            self.steps.extend([end, Step::Wait(ms(rng, 2_000..3_000)), Step::Kill(node), Step::Start(node)]);
+            self.steps.push(Step::Wait(ms(rng, 0..4_000)));
+        }
+    }
+
+    pub(super) fn has(&self, node: Node, condition: Condition) -> bool {
+        self.steps.contains(&Step::Begin(condition, node))
+    }
+
+    pub(super) fn has_defect(&self, node: Node) -> bool {
+        DEFECTS.iter().any(|defect| self.has(node, *defect))
+    }
+
+    pub(super) fn are_alike(&self, one: Node, other: Node) -> bool {
+        ODDITIES.iter().chain(&DEFECTS).all(|condition| self.has(one, *condition) == self.has(other, *condition))
+    }
+
+    pub(super) fn has_two_conditions(&self) -> bool {
+        let is_drawn = |condition: &&Condition| self.kubernetes.nodes().iter().any(|node| self.has(*node, **condition));
+        ODDITIES.iter().chain(&DEFECTS).filter(is_drawn).count() > 1
+    }
+
+    /// Whether a condition has begun after the first start of the node's speaker.
+    pub(super) fn has_changed(&self, node: Node, condition: Condition) -> bool {
+        self.steps
+            .iter()
+            .skip_while(|step| **step != Step::Start(node))
+            .any(|step| *step == Step::Begin(condition, node))
+    }
+}
+
+impl Condition {
+    pub(super) fn begin(self, simulation: &mut Simulation, node: Node) {
+        let Some(machine) = simulation.machines.get_mut(&node) else { return };
+        let plane = &mut machine.data_plane;
+        match self {
+            Self::HostPolicy | Self::FirewallBySource => {
+                plane.admits_only_client = true;
+                plane.has_policies |= self == Self::HostPolicy;
+            }
+            Self::TenantBlocked => plane.closed.push(IpAddr::from(TENANT_BACKEND).into()),
+            Self::ClosedFirewall => plane.closed.push(IpNet::default()),
+            Self::SlowProxy => plane.sync_delay = plane.sync_delay.and(Some(Duration::from_secs(4))),
+            Self::StuckProxy => plane.sync_delay = None,
+            Self::NoDefaultRoute => plane.has_default_route = false,
+            Self::PodsBehindRouter | Self::NoPodRoutes => {
+                plane.unrouted.clone_from(simulation.kubernetes.nodes());
+                plane.router_knows_pods |= self == Self::PodsBehindRouter;
+            }
+            Self::UnroutedPods => {
+                for other in simulation.machines.values_mut() {
+                    other.data_plane.unrouted.insert(node);
+                }
+            }
+            Self::SilentGateway => simulation.network.cut(GATEWAY, node),
+            Self::Drained => {
+                simulation.kubernetes.drain(node, true);
+                simulation.publish();
+            }
+            Self::FlushedProxy => simulation.set_defect(node, Some(Defect::FlushedProxy)),
+            Self::ForwardingOff => simulation.set_defect(node, Some(Defect::ForwardingOff(Family::V4))),
+            Self::NoApiServer => {
+                simulation.without_api.insert(node);
+                simulation.set_defect(node, Some(Defect::ApiServerUnreachable));
+            }
+            Self::Crashed => simulation.crash(node),
+        }
+    }
+}
+
+/// Two to five nodes with `web`, a tenant's forgery of its endpoints, and about half of the other ordinary Services.
+fn ordinary_cluster(rng: &mut StdRng) -> KubernetesState {
+    let count = rng.random_range(2..=5);
+    let mut kubernetes = KubernetesState::plain(rng, count, 0);
+    kubernetes.has_data_plane = true;
+    kubernetes.has_pod_cidrs = rng.random();
+    // Half of the heartbeats take half of the processor time.
+    kubernetes.profile = "relaxed".parse().unwrap();
+
+    let all = kubernetes.nodes().clone();
+    let one = BTreeSet::from([Node(rng.random_range(0..count))]);
+    let some: BTreeSet<Node> = all.iter().copied().filter(|node| one.contains(node) || rng.random()).collect();
+    let block = rng.random();
+    let on = |number, endpoints: &BTreeSet<Node>| LoadBalancer {
+        addresses: vec![[10, 1, block, number].into()],
+        number,
+        endpoints: endpoints.clone(),
+        ..LoadBalancer::default()
+    };
+
+    for (name, service) in [
+        ("web", on(0, &all)),
+        ("shared", LoadBalancer { number: 1, ..on(0, &some) }),
+        ("local", LoadBalancer { policy: TrafficPolicy::Local, ..on(2, &some) }),
+        ("unused-port", LoadBalancer { has_unused_port: true, ..on(3, &some) }),
+        ("no-pod", on(4, &BTreeSet::new())),
+        ("one-pod", on(5, &one)),
+        ("host-network", LoadBalancer { backends: Backends::HostNetwork, ..on(6, &some) }),
+        ("outside", LoadBalancer { backends: Backends::Outside([10, 0, 0, 200].into()), ..on(7, &one) }),
+        ("source-ranges", LoadBalancer { has_source_ranges: true, ..on(8, &all) }),
+    ] {
+        if name == "web" || rng.random() {
+            kubernetes.services.insert(ObjectKey::new("default", name), service);
+        }
+    }
+
+    let forged = LoadBalancer { number: 0, backends: Backends::Forged, ..on(9, &all) };
+    kubernetes.services.insert(ObjectKey::new(TENANT, "forged"), forged);
+    kubernetes
+}
+
+/// Gives the tenant more Services than all others have.
+fn add_blocked_services(kubernetes: &mut KubernetesState) {
+    for number in 0..10 {
+        let service = LoadBalancer {
+            addresses: vec![[10, 2, 0, number].into()],
+            endpoints: [Node(0)].into(),
+            backends: Backends::Outside(TENANT_BACKEND.into()),
+            ..LoadBalancer::default()
+        };
+        kubernetes.services.insert(ObjectKey::new(TENANT, format!("blocked-{number}")), service);
+    }
+}

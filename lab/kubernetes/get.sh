@@ -6,6 +6,7 @@
 #   get.sh helm4    Helm 4
 #   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
 #   get.sh flannel  flanneld and the CNI plugin flannel, for the tests beside it
+#   get.sh conformance  Kubernetes' network tests, and the image that they start
 #
 # KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
 # Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
@@ -38,7 +39,8 @@ case ${1:-} in
   helm | helm4) programs=(helm) assets="" instead="" ;;
   metallb) programs=(controller speaker) assets="" instead="" ;;
   flannel) programs=(flanneld flannel) assets="" instead="" ;;
-  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb and flannel"; exit 2 ;;
+  conformance) programs=(network.test) assets="" instead="" ;;
+  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel and conformance"; exit 2 ;;
 esac
 package() {
   case $1 in
@@ -62,6 +64,7 @@ kubernetes=$(version k8s.io/kubernetes)
 cache=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}
 folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -c 8)
 [[ ${1:-} != metallb ]] || folder+=/metallb
+[[ ${1:-} != conformance ]] || folder+=/conformance-$(cat conformance/* | sha256sum | head -c 8)
 [[ ${1:-} != helm4 ]] || folder=$cache/helm-$helm4
 [[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
 if complete "$folder"; then echo "$folder"; exit 0; fi
@@ -96,9 +99,16 @@ if [[ ${1:-} == flannel ]] && ! complete "$folder"; then
   build_flannel >&2
 fi
 
+if [[ ${1:-} == conformance ]] && ! complete "$folder"; then
+  say "building Kubernetes' network tests once into $folder ..."
+  go build "${flags[@]}" -ldflags "-s -w" -o "$folder/agnhost" k8s.io/kubernetes/test/images/agnhost >&2
+  conformance/image.sh "$folder/agnhost" "$folder/agnhost.tar" >&2
+  go test -c -vet=off "${flags[@]}" -ldflags "-s -w" -o "$folder/network.test" ./conformance >&2
+fi
+
 installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl helm)
 [[ ${1:-} != helm4 ]] || packages=("kubernetes-helm=$helm4") installed=(helm)
-if [[ ${1:-} != metallb && ${1:-} != flannel && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
+if [[ ! ${1:-} =~ metallb|flannel|conformance && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
   say "installing ${packages[*]} once into $folder ..."
   rm -rf "$folder/.conda"
   if micromamba create --quiet --yes --prefix "$folder/.conda" --override-channels --channel conda-forge "${packages[@]}" >&2; then

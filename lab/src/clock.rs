@@ -23,10 +23,10 @@ pub(crate) fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// Pause before the next poll of a wait that has lasted for `waited`: a tenth of that, from 10 to 500 ms. A short wait ends soon after
+/// Pause before the next poll of a wait that has lasted for `waited`: a tenth of that, from 40 to 500 ms. A short wait ends soon after
 /// its event, and a long one leaves the processors to the programs that it waits for.
 pub fn polling_interval(waited: Duration) -> Duration {
-    (waited / 10).clamp(Duration::from_millis(10), Duration::from_millis(500))
+    (waited / 10).clamp(Duration::from_millis(40), Duration::from_millis(500))
 }
 
 /// Calls `check` at the [`polling_interval`] until it returns a value.
@@ -48,6 +48,19 @@ pub(crate) fn until<T>(
     check: impl FnMut() -> Option<T>,
 ) -> Result<T, Error> {
     poll(what, deadline, |_| between, check)
+}
+
+/// Calls `check` once a second for this time, and once at its end.
+///
+/// # Errors
+/// The first one of `check`.
+pub fn throughout<E>(time: Duration, mut check: impl FnMut() -> Result<(), E>) -> Result<(), E> {
+    let began = now();
+    while began.elapsed() < time {
+        check()?;
+        pause(Duration::from_secs(1));
+    }
+    check()
 }
 
 fn poll<T>(

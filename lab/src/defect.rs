@@ -1,12 +1,15 @@
 //! The defects of `lab impair`: ways in which a node half-dies while its speaker runs.
 
 use std::fmt;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::layout::{Family, Layout};
 
+/// Time after which a speaker names a defect of its kernel or a dead link.
+pub const FAULTS_SHOW_WITHIN: Duration = Duration::from_secs(8);
 /// A defect of a node. `heal` repairs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]

@@ -176,12 +176,13 @@ pub fn archive(contents: &Contents) -> Result<ImageArchive, Error> {
     let (kind_of_layer, compressed) = compress(layer, contents.compression);
     let created = timestamp(contents.created)?;
     let config = to_bytes(&config(contents, &created, &digest_of_layer));
-    let described = |kind: &str, blob: &[u8]| json!({ "mediaType": kind, "digest": sha256(blob), "size": blob.len() });
+    let digest_of_config = sha256(&config);
+    let digest_of_blob = if contents.compression == Compression::None { digest_of_layer } else { sha256(&compressed) };
     let manifest = to_bytes(&json!({
         "schemaVersion": 2,
         "mediaType": MANIFEST_TYPE,
-        "config": described(CONFIG_TYPE, &config),
-        "layers": [described(kind_of_layer, &compressed)],
+        "config": { "mediaType": CONFIG_TYPE, "digest": digest_of_config, "size": config.len() },
+        "layers": [{ "mediaType": kind_of_layer, "digest": digest_of_blob, "size": compressed.len() }],
         "annotations": contents.labels,
     }));
     let digest = sha256(&manifest);
@@ -201,13 +202,13 @@ pub fn archive(contents: &Contents) -> Result<ImageArchive, Error> {
         }],
     });
     let saved = json!([{
-        "Config": blob_path(&config), "RepoTags": [contents.name], "Layers": [blob_path(&compressed)],
+        "Config": blob_path(&digest_of_config), "RepoTags": [contents.name], "Layers": [blob_path(&digest_of_blob)],
     }]);
     let mut tar = Tar::new(contents.created);
-    for blob in
-        [&config, &manifest, &compressed].map(|blob| (blob_path(blob), blob)).into_iter().collect::<BTreeMap<_, _>>()
+    for (digest, blob) in
+        BTreeMap::from([(&digest_of_config, &config), (&digest, &manifest), (&digest_of_blob, &compressed)])
     {
-        tar.file(&blob.0, 0o644, blob.1)?;
+        tar.file(&blob_path(digest), 0o644, blob)?;
     }
     tar.file("index.json", 0o644, &to_bytes(&index))?;
     tar.file("manifest.json", 0o644, &to_bytes(&saved))?;
@@ -269,8 +270,8 @@ fn qualified(name: &str) -> String {
 }
 
 /// Path of a blob in the archive.
-fn blob_path(blob: &[u8]) -> String {
-    format!("blobs/{}", sha256(blob).replace(':', "/"))
+fn blob_path(digest: &str) -> String {
+    format!("blobs/{}", digest.replace(':', "/"))
 }
 
 fn sha256(bytes: &[u8]) -> String {

@@ -47,9 +47,9 @@ pub(crate) const LOG_FOLDER: &str = "/run/lab/logs";
 /// The mount point of each daemon's root.
 pub(crate) const IMAGE_ROOT: &str = "/run/lab/image";
 /// The administrator's kubeconfig, in a lab that has an API server.
-pub(crate) const KUBECONFIG: &str = "/run/lab/kubeconfig";
+pub const KUBECONFIG: &str = "/run/lab/kubeconfig";
 /// Path of kubectl in a lab that has an API server.
-pub(crate) const KUBECTL: &str = "/run/lab/kubectl";
+pub const KUBECTL: &str = "/run/lab/kubectl";
 /// Path of the kubectl plugin in a cluster.
 pub(crate) const PLUGIN: &str = "/run/lab/kubectl-ferrolb";
 /// Path of helm in a cluster.

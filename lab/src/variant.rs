@@ -24,6 +24,8 @@ pub enum HostVariant {
     Docker,
     /// rp_filter 1 on all interfaces.
     StrictRpFilter,
+    /// RHEL 9's sysctls: rp_filter 1 on each interface, and 0 in `all`.
+    Rhel,
     /// A second port on the LAN, eno2, without an address.
     SparePort,
     /// A second interface on the LAN, wlan0, with addresses of its own.
@@ -53,8 +55,8 @@ impl HostVariant {
     /// The table of all kinds.
     pub(crate) fn row(self) -> Row {
         match self {
-            // The prefix length is that of `topology::host_script`, which also restores lost addresses.
-            Self::Plain | Self::Dhcpv6 => Row::default(),
+            // These are part of `topology::host_script`.
+            Self::Plain | Self::Dhcpv6 | Self::RouterClient => Row::default(),
             Self::Firewalld => Row {
                 needs: &[
                     IPTABLES,
@@ -85,6 +87,11 @@ impl HostVariant {
             Self::StrictRpFilter => {
                 Row { script: "echo 1 | tee /proc/sys/net/ipv4/conf/*/rp_filter", ..Row::default() }
             }
+            // `50-redhat.conf`. Its `50-default.conf` is systemd's, like Debian's.
+            Self::Rhel => Row {
+                script: "cd /proc/sys/net/ipv4/conf; echo 1 | tee */rp_filter; echo 0 >all/rp_filter",
+                ..Row::default()
+            },
             Self::SparePort => Row { interface: Some("eno2"), script: "ip link set eno2 up", ..Row::default() },
             Self::SecondInterface => Row {
                 interface: Some("wlan0"),
@@ -94,11 +101,6 @@ impl HostVariant {
                       [[ $address == *:* ]] && second=${address/::/::1:}/64 || second=${address/.0./.1.}/16
                       ip address add $second dev wlan0 metric 600
                     done",
-                ..Row::default()
-            },
-            // Four hours is the ARP timeout of Cisco IOS. Linux draws between half and one and a half times this value.
-            Self::RouterClient => Row {
-                script: "echo 14400000 | tee /proc/sys/net/ipv?/neigh/eth?/base_reachable_time_ms",
                 ..Row::default()
             },
         }

@@ -433,8 +433,9 @@ async fn metallb_of_manifests_with_a_legacy_config_map_is_found_and_handed_over(
     assert!(complaint.contains("0 of 0 are ready") && !complaint.contains("default/first"), "{complaint}");
 }
 
+/// There are no pods here. `cluster/migration.rs` moves nodes that have some.
 #[tokio::test]
-async fn the_pods_of_frr_k8s_leave_each_node_with_the_speaker_and_their_own_configuration_is_named() {
+async fn the_daemon_set_of_frr_k8s_gives_up_each_node_with_the_speakers_and_its_own_configuration_is_named() {
     let Some(fixture) = Fixture::empty(apiserver::helm().unwrap()).await else { return };
     fixture.helm(&["install", "metallb", &apiserver::metallb_chart().unwrap(), "--create-namespace"]).await.unwrap();
     fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
@@ -488,6 +489,15 @@ async fn the_pods_of_frr_k8s_leave_each_node_with_the_speaker_and_their_own_conf
         ["DaemonSet metallb-system/metallb-speaker", "DaemonSet metallb-system/metallb-frr-k8s", "Node a"]
     );
     assert_eq!(changed(&fixture.migrated(&[]).await), ["Node b"]);
+    for daemons in [&frr, &daemon_set("metallb-speaker")] {
+        let pod = fixture.get(daemons).await["spec"]["template"]["spec"].take();
+        assert_eq!(pod["nodeSelector"]["ferrolb.io/left-to-metallb"], "true", "{pod}");
+    }
+    let selected = fixture
+        .cluster
+        .kubectl(&["get", "nodes", "--selector=ferrolb.io/left-to-metallb=true", "--output=name"], "")
+        .await;
+    assert_eq!(printed(&selected.unwrap()), "node/b\n");
 
     assert_eq!(changed(&fixture.migrated(&["--rollback", "--apply"]).await), ["Node a"]);
     fixture.helm(&["uninstall", "ferrolb"]).await.unwrap();

@@ -4,9 +4,9 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use ferrolb_lab::chaos::ClusterTarget;
+use ferrolb_lab::chaos::{ClusterTarget, Status};
 use ferrolb_lab::cluster::{Cluster, NAMESPACE, Options, ProxyMode, web};
-use ferrolb_lab::{Defect, Family, ProbeOptions, Router};
+use ferrolb_lab::{Defect, FAULTS_SHOW_WITHIN, Family, ProbeOptions, Router, ordinary, throughout};
 use serde_json::Value;
 
 use crate::common::{Stage, WEB, can_run, say};
@@ -23,7 +23,7 @@ fn stage(proxy: ProxyMode) -> Option<Stage> {
     Some(stage)
 }
 
-fn logs(cluster: &Cluster) -> String {
+pub(crate) fn logs(cluster: &Cluster) -> String {
     cluster
         .kubectl(&["logs", "daemonset/ferrolb-speaker", "--all-pods", "--tail=-1", "--namespace", NAMESPACE])
         .unwrap()
@@ -158,23 +158,42 @@ fn churn(stage: &Stage, round: usize) {
 }
 
 #[test]
-fn a_port_that_no_pod_declares_blames_no_node() {
+fn the_ordinary_services_answer_and_blame_no_node() {
     let Some(stage) = crate::common::stage() else { return };
     let cluster = &stage.cluster;
-    let service =
-        "{apiVersion: v1, kind: Service, metadata: {name: spare}, spec: {type: LoadBalancer, selector: {app: web},
-        ports: [{name: http, port: 80, targetPort: 8080}, {name: metrics, port: 9100, targetPort: metrics}]}}";
-    cluster.apply(&format!("---\n{service}")).unwrap();
-    let address = stage.address("default/spare");
-    cluster.wait_for("the Service answers", |_| stage.ask(address).starts_with("node-").then_some(())).unwrap();
+    for name in ordinary::served() {
+        for address in cluster.addresses(ordinary::NAMESPACE, name).unwrap() {
+            let answers = |_: &_| (stage.ask(address) == ordinary::NAMESPACE).then_some(());
+            cluster.wait_for(&format!("{name} answers at {address}"), answers).unwrap();
+        }
+    }
+    assert_eq!(stage.addresses("ordinary/shared-a"), stage.addresses("ordinary/shared-b"));
 
-    // Longer than a dry run takes to fail.
-    shell(cluster, "client", "sleep 8");
-    let faults: Vec<Value> = stage.nodes().iter().flat_map(|node| faults(cluster, node).unwrap()).collect();
-    let explanation = format!("{:?}", cluster.speakers(&["explain", "default/spare"]).unwrap());
-    cluster.kubectl(&["delete", "service", "spare"]).unwrap();
-    assert!(faults.iter().all(|fault| !fault.to_string().contains(":9100")), "{faults:?}");
+    let has_no_fault = || {
+        let answers = cluster.speakers(&["status"]).unwrap().into_values();
+        let statuses: Vec<Status> = answers.map(|answer| serde_json::from_value(answer).unwrap()).collect();
+        let is_complete = statuses.len() == cluster.speaker_nodes().len();
+        if is_complete && statuses.iter().all(Status::is_clean) { Ok(()) } else { Err(statuses) }
+    };
+    cluster.wait_for("the faults of earlier tests have ended", |_| has_no_fault().ok()).unwrap();
+    throughout(FAULTS_SHOW_WITHIN, has_no_fault).unwrap();
+
+    let explanation = format!("{:?}", cluster.speakers(&["explain", "ordinary/unused-port"]).unwrap());
     assert!(explanation.contains("TCP/9100 has no endpoint") && !explanation.contains(":9100"), "{explanation}");
+}
+
+#[test]
+fn an_address_leaves_a_node_whose_kube_proxy_is_stuck() {
+    let Some(stage) = crate::common::stage() else { return };
+    let address = stage.address(WEB);
+    let owner = stage.owner(address);
+
+    stage.cluster.lab().impair(&owner, Defect::StaleProxy).unwrap();
+    stage.cluster.kubectl(&["delete", "pods", "--selector=app=web"]).unwrap();
+    let is_named = |cluster: &Cluster| faults(cluster, &owner)?.into_iter().find(|it| it["code"] == "dryRunFailed");
+    stage.cluster.wait_for("the status names the cause", is_named).unwrap();
+    stage.cluster.wait_for("a new pod answers", |_| stage.ask(address).starts_with("node-").then_some(())).unwrap();
+    stage.owner_beside(address, &owner);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use ferrolb_lab::apiserver;
 pub(crate) use ferrolb_lab::cluster::NAMESPACE;
 use ferrolb_lab::cluster::{Cluster, KindMode, Options, export_logs, missing_requirements, web};
-use ferrolb_lab::{Family, ProbeOptions, ProbeReport, Router, missing_routers};
+use ferrolb_lab::{Family, ProbeOptions, ProbeReport, Router, missing_routers, ordinary};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
@@ -169,6 +169,11 @@ impl Stage {
 
         self.cluster.network_plugin(false).unwrap();
         self.cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
+        if self.cluster.get(&["service", "local", "--namespace", ordinary::NAMESPACE]).is_err() {
+            // `web` has the first addresses.
+            self.addresses(WEB);
+            self.cluster.apply(&ordinary::with_pods(self.cluster.lab().layout())).unwrap();
+        }
         self.web_on(&self.nodes());
         self.speakers_are_whole();
         assert_eq!(self.addresses(WEB).len(), 2);

@@ -54,6 +54,11 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
     stage.cluster.install(VALUES, &[]).unwrap();
     assert_eq!(left, "");
     assert_eq!(hooks.contains("pre-upgrade"), stage.cluster.lab().layout().has_learned_routes(), "{hooks}");
+
+    stage.speakers_are_whole();
+    for pod in stage.cluster.get(&["pods", "--namespace", NAMESPACE]).unwrap()["items"].as_array().unwrap() {
+        assert_eq!(pod["status"]["containerStatuses"][0]["restartCount"], 0, "{}", pod["metadata"]["name"]);
+    }
 }
 
 #[test]
@@ -140,6 +145,5 @@ fn pods_have_no_more_than_they_need() {
         assert_eq!(container["readOnlyRootFilesystem"], true);
         assert_eq!(container["allowPrivilegeEscalation"], false);
         assert_eq!(container["capabilities"]["drop"], serde_json::json!(["ALL"]));
-        assert_eq!(pod["status"]["containerStatuses"][0]["restartCount"], 0, "{}", pod["metadata"]["name"]);
     }
 }

@@ -1,7 +1,7 @@
 //! ferrolb on a real Kubernetes cluster: the chart installed by helm, the image in pods, kube-proxy's rules, and what
 //! happens there when nodes, cables, etcd and the API server go.
 //!
-//! One cluster serves all tests, one after the other; each finds it installed, whole, and with the Service `web`.
+//! One cluster serves all tests, one after the other; each finds it installed, whole, and with `web` beside the ordinary Services.
 
 mod bgp;
 mod calico;
@@ -10,6 +10,7 @@ mod checks;
 mod cni;
 mod common;
 mod configuration;
+mod conformance;
 mod connections;
 mod controllers;
 mod dead_endpoints;

@@ -211,7 +211,6 @@ fn fails(stage: &Stage, arguments: &[&str], code: i32, text: &str) {
 }
 
 #[test]
-#[ignore = "takes four minutes: make soak"]
 fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
     if !can_run() || apiserver::metallb().unwrap().is_none() {
         return;

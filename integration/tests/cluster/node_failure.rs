@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use ferrolb_lab::Traffic;
 use ferrolb_lab::cluster::Cluster;
 
 use crate::common::{NAMESPACE, Stage, VALUES, WEB, say, stage};
@@ -30,7 +31,11 @@ fn events_with_reason(stage: &Stage, reason: &str) -> Vec<String> {
 #[test]
 fn a_dead_node_gets_no_new_connections_before_kubernetes_has_noticed_and_a_dead_speaker_changes_nothing() {
     let Some(stage) = stage() else { return };
-    stage.cluster.install(&format!("{VALUES}nodeFailure: {{failEndpoints: true}}\n"), &[]).unwrap();
+    // The speakers' own avoidance would hide endpoints that stay in use.
+    stage
+        .cluster
+        .install(&format!("{VALUES}nodeFailure: {{failEndpoints: true, avoidEndpoints: none}}\n"), &[])
+        .unwrap();
     stage.speakers_are_whole();
     let nodes = stage.cluster.speaker_nodes();
     let reports = |cluster: &Cluster| {
@@ -42,7 +47,6 @@ fn a_dead_node_gets_no_new_connections_before_kubernetes_has_noticed_and_a_dead_
 
     a_speaker_dies_alone(&stage);
     a_node_dies(&stage);
-    stage.cluster.install(VALUES, &[]).unwrap();
 }
 
 /// Freezes a speaker, so that its kernel keeps answering and no other node takes over.
@@ -83,6 +87,15 @@ fn a_node_dies(stage: &Stage) {
             stage.cluster.wait_for("no ready endpoint is on the dead node", |cluster| {
                 (ready_on(cluster)? == others).then_some(())
             })?;
+            stage.cluster.proxies_follow(&["web"])?;
+            stage.owner_beside(address, &dead);
+
+            // A repeated SYN would go to the same pod.
+            let mut flows = lab.flows()?;
+            flows.open(&[SocketAddr::new(address, 80)], &[Traffic::Idle; 30])?;
+            let opened = flows.check()?;
+            assert_eq!(opened.iter().filter(|flow| flow.works()).count(), 30, "{opened:?}");
+
             let node = stage.cluster.get(&["node", &dead])?;
             let conditions = node["status"]["conditions"].as_array().unwrap();
             let ready = conditions.iter().find(|condition| condition["type"] == "Ready").unwrap();

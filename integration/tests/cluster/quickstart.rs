@@ -19,6 +19,7 @@ fn the_first_steps_lead_to_an_answer_from_the_network_of_the_nodes() {
     let (_make_image, steps) = steps.split_once('\n').unwrap();
 
     stage.cluster.kubectl(&["delete", "service,daemonset", "web"]).unwrap();
+    stage.cluster.kubectl(&["delete", "services", "--all", "--namespace", ferrolb_lab::ordinary::NAMESPACE]).unwrap();
     stage.cluster.uninstall().unwrap();
     // As in a cluster whose network plugin makes the routes between pods.
     stage.cluster.network_plugin(true).unwrap();

@@ -143,8 +143,8 @@ pub(crate) fn versions(cluster: &Cluster) -> BTreeSet<String> {
     versions
 }
 
-#[test]
-fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
+/// Runs a test on the shared cluster without ferrolb. It gets the newest release and the older ones.
+fn with_releases(test: impl FnOnce(&Stage, &Release, &[Release])) {
     let Some(releases) = released() else { return };
     if kind().is_some() {
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
@@ -156,24 +156,36 @@ fn an_upgrade_from_a_release_keeps_every_address_and_replaces_the_image_of_every
     }
 
     let (newest, older) = releases.split_last().unwrap();
-    for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
-        install(&stage, release, VALUES);
+    test(&stage, newest, older);
+}
+
+#[test]
+fn an_upgrade_from_an_old_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
+    with_releases(|stage, _, older| {
+        for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
+            install(stage, release, VALUES);
+            let _restrictions = Restrictions::apply(&stage.cluster);
+            upgrade(stage, &openshift::ENABLED);
+            routes::wait_until_installed(stage);
+            restart_and_uninstall(stage);
+        }
+    });
+}
+
+#[test]
+fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_connection() {
+    with_releases(|stage, newest, _| {
+        install(stage, newest, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
+        let _files = HiddenCniFiles::new(&stage.cluster);
+        forgotten_values::are_refused_by_helm(stage);
+
         let _restrictions = Restrictions::apply(&stage.cluster);
-        upgrade(&stage, &openshift::ENABLED);
-        routes::wait_until_installed(&stage);
-        restart_and_uninstall(&stage);
-    }
+        keeps_connections(stage, &openshift::ENABLED);
+        routes::wait_until_installed(stage);
 
-    install(&stage, newest, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
-    let _files = HiddenCniFiles::new(&stage.cluster);
-    forgotten_values::are_refused_by_helm(&stage);
-
-    let _restrictions = Restrictions::apply(&stage.cluster);
-    keeps_connections(&stage, &openshift::ENABLED);
-    routes::wait_until_installed(&stage);
-
-    forgotten_values::remove_nothing_without_helm(&stage);
-    restart_and_uninstall(&stage);
+        forgotten_values::remove_nothing_without_helm(stage);
+        restart_and_uninstall(stage);
+    });
 }
 
 /// Upgrades with these flags of Helm while connections are open to each address, and fails if one breaks.

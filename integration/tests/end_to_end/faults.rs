@@ -159,7 +159,7 @@ fn ten_faults_at_random_leave_exactly_one_who_answers() {
         skip(missing);
     }
 
-    let report = chaos::run(&LabTarget::new(&lab, 2), &plan, |line| {
+    let report = chaos::run(&LabTarget::with_ordinary_services(&lab, 2).unwrap(), &plan, |line| {
         println!("{line}");
         Ok(())
     });

@@ -5,9 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ferrolb_lab::HostVariant::{
-    self, Dhcpv6, Docker, Firewalld, Plain, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
+    self, Dhcpv6, Docker, Firewalld, Plain, Rhel, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
 };
-use ferrolb_lab::{Carrier, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting};
+use ferrolb_lab::{
+    Carrier, FAULTS_SHOW_WITHIN, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, throughout,
+};
 use serde_json::Value;
 
 use crate::common::{
@@ -48,7 +50,7 @@ fn check_with(hosts: &[HostVariant], rules: Option<String>) {
         nodes: 2,
         family: Family::Dual,
         // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink.
-        routes: (!hosts.contains(&StrictRpFilter)).then_some(RouteMode::Mesh),
+        routes: (!hosts.contains(&StrictRpFilter) && !hosts.contains(&Rhel)).then_some(RouteMode::Mesh),
         // No node is declared down because the machine is busy.
         profile: Some("relaxed".to_owned()),
         ..Options::default()
@@ -156,10 +158,11 @@ impl Scene {
 
     fn drain_keeps_connections(&self) -> Result<(), Failure> {
         let question = Question::DrainKeepsConnections;
-        self.every_status(question, |status| {
+        let is_kept = |status: &Value| {
             let connections = &status["connections"];
             connections["kept"] == true && connections["limits"].as_array().is_some_and(Vec::is_empty)
-        })?;
+        };
+        self.eventually(question, || self.every_status(is_kept))?;
         let owner = self.owner_without_endpoint()?;
         let targets: Vec<_> = self.addresses.iter().copied().map(target).collect();
         let mut flows = self.lab.flows().unwrap();
@@ -196,21 +199,23 @@ impl Scene {
         Ok(owner)
     }
 
+    /// Waits for a status without faults, which then has to last until a failed check would be confirmed.
     fn has_no_fault(&self) -> Result<(), Failure> {
-        self.every_status(Question::StatusHasNoFault, |status| status["faults"].as_array().is_some_and(Vec::is_empty))
+        let question = Question::StatusHasNoFault;
+        let is_clean = |status: &Value| status["faults"].as_array().is_some_and(Vec::is_empty);
+        self.eventually(question, || self.every_status(is_clean))?;
+        throughout(FAULTS_SHOW_WITHIN, || self.every_status(is_clean)).map_err(|seen| (question, seen))
     }
 
-    fn every_status(&self, question: Question, is_right: impl Fn(&Value) -> bool) -> Result<(), Failure> {
-        self.eventually(question, || {
-            for node in nodes(&self.lab) {
-                let text = ferrolb(&self.lab, &node, &["status", "--output", "json"])?;
-                let status: Value = serde_json::from_str(&text).unwrap();
-                if status["ready"] != true || !is_right(&status) {
-                    return Err(format!("{node}: {} {}", status["faults"], status["connections"]));
-                }
+    fn every_status(&self, is_right: impl Fn(&Value) -> bool) -> Result<(), String> {
+        for node in nodes(&self.lab) {
+            let text = ferrolb(&self.lab, &node, &["status", "--output", "json"])?;
+            let status: Value = serde_json::from_str(&text).unwrap();
+            if status["ready"] != true || !is_right(&status) {
+                return Err(format!("{node}: {} {}", status["faults"], status["connections"]));
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// Checks that another node alone answers ARP and NDP, and serves the client.
@@ -242,11 +247,6 @@ impl Scene {
 }
 
 #[test]
-fn clients_are_served_by_plain_hosts() {
-    check(&[Plain]);
-}
-
-#[test]
 fn clients_are_served_behind_firewalld() {
     check(&[Firewalld]);
 }
@@ -269,13 +269,13 @@ fn clients_are_served_beside_docker() {
 }
 
 #[test]
-fn clients_are_served_with_strict_rp_filter() {
-    check(&[StrictRpFilter]);
+fn clients_are_served_beside_docker_with_strict_rp_filter() {
+    check(&[Docker, StrictRpFilter]);
 }
 
 #[test]
-fn clients_are_served_beside_docker_with_strict_rp_filter() {
-    check(&[Docker, StrictRpFilter]);
+fn clients_are_served_with_the_sysctls_of_rhel() {
+    check(&[Rhel]);
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn clients_are_served_with_an_address_from_dhcpv6() {
 }
 
 #[test]
-fn clients_are_served_although_they_keep_arp_entries_for_hours() {
+fn clients_are_served_by_plain_hosts_although_they_keep_arp_entries_for_hours() {
     check(&[RouterClient]);
 }
 

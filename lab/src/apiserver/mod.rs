@@ -48,6 +48,6 @@ pub use self::control_plane::{ControlPlane, Options};
 pub(crate) use self::folder::remove_after_stdin;
 pub use self::process::Process;
 pub(crate) use self::process::become_tethered;
-pub use self::programs::{available, cluster_programs, flannel, helm, helm4, metallb, metallb_chart};
+pub use self::programs::{available, cluster_programs, conformance, flannel, helm, helm4, metallb, metallb_chart};
 pub(crate) use self::readiness::get;
 pub use self::webhooks::{call_conversion_at, call_webhooks_at, loopback_service};

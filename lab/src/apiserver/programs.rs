@@ -60,6 +60,14 @@ pub fn flannel() -> Result<Option<PathBuf>, Error> {
     get(&["flannel"], "no Flannel")
 }
 
+/// The folder with Kubernetes' `network.test` and its image `agnhost.tar`, in the same way.
+///
+/// # Errors
+/// [`Error::Refused`] when the build fails: that is no reason to skip.
+pub fn conformance() -> Result<Option<PathBuf>, Error> {
+    get(&["conformance"], "no conformance tests")
+}
+
 /// The chart that installs MetalLB: the folder or archive that `FERROLB_METALLB_CHART` names, else `lab/metallb-chart`.
 ///
 /// # Errors

@@ -14,6 +14,8 @@ pub enum Fault {
     Kill(String),
     /// The node's link drops all frames, while its carrier stays up.
     Cut(String),
+    /// The same for that time, which must break no connection.
+    Silence(String, Duration),
     /// The node half-dies, and is healed next.
     Impair(String, Defect),
     /// The node loses its carrier.
@@ -74,6 +76,7 @@ impl Fault {
         match self {
             Self::Kill(_) => "kill",
             Self::Cut(_) => "cut",
+            Self::Silence(..) => "silence",
             Self::Impair(..) => "impair",
             Self::Unplug(_) => "unplug",
             Self::Flap(_) => "flap",
@@ -106,6 +109,7 @@ impl Fault {
     pub fn node(&self) -> Option<&str> {
         if let Self::Kill(node)
         | Self::Cut(node)
+        | Self::Silence(node, _)
         | Self::Impair(node, _)
         | Self::Unplug(node)
         | Self::Flap(node)
@@ -164,7 +168,10 @@ impl fmt::Display for Fault {
         let list = |nodes: &BTreeSet<String>| nodes.iter().cloned().collect::<Vec<_>>().join(",");
         f.write_str(self.kind())?;
         match self {
-            Self::Stall(node, time) | Self::LoseAddress(node, time) | Self::UnplugSecond(node, time) => {
+            Self::Silence(node, time)
+            | Self::Stall(node, time)
+            | Self::LoseAddress(node, time)
+            | Self::UnplugSecond(node, time) => {
                 write!(f, " {node} for {time:?}")
             }
             Self::Impair(node, defect) => write!(f, " {node} {defect}"),

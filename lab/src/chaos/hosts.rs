@@ -19,7 +19,7 @@ pub fn draw_hosts(seed: u64, options: &Options) -> Vec<HostVariant> {
     let mut drawn = Options { hosts: Vec::new(), ..options.clone() };
     for variant in candidates {
         // docs/several-networks.md asks for loose filtering.
-        if variant == HostVariant::StrictRpFilter && options.networks > 1 {
+        if matches!(variant, HostVariant::StrictRpFilter | HostVariant::Rhel) && options.networks > 1 {
             continue;
         }
         drawn.hosts.push(variant);

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::blame::Status;
 use super::fault::Fault;
 use super::in_lab::{self, LabMeasurement, LabTarget};
 use super::model::Vantage;
@@ -20,6 +21,7 @@ use crate::cluster::{Cluster, NAMESPACE, is_ready, web};
 use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::Flows;
+use crate::ordinary;
 
 /// The Services whose addresses are announced in layer 2.
 const IN_LAYER_2: [&str; 2] = ["web", "shop"];
@@ -62,7 +64,7 @@ impl<'a> ClusterTarget<'a> {
     /// addresses in their own order, and the routes to pods depend on interface names.
     pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
 
-    /// Creates the Services `web` and `shop` on a dual-stack cluster whose chart announces in layer 2.
+    /// Creates the Services `web` and `shop`, and the [ordinary] ones, on a dual-stack cluster whose chart announces in layer 2.
     ///
     /// # Errors
     /// When kubectl fails.
@@ -70,6 +72,7 @@ impl<'a> ClusterTarget<'a> {
         for service in IN_LAYER_2 {
             cluster.apply(&web(service, "", DUAL_STACK))?;
         }
+        cluster.apply(&ordinary::with_pods(cluster.lab().layout()))?;
         Ok(Self { cluster, lab: LabTarget::new(cluster.lab(), 0), services: IN_LAYER_2.to_vec() })
     }
 
@@ -256,6 +259,7 @@ impl Target for ClusterTarget<'_> {
             }
             Fault::Kill(_)
             | Fault::Cut(_)
+            | Fault::Silence(..)
             | Fault::Unplug(_)
             | Fault::Flap(_)
             | Fault::LoseAddress(..)
@@ -291,6 +295,10 @@ impl Target for ClusterTarget<'_> {
 
     fn flows(&self) -> Result<Option<Flows>, Error> {
         self.lab.flows()
+    }
+
+    fn status(&self, node: &str) -> Option<Status> {
+        serde_json::from_value(self.cluster.speakers(&["status", "--node", node]).ok()?.remove(node)?).ok()
     }
 
     fn evidence(&self) -> String {

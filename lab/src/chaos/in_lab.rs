@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::ValueEnum as _;
 
+use super::blame::Status;
 use super::fault::Fault;
 use super::model::Vantage;
 use super::starvation::Starvation;
@@ -16,6 +17,7 @@ use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::{Flows, Lab, Probe};
 use crate::layout::second_port;
+use crate::ordinary;
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
 use crate::requirements::missing_rewriting;
@@ -62,7 +64,7 @@ done
 /// Lines of each log that are shown when something went wrong.
 pub(super) const LOG_LINES: usize = 40;
 
-/// A lab as a chaos target; it has only its default Services.
+/// A lab as a chaos target. Clients use its default Services.
 #[derive(Debug)]
 pub struct LabTarget<'a> {
     lab: &'a Lab,
@@ -77,6 +79,20 @@ impl<'a> LabTarget<'a> {
     /// A target for a lab with that number of Services ([`Options::services`](crate::Options::services)).
     pub fn new(lab: &'a Lab, services: u16) -> Self {
         Self { lab, services: usize::from(services), was_impaired: Cell::new(false) }
+    }
+
+    /// The same, with the [ordinary] Services beside those.
+    ///
+    /// # Errors
+    /// When the Services cannot be applied.
+    pub fn with_ordinary_services(lab: &'a Lab, services: u16) -> Result<Self, Error> {
+        let target = Self::new(lab, services);
+        target.addresses()?;
+        lab.apply("ordinary.yaml", &ordinary::with_endpoints(lab.layout()))?;
+        for name in ordinary::served() {
+            lab.wait_for_address(&format!("{}/{name}", ordinary::NAMESPACE))?;
+        }
+        Ok(target)
     }
 
     fn crash_speaker(&self, node: &str) -> Result<(), Error> {
@@ -201,7 +217,8 @@ impl Target for LabTarget<'_> {
     fn addresses(&self) -> Result<Vec<IpAddr>, Error> {
         let per_service = self.lab.layout().gateways().len();
         self.lab.wait_for("every service has its addresses", |lab| {
-            let services = lab.state().ok()?.services;
+            let mut services = lab.state().ok()?.services;
+            services.retain(|service| !ordinary::contains(&service.name));
             let complete = services.len() == self.services && services.iter().all(|s| s.addresses.len() == per_service);
             complete.then(|| services.into_iter().flat_map(|service| service.addresses).collect())
         })
@@ -216,6 +233,11 @@ impl Target for LabTarget<'_> {
         match fault {
             Fault::Kill(node) => lab.kill(node),
             Fault::Cut(node) => lab.cut(node),
+            Fault::Silence(node, time) => {
+                lab.cut(node)?;
+                crate::clock::pause(*time);
+                lab.uncut(node)
+            }
             Fault::Impair(node, defect) => self.impair(node, *defect),
             Fault::Unplug(node) => lab.carrier(node, Carrier::Down),
             Fault::Flap(node) => self.flap(node),
@@ -279,6 +301,10 @@ impl Target for LabTarget<'_> {
 
     fn flows(&self) -> Result<Option<Flows>, Error> {
         if missing_rewriting().is_some() { Ok(None) } else { self.lab.flows().map(Some) }
+    }
+
+    fn status(&self, node: &str) -> Option<Status> {
+        serde_json::from_str(&self.lab.ferrolb(node, &["status", "--output=json"]).ok()?).ok()
     }
 
     fn evidence(&self) -> String {

@@ -8,7 +8,9 @@
 //! - the client's router sends each address that is announced by BGP to all such nodes, and to no other;
 //! - the client has got answers again within a bound, and a planned move lost no connection;
 //! - a node dies with its endpoints, which stay ready, and new connections stop failing within a bound all the same;
-//! - an established connection breaks only if a node that carries it is down, cut off from the client, or loses its link or address.
+//! - an established connection breaks only if a node that carries it is down, cut off from the client, or loses its link or address; a
+//!   silence of up to 4 s breaks none;
+//! - no healthy node has a fault, beside the [ordinary](crate::ordinary) Services.
 //!
 //! The rules have these exceptions:
 //!
@@ -16,9 +18,10 @@
 //! - the gap of a routed address has no bound when a node returns, since its kube-proxy may still have old endpoints;
 //! - the end of a partition of over 40 s may break established connections.
 //!
-//! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, and by connections. Lost
+//! The run observes its [`Target`] from outside only: by ARP and NDP, by the router's kernel, by `status`, and by connections. Lost
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
+mod blame;
 mod fault;
 mod hosts;
 mod in_cluster;
@@ -36,6 +39,8 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::blame::Blame;
+pub use self::blame::Status;
 pub use self::fault::Fault;
 pub use self::hosts::draw_hosts;
 pub use self::in_cluster::ClusterTarget;
@@ -63,6 +68,8 @@ const TOLERATED: Duration = Duration::from_millis(250);
 const DEATH_BOUND: Duration = Duration::from_secs(2);
 /// The end of a longer partition may reset connections, since a majority awaits lost nodes for only 50 s. The rest is for the fault's start.
 const LONG_PARTITION: Duration = Duration::from_secs(40);
+/// Speakers reset connections after a silence of this length. A busy machine can stretch a drawn one so far.
+const LONG_SILENCE: Duration = Duration::from_secs(5);
 /// Number of equal checks in a row after which the target has converged.
 const STABLE_CHECKS: u32 = 2;
 
@@ -110,6 +117,7 @@ struct Run<'a, T> {
     survival: Option<Survival>,
     /// The sum of the connections that each fault had to leave intact.
     survived: usize,
+    blame: Blame,
     /// Start of the last partition.
     partitioned: Instant,
 }
@@ -137,6 +145,7 @@ pub fn run<T: Target>(
         converged: Observation::default(),
         survival: None,
         survived: 0,
+        blame: Blame::default(),
         partitioned: clock::now(),
     };
     run.model.has_second_network = target.has_second_network();
@@ -144,6 +153,10 @@ pub fn run<T: Target>(
         run.model.defects = target.defects();
     }
     if let Err(violation) = run.wait_for_convergence()? {
+        report.violation = Some(format!("before any fault: {violation}"));
+        return Ok(report);
+    }
+    if let Err(violation) = run.wait_until_none_is_blamed() {
         report.violation = Some(format!("before any fault: {violation}"));
         return Ok(report);
     }
@@ -227,6 +240,11 @@ impl<T: Target> Run<'_, T> {
             Err(error @ Error::TimedOut { .. }) => return Ok(Err(error.to_string())),
             injected => injected?,
         }
+        if let (Fault::Silence(..), Some(survival)) = (fault, &mut self.survival)
+            && began.elapsed() > LONG_SILENCE
+        {
+            survival.close_others(&[])?;
+        }
         if let Fault::Impair(node, Defect::StaleProxy) = fault {
             // The other nodes get a new endpoint, and the old ones go.
             self.target.serve_from(std::slice::from_ref(node))?;
@@ -277,7 +295,34 @@ impl<T: Target> Run<'_, T> {
             alone,
             owners: [before, self.owner(&address)],
         };
-        Ok(violation_of(&outcome).map_or(Ok(outcome), Err))
+        Ok(violation_of(&outcome).or_else(|| self.false_fault(fault)).map_or(Ok(outcome), Err))
+    }
+
+    /// Samples the speakers' faults after a step, and returns one of a healthy node.
+    fn false_fault(&mut self, fault: &Fault) -> Option<String> {
+        let healthy = self.model.healthy();
+        for node in self.target.nodes() {
+            if !healthy.contains(&node) || fault.node() == Some(&node) || matches!(fault, Fault::Rolling(_)) {
+                self.blame.suspects.insert(node);
+            }
+        }
+        self.blame.sample(&self.statuses())
+    }
+
+    /// Waits until all speakers answer, and none has a fault. The error is the last sample.
+    fn wait_until_none_is_blamed(&self) -> Result<(), String> {
+        let mut statuses = Vec::new();
+        // Some faults stay for a minute.
+        let waited = clock::eventually("no node has a fault", 4 * CONVERGENCE_TIMEOUT, || {
+            statuses = self.statuses();
+            let is_complete = statuses.len() == self.target.nodes().len();
+            (is_complete && statuses.iter().all(|(_, status)| status.is_clean())).then_some(())
+        });
+        waited.map_err(|error| format!("{error}: {statuses:?}"))
+    }
+
+    fn statuses(&self) -> Vec<(String, Status)> {
+        self.model.healthy().into_iter().filter_map(|node| Some((node.clone(), self.target.status(&node)?))).collect()
     }
 
     /// Whether at most one node can serve the client.

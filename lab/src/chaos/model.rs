@@ -154,6 +154,7 @@ impl Model {
             }
             Fault::Flap(_)
             | Fault::Impair(..)
+            | Fault::Silence(..)
             | Fault::Stall(..)
             | Fault::Crash(_)
             | Fault::Restart(_)
@@ -222,6 +223,14 @@ impl Model {
         (is_reached && all_have_gossip).then(|| node.clone())
     }
 
+    /// The nodes that nothing is wrong with. A partition and lost frames concern all.
+    pub(super) fn healthy(&self) -> BTreeSet<String> {
+        if self.gateway_side.is_some() || self.is_lossy() {
+            return BTreeSet::new();
+        }
+        self.nodes.iter().filter(|node| self.is(node, Health::Healthy)).cloned().collect()
+    }
+
     fn is(&self, node: &str, health: Health) -> bool {
         self.health.get(node).is_some_and(|of| *of == health)
     }
@@ -244,7 +253,7 @@ impl Model {
     fn break_something(&self, rng: &mut StdRng) -> Option<Fault> {
         let healthy: Vec<&String> = self.nodes.iter().filter(|node| self.is(node, Health::Healthy)).collect();
         let node = (*healthy.choose(rng)?).clone();
-        let number = rng.random_range(0..23);
+        let number = rng.random_range(0..25);
         let stall = Duration::from_millis(rng.random_range(20..2_500));
         let away = Duration::from_millis(rng.random_range(300..=8_000));
         let percent = rng.random_range(1..=10);
@@ -295,6 +304,7 @@ impl Model {
                 Fault::ReplaceKey(self.changes, away)
             }
             22 => Fault::ReorderFamilies(node),
+            23 | 24 => Fault::Silence(node, Duration::from_millis(rng.random_range(1_000..=4_000))),
             _ => return None,
         })
     }
@@ -353,7 +363,7 @@ mod tests {
     fn every_kind_of_fault_is_drawn_and_repaired() {
         let (_, faults) = drawn(1, 2_000);
         let kinds: BTreeSet<&str> = faults.iter().map(Fault::kind).collect();
-        assert_eq!(kinds.len(), 25, "{kinds:?}");
+        assert_eq!(kinds.len(), 26, "{kinds:?}");
     }
 
     #[test]

@@ -38,7 +38,8 @@ impl Survival {
         self.close_others(alive)
     }
 
-    fn close_others(&mut self, alive: &[String]) -> Result<(), Error> {
+    /// Closes the oldest connections, and those that need any other node than `alive`.
+    pub(super) fn close_others(&mut self, alive: &[String]) -> Result<(), Error> {
         let surplus = self.open.len().saturating_sub(LIFETIME * self.targets.len());
         let mut closed: Vec<Flow> = self.open.drain(..surplus).collect();
         let is_safe =

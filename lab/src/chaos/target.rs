@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::blame::Status;
 use super::fault::Fault;
 use super::model::Vantage;
 use crate::defect::Defect;
@@ -75,6 +76,9 @@ pub trait Target {
     fn flows(&self) -> Result<Option<Flows>, Error> {
         Ok(None)
     }
+
+    /// The status of a node's speaker; `None`: it does not answer.
+    fn status(&self, node: &str) -> Option<Status>;
 
     /// Logs and states that help to find the cause of a violation.
     fn evidence(&self) -> String;

@@ -112,6 +112,10 @@ impl Target for FakeTarget {
         Ok(FixedMeasurement(self.loses, self.starved, self.resets.clone()))
     }
 
+    fn status(&self, _node: &str) -> Option<Status> {
+        Some(Status::default())
+    }
+
     fn evidence(&self) -> String {
         String::new()
     }
@@ -164,6 +168,7 @@ fn a_violation_names_the_unexpected_answerer() {
     let mut run = Run {
         survival: None,
         survived: 0,
+        blame: Blame::default(),
         partitioned: clock::now(),
         target: &fake,
         model: Model::new(fake.nodes()),
@@ -186,6 +191,7 @@ fn a_router_must_use_every_node_that_can_serve_and_no_other() {
     let mut run = Run {
         survival: None,
         survived: 0,
+        blame: Blame::default(),
         partitioned: clock::now(),
         target: &fake,
         model: Model::new(fake.nodes()),

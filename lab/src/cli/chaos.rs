@@ -119,7 +119,7 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
     if let Some(missing) = missing_rewriting() {
         print(&format!("skipped: {missing}\n"))?;
     }
-    let target = LabTarget::new(&lab, arguments.services);
+    let target = LabTarget::with_ordinary_services(&lab, arguments.services)?;
     let without = arguments.without.iter().cloned().collect();
     let code = run_plan(&target, &Plan { seed, limit: arguments.limit(), without })?;
     lab.down()?;

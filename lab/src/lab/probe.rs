@@ -64,7 +64,8 @@ impl Lab {
                 let port = service.ports.first().copied();
                 service.addresses.into_iter().filter_map(move |address| Some(SocketAddr::new(address, port?)))
             };
-            let others = state.services.into_iter().flat_map(addresses).filter(|other| *other != options.target);
+            let services = state.services.into_iter().filter(|service| !crate::ordinary::contains(&service.name));
+            let others = services.flat_map(addresses).filter(|other| *other != options.target);
             options.keep = [options.target].into_iter().chain(others).collect();
         }
         let nodes = state.hosts.into_iter().map(|state| state.host).filter(|host| host.kind == HostKind::Node);

@@ -21,6 +21,7 @@ mod proxy;
 mod routers;
 mod speakers;
 mod store;
+mod sysctls;
 mod topology;
 mod variants;
 

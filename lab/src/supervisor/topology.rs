@@ -1,17 +1,11 @@
 //! The network: one bridge, one namespace per host, one cable each. A second network has another bridge and more cables.
-//!
-//! Nodes are set up as Kubernetes nodes are where L2 announcements work: they forward, answer ARP only for addresses of
-//! the interface that was asked (`arp_ignore=1`, `arp_announce=2`), accept asymmetric paths (`rp_filter=2`) and send
-//! no redirects for traffic that they turn around on their only interface.
 
 use std::fmt::Write as _;
-use std::fs;
 use std::net::IpAddr;
-use std::path::Path;
 
 use super::command::Runner;
-use super::variants;
-use crate::error::{Error, system};
+use super::{sysctls, variants};
+use crate::error::Error;
 use crate::layout::{
     API_MAC, BRIDGE, Host, HostKind, INTERFACE, Layout, SWITCH, lan_prefix, second_network, second_port,
 };
@@ -39,11 +33,11 @@ const BEHIND_ROUTER: &str = "table inet behind { chain input { type filter hook 
 
 /// Builds the network. The supervisor runs in the switch.
 pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> Result<(), Error> {
-    set(&["net/ipv6/conf/all/disable_ipv6=0", "net/ipv6/conf/default/accept_dad=0"])?;
+    sysctls::set(&[sysctls::SWITCH])?;
     runner.ip_batch(SWITCH, &switch_script(layout, uplink)).await?;
     for node in layout.nodes() {
         if let Some(pod) = layout.pod_of(&node.name) {
-            namespaces::create_netns(&pod, || set(EVERYWHERE))?;
+            namespaces::create_netns(&pod, || sysctls::set(sysctls::OF_POD))?;
         }
     }
     for host in layout.hosts() {
@@ -60,10 +54,7 @@ pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> R
 /// Makes a host's network namespace and its cable, and configures the host as its boot would.
 pub(super) async fn add_host(runner: &Runner, layout: &Layout, host: &Host, interface: &str) -> Result<(), Error> {
     let Host { name, mac, .. } = host;
-    namespaces::create_netns(name, || {
-        set(EVERYWHERE)?;
-        set(settings(host))
-    })?;
+    namespaces::create_netns(name, || sysctls::set(sysctls::of_host(host)))?;
 
     let cable = format!(
         "link add {name} type veth peer name {interface} netns {name} address {mac}\n\
@@ -163,6 +154,14 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
         let rest = if address.is_ipv4() { "24" } else { "64 nodad" };
         writeln!(script, "link set eth1 up\naddr replace {address}/{rest} dev eth1").ok();
     }
+    if matches!(host.kind, HostKind::Gateway | HostKind::Router(_))
+        || host.variants.contains(&HostVariant::RouterClient)
+    {
+        script.push_str(&sysctls::keep_neighbours(interface));
+        if !host.second_addresses.is_empty() {
+            script.push_str(&sysctls::keep_neighbours("eth1"));
+        }
+    }
     if host.kind != HostKind::Gateway {
         for gateway in layout.gateways() {
             // `default` alone would be IPv4's.
@@ -213,64 +212,6 @@ pub(super) fn static_pod_routes(verb: &str, host: &Host, layout: &Layout) -> Str
 fn addr(address: IpAddr, interface: &str) -> String {
     let options = if address.is_ipv4() { "broadcast + " } else { "nodad " };
     format!("addr replace {address}/{} {options}dev {interface}", lan_prefix(address))
-}
-
-/// Settings of every host's namespace: IPv6 addresses are usable at once and stay when the link goes down, as IPv4's do;
-/// router advertisements are ignored.
-const EVERYWHERE: &[&str] = &[
-    "net/ipv6/conf/default/accept_dad=0",
-    "net/ipv6/conf/default/accept_ra=0",
-    "net/ipv6/conf/all/keep_addr_on_down=1",
-    "net/ipv6/conf/default/keep_addr_on_down=1",
-];
-
-/// Settings of a host's namespace, made before its interface exists: interfaces inherit `default`.
-fn settings(host: &Host) -> &'static [&'static str] {
-    match host.kind {
-        HostKind::Control if host.pod.is_none() => &[],
-        // Flows spread over routers by their ports. Routers and nodes share a link, so a router redirects the client to one
-        // node (RFC 4861, 8.2; Linux has no `send_redirects` for IPv6), and a client that obeyed would bypass ECMP.
-        HostKind::Client => &[
-            "net/ipv4/fib_multipath_hash_policy=1",
-            "net/ipv6/fib_multipath_hash_policy=1",
-            "net/ipv4/conf/all/accept_redirects=0",
-            "net/ipv4/conf/default/accept_redirects=0",
-            "net/ipv6/conf/default/accept_redirects=0",
-        ],
-        HostKind::Gateway | HostKind::Router(_) => &[
-            "net/ipv4/fib_multipath_hash_policy=1",
-            "net/ipv6/fib_multipath_hash_policy=1",
-            "net/ipv6/conf/all/forwarding=1",
-            "net/ipv4/ip_forward=1",
-            "net/ipv4/conf/all/send_redirects=0",
-            "net/ipv4/conf/default/send_redirects=0",
-        ],
-        // As a network manager does: the kernel announces the interface's own addresses when its hardware address changes.
-        HostKind::Node | HostKind::Control => &[
-            "net/ipv4/conf/default/arp_notify=1",
-            "net/ipv6/conf/default/ndisc_notify=1",
-            "net/ipv6/conf/all/forwarding=1",
-            "net/ipv4/ip_forward=1",
-            "net/ipv4/conf/all/send_redirects=0",
-            "net/ipv4/conf/default/send_redirects=0",
-            "net/ipv4/conf/all/arp_ignore=1",
-            "net/ipv4/conf/all/arp_announce=2",
-            "net/ipv4/conf/all/rp_filter=2",
-            "net/ipv4/conf/default/rp_filter=2",
-        ],
-    }
-}
-
-/// Writes settings of the calling thread's network namespace. A kernel without IPv6 has none of its settings.
-fn set(settings: &[&str]) -> Result<(), Error> {
-    for setting in settings {
-        let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
-        let path = Path::new("/proc/sys").join(name);
-        if path.exists() {
-            fs::write(&path, value).map_err(system(format!("set {setting}")))?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

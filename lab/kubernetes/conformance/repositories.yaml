@@ -1,0 +1,1 @@
+promoterE2eRegistry: localhost

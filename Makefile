@@ -3,14 +3,14 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 CARGO ?= cargo
 # With a test among the targets, the programs have the features of the tests, and `make test` does not build them again.
-BUILD_PROGRAMS = $(CARGO) build --locked --workspace --bins --test $(call WITH,test-cluster,cluster,dependencies)
+BUILD_PROGRAMS = $(CARGO) build --locked --workspace --bins --test dependencies
 LAB = "$$($(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/debug/lab"
 # Installs conda-forge's build of a tool (name, version, suffix of its folder) below target/tools; fails without micromamba.
 FROM_CONDA = { command -v micromamba && micromamba create --quiet --yes --prefix $(CURDIR)/target/tools/$1$3 --override-channels --channel conda-forge $1=$2; } >/dev/null
 export PATH := $(PATH):/usr/sbin:/sbin:$(CURDIR)/target/tools/packages/commands:$(CURDIR)/target/tools/cosign/bin:$(CURDIR)/target/tools/cargo-deny/bin
 SKIPPING = echo "what needs these packages will be skipped"
 
-.PHONY: help released setup demo cluster-demo kind check test test-cluster test-long test-kernel simulation fuzz fuzz-of-any-kind fuzz-others kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-python lint-workflows tools check-macos site lint-site
+.PHONY: help released setup demo cluster-demo kind check ci test test-cluster test-long conformance test-kernel simulation fuzz kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-python lint-workflows tools check-macos site lint-site
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -63,22 +63,46 @@ test-kernel: ## Test on Debian's Linux 5.10, 6.1 and 6.12 under QEMU, on 6.1 als
 
 test: schedule ## Run the tests that do not need Kubernetes, Helm or Go: unit, simulation, fuzzers, routers and the daemons in namespaces
 test-cluster: schedule ## Run the Kubernetes tests: API server, chart, cluster, migration (needs Go; the cluster needs root)
-test-long: schedule ## Run the long CPU-bound checks: lint, 1,000 seeds of the simulation, a minute for each fuzzer
+test-long: schedule ## Run the long CPU-bound checks: lint, the long simulations, a minute for each fuzzer
+ci: schedule ## Run `test`, the lints, and those tests of `test-cluster` that .ci/kubernetes-tests.txt names
 # Without a recipe, make would print "Nothing to be done" after the summary.
-test test-cluster test-long:
+ci test test-cluster test-long:
 	@:
 
+# The rows of each tier. Rows run side by side, since tests wait for networks most of their time. What only computes takes the processor
+# time that is left. A row goes on after a part that has failed, and the summary reports it.
+ROWS_test = row-labs row-short
+ROWS_test-cluster = row-cluster row-api-server
+ROWS_test-long = row-lint row-long
+ROWS_ci = $(ROWS_test) $(ROWS_test-cluster) row-lint
+
 # Tiers that are named together, as in `make test test-cluster`, share one schedule and one summary. Each combination has its own logs.
-TIERS = $(sort $(filter test test-cluster test-long,$(MAKECMDGOALS)))
-# $(call WITH,TIER,TEXT,OTHER): TEXT if this tier runs, else OTHER.
-WITH = $(if $(filter $1,$(TIERS)),$2,$3)
+TIERS = $(sort $(filter ci test test-cluster test-long,$(MAKECMDGOALS)))
+ROWS = $(sort $(foreach tier,$(TIERS),$(ROWS_$(tier))))
 export TEST_LOGS := target/test/$(shell echo $(TIERS) | tr ' ' +)
 
-# `make test-long` runs the computing tests of `make test` for longer, so together they need no short run.
-ROWS = $(call WITH,test,row-others row-end-to-end $(call WITH,test-long,,row-short)) $(call WITH,test-cluster,row-cluster row-api-server row-web row-metallb) \
-  $(call WITH,test-long,row-long row-fuzz)
+STEP = integration/step.sh
+SUBMAKE = $(MAKE) --no-print-directory
+# Such a part may get no processor until the others have ended.
+IN_IDLE_TIME = env TEST_TIME_LIMIT=4800 chrt --idle 0
+# Always the whole workspace: with the features of one crate, much is built anew.
+RUN = $(CARGO) test --locked --workspace --no-fail-fast
 
-.PHONY: schedule $(ROWS) part-packages part-kubernetes part-programs part-build
+# `make test-cluster` runs these test programs, and the modules named with_kubernetes of all others. `make test` runs the rest;
+# lab/kubernetes/get.sh refuses to serve it.
+KUBERNETES_TESTS = apiserver chart cluster consistency web
+ALL_TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
+OTHER_TESTS = $(sort $(filter-out $(KUBERNETES_TESTS),$(ALL_TESTS)))
+NETWORK_TESTS = interop lab netns scenarios
+UNIT_TESTS = $(filter-out end_to_end fuzz simulation $(NETWORK_TESTS),$(OTHER_TESTS))
+# $(call WITHOUT_KUBERNETES,PROGRAMS,MORE TARGETS)
+WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1 $(RUN) $(1:%=--test %) $2 -- --skip with_kubernetes:: --show-output
+# $(call WITH_KUBERNETES,PROGRAMS,FILTER)
+WITH_KUBERNETES = $(RUN) $(1:%=--test %) -- --show-output \
+  $(if $(filter test-cluster,$(TIERS)),$2,$(shell grep '^[a-z]' .ci/kubernetes-tests.txt | grep '$2'))
+
+.PHONY: schedule $(ROWS) part-packages part-kubernetes part-programs part-tests
+# GOGC: Kubernetes' programs collect garbage less often.
 schedule:
 	@lab/setup.sh || { command -v cc >/dev/null && $(SKIPPING); }
 	@$(CARGO) fmt --all --check
@@ -87,27 +111,48 @@ schedule:
 	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' $(ROWS); \
 	  made=$$?; $(STEP) --summary && exit $$made
 
-# Tests wait for networks and clusters most of their time, so rows run side by side: the cluster's tests, which start as soon as the
-# programs are built, then the fuzzers; all other tests; and what only computes, in the processor time that is left.
-# GOGC: Kubernetes' programs collect garbage less often. Always the whole workspace: with the features of one crate, much is built anew.
-STEP = integration/step.sh
-LOW_PRIORITY = nice -n 10
-# Such a part may get no processor until the others have ended.
-IN_IDLE_TIME = env TEST_TIME_LIMIT=4800 chrt --idle 0
-RUN = $(CARGO) test --locked --workspace --no-fail-fast
+part-packages:
+	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser) || $(SKIPPING)
+part-kubernetes:
+	@+$(STEP) kubernetes $(SUBMAKE) node-modules kubernetes PROGRAMS='cluster helm helm4 metallb'
+part-programs:
+	@$(STEP) build-programs $(BUILD_PROGRAMS) --test cluster --test end_to_end
+# The two longest parts start first, since cargo locks its directory while it builds.
+part-tests: part-packages part-programs $(if $(filter row-cluster,$(ROWS)),part-kubernetes)
+	@$(if $(filter row-cluster,$(ROWS)),$(STEP) --await cluster)
+	@$(if $(filter row-labs,$(ROWS)),$(STEP) --await end_to_end)
+	@$(STEP) build-tests nice -n 5 $(RUN) --no-run --tests
 
-# `make test-cluster` runs these test programs, and the modules named with_kubernetes of all others. `make test` runs the rest;
-# lab/kubernetes/get.sh refuses to serve it.
-KUBERNETES_TESTS = apiserver chart cluster consistency web
-KUBERNETES_MODULE = with_kubernetes::
-WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1
-ALL_TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir $(wildcard */tests/*/main.rs))))
-OTHER_TESTS = $(sort $(filter-out $(KUBERNETES_TESTS),$(ALL_TESTS)))
-SLOW_TESTS = interop lab netns scenarios
-COMPUTING_TESTS = fuzz simulation
-QUICK_TESTS = $(filter-out end_to_end $(SLOW_TESTS) $(COMPUTING_TESTS),$(OTHER_TESTS))
-# $(call RUN_WITHOUT_KUBERNETES,TARGETS)
-RUN_WITHOUT_KUBERNETES = $(WITHOUT_KUBERNETES) $(RUN) $1 -- --skip $(KUBERNETES_MODULE) --show-output
+row-labs: part-packages part-programs
+	@$(STEP) end_to_end $(call WITHOUT_KUBERNETES,end_to_end) --test-threads=3; \
+	$(STEP) networks $(call WITHOUT_KUBERNETES,$(NETWORK_TESTS)); true
+row-short: part-tests
+	@$(STEP) unit $(call WITHOUT_KUBERNETES,$(UNIT_TESTS),--lib --bins); \
+	$(STEP) documentation $(call WITHOUT_KUBERNETES,,--doc); \
+	$(STEP) short-runs $(IN_IDLE_TIME) $(call WITHOUT_KUBERNETES,fuzz simulation); true
+row-cluster: part-packages part-kubernetes part-programs
+	@$(STEP) cluster $(call WITH_KUBERNETES,cluster) --test-threads=2; true
+# Beside the cluster's tests, there is room for one more row that needs the processor in time.
+row-api-server: part-tests $(filter row-labs,$(ROWS))
+	@$(STEP) api-server $(call WITH_KUBERNETES,apiserver consistency); \
+	$(STEP) with-kubernetes $(call WITH_KUBERNETES,$(OTHER_TESTS),with_kubernetes::); \
+	$(STEP) chart $(RUN) --test chart -- --show-output; \
+	$(STEP) web $(call WITH_KUBERNETES,web) --test-threads=1; true
+# The first lints start from a copy of the build, whose macros and build scripts they need too.
+row-lint: part-tests
+	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint
+	@+$(STEP) lint $(IN_IDLE_TIME) $(SUBMAKE) lint; true
+row-long: part-tests
+	@+for part in simulation fuzz; do $(STEP) $$part $(IN_IDLE_TIME) $(SUBMAKE) $$part; done; true
+
+conformance: setup ## Run Kubernetes' own tests of load balancers (PROTOCOL=layer2 or bgp, FOCUS='source ranges': only some; needs root and Go)
+	@[[ '$(PROTOCOL)' =~ ^(layer2|bgp|)$$ ]] || { echo "conformance: PROTOCOL must be layer2 or bgp" >&2; exit 1; }
+	@[ "$$(id -u)" -eq 0 ] || { echo "conformance: this needs root: run it with sudo" >&2; exit 1; }
+	@lab/setup.sh cluster routers conformance
+	@$(SUBMAKE) kubernetes PROGRAMS='cluster helm conformance'
+	@$(BUILD_PROGRAMS) --test cluster
+	@$(LAB) cluster check
+	TEST_TIME_LIMIT=7200 $(RUN) --test cluster -- --ignored conformance::$(PROTOCOL)
 
 # The chart and the image of each release. The cluster's tests upgrade from them, and are skipped without them.
 BUILT_RELEASES = $(or $(FERROLB_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ferrolb)/released
@@ -118,45 +163,6 @@ export FERROLB_RELEASED ?= $(RELEASED)
 endif
 released: setup ## Build the earlier releases from their commits, once per user, for the tests that upgrade from them (VERSIONS=0.3.0: only some)
 	@lab/released.sh $(BUILT_RELEASES) $(VERSIONS)
-
-part-packages:
-	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(call WITH,test-cluster,cluster browser) $(call WITH,test-long,lint) || $(SKIPPING)
-	@$(call WITH,test-cluster,$(STEP) node-modules $(MAKE) --no-print-directory node-modules)
-part-kubernetes:
-	@$(STEP) kubernetes $(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm helm4'
-part-programs:
-	@$(STEP) build-programs $(BUILD_PROGRAMS)
-# The first lints start from a copy of the build, whose macros and build scripts they need too; without one they build those again.
-part-build: part-packages part-programs $(call WITH,test-cluster,part-kubernetes)
-	@$(call WITH,test-cluster,$(STEP) --await cluster)
-	@$(call WITH,test-long,[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint)
-	@$(STEP) build-tests $(LOW_PRIORITY) $(RUN) --no-run $(call WITH,test-cluster,--tests,--lib --bins $(OTHER_TESTS:%=--test %))
-
-# A row goes on after a part that failed: the summary reports it.
-row-others: part-build
-	@$(STEP) unit $(call RUN_WITHOUT_KUBERNETES,--lib --bins $(QUICK_TESTS:%=--test %)); \
-	for test in $(SLOW_TESTS); do $(STEP) $$test $(call RUN_WITHOUT_KUBERNETES,--test $$test); done; \
-	$(STEP) documentation $(WITHOUT_KUBERNETES) $(RUN) --doc; true
-# Beside the cluster's tests there is room for one more row that needs the processor in time; without them, for two.
-row-end-to-end: part-build $(call WITH,test-cluster,row-others)
-	@$(STEP) end_to_end $(call RUN_WITHOUT_KUBERNETES,--test end_to_end); true
-row-short: part-build
-	@for test in $(COMPUTING_TESTS); do $(STEP) $$test $(IN_IDLE_TIME) $(call RUN_WITHOUT_KUBERNETES,--test $$test); done; true
-row-cluster: part-packages part-kubernetes part-programs
-	@$(STEP) cluster $(RUN) --test cluster -- --skip calico:: --show-output; \
-	$(STEP) calico $(RUN) --test cluster -- calico:: --test-threads=1 --show-output; true
-row-api-server: part-build $(call WITH,test,row-end-to-end)
-	@for test in $(filter-out cluster web,$(KUBERNETES_TESTS)); do $(STEP) $$test $(RUN) --test $$test -- --show-output; done; \
-	$(STEP) with-kubernetes $(RUN) --lib --bins $(OTHER_TESTS:%=--test %) -- $(KUBERNETES_MODULE) --show-output; true
-# A browser takes both processors, so it waits for the tests that measure time.
-row-web: row-cluster row-api-server
-	@$(STEP) web $(RUN) --test web -- --test-threads=1 --show-output; true
-row-metallb: part-build
-	@$(STEP) metallb $(LOW_PRIORITY) $(MAKE) --no-print-directory kubernetes PROGRAMS='metallb flannel'
-row-long: part-build
-	@for step in lint simulation; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
-row-fuzz: part-build $(call WITH,test-cluster,row-cluster)
-	@for step in fuzz-others fuzz-of-any-kind; do $(STEP) $$step $(IN_IDLE_TIME) $(MAKE) --no-print-directory $$step & done; wait
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
 CHANGED = $(sort $(foreach file,$(shell git diff --name-only "$$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)"; \
@@ -169,19 +175,13 @@ check: ## Run quick checks (under two minutes): fmt, clippy, the unit tests of t
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
-SIMULATION_SEEDS = 1000
-simulation: ## Simulate random faults in virtual time: 1,000 runs of gossip and election (SEEDS), 200 of routes to pods (POD_SEEDS)
-	SEEDS=$${SEEDS:-$(SIMULATION_SEEDS)} $(RUN) --test simulation -- --show-output
+simulation: ## Simulate random faults in virtual time: 1,000 runs of gossip and election (SEEDS), 200 of routes to pods (POD_SEEDS), 2,000 twins (TWIN_SEEDS)
+	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(RUN) --test simulation -- --show-output
 
-fuzz: fuzz-of-any-kind fuzz-others ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
-
-# Of the whole workspace, as the tests before: with the features of one crate alone, much would be built anew.
-FUZZ = TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(CARGO) test --locked --quiet --workspace
-fuzz-of-any-kind:
-	$(FUZZ) --test fuzz -- of_any_kind --nocapture
-fuzz-others:
+FUZZ = TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(RUN) --quiet
+fuzz: ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 	$(FUZZ) --lib -- fuzz --nocapture
-	$(FUZZ) --test fuzz -- --skip of_any_kind --nocapture
+	$(FUZZ) --test fuzz -- --nocapture
 
 PROGRAMS = cluster helm helm4 metallb flannel
 kubernetes: ## Get the Kubernetes binaries, etcd, helm, MetalLB and Flannel for the tests (once per user; faster with micromamba)

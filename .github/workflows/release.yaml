@@ -10,6 +10,7 @@ env:
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
+    with: {tiers: '["test", "test-cluster", "test-long"]'}
     permissions: {contents: read}
   build:
     strategy:

@@ -1,10 +1,12 @@
-# The tiers of `.ci/run`, each on a runner of its own. The release calls this workflow for its tag.
+# What `.ci/run` runs. The release and the schedule call this workflow with further targets, each of which gets a runner.
 name: test
 on:
   push:
     branches: ["**"]
   pull_request:
   workflow_call:
+    inputs:
+      tiers: {type: string, required: true, description: Targets of make as a JSON list.}
 permissions: {contents: read}
 env:
   CARGO_INCREMENTAL: "0"
@@ -13,10 +15,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [test, test-cluster, test-long]
+        tier: ${{ fromJSON(inputs.tiers || '["ci"]') }}
     runs-on: ubuntu-24.04
-    # With an empty cache, test-cluster first builds Kubernetes and the earlier releases.
-    timeout-minutes: 150
+    # With an empty cache, Kubernetes and the earlier releases are built first.
+    timeout-minutes: ${{ inputs.tiers && 360 || 150 }}
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       # Earlier releases are built from their commits.
@@ -25,20 +27,22 @@ jobs:
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.26", cache: false}
     - run: .github/prepare-runner.sh
-    - if: matrix.tier == 'test-cluster'
+    - if: matrix.tier != 'test-long' && matrix.tier != 'conformance'
       uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
         path: ~/.cache/ferrolb/released
         key: released-ubuntu-24.04-${{ hashFiles('lab/released.sh') }}
     # The cache is saved as the runner's user.
-    - if: matrix.tier == 'test-cluster'
+    - if: matrix.tier != 'test-long' && matrix.tier != 'conformance'
       run: |
         sudo -E env "PATH=$PATH" make released
         sudo chown --recursive "$USER" ~/.cache/ferrolb/released
-    # Root installs the packages and makes network namespaces.
-    - run: sudo -E env "PATH=$PATH" make ${{ matrix.tier }}
+    # Root installs the packages and makes network namespaces. A job has six hours, so the soak has fewer seeds.
+    - run: sudo -E env "PATH=$PATH" make ${{ matrix.tier }} ${{ matrix.tier == 'soak' && 'SEEDS=2000 ITERATIONS=1000000' || '' }}
     - if: failure()
       uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with:
         name: logs-${{ matrix.tier }}
-        path: target/test
+        path: |
+          target/test
+          target/conformance

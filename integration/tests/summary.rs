@@ -153,3 +153,23 @@ fn a_test_that_hangs_is_ended_named_and_counted_as_failed() {
 fn within_the_time_limit_output_and_exit_code_are_the_programs() {
     assert_eq!(with_time_limit("600", "echo ' one' >&2; printf two; exit 101"), (Some(101), " one\ntwo".to_owned()));
 }
+
+/// Cargo takes a filter that matches nothing for a success.
+#[test]
+fn each_test_that_ci_selects_exists_and_is_not_ignored() {
+    let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests");
+    let list = include_str!("../../.ci/kubernetes-tests.txt");
+    for name in list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (module, function) = name.rsplit_once("::").unwrap_or(("main", name));
+        let module = module.replace("::", "/");
+        let definition = regex::Regex::new(&format!(r"test(\(.*\))?]\n(async )?fn {function}")).unwrap();
+
+        let mut sources = String::new();
+        for program in fs::read_dir(tests).unwrap().flatten() {
+            for file in [format!("{module}.rs"), format!("{module}/mod.rs")] {
+                sources += &fs::read_to_string(program.path().join(file)).unwrap_or_default();
+            }
+        }
+        assert!(definition.is_match(&sources), "{name}");
+    }
+}

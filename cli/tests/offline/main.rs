@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
+mod manifests;
+mod replay;
+mod saved;
 mod unread;
 
 use std::fs;

@@ -6,7 +6,7 @@ use std::fs;
 use ferrolb_api::crds;
 use serde_json::{Value, json};
 
-#[path = "../examples/crds/render.rs"]
+#[path = "../../examples/crds/render.rs"]
 mod render;
 
 #[test]

@@ -64,11 +64,11 @@ fn reads<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned>(crd: &str
 
 #[test]
 fn every_field_of_every_kind_is_read() {
-    reads::<v1::BGPConfiguration>(include_str!("crds/calico/bgpconfigurations.yaml"));
-    reads::<v1::BGPPeer>(include_str!("crds/calico/bgppeers.yaml"));
-    reads::<v1::BGPFilter>(include_str!("crds/calico/bgpfilters.yaml"));
-    reads::<v1::IPPool>(include_str!("crds/calico/ippools.yaml"));
-    reads::<v1::BlockAffinity>(include_str!("crds/calico/blockaffinities.yaml"));
+    reads::<v1::BGPConfiguration>(include_str!("../crds/calico/bgpconfigurations.yaml"));
+    reads::<v1::BGPPeer>(include_str!("../crds/calico/bgppeers.yaml"));
+    reads::<v1::BGPFilter>(include_str!("../crds/calico/bgpfilters.yaml"));
+    reads::<v1::IPPool>(include_str!("../crds/calico/ippools.yaml"));
+    reads::<v1::BlockAffinity>(include_str!("../crds/calico/blockaffinities.yaml"));
 }
 
 #[test]

@@ -1,0 +1,4 @@
+//! The speaker's flags and its admin socket.
+
+mod admin;
+mod flags;

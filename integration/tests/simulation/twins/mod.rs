@@ -31,6 +31,8 @@ const HINTS: [Condition; 5] = [
     Condition::NoPodRoutes,
     Condition::NoApiServer,
 ];
+/// A tenant's Services fail on some nodes (71). The one node with routes to pods has a silent gateway (1089).
+const TELLING_SEEDS: [u64; 2] = [71, 1089];
 const ROUNDING: f64 = 1e-9;
 
 /// Both runs of a seed.
@@ -170,7 +172,7 @@ impl Twins {
 fn reactions_make_nothing_worse() {
     let seeds: Vec<u64> = match from_environment("TWIN_SEED") {
         Some(seed) => vec![seed],
-        None => (0..from_environment("TWIN_SEEDS").unwrap_or(40)).collect(),
+        None => (0..from_environment("TWIN_SEEDS").unwrap_or(40)).chain(TELLING_SEEDS).collect(),
     };
 
     let results = on_all_cores(seeds.len() as u64, |index| {

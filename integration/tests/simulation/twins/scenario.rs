@@ -172,9 +172,13 @@ impl Condition {
             Self::SlowProxy => plane.sync_delay = plane.sync_delay.and(Some(Duration::from_secs(4))),
             Self::StuckProxy => plane.sync_delay = None,
             Self::NoDefaultRoute => plane.has_default_route = false,
-            Self::PodsBehindRouter | Self::NoPodRoutes => {
+            Self::NoPodRoutes => plane.unrouted.clone_from(simulation.kubernetes.nodes()),
+            Self::PodsBehindRouter => {
                 plane.unrouted.clone_from(simulation.kubernetes.nodes());
-                plane.router_knows_pods |= self == Self::PodsBehindRouter;
+                // All nodes have the same router.
+                for machine in simulation.machines.values_mut() {
+                    machine.data_plane.router_knows_pods = true;
+                }
             }
             Self::UnroutedPods => {
                 for other in simulation.machines.values_mut() {

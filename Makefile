@@ -63,7 +63,7 @@ test-kernel: ## Test on Debian's Linux 5.10, 6.1 and 6.12 under QEMU, on 6.1 als
 
 test: schedule ## Run the tests that do not need Kubernetes, Helm or Go: unit, simulation, fuzzers, routers and the daemons in namespaces
 test-cluster: schedule ## Run the Kubernetes tests: API server, chart, cluster, migration (needs Go; the cluster needs root)
-test-long: schedule ## Run the long CPU-bound checks: lint, the long simulations, a minute for each fuzzer
+test-long: schedule ## Run the long checks: the tests of integration/variants.txt, lint, the long simulations, a minute for each fuzzer
 ci: schedule ## Run `test`, the lints, and those tests of `test-cluster` that .ci/kubernetes-tests.txt names
 # Without a recipe, make would print "Nothing to be done" after the summary.
 ci test test-cluster test-long:
@@ -73,7 +73,7 @@ ci test test-cluster test-long:
 # time that is left. A row goes on after a part that has failed, and the summary reports it.
 ROWS_test = row-labs row-short
 ROWS_test-cluster = row-cluster row-api-server
-ROWS_test-long = row-lint row-long
+ROWS_test-long = row-variants row-lint row-long
 ROWS_ci = $(ROWS_test) $(ROWS_test-cluster) row-lint
 
 # Tiers that are named together, as in `make test test-cluster`, share one schedule and one summary. Each combination has its own logs.
@@ -95,21 +95,23 @@ ALL_TESTS = $(notdir $(basename $(wildcard */tests/*.rs)) $(patsubst %/,%,$(dir 
 OTHER_TESTS = $(sort $(filter-out $(KUBERNETES_TESTS),$(ALL_TESTS)))
 NETWORK_TESTS = interop lab netns scenarios
 UNIT_TESTS = $(filter-out end_to_end fuzz simulation $(NETWORK_TESTS),$(OTHER_TESTS))
+VARIANTS = $(shell grep '^[a-z]' integration/variants.txt)
 # $(call WITHOUT_KUBERNETES,PROGRAMS,MORE TARGETS)
-WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1 $(RUN) $(1:%=--test %) $2 -- --skip with_kubernetes:: --show-output
+WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1 $(RUN) $(1:%=--test %) $2 -- --skip with_kubernetes:: $(VARIANTS:%=--skip %) --show-output
 # $(call WITH_KUBERNETES,PROGRAMS,FILTER)
 WITH_KUBERNETES = $(RUN) $(1:%=--test %) -- --show-output \
   $(if $(filter test-cluster,$(TIERS)),$2,$(shell grep '^[a-z]' .ci/kubernetes-tests.txt | grep '$2'))
 
-.PHONY: schedule $(ROWS) part-packages part-kubernetes part-programs part-tests
+.PHONY: schedule rows $(ROWS) part-packages part-kubernetes part-programs part-tests
 # GOGC: Kubernetes' programs collect garbage less often.
 schedule:
 	@lab/setup.sh || { command -v cc >/dev/null && $(SKIPPING); }
 	@$(CARGO) fmt --all --check
 	@$(STEP) --begin
 	@echo "each part prints a line when it ends; logs are in $(TEST_LOGS) (the first build takes some minutes) ..."
-	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' $(ROWS); \
+	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' rows; \
 	  made=$$?; $(STEP) --summary && exit $$made
+rows: $(ROWS)
 
 part-packages:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser) || $(SKIPPING)
@@ -142,6 +144,9 @@ row-api-server: part-tests $(filter row-labs,$(ROWS))
 row-lint: part-tests
 	@[ -d target/lint ] || { mkdir target/lint && cp --archive --reflink=auto target/debug target/lint; } || rm -rf target/lint
 	@+$(STEP) lint $(IN_IDLE_TIME) $(SUBMAKE) lint; true
+# `make simulation` has the simulated ones.
+row-variants: part-tests $(filter row-labs row-api-server,$(ROWS))
+	@$(STEP) variants $(RUN) --test end_to_end -- --show-output --test-threads=3 $(VARIANTS); true
 row-long: part-tests
 	@+for part in simulation fuzz; do $(STEP) $$part $(IN_IDLE_TIME) $(SUBMAKE) $$part; done; true
 

@@ -27,13 +27,13 @@ jobs:
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.26", cache: false}
     - run: .github/prepare-runner.sh
-    - if: matrix.tier != 'test-long' && matrix.tier != 'conformance'
+    - if: matrix.tier != 'conformance'
       uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
         path: ~/.cache/ferrolb/released
         key: released-ubuntu-24.04-${{ hashFiles('lab/released.sh') }}
     # The cache is saved as the runner's user.
-    - if: matrix.tier != 'test-long' && matrix.tier != 'conformance'
+    - if: matrix.tier != 'conformance'
       run: |
         sudo -E env "PATH=$PATH" make released
         sudo chown --recursive "$USER" ~/.cache/ferrolb/released

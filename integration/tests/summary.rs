@@ -156,13 +156,13 @@ fn within_the_time_limit_output_and_exit_code_are_the_programs() {
 
 /// Cargo takes a filter that matches nothing for a success.
 #[test]
-fn each_test_that_ci_selects_exists_and_is_not_ignored() {
+fn each_test_that_a_list_names_exists_and_is_not_ignored() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests");
-    let list = include_str!("../../.ci/kubernetes-tests.txt");
+    let list = concat!(include_str!("../../.ci/kubernetes-tests.txt"), include_str!("../variants.txt"));
+    let definition = regex::Regex::new(r"test(?:\(.*\))?]\n(?:async )?fn (.*)").unwrap();
     for name in list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (module, function) = name.rsplit_once("::").unwrap_or(("main", name));
         let module = module.replace("::", "/");
-        let definition = regex::Regex::new(&format!(r"test(\(.*\))?]\n(async )?fn {function}")).unwrap();
 
         let mut sources = String::new();
         for program in fs::read_dir(tests).unwrap().flatten() {
@@ -170,6 +170,6 @@ fn each_test_that_ci_selects_exists_and_is_not_ignored() {
                 sources += &fs::read_to_string(program.path().join(file)).unwrap_or_default();
             }
         }
-        assert!(definition.is_match(&sources), "{name}");
+        assert!(definition.captures_iter(&sources).any(|found| found[1].starts_with(function)), "{name}");
     }
 }

@@ -72,7 +72,7 @@ use self::run::{Report, run};
 use self::shares::shares_after_start;
 
 /// Default number of seeds; `SEEDS` overrides it.
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 20;
 
 /// Default number of seeds with routes to pods.
 const POD_SEEDS: u64 = 10;

@@ -180,6 +180,17 @@ fn a_hint_moves_only_a_minority_and_nothing_to_a_node_that_drains_or_whose_pods_
 }
 
 #[test]
+fn a_node_without_routes_to_pods_keeps_a_service_whose_only_pod_it_has() {
+    fn with_pod_on(world: &mut World, node: &str) {
+        let pods = format!("[{{addresses: [10.244.0.2], nodeName: {node}}}]");
+        world.cluster.endpoints.insert(web(), Arc::new(endpoints(&pods)));
+    }
+    let impairments = [None, Some(Impairment { cause: ImpairmentCause::NO_POD_ROUTES, ..CONFIRMED }), None];
+    assert_eq!(moves(impairments, |world| with_pod_on(world, "node-b")), [false; 2]);
+    assert_eq!(moves(impairments, |world| with_pod_on(world, "node-c")), [true; 2]);
+}
+
+#[test]
 fn a_hint_brings_no_route_back_to_a_node_whose_drain_has_begun() {
     let mut world = bgp::world(&[("tor", TOR)], &[("all", "{}")]);
     world.node("node-a", |node| node.drained = true);

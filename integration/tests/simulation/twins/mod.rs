@@ -3,7 +3,8 @@
 //!
 //! * no more connections are lost, and none that works is reset;
 //! * no client that a filter refuses gets through;
-//! * a node loses an address only for a condition of its own, and not for one that all nodes have;
+//! * a node loses an address only for a condition of its own;
+//! * a condition that all nodes have moves no Service that works, unless its clients gain;
 //! * hints leave at least half of the paths.
 //!
 //! [`Twins::is_gamble`] has the one exception. So that doing nothing does not pass, a lone defect must also be mended.
@@ -31,8 +32,9 @@ const HINTS: [Condition; 5] = [
     Condition::NoPodRoutes,
     Condition::NoApiServer,
 ];
-/// A tenant's Services fail on some nodes (71). The one node with routes to pods has a silent gateway (1089).
-const TELLING_SEEDS: [u64; 2] = [71, 1089];
+/// All nodes fail a hint, and some have no result (57, 186). A tenant's Services fail on some nodes (71). Some firewalls have never passed
+/// a dry run (396). The one node with routes to pods has a silent gateway (1089).
+const TELLING_SEEDS: [u64; 5] = [57, 71, 186, 396, 1089];
 const ROUNDING: f64 = 1e-9;
 
 /// Both runs of a seed.
@@ -103,10 +105,12 @@ impl Twins {
         if is_refused && !paths.off.iter().any(has_reason) && self.on.served(service, STRANGER, &paths.on) > 0.0 {
             return Err("a refused client gets through".into());
         }
-        let is_like_the_rest =
-            |node| self.scenario.kubernetes.nodes().iter().all(|other| self.scenario.are_alike(node, *other));
-        if let Some(node) = paths.off.difference(&paths.on).find(|node| !has_reason(node) || is_like_the_rest(**node)) {
+        if let Some(node) = paths.off.difference(&paths.on).find(|node| !has_reason(node)) {
             return Err(format!("{node} has lost the address without a reason"));
+        }
+        let is_needless = without > 0.0 && with < without + ROUNDING && !paths.off.is_subset(&paths.on);
+        if is_needless && self.scenario.are_nodes_alike() {
+            return Err("the address has moved for a condition that all nodes have".into());
         }
         self.judge_benefit(service, paths, with)
     }
@@ -128,6 +132,12 @@ impl Twins {
         let (Some(&Step::Begin(condition, node)), None, 0) = (events.next(), events.next(), service.number) else {
             return Ok(());
         };
+
+        // An address stays with a pod that may be out of the other nodes' reach.
+        let mut sharing = self.scenario.kubernetes.services.values().filter(|it| it.addresses == service.addresses);
+        if condition == Condition::NoPodRoutes && sharing.any(|it| it.endpoints == [node].into()) {
+            return Ok(());
+        }
 
         if matches!(condition, Condition::Crashed | Condition::StuckProxy) {
             if served + ROUNDING < 1.0 {

@@ -140,8 +140,10 @@ impl Scenario {
         DEFECTS.iter().any(|defect| self.has(node, *defect))
     }
 
-    pub(super) fn are_alike(&self, one: Node, other: Node) -> bool {
-        ODDITIES.iter().chain(&DEFECTS).all(|condition| self.has(one, *condition) == self.has(other, *condition))
+    pub(super) fn are_nodes_alike(&self) -> bool {
+        let is_like_the_first =
+            |node| ODDITIES.iter().chain(&DEFECTS).all(|it| self.has(node, *it) == self.has(Node(0), *it));
+        self.kubernetes.nodes().iter().copied().all(is_like_the_first)
     }
 
     pub(super) fn has_two_conditions(&self) -> bool {

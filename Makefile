@@ -138,7 +138,7 @@ row-cluster: part-packages part-kubernetes part-programs
 row-api-server: part-tests $(filter row-labs,$(ROWS))
 	@$(STEP) api-server $(call WITH_KUBERNETES,apiserver consistency); \
 	$(STEP) with-kubernetes $(call WITH_KUBERNETES,$(OTHER_TESTS),with_kubernetes::); \
-	$(STEP) chart $(RUN) --test chart -- --show-output; \
+	$(STEP) chart $(RUN) --test chart -- --show-output $(if $(filter test-cluster,$(TIERS)),,--skip cluster::); \
 	$(STEP) web $(call WITH_KUBERNETES,web) --test-threads=1; true
 # The first lints start from a copy of the build, whose macros and build scripts they need too.
 row-lint: part-tests

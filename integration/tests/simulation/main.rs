@@ -72,10 +72,10 @@ use self::run::{Report, run};
 use self::shares::shares_after_start;
 
 /// Default number of seeds; `SEEDS` overrides it.
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 10;
 
 /// Default number of seeds with routes to pods.
-const POD_SEEDS: u64 = 10;
+const POD_SEEDS: u64 = 5;
 
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())

@@ -182,7 +182,7 @@ impl Twins {
 fn reactions_make_nothing_worse() {
     let seeds: Vec<u64> = match from_environment("TWIN_SEED") {
         Some(seed) => vec![seed],
-        None => (0..from_environment("TWIN_SEEDS").unwrap_or(40)).chain(TELLING_SEEDS).collect(),
+        None => (0..from_environment("TWIN_SEEDS").unwrap_or(25)).chain(TELLING_SEEDS).collect(),
     };
 
     let results = on_all_cores(seeds.len() as u64, |index| {

@@ -78,7 +78,10 @@ const SEEDS: u64 = 10;
 const POD_SEEDS: u64 = 5;
 
 fn from_environment(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap())
+    let text = std::env::var(name).ok()?;
+    let number = text.parse().ok();
+    assert!(number.is_some(), "{name} is {text:?}: expected a number such as 2000");
+    number
 }
 
 /// Does the work for 0 to `count` on all cores.

@@ -6,7 +6,7 @@ version=$(cat "$(go list -m -f '{{.Dir}}' k8s.io/kubernetes)/test/images/agnhost
 work=$(mktemp --directory)
 trap 'rm -rf "$work"' EXIT
 
-mkdir -p "$work"/root/{bin,tmp,uploads}
+mkdir -p "$work"/root/{bin,etc,tmp,uploads}
 cp "$1" "$work/root/agnhost"
 for command in bash cat curl grep nc.openbsd seq sleep timeout wget; do
   path=$(type -P "$command") || { echo "image.sh: $command is missing: run 'lab/setup.sh conformance'" >&2; exit 1; }
@@ -14,6 +14,8 @@ for command in bash cat curl grep nc.openbsd seq sleep timeout wget; do
   ldd "$path" | grep --only-matching '/[^ ]*' | xargs cp --parents --target-directory "$work/root"
 done
 ln --symbolic bash "$work/root/bin/sh"
+# The original has BusyBox's wget, which does not try again.
+echo "tries = 1" >"$work/root/etc/wgetrc"
 
 # The cluster has no DNS, and two specs connect to this Service by its name.
 cat >"$work/root/bin/nc" <<'END'

@@ -79,7 +79,9 @@ fn an_address_leaves_a_node_whose_kernel_would_not_serve() {
 fn an_address_leaves_a_node_that_loses_its_default_route_or_closes_its_firewall_to_gossip_too() {
     let close = "for hook in input forward; do
         nft \"table inet closed { chain $hook { type filter hook $hook priority 0; iif != lo drop; }; }\"; done";
-    for (script, cause) in [("ip route delete default", "restore the default route"), (close, "is dropped")] {
+    for (script, cause) in
+        [("ip route delete default", "affects IPv4; restore the default route"), (close, "is dropped")]
+    {
         let Some((lab, addresses, owner)) = scene(Options::default()) else { return };
         shell(&lab, &owner, script);
         has_left(&lab, &addresses, &owner, "dryRunFailed", cause);

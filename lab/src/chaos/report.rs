@@ -13,7 +13,7 @@ const LEGEND: &str = "\
 GAP: how long new connections failed; with BGP, those through one of the router's next hops. A node without addresses causes none
 REST: time until the right nodes had the addresses
 LOST, OF: new connections that failed, and all that were tried
-RESET, KEPT: long-lived connections that were reset, and all that were open; UNAVOIDABLE: resets of those that passed a failed node
+RESET, OPEN: long-lived connections that were reset, and all that were open; UNAVOIDABLE: resets of those that passed a failed node
 ";
 
 /// A fault and what clients saw of it.
@@ -82,7 +82,7 @@ impl fmt::Display for Report {
             "OF",
             "RESET",
             "UNAVOIDABLE",
-            "KEPT",
+            "OPEN",
         ])];
         for (kind, outcomes) in &kinds {
             let gaps: Durations = outcomes.iter().map(|outcome| outcome.gap).collect();

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_fib::plan::Owner;
-use ferrolb_gossip::{ImpairmentCause, NodeName};
+use ferrolb_gossip::{ImpairmentCause, NodeName, Scope};
 use ferrolb_l2::CheckResult;
+use ipnet::IpNet;
 
 use crate::admin::{Fault, FaultCode, listed};
 use crate::dry_run::Report;
@@ -99,6 +100,13 @@ const fn remedy(cause: ImpairmentCause) -> Option<(FaultCode, &'static str)> {
 fn details(node: &Node, cause: ImpairmentCause) -> Option<String> {
     if cause == ImpairmentCause::API_SERVER_UNREACHABLE {
         return node.checks().api_server_failure.clone();
+    }
+    if matches!(cause, ImpairmentCause::NO_DEFAULT_ROUTE | ImpairmentCause::NO_POD_ROUTES) {
+        let mut families = Vec::new();
+        for found in node.confirmed_failures().filter(|found| found.cause == cause) {
+            families.push(if matches!(found.scope, Scope::Prefix(IpNet::V6(_))) { "IPv6" } else { "IPv4" });
+        }
+        return (!families.is_empty()).then(|| format!("this affects {}", families.join(" and ")));
     }
 
     let runs = node.checks().dry_runs.as_ref()?.failed_runs.iter().filter(|run| run.check().0 == cause);

@@ -3,6 +3,7 @@
 //! A reset is final, and a dropped packet is sent again. So while the rings may lack the node that has a connection, its packets are
 //! dropped for as long as that node needs to appear. Without a doubt, a delay would cost an idle connection a whole keepalive interval.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ const LINK_DOWN_DELAY: Duration = Duration::from_secs(30);
 /// A reason why the rings may be incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Doubt {
-    /// This node's link to the others is down. Every member is silent then, but packets of clients may still arrive.
+    /// This node's link to the others is down, or has lost an address. Every member is silent then, but packets of clients may still arrive.
     LinkDown,
     /// The speaker starts. Routers may send packets before the other nodes are known.
     Starting,
@@ -41,6 +42,8 @@ pub(super) struct History {
     pub(super) ready: Option<Instant>,
     pub(super) changed: Option<Instant>,
     lost: Option<Instant>,
+    /// Time until which an address that this node has lost is expected back.
+    address_awaited: Option<Instant>,
     /// The former members, each with the time until which it is awaited.
     awaited: BTreeMap<NodeName, Instant>,
 }
@@ -67,15 +70,17 @@ impl History {
         self.awaited.retain(|name, until| now < *until && !after.view.members.contains_key(name));
 
         // Without its own address, this node loses all members in that family.
-        if after.local.addresses.len() < before.local.addresses.len() {
-            self.lost = Some(now);
+        match after.local.addresses.len().cmp(&before.local.addresses.len()) {
+            Ordering::Less => self.address_awaited = Some(now + LINK_DOWN_DELAY),
+            Ordering::Greater => self.address_awaited = None,
+            Ordering::Equal => {}
         }
     }
 
     /// The doubt with the longest delay; `None`: the rings are complete.
     pub(super) fn doubt(&self, now: Instant, spec: &Spec) -> Option<Doubt> {
         let is_recent = |event: Option<Instant>| event.is_some_and(|at| now < at + PATIENCE);
-        if spec.local.has_lost_link {
+        if spec.local.has_lost_link || Some(now) < self.address_awaited {
             Some(Doubt::LinkDown)
         } else if self.ready.is_none() || is_recent(self.ready) {
             Some(Doubt::Starting)
@@ -93,6 +98,6 @@ impl History {
     /// The times at which doubts end, past ones too.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> {
         let events = [self.ready, self.changed, self.lost].into_iter().flatten();
-        events.map(|at| at + PATIENCE).chain(self.awaited.values().copied())
+        events.map(|at| at + PATIENCE).chain(self.awaited.values().copied()).chain(self.address_awaited)
     }
 }

@@ -252,8 +252,8 @@ fn a_node_whose_addresses_return_one_by_one_resets_no_connection_of_another() {
     shell(&scene.lab, &second, "ip address flush dev eth0 scope global");
     scene.flows.check_within(Duration::from_millis(400)).unwrap();
     shell(&scene.lab, &second, &format!("ip address add dev eth0 {ipv4}"));
-    // Duplicate address detection takes that long.
-    scene.flows.check_within(Duration::from_secs(2)).unwrap();
+    // DHCPv6 may take longer than a lost member is awaited. The fifth retransmission comes after that time.
+    scene.flows.check_within(Duration::from_secs(7)).unwrap();
     scene.lab.carrier(&second, Carrier::Up).unwrap();
     scene.all_work("the return of the addresses");
 }

@@ -123,7 +123,7 @@ part-programs:
 part-tests: part-packages part-programs $(if $(filter row-cluster,$(ROWS)),part-kubernetes)
 	@$(if $(filter row-cluster,$(ROWS)),$(STEP) --await cluster)
 	@$(if $(filter row-labs,$(ROWS)),$(STEP) --await end_to_end)
-	@$(STEP) build-tests nice -n 5 $(RUN) --no-run --tests
+	@$(STEP) build-tests $(IN_IDLE_TIME) $(RUN) --no-run --tests
 
 row-labs: part-packages part-programs
 	@$(STEP) end_to_end $(call WITHOUT_KUBERNETES,end_to_end) --test-threads=3; \
@@ -222,7 +222,7 @@ soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the 
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- bench --parts crashes --crashes 200
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- chaos --faults 1000 --family dual
 	$(CARGO) run --release --locked --quiet -p ferrolb-lab --bin lab -- cluster chaos --faults 100
-	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network:: upgrade::
+	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test cluster -- pod_network:: upgrade:: migration::with_bgp
 	$(CARGO) test --release --locked --workspace --test cluster -- --include-ignored --test-threads=1 checks:: connections:: dead_endpoints:: cni:: networks:: controllers:: \
 	  migration:: flannel::
 	FERROLB_SOAK=1 $(CARGO) test --release --locked --workspace --test web -- --test-threads=1 --nocapture

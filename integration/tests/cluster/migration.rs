@@ -10,7 +10,7 @@ use ferrolb_lab::cluster::{Cluster, METALLB_NAMESPACE, Options, web};
 use ferrolb_lab::{Family, ProbeOptions, Router, apiserver};
 use serde_json::{Value, json};
 
-use crate::common::{Stage, WEB, can_run, heavy_load, say};
+use crate::common::{Stage, WEB, can_run, heavy_load, is_soak, say};
 
 /// Namespace of MetalLB, in which ferrolb is installed.
 const NAMESPACE: &str = METALLB_NAMESPACE;
@@ -245,8 +245,13 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
         || cluster.get(&["daemonset", "metallb-speaker", "--namespace", NAMESPACE]).unwrap()["spec"].take();
     let original = daemon_set();
 
-    without_failure("a speaker that cannot start", &|| {
+    without_failure("preparation", &|| {
         prepare(stage);
+        if !is_soak() {
+            return;
+        }
+
+        // A speaker that cannot start.
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
         fails(stage, &["--apply", "--node=node-1", "--timeout=30"], 1, "the node is back with MetalLB");
 

@@ -183,7 +183,9 @@ fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_c
         keeps_connections(stage, &openshift::ENABLED);
         routes::wait_until_installed(stage);
 
-        forgotten_values::remove_nothing_without_helm(stage);
+        if is_soak() {
+            forgotten_values::remove_nothing_without_helm(stage);
+        }
         restart_and_uninstall(stage);
     });
 }

@@ -180,8 +180,8 @@ check: ## Run quick checks (under two minutes): fmt, clippy, the unit tests of t
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
-simulation: ## Simulate random faults in virtual time: 1,000 runs of gossip and election (SEEDS), 200 of routes to pods (POD_SEEDS), 2,000 twins (TWIN_SEEDS)
-	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(RUN) --test simulation -- --show-output
+simulation: ## Simulate random faults in virtual time: 1,000 runs each of election, rings and BGP sessions (SEEDS), 200 of routes to pods (POD_SEEDS), 2,000 twins (TWIN_SEEDS)
+	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(RUN) --test simulation --test rings --test session -- --show-output
 
 FUZZ = TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(RUN) --quiet
 fuzz: ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD

@@ -385,7 +385,7 @@ impl World {
 
 #[test]
 fn rings_have_every_holder_and_no_node_without_rules_and_shrink_to_the_announcing_nodes() {
-    let seeds = std::env::var("SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("SEEDS").map_or(30, |seeds| seeds.parse().unwrap());
     let mut found = 0;
     for seed in 0..seeds {
         let nodes = 2 + u8::try_from(seed % 4).unwrap();

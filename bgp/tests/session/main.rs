@@ -22,7 +22,7 @@ use report::Report;
 use simulation::Simulation;
 
 /// Number of seeds without `SEEDS`.
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 100;
 
 /// A point in time to count from.
 #[expect(clippy::disallowed_methods, reason = "some instant is needed to begin with; no time passes in tests")]

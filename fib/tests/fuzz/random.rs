@@ -240,7 +240,7 @@ fn after_events_of_any_kind_the_kernel_has_the_routes_or_the_report_says_why_not
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let first = number("SEED").unwrap_or(1);
     let until = number("FUZZ_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
-    let iterations = if until.is_some() { u64::MAX } else { number("FUZZ_ITERATIONS").unwrap_or(100) };
+    let iterations = if until.is_some() { u64::MAX } else { number("FUZZ_ITERATIONS").unwrap_or(30) };
 
     for seed in first..first.saturating_add(iterations) {
         if until.is_some_and(|until| until <= Instant::now()) {

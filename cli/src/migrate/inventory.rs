@@ -227,8 +227,7 @@ impl Inventory {
 
     /// The pods of a product on a node, the speaker first. They are known only where there are BGP peers.
     pub(super) fn pods_on(&self, node: &str, product: Product) -> Vec<&Pod> {
-        let is_there = |pod: &&Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) == Some(node);
-        self.workloads(product).pods.iter().filter(is_there).collect()
+        self.workloads(product).pods.iter().filter(|pod| target_node(pod) == Some(node)).collect()
     }
 
     /// A backup of all objects that the migration changes, as they are now.
@@ -345,6 +344,20 @@ fn stored_version(definition: &DynamicObject) -> Option<ApiResource> {
     Some(ApiResource::from_gvk_with_plural(&gvk, text(definition, "/spec/names/plural")))
 }
 
+/// The node of a DaemonSet's pod, as `GetTargetNodeName` of Kubernetes 1.35 finds it. A speaker is not scheduled while the other
+/// product's has its host ports.
+fn target_node(pod: &Pod) -> Option<&str> {
+    let spec = pod.spec.as_ref()?;
+    if let Some(name) = &spec.node_name {
+        return Some(name);
+    }
+
+    let affinity = spec.affinity.as_ref()?.node_affinity.as_ref()?;
+    let selector = affinity.required_during_scheduling_ignored_during_execution.as_ref()?;
+    let name = selector.node_selector_terms.first()?.match_fields.as_ref()?.first()?;
+    Some(name.values.as_ref()?.first()?)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -368,6 +381,19 @@ mod tests {
         assert!(!is_of("metallb", &labelled(&json!({ "helm.sh/chart": "metallbish-1" }))));
         let renamed = json!({ "app.kubernetes.io/name": "metallb", "helm.sh/chart": "ferrolb-0.1.0" });
         assert!(!is_of("metallb", &labelled(&renamed)) && is_of("ferrolb", &labelled(&renamed)));
+    }
+
+    #[test]
+    fn a_pod_of_a_daemon_set_has_its_node_before_it_is_scheduled() {
+        let term = json!({ "matchFields": [{ "key": "metadata.name", "operator": "In", "values": ["node-1"] }] });
+        let affinity = json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [term] } });
+        for (spec, node) in [
+            (json!({ "affinity": { "nodeAffinity": affinity } }), Some("node-1")),
+            (json!({ "nodeName": "node-2" }), Some("node-2")),
+            (json!({}), None),
+        ] {
+            assert_eq!(target_node(&serde_json::from_value(json!({ "spec": spec })).unwrap()), node);
+        }
     }
 
     #[test]

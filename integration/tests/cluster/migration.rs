@@ -257,15 +257,6 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
 
         // As after an interruption.
         cluster.kubectl(&["label", "node", "node-1", "ferrolb.io/left-to-metallb-"]).unwrap();
-        cluster
-            .kubectl(&[
-                "wait",
-                "daemonset/ferrolb-speaker",
-                "--namespace",
-                NAMESPACE,
-                "--for=jsonpath={.status.currentNumberScheduled}=1",
-            ])
-            .unwrap();
         fails(stage, &["--apply", "--allow-gaps", "--timeout=5"], 1, "--rollback --apply --node node-1");
         migrate(stage, &["--rollback", "--apply", "--node=node-1"]);
 
@@ -287,8 +278,6 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
     without_failure("back", &|| {
         // As after an interruption.
         cluster.kubectl(&["label", "node", "node-1", "ferrolb.io/left-to-metallb=true"]).unwrap();
-        let is_scheduled = "--for=jsonpath={.status.currentNumberScheduled}=1";
-        cluster.kubectl(&["wait", "daemonset/metallb-speaker", "--namespace", NAMESPACE, is_scheduled]).unwrap();
         migrate(stage, &["--rollback", "--apply"]);
         helm(cluster, &["uninstall", "ferrolb", "--wait"], "");
         migrate(stage, &["--rollback", "--apply"]);

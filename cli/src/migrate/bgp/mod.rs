@@ -34,9 +34,7 @@ pub(super) async fn await_earlier_moves(
         let mut failures = Vec::new();
         for node in inventory.nodes.iter().filter(|node| is_node_ready(node) && Product::of(node) == to) {
             let name = node.name_any();
-            if !inventory.pods_on(&name, to).is_empty()
-                && let Some(reason) = speakers.failure(&name, to).await
-            {
+            if let Some(reason) = speakers.failure(&name, to).await {
                 failures.push(format!("{name}: {reason}; mend that, or run --rollback --apply --node {name}"));
             }
         }

@@ -109,8 +109,8 @@ impl<'a> Speakers<'a> {
 
     /// One sentence for each peer that lacks routes from before a move. Services that have left the node meanwhile do not count.
     pub(super) async fn missing(&self, node: &str, product: Product, before: &Routes) -> Vec<String> {
-        if let Some(pod) = self.inventory.pods_on(node, product.other()).first() {
-            return vec![format!("the pod {} has not ended", pod.name_any())];
+        if let Some(reason) = self.predecessor(node, product) {
+            return vec![reason];
         }
         let (routes, down) = match self.observe(node, product).await {
             Ok(observed) => observed,
@@ -136,9 +136,18 @@ impl<'a> Speakers<'a> {
         missing.into_values().collect()
     }
 
-    /// The reason why a product's speaker does not work on a node.
+    /// The reason why a product has not taken a node over. It may not be meant to run there.
     pub(super) async fn failure(&self, node: &str, product: Product) -> Option<String> {
+        if self.inventory.pods_on(node, product).is_empty() {
+            return self.predecessor(node, product);
+        }
         self.observe(node, product).await.err()
+    }
+
+    /// A sentence about the other product's pod, if the node still has one.
+    fn predecessor(&self, node: &str, product: Product) -> Option<String> {
+        let pods = self.inventory.pods_on(node, product.other());
+        Some(format!("the pod {} has not ended", pods.first()?.name_any()))
     }
 
     /// The routes of a product's speaker, and the peers without a session, each with the reason.

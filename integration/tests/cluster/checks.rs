@@ -175,7 +175,8 @@ fn the_ordinary_services_answer_and_blame_no_node() {
         let is_complete = statuses.len() == cluster.speaker_nodes().len();
         if is_complete && statuses.iter().all(Status::is_clean) { Ok(()) } else { Err(statuses) }
     };
-    cluster.wait_for("the faults of earlier tests have ended", |_| has_no_fault().ok()).unwrap();
+    let ended = cluster.wait_for("the faults of earlier tests have ended", |_| has_no_fault().ok());
+    assert!(ended.is_ok(), "{:?}", has_no_fault());
     throughout(FAULTS_SHOW_WITHIN, has_no_fault).unwrap();
 
     let explanation = format!("{:?}", cluster.speakers(&["explain", "ordinary/unused-port"]).unwrap());

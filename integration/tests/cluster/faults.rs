@@ -43,7 +43,7 @@ items:
   spec: {type: LoadBalancer, selector: {app: web}, ports: [{port: 80}]}
 ";
 
-fn printed(stage: &Stage, arguments: &[&str]) -> String {
+pub(crate) fn printed(stage: &Stage, arguments: &[&str]) -> String {
     let output = stage.cluster.ferrolb(arguments).unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }

@@ -11,6 +11,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::common::{NAMESPACE, Stage};
+use crate::faults::printed;
 use crate::scraping::scraper;
 
 const PROGRAM: &str = "/usr/bin/prometheus";
@@ -65,14 +66,22 @@ pub(crate) fn prometheus_has_answers(stage: &Stage) {
             }
         }
     }
-    stage
-        .cluster
-        .wait_for("every alert was evaluated, and none is raised", |_| {
-            let rules = prometheus.ask("rules", &[]);
-            let rules = rules["groups"][0]["rules"].as_array()?.clone();
-            rules.iter().all(|rule| rule["health"] == "ok" && rule["state"] == "inactive").then_some(())
-        })
-        .unwrap();
+
+    no_alert_is_raised(stage, &prometheus);
+}
+
+fn no_alert_is_raised(stage: &Stage, prometheus: &Prometheus<'_>) {
+    let mut raised = Vec::new();
+    let quiet = stage.cluster.wait_for("every alert was evaluated, and none is raised", |_| {
+        raised.clear();
+        for rule in prometheus.ask("rules", &[])["groups"][0]["rules"].as_array()? {
+            if rule["health"] != "ok" || rule["state"] != "inactive" {
+                raised.push(format!("{}: {} {}", rule["name"], rule["health"], rule["alerts"][0]["labels"]));
+            }
+        }
+        raised.is_empty().then_some(())
+    });
+    assert!(quiet.is_ok(), "{}\n{}", raised.join(", "), printed(stage, &["status"]));
 }
 
 /// Titles and expressions of the dashboards' panels.

@@ -198,7 +198,8 @@ spec:
           annotations:
             summary: A speaker stalled
             description: '{{ "{{ $labels.pod }}" }} stalled for longer than its gossip profile tolerates: its node is overloaded, or was suspended.'
-          expr: increase(ferrolb_l2_standstills_total[15m]) > 2
+          {{- /* `increase` extrapolates, so two stalls count as slightly more than two. */}}
+          expr: round(increase(ferrolb_l2_standstills_total[15m])) > 2
           {{- with $rule.standstill.labels }}
           labels:
             {{- toYaml . | nindent 12 }}

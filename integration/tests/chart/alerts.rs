@@ -28,6 +28,7 @@ fn faults() -> Vec<(&'static str, Vec<Value>)> {
     let unannounced = |pods, value| series("ferrolb_addresses_unannounced", "has_endpoints=\"true\",", pods, value);
     let scraped = series("ferrolb_watch_failures_total", "", &SPEAKERS, 0);
     let leader = |pods, value| series("ferrolb_controller_leader", "", pods, value);
+    let stalls = |values| vec![json!({ "series": "ferrolb_l2_standstills_total", "values": values })];
     vec![
         ("MetalLBStaleConfig", series("metallb_k8s_client_config_stale_bool", "", &SPEAKERS, 1)),
         ("MetalLBConfigNotLoaded", series("metallb_k8s_client_config_loaded_bool", "", &SPEAKERS, 0)),
@@ -35,6 +36,10 @@ fn faults() -> Vec<(&'static str, Vec<Value>)> {
         ("FerrolbBFDSessionDown", series("metallb_bfd_session_up", "peer=\"192.0.2.1\",", &SPEAKERS, 0)),
         ("FerrolbAddressInUse", series("ferrolb_l2_addresses_in_use", "", &SPEAKERS, 1)),
         ("FerrolbMemberFlapping", series("ferrolb_members_flapping", "", &SPEAKERS, 1)),
+        ("", series("ferrolb_members_flapping", "", &SPEAKERS, 0)),
+        ("FerrolbStandstill", stalls("0x10 1 2 3x20")),
+        // Prometheus extrapolates these two stalls to more than two.
+        ("", stalls("0x10 1 2x20")),
         ("FerrolbPodsUnreachable", series("ferrolb_nodes_without_route", "reason=\"nextHop\",", &SPEAKERS, 1)),
         ("FerrolbFault", series("ferrolb_faults", "code=\"kernelSetting\",", &SPEAKERS, 1)),
         ("", series("ferrolb_faults", "code=\"kernelSetting\",", &SPEAKERS, 0)),
@@ -67,7 +72,8 @@ fn a_fault_that_every_pod_sees_fires_one_alert() {
         let expected = if alert.is_empty() { Vec::new() } else { vec![one] };
         let firing = "count by (alertname) (ALERTS{alertstate=\"firing\"})";
         let check = json!({ "expr": firing, "eval_time": "20m", "exp_samples": expected });
-        tests.push(json!({ "interval": "1m", "input_series": input, "promql_expr_test": [check] }));
+        // Real scrapes do not coincide with evaluations either.
+        tests.push(json!({ "interval": "59s", "input_series": input, "promql_expr_test": [check] }));
     }
 
     let folder = tempfile::tempdir().unwrap();

@@ -12,10 +12,11 @@ use ferrolb_fib::links::Links;
 use ferrolb_fib::reconciler;
 use ferrolb_fib::routes::{Gateway, OtherRoute};
 use ferrolb_gossip::{Departure, Impairment, RingFacts, View};
-use ferrolb_l2::AddressClaim;
 use ferrolb_l2::driver::ObservedState as Layer2Status;
+use ferrolb_l2::{AddressClaim, MacAddr};
 use ferrolb_source::{Family, KernelSetting};
 
+use super::hand_over::HAND_OVER_WITHIN;
 use super::journal::JournalEntry;
 use super::reports::{Report, SessionStatuses};
 use super::time::Time;
@@ -177,9 +178,26 @@ impl Node {
         }
     }
 
+    /// Whether a hardware address may be that of a member, or of a node that is handing over its addresses.
+    fn may_be_speaker(&self, now: Time, mac: MacAddr) -> bool {
+        let view = &self.snapshot.view;
+
+        // A node's facts go when it leaves, before its last announcements. Those may wait in a busy node's socket.
+        for departure in view.departures.values() {
+            if departure.left && now < self.time(departure.down) + HAND_OVER_WITHIN * 3 {
+                return true;
+            }
+        }
+
+        // A member that does not report all of its interfaces may have any hardware address.
+        let reports_all = |node| view.facts.get(node).is_some_and(|facts| facts.lists_all_interfaces());
+        let known = view.members.keys().all(|node| *node == view.me.name || reports_all(node));
+        !known || l2_peers(view).members.contains(&mac)
+    }
+
     /// Reports an observation.
     fn report(&mut self, now: Time, observation: Observation) {
-        let Self { snapshot, links, reports, conflicts, .. } = self;
+        let Self { links, reports, .. } = self;
         match observation {
             Observation::Links(_) | Observation::Gateways(_) | Observation::ControlPlaneAddresses(_) => {
                 reports.network(now, links.network());
@@ -191,12 +209,8 @@ impl Node {
                 }
             }
             Observation::AddressSeen(seen) => {
-                let view = &snapshot.view;
-                // A member that does not report all of its interfaces may have any hardware address.
-                let reports_all = |node| view.facts.get(node).is_some_and(|facts| facts.lists_all_interfaces());
-                let known = view.members.keys().all(|node| *node == view.me.name || reports_all(node));
-                if seen.announced && known && !l2_peers(view).members.contains(&seen.mac) {
-                    conflicts.announced(now, seen.vip, seen.mac);
+                if seen.announced && !self.may_be_speaker(now, seen.mac) {
+                    self.conflicts.announced(now, seen.vip, seen.mac);
                 }
             }
             Observation::SessionStatuses(statuses) => reports.sessions(now, statuses),

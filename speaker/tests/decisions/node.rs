@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_gossip::Facts;
+use ferrolb_gossip::{Departure, Facts};
 use ferrolb_l2::AddressClaim;
 use ferrolb_speaker::node::{Input, Observation};
 
@@ -70,4 +70,26 @@ fn a_conflict_with_a_node_ends_when_that_node_rejoins() {
     world.send_view(&mut node, now);
     assert_eq!(node.plan().l2.len(), 1);
     assert_eq!(node.conflicting_host(node.time(now), vip()), None);
+}
+
+#[test]
+fn the_last_announcements_of_a_node_that_has_left_are_no_conflict() {
+    for (left, seconds, is_conflict) in [(true, 0, false), (true, 1, false), (true, 3, true), (false, 0, true)] {
+        let now = start();
+        let mut world = World::new();
+        world.claim("node-a", 1);
+        world.view.facts.insert(name("node-c"), Arc::default());
+        let (mut node, _) = world.machine("node-a", now);
+
+        let boot = world.view.members.remove(&name("node-b")).unwrap().boot;
+        world.view.departures.insert(name("node-b"), Departure { boot, left, last_contact: None, down: now });
+        world.send_view(&mut node, now);
+
+        let later = now + Duration::from_secs(seconds);
+        let mac = [2, 0, 0, 0, 0, 2].into();
+        let seen = AddressClaim { vip: vip(), mac, interface: "eth0".into(), announced: true, defended: true };
+        node.observe(later, Observation::AddressSeen(seen));
+        take_outputs(&mut node);
+        assert_eq!(node.conflicting_host(node.time(later), vip()).is_some(), is_conflict, "left: {left}, {seconds} s");
+    }
 }

@@ -24,8 +24,6 @@ const WINDOW: &str = "10s";
 /// Metrics that count events which have not happened, and so have no series yet.
 const NOT_HAPPENED: [&str; 3] =
     ["ferrolb_bgp_services_leaving", "ferrolb_node_failures_total", "ferrolb_node_failures_refused_total"];
-/// Alerts that rightly last for ten minutes or more once a busy machine has stalled the speakers. `chart/alerts.rs` tests when they fire.
-const AFTER_STALLS: [&str; 2] = ["FerrolbStandstill", "FerrolbMemberFlapping"];
 /// A dry run that calls the webhook.
 const QUESTION: &str = "kubectl create --dry-run=server --filename - <<'END'
 apiVersion: metallb.io/v1beta1
@@ -77,8 +75,7 @@ fn no_alert_is_raised(stage: &Stage, prometheus: &Prometheus<'_>) {
     let quiet = stage.cluster.wait_for("every alert was evaluated, and none is raised", |_| {
         raised.clear();
         for rule in prometheus.ask("rules", &[])["groups"][0]["rules"].as_array()? {
-            let is_raised = rule["state"] != "inactive" && !AFTER_STALLS.contains(&rule["name"].as_str()?);
-            if is_raised || rule["health"] != "ok" {
+            if rule["health"] != "ok" || rule["state"] != "inactive" {
                 raised.push(format!("{}: {} {}", rule["name"], rule["health"], rule["alerts"][0]["labels"]));
             }
         }

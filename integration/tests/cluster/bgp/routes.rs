@@ -57,8 +57,9 @@ const OF_BFD: [&str; 5] = [
 ];
 
 /// Installs the peers and waits until every node is at every router, watched by BFD.
-fn watched(stage: &Stage) -> Vec<IpAddr> {
-    stage.cluster.install(&values(&format!("{WATCHED}{SPEAKERS}")), &[]).unwrap();
+fn watched(stage: &Stage, gossip_profile: &str) -> Vec<IpAddr> {
+    let speakers = format!("{SPEAKERS}  gossip: {{profile: {gossip_profile}}}\n");
+    stage.cluster.install(&values(&format!("{WATCHED}{speakers}")), &[]).unwrap();
     serve(stage, "Cluster");
     let addresses = stage.addresses(API);
     assert_eq!(addresses.len(), 2, "{addresses:?}");
@@ -73,7 +74,8 @@ fn watched(stage: &Stage) -> Vec<IpAddr> {
 #[test]
 fn routers_have_ecmp_over_all_nodes_and_bfd_removes_one_that_dies() {
     let Some(stage) = routed() else { return };
-    let addresses = watched(&stage);
+    // A busy machine stalls speakers. With a faster profile, that rightly raises alerts for ten minutes or more.
+    let addresses = watched(&stage, "safe");
     for address in &addresses {
         assert!(stage.ask(*address).starts_with("node-"), "{address}: {}", stage.ask(*address));
     }
@@ -174,7 +176,7 @@ fn spread(stage: &Stage, addresses: &[IpAddr]) {
 #[test]
 fn routers_leave_a_node_that_is_excluded_drained_or_without_speaker_and_no_connection_is_lost() {
     let Some(stage) = routed() else { return };
-    let addresses = watched(&stage);
+    let addresses = watched(&stage, "default");
     let count = || sessions(&stage)["node-2"].iter().map(|peer| peer["established"].clone()).collect::<Vec<_>>();
     let before = count();
     let report = stage.under_load(addresses[0], |stage| {

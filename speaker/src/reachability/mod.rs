@@ -74,7 +74,7 @@ pub struct Unreachable {
 pub struct Prober {
     members: Members,
     former: BTreeMap<NodeName, FormerMember>,
-    /// The members that are still [booting](Outage::Booting), each with its address and the end of that state; `None`: it waits for Felix.
+    /// The nodes that are still [booting](Outage::Booting), each with its address and the end of that state; `None`: it waits for Felix.
     booting: BTreeMap<NodeName, (IpAddr, Option<Instant>)>,
     checks: Checks,
 }
@@ -117,7 +117,11 @@ impl Prober {
 
         for (name, member) in self.members.remove_missing(view) {
             self.checks.cancel(&name);
-            let awaited_felix = matches!(self.booting.remove(&name), Some((_, None)));
+            // A grace that has begun runs on: a booting node is busy, and its speaker may stall.
+            let awaited_felix = matches!(self.booting.get(&name), Some((_, None)));
+            if awaited_felix {
+                self.booting.remove(&name);
+            }
             let suspicion = view.lost.contains_key(&name).then_some(Outage::Suspected);
             let former = FormerMember {
                 answers: member.answers,
@@ -237,7 +241,9 @@ impl Prober {
 
     /// The outages, each with its node and the address that is probed. A node is abandoned when it has been dead for `limit`.
     pub fn outages(&self, limit: Option<Duration>) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
-        let booting = self.booting.iter().map(|(name, (address, _))| (name, *address, Outage::Booting));
+        let booting =
+            self.booting.iter().filter(|(name, _)| self.former.get(*name).is_none_or(|node| node.outage.is_none()));
+        let booting = booting.map(|(name, (address, _))| (name, *address, Outage::Booting));
         let former = self.former.iter().filter_map(move |(name, node)| {
             let is_abandoned = node.dead_for.zip(limit).is_some_and(|((time, _), limit)| time >= limit);
             let outage = if is_abandoned { Outage::Abandoned } else { node.outage? };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ferrolb_gossip::Identity;
+use ferrolb_gossip::{Identity, LostMember};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -288,6 +288,27 @@ fn fuzzed_inputs_make_no_node_dead_without_evidence_and_leave_none_unchecked() {
 
     let seeds = (first..).take_while(|seed| seed - first < 200 || began.elapsed().as_secs() < seconds);
     assert!(seeds.map(fuzz).sum::<usize>() > 0, "no node was ever dead");
+}
+
+#[test]
+fn a_stall_of_its_new_speaker_does_not_end_the_boot_of_a_node() {
+    let outages = |scene: &Scene| scene.prober.outages(None).map(|(.., outage)| outage).collect::<Vec<_>>();
+    for (result, meanwhile) in [(Answered, Outage::Booting), (Silent, Outage::Silent)] {
+        let mut scene = Scene::after_departure();
+        scene.run(SECOND, Silent);
+        scene.run(SECOND * 2, Answered);
+        scene.join(identity(1));
+
+        scene.view.lost.insert(identity(1).name, LostMember::default());
+        scene.leave(1);
+        scene.run(SECOND, result);
+        assert_eq!(outages(&scene), [meanwhile]);
+
+        scene.join(identity(1));
+        assert_eq!(outages(&scene), [Outage::Booting]);
+        scene.run(BOOT_GRACE, Answered);
+        assert_eq!(outages(&scene), []);
+    }
 }
 
 /// Runs random inputs, among them stalls and repeated results. Returns how often a node was seen dead.

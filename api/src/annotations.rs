@@ -12,6 +12,8 @@ pub const ALLOW_SHARED_IP: &str = "metallb.io/allow-shared-ip";
 pub const KEEP_UDP_FLOWS: &str = "ferrolb.io/keep-udp-flows";
 /// Written by the controller: the pool that the addresses came from.
 pub const ALLOCATED_FROM_POOL: &str = "metallb.io/ip-allocated-from-pool";
+/// Written by the controller: the addresses that the Service had before, and may get back.
+pub const PREVIOUS_IPS: &str = "ferrolb.io/previous-ips";
 
 /// Prefix of the deprecated annotations, which still apply where the new one is absent.
 pub const LEGACY_PREFIX: &str = "metallb.universe.tf/";
@@ -21,8 +23,9 @@ const PREFIX: &str = "metallb.io/";
 /// Names of load balancers that read these annotations, including common misspellings.
 const PRODUCTS: [&str; 4] = ["metallb", "metalb", "metal-lb", "ferrolb"];
 
-/// All annotations that exist. The last one is the controller's.
-const ALL: [&str; 5] = [ADDRESS_POOL, LOAD_BALANCER_IPS, ALLOW_SHARED_IP, KEEP_UDP_FLOWS, ALLOCATED_FROM_POOL];
+/// All annotations that exist. The last two are the controller's.
+const ALL: [&str; 6] =
+    [ADDRESS_POOL, LOAD_BALANCER_IPS, ALLOW_SHARED_IP, KEEP_UDP_FLOWS, ALLOCATED_FROM_POOL, PREVIOUS_IPS];
 
 /// Annotations by which users request something from other load balancers, each with the one that does so here. Those that
 /// the products write only to report, such as `kube-vip.io/vipHost` and `purelb.io/allocated-from`, request nothing.

@@ -46,6 +46,8 @@ named_enum! {
         AllocationFailed = "AllocationFailed",
         /// A Service that prefers both families cannot get its second address.
         AdditionalAssignFailed = "AdditionalAssignFailed",
+        /// No pool has the address of a Service any more, which keeps it for a grace period.
+        AddressNotInPool = "AddressNotInPool",
         /// The addresses or the pool that a Service asks for are invalid.
         LoadBalancerFailed = "LoadBalancerFailed",
         /// The addresses in a Service's status form no IP family.

@@ -3,16 +3,17 @@
 
 # --- Addresses and routes ----------------------------------------------------------------------------------------------
 # Define pools, advertisements and peers here, as custom resources (metallb.io), or in both places.
+# An upgrade fails if it omits a list that Services depend on. To remove such a list, set it to [].
 
 # Each entry has a name, optional labels, and the fields of the custom resource's spec.
-ipAddressPools: []
+ipAddressPools: null
 # - name: default
 #   addresses: [192.0.2.10-192.0.2.99]
-l2Advertisements: []
+l2Advertisements: null
 # - name: default
 #   ipAddressPools: [default]
-bgpAdvertisements: []
-bgpPeers: []
+bgpAdvertisements: null
+bgpPeers: null
 communities: []
 bfdProfiles: []
 # Additional BGP settings: BGPAdvertisementOptions and BGPPeerOptions (ferrolb.io).
@@ -20,7 +21,7 @@ bgpAdvertisementOptions: []
 bgpPeerOptions: []
 
 # Configuration in the legacy format of MetalLB before 0.13.
-configInline: {}
+configInline: null
 # address-pools:
 #   - name: default
 #     protocol: layer2
@@ -81,7 +82,7 @@ nameOverride: ""
 fullnameOverride: ""
 
 # Serve only Services of this class. If empty, ferrolb serves Services without a class.
-loadBalancerClass: ""
+loadBalancerClass: null
 
 rbac:
   create: true

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::api_server::block_on;
 use crate::connections;
 use crate::external_ips;
-use crate::output::{Failure, Printer, printable, table};
+use crate::output::{Failure, Printer, table};
 use crate::pending::PendingReasons;
 use crate::speakers::{Answers, Invocation, SpeakerArgs, Speakers, find};
 
@@ -67,7 +67,7 @@ fn add_pending_reason(speakers: Speakers<'_>, answers: &mut Answers) {
         let Ok(mut status) = ServiceStatus::deserialize(&*answer) else { continue };
         if status.explanation.summary.starts_with(Explanation::PENDING) {
             let reason = reasons.get_or_insert_with(|| PendingReasons::read(speakers)).of(&status.explanation.service);
-            status.explanation.summary = format!("{}: {}", Explanation::PENDING, printable(&reason));
+            status.explanation.summary = format!("{}: {reason}", Explanation::PENDING);
             *answer = json!(status);
         }
     }

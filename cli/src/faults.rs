@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ferrolb_speaker::admin::{ConfigurationProblem, Fault, FaultCode, Status};
 use serde::Serialize;
 
-use crate::output::{Printer, printable, table};
+use crate::output::{Printer, table};
 use crate::speakers::{Answer, Answers};
 
 /// Maximum number of rows for one kind of fault, so that ten thousand Services do not hide the other faults.
@@ -177,7 +177,7 @@ fn by_code(head: &str, faults: &[ClusterFault], mark: impl Fn(&str) -> String) -
         let Some(first) = of_code.first() else { continue };
         let code = mark(&first.fault.code.to_string());
         for ClusterFault { fault, nodes } in of_code.iter().take(MAX_ROWS) {
-            rows.push(vec![code.clone(), printable(&fault.object), printable(&fault.message) + &seen_on(nodes)]);
+            rows.push(vec![code.clone(), fault.object.clone(), fault.message.clone() + &seen_on(nodes)]);
         }
         if of_code.len() > MAX_ROWS {
             rows.push(vec![code, format!("{} more", of_code.len() - MAX_ROWS), "--output json lists all".to_owned()]);

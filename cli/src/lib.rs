@@ -49,5 +49,5 @@ pub mod wait;
 pub mod web;
 
 pub use api_server::ApiServerArgs;
-pub use output::{Failure, Format, Output, OutputParser, Printer};
+pub use output::{Failure, Format, Output, OutputParser, Printer, remark};
 pub use speakers::{Invocation, SpeakerArgs, Speakers};

@@ -1,7 +1,6 @@
 //! `ferrolb`, also installable as `kubectl-ferrolb`.
 
 use std::ffi::OsStr;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,7 +11,7 @@ use ferrolb_cli::bgp::BgpCommand;
 use ferrolb_cli::{
     ApiServerArgs, Failure, Format, Invocation, Output, OutputParser, Printer, SpeakerArgs, Speakers, bgp, bundle,
     completions, control_plane, convert, examples, explain, layer2, members, metrics, migrate, moves, offline, plan,
-    pools, relay, remove_routes, replay, routes, status, wait, web,
+    pools, relay, remark, remove_routes, replay, routes, status, wait, web,
 };
 use ferrolb_speaker::admin::DEFAULT_PATH;
 use ferrolb_speaker::plan::{Compat, Options};
@@ -192,8 +191,7 @@ fn main() -> ExitCode {
     match run(name) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // If stderr is closed, the message cannot be reported anywhere.
-            drop(writeln!(std::io::stderr().lock(), "ferrolb: {failure}"));
+            remark(format_args!("ferrolb: {failure}"));
             ExitCode::from(failure.code())
         }
     }

@@ -6,7 +6,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::earlier_moves;
-use crate::output::{Failure, Printer, list_cell, printable, remark, table};
+use crate::output::{Failure, Printer, list_cell, remark, table};
 use crate::speakers::{Answers, ExecError, Speakers};
 
 /// The meaning of a gap.
@@ -76,9 +76,9 @@ fn view(answers: &Answers<Vec<Move>>) -> String {
         rows.push(vec![
             format!("{:.3}", moved.first_frame),
             moved.address.to_string(),
-            printable(&list_cell(&moved.services)),
-            printable(&moved.from),
-            printable(&moved.to),
+            list_cell(&moved.services),
+            moved.from.clone(),
+            moved.to.clone(),
             moved.cause.name().to_owned(),
             gap(moved),
         ]);

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use ferrolb_api::annotations;
-use ferrolb_config::{Class, Config, Kind, ObjectRef, Problem, parse, unmatched_nodes};
+use ferrolb_api::labels::ANNOUNCED_BY;
+use ferrolb_config::{Class, Config, Kind, ObjectRef, Problem, Resources, parse, unmatched_nodes};
+use ferrolb_controller::Assignments;
 use ferrolb_source::directory::{self, Manifests};
 use ferrolb_source::{Cluster, SourceError};
 use ferrolb_speaker::plan::Compat;
@@ -90,7 +93,7 @@ fn refuse_or_warn(mut problems: Vec<Problem>) -> Result<(), Failure> {
 /// # Errors
 /// [`Failure::Refused`] if there are problems, after they are printed.
 pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, printer: Printer) -> Result<(), Failure> {
-    let Manifests { cluster, used, values } = load(path, namespace, compat)?;
+    let Manifests { cluster, used, values, unread } = load(path, namespace, compat)?;
     let (config, mut problems) = problems_in_force(&cluster);
     let of_calico = used.iter().filter(|object| is_calico(object)).count();
     if of_calico > 0 && !cluster.resources.calico {
@@ -107,7 +110,19 @@ pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, pr
             crate::values::problems(object, values).into_iter().filter(|problem| !reported.contains(&section(problem))),
         );
     }
+    problems.extend(unread);
+    for problem in problems.iter_mut().filter(|problem| is_absent_secret(problem, &cluster)) {
+        problem.class = Class::WithoutEffect;
+        "the Secret is not among the files, so it was not checked".clone_into(&mut problem.message);
+    }
+
     warn_of_annotations(&cluster);
+    // Without any pool, the files are evidently a part of the whole.
+    if !config.pools.is_empty() && problems.iter().all(|problem| problem.class == Class::WithoutEffect) {
+        let class = values.iter().find_map(|(_, values)| values.get("loadBalancerClass")?.as_str());
+        warn_of_requests(&cluster, &config, class.filter(|class| !class.is_empty()));
+        warn_of_unadvertised_pools(&config);
+    }
     let only_values = used.iter().all(|object| &*object.kind == "Values");
     if only_values && problems.is_empty() && config == Config::default() {
         remark(format_args!("warning: the values have no pools, advertisements or peers"));
@@ -123,6 +138,41 @@ pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, pr
         Err(_) => String::new(),
     })?;
     result
+}
+
+/// Whether a problem is only that a password's Secret is kept elsewhere.
+fn is_absent_secret(Problem { class, field, value, .. }: &Problem, cluster: &Cluster) -> bool {
+    let Resources { secrets, calico_secrets, .. } = &*cluster.resources;
+    let is_present = secrets.contains_key(value) || calico_secrets.0.keys().any(|(_, name)| name == value);
+    *class == Class::MissingReference
+        && (field.contains("passwordSecret") || field.contains("secretKeyRef"))
+        && !is_present
+}
+
+/// Warns of Services that the controller could not serve.
+fn warn_of_requests(cluster: &Cluster, config: &Config, class: Option<&str>) {
+    let assignments = Assignments::dry_run(class, cluster, &Arc::new(config.clone()));
+    for key in cluster.services.keys() {
+        if let Some(failure) = assignments.failure(key) {
+            let prefix = format!("Failed to allocate IP for \"{key}\": ");
+            remark(format_args!("warning: Service {key} cannot be served: {}", failure.trim_start_matches(&prefix)));
+        }
+    }
+}
+
+fn warn_of_unadvertised_pools(config: &Config) {
+    let over_l2 = config.l2_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
+    let over_bgp = config.bgp_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
+    let advertised: BTreeSet<&String> = over_l2.chain(over_bgp).collect();
+
+    // Calico's BGPConfiguration advertises addresses by itself.
+    for (name, pool) in config.pools.iter().filter(|_| config.calico.is_none()) {
+        if !advertised.contains(name) && !pool.labels.contains_key(ANNOUNCED_BY) {
+            remark(format_args!(
+                "warning: pool {name} is not advertised; select it in an L2Advertisement or a BGPAdvertisement"
+            ));
+        }
+    }
 }
 
 /// Warns of annotations that request nothing: misspelt ones, those of other load balancers, and those that are written as labels.

@@ -11,6 +11,11 @@ use ferrolb_config::Problem;
 use serde::Serialize;
 use serde_json::Value;
 
+/// Marks for colours in a text, with their escape sequences: green, red, and the end of either. The marks are Unicode's noncharacters,
+/// so that every control character of a text can be escaped.
+const COLOURS: [(char, &str); 3] =
+    [('\u{fdd0}', "\u{1b}[1;32m"), ('\u{fdd1}', "\u{1b}[1;31m"), ('\u{fdd2}', "\u{1b}[0m")];
+
 /// Format of printed data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum Format {
@@ -125,7 +130,7 @@ impl Printer {
     /// Stdout is closed.
     pub fn print<T: Serialize>(self, data: &T, table: impl FnOnce(Self) -> String) -> Result<(), Failure> {
         let text = match self.format {
-            Format::Table => table(self),
+            Format::Table => self.render(&table(self)),
             Format::Json => serde_json::to_string_pretty(data).map_err(|e| Failure::Failed(e.to_string()))? + "\n",
             Format::Yaml => serde_yaml::to_string(data).map_err(|e| Failure::Failed(e.to_string()))?,
         };
@@ -151,23 +156,38 @@ impl Printer {
 
     /// `text` in bold green (`good`) or red; plain without colours.
     pub fn mark(self, good: bool, text: &str) -> String {
-        if self.colours { format!("\u{1b}[1;{}m{text}\u{1b}[0m", if good { 32 } else { 31 }) } else { text.to_owned() }
+        let [(green, _), (red, _), (end, _)] = COLOURS;
+        let text = printable(text);
+        if self.colours { format!("{}{text}{end}", if good { green } else { red }) } else { text }
+    }
+
+    /// A text as it is printed: with colours, and without any other control character than line breaks.
+    fn render(self, text: &str) -> String {
+        let mut text = printable_lines(text);
+        for (mark, sequence) in COLOURS.into_iter().filter(|_| self.colours) {
+            text = text.replace(mark, sequence);
+        }
+        text
     }
 }
 
 /// Prints a message on stderr. The exit code does not depend on it.
-pub(crate) fn remark(text: fmt::Arguments<'_>) {
+pub fn remark(text: fmt::Arguments<'_>) {
     // If stderr is closed, the message cannot be reported anywhere.
-    drop(writeln!(io::stderr().lock(), "{text}"));
+    drop(writeln!(io::stderr().lock(), "{}", printable_lines(&text.to_string())));
 }
 
 /// A text with its control characters escaped: users of any namespace can write events, and they must not steer a terminal.
-pub(crate) fn printable(text: &str) -> String {
+fn printable(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.chars() {
         if c.is_control() { escaped.extend(c.escape_default()) } else { escaped.push(c) }
     }
     escaped
+}
+
+fn printable_lines(text: &str) -> String {
+    text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
 /// A cell with a list; `-` if it is empty.
@@ -186,7 +206,7 @@ pub(crate) fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let line = |cells: Vec<&str>| {
         let mut line = String::new();
         for (cell, width) in cells.iter().zip(&widths) {
-            line.push_str(cell);
+            line.push_str(&printable(cell));
             line.push_str(&" ".repeat(width + 3 - width_of(cell).min(*width)));
         }
         line.trim_end().to_owned() + "\n"
@@ -195,17 +215,20 @@ pub(crate) fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     rows.iter().fold(heading, |text, row| text + &line(row.iter().map(String::as_str).collect()))
 }
 
-/// Width of a text on the screen, without its escape sequences for colours.
+/// Width of a cell on the screen.
 fn width_of(text: &str) -> usize {
-    let mut width = 0;
-    let mut escape = false;
-    for c in text.chars() {
-        match (escape, c) {
-            (false, '\u{1b}') => escape = true,
-            (true, 'm') => escape = false,
-            (true, _) => {}
-            (false, _) => width += 1,
-        }
+    printable(text).chars().filter(|c| COLOURS.iter().all(|(mark, _)| mark != c)).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped_once_and_colours_survive() {
+        let printer = Printer { format: Format::Table, colours: true };
+        let rows = [vec![printer.mark(true, "\u{1b}[2J\n"), "x".to_owned()]];
+        let text = printer.render(&(table(&["A", "B"], &rows) + "\r\u{9b}\n"));
+        assert_eq!(text, "A             B\n\u{1b}[1;32m\\u{1b}[2J\\n\u{1b}[0m   x\n\\r\\u{9b}\n");
     }
-    width
 }

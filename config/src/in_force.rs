@@ -161,6 +161,34 @@ impl InForce {
 // === impl Config ===
 
 impl Config {
+    /// This configuration with the addresses and pools that a `candidate` adds, and with their advertisements. Its pools may overlap.
+    #[must_use]
+    pub fn with_new_addresses(&self, candidate: &Self) -> Self {
+        let mut config = self.clone();
+        for (name, new) in &candidate.pools {
+            if let Some(pool) = config.pools.get_mut(name) {
+                pool.ranges.retain(|range| !new.ranges.contains(range));
+                pool.ranges.extend(&new.ranges);
+            } else {
+                config.pools.insert(name.clone(), new.clone());
+            }
+        }
+
+        for mut advertisement in candidate.l2_advertisements.iter().cloned() {
+            advertisement.pools.retain(|pool| !self.pools.contains_key(pool));
+            if !advertisement.pools.is_empty() {
+                config.l2_advertisements.push(advertisement);
+            }
+        }
+        for mut advertisement in candidate.bgp_advertisements.iter().cloned() {
+            advertisement.pools.retain(|pool| !self.pools.contains_key(pool));
+            if !advertisement.pools.is_empty() {
+                config.bgp_advertisements.push(advertisement);
+            }
+        }
+        config
+    }
+
     /// The problems of the values that are still in force although `resources` lack them.
     fn forgotten_values(&self, resources: &Resources) -> Vec<Problem> {
         let mut problems = Vec::new();

@@ -26,7 +26,7 @@ const ALLOWED: [(&str, &[&str]); 17] = [
     ("netfilter", &[]),
     ("table", &[]),
     ("daemon", &["text"]),
-    ("cli", &["text", "api", "config", "source", "daemon", "speaker", "bgp", "fib"]),
+    ("cli", &["text", "api", "config", "source", "daemon", "controller", "speaker", "bgp", "fib"]),
     ("lab", &["text", "api", "config"]),
     (
         "integration",

@@ -1,6 +1,6 @@
 //! Components that read the cluster, and the part of it that each uses.
 
-use ferrolb_api::annotations::{self, ALLOW_SHARED_IP, KEEP_UDP_FLOWS};
+use ferrolb_api::annotations::{self, ADDRESS_POOL, ALLOW_SHARED_IP, KEEP_UDP_FLOWS, LOAD_BALANCER_IPS};
 use ferrolb_config::{Kind, KindInfo, Scope};
 
 use crate::object::{PortNames, Service, Version};
@@ -62,13 +62,16 @@ impl Component {
             return service;
         }
         let used = |key| Some((key, annotations::get(&service.annotations, key)?));
-        let annotations = [ALLOW_SHARED_IP, KEEP_UDP_FLOWS].into_iter().filter_map(used).collect();
+        let annotations =
+            [ADDRESS_POOL, ALLOW_SHARED_IP, KEEP_UDP_FLOWS, LOAD_BALANCER_IPS].into_iter().filter_map(used).collect();
 
         let Service {
             version,
             labels,
             load_balancer,
             class,
+            requested_ip,
+            cluster_families,
             traffic_policy,
             ports,
             port_names,
@@ -84,6 +87,8 @@ impl Component {
             annotations,
             load_balancer,
             class,
+            requested_ip,
+            cluster_families,
             traffic_policy,
             ports,
             port_names,

@@ -17,6 +17,11 @@ pub enum Family {
 }
 
 impl Family {
+    /// The first address of this family.
+    pub fn among(self, ips: &[IpAddr]) -> Option<IpAddr> {
+        ips.iter().copied().find(|ip| Self::of(*ip) == self)
+    }
+
     /// The family of an address.
     pub fn of(ip: IpAddr) -> Self {
         if ip.is_ipv4() { Self::V4 } else { Self::V6 }
@@ -60,12 +65,6 @@ impl Families {
     /// Both families, this one first.
     pub const fn both(first: Family) -> Self {
         Self { kept: [first, first.other(), first], count: 2 }
-    }
-
-    /// Whether both have the same families, in any order.
-    pub fn same_as(self, other: Self) -> bool {
-        let number = |families: &Self, of| families.iter().filter(|family| **family == of).count();
-        [Family::V4, Family::V6].iter().all(|of| number(&self, *of) == number(&other, *of))
     }
 }
 
@@ -149,14 +148,5 @@ mod tests {
         }
         assert_eq!(*[V4, V6, V6, V4].into_iter().collect::<Families>(), [V4, V6, V6]);
         assert_eq!((&*Families::only(V6), &*Families::both(V6)), (&[V6][..], &[V6, V4][..]));
-    }
-
-    #[test]
-    fn order_does_not_matter_where_it_is_not_asked_for() {
-        assert!(Families::both(V4).same_as(Families::both(V6)));
-        assert!(Families::default().same_as(Families::default()));
-        assert!(!Families::only(V4).same_as(Families::only(V6)));
-        assert!(!Families::only(V4).same_as(Families::both(V4)));
-        assert!(![V4, V4].into_iter().collect::<Families>().same_as(Families::both(V4)));
     }
 }

@@ -32,6 +32,8 @@ mod node_network;
 mod object;
 pub mod permission;
 mod refresh;
+mod request;
+mod service_status;
 mod source;
 mod status_objects;
 mod writer;
@@ -51,6 +53,8 @@ pub use object::{
     Addresses, Age, ClusterIps, Node, ObjectKey, Port, PortNames, Service, TrafficPolicy, Version, ingress,
 };
 pub use refresh::Refresh;
+pub use request::RequestError;
+pub use service_status::ServiceStatus;
 pub use source::Source;
 pub use status_objects::Protocol;
 pub use writer::Writer;

@@ -1,6 +1,5 @@
 //! Writer of status and events, to an API server or a directory.
 
-use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +17,7 @@ use crate::event::{Event, WriteError};
 use crate::kubernetes::writer::{EventQueue, KubernetesWriter};
 use crate::node_network::{NetworkCondition, NodeNetwork};
 use crate::object::{ObjectKey, Version};
+use crate::service_status::ServiceStatus;
 use crate::status_objects::{Protocol, ServiceAnnouncement};
 
 /// Writer of status and events; cheap to clone.
@@ -72,7 +72,7 @@ impl Writer {
         }
     }
 
-    /// Writes a Service's addresses (none: they are removed) and their pool, if the Service is still at `version`.
+    /// Writes a Service's addresses (none: they are removed) and annotations, if the Service is still at `version`.
     ///
     /// # Errors
     /// The write failed; the previous status is unchanged.
@@ -80,13 +80,12 @@ impl Writer {
         &self,
         key: &ObjectKey,
         version: &Version,
-        ingress: &[IpAddr],
-        pool: Option<&str>,
+        status: &ServiceStatus,
     ) -> Result<(), WriteError> {
         match &self.0 {
             Backend::Nowhere => Ok(()),
-            Backend::Directory(directory) => directory.write_service(key, ingress, pool),
-            Backend::Kubernetes(api, _) => api.write_service(key, version, ingress, pool).await,
+            Backend::Directory(directory) => directory.write_service(key, status),
+            Backend::Kubernetes(api, _) => api.write_service(key, version, status).await,
         }
     }
 

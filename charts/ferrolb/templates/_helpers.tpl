@@ -188,7 +188,7 @@ httpGet:
 {{- end }}
 
 {{/*
-The routeDistribution and returnPath of the installed release, as JSON; nothing is enabled without a cluster. The DaemonSet stands in for a
+The installed release's values that an upgrade must not forget, as JSON; none without a cluster. The DaemonSet stands in for a
 ConfigMap or key that was deleted, which removes nothing from the nodes. The chart 0.2.0 has no annotations there.
 */}}
 {{- define "ferrolb.installedValues" -}}
@@ -208,8 +208,15 @@ ConfigMap or key that was deleted, which removes nothing from the nodes. The cha
 {{- range $key, $value := $values }}
 {{- $_ := mergeOverwrite $value (dig "data" $key "{}" $map | fromYaml) }}
 {{- end }}
+{{- $_ := merge $values (dig "data" "values" "{}" $map | fromYaml) (dict "configInline" (dig "data" "config" "{}" $map | fromYaml)) }}
 {{- end }}
+{{- $_ := set $values "loadBalancerClass" (toJson $speakers.spec | regexFind `--lb-class=[^"]*` | trimPrefix "--lb-class=") }}
 {{- toJson $values }}
+{{- end }}
+
+{{/* The remedy for forgotten values. */}}
+{{- define "ferrolb.repeatValues" -}}
+Pass your values again with --values, or add --reuse-values. `helm get values {{ .Release.Name }} --namespace {{ .Release.Namespace }}` prints them.
 {{- end }}
 
 {{/* Whether this is an upgrade that turns route distribution off, without compat. */}}

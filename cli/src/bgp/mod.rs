@@ -14,7 +14,7 @@ use ferrolb_speaker::plan::WithheldRoute;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::output::{Failure, Printer, printable};
+use crate::output::{Failure, Printer};
 use crate::speakers::{Answers, ExecError, Speakers};
 
 /// Commands about BGP.
@@ -127,7 +127,7 @@ fn withheld_routes(speakers: Speakers<'_>, name: &str, printer: Printer) -> Resu
         }
 
         text.extend(answers.table(&["NETWORK", "SERVICE", "WHY NOT"], answers.rows(Vec::as_slice), |route| {
-            vec![route.prefix.to_string(), printable(&or_dash(route.service.clone())), route.reason.clone()]
+            vec![route.prefix.to_string(), or_dash(route.service.clone()), route.reason.clone()]
         }));
         if text.is_empty() { "No route is withheld from this peer.\n".to_owned() } else { text }
     })

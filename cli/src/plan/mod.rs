@@ -39,7 +39,10 @@ pub struct PlanArgs<'a> {
 /// The manifests or the file with routes cannot be read or are invalid, or the node is unknown.
 pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: Printer) -> Result<(), Failure> {
     let PlanArgs { node, members, options, compat, routes } = args;
-    let Manifests { cluster, used, .. } = load(path, namespace, compat)?;
+    let Manifests { cluster, used, unread, .. } = load(path, namespace, compat)?;
+    for problem in unread {
+        remark(format_args!("left out: {problem}"));
+    }
     let of_calico = used.iter().filter(|object| is_calico(object)).count();
     if of_calico > 0 && !cluster.resources.calico {
         remark(format_args!("left out: {of_calico} resources of Calico: they apply only with {CALICO_IN_FORCE}"));

@@ -152,7 +152,7 @@ fn a_field_without_effect_is_only_a_warning() {
     let output = ferrolb(&["validate", "--output", "json"], folder.path());
     assert_eq!((output.status.code(), json_of(&output)), (Some(0), json!([])));
     let stderr = stderr_of(&output);
-    assert!(stderr.starts_with("warning: IPAddressPool ") && stderr.contains("= 203.0.113.1/24: means "), "{stderr}");
+    assert!(stderr.contains("warning: IPAddressPool ") && stderr.contains("= 203.0.113.1/24: means "), "{stderr}");
 }
 
 #[test]

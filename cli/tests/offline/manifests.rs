@@ -56,7 +56,13 @@ fn what_is_wrong_is_refused_with_object_and_field() {
                 && problem["field"] == field
                 && problem["message"].as_str().is_some_and(|message| !message.is_empty())
         });
-        if code != Some(2) || !names_it {
+        // A repository need not have its Secrets.
+        let is_right = if file.ends_with("missing/bgppeer-secret.yaml") {
+            code == Some(0) && stderr.contains(field)
+        } else {
+            code == Some(2) && names_it
+        };
+        if !is_right {
             failures.push(format!("{}: exit {code:?}, {problems:#}\n{stderr}", file.display()));
         }
     }
@@ -80,7 +86,10 @@ fn what_is_right_is_accepted_in_silence() {
     let files = collection("good");
     assert!(files.len() >= 20, "{}", files.len());
     for file in files {
-        assert_eq!(validate(&file), (Some(0), json!([]), String::new()), "{}", file.display());
+        let (code, problems, stderr) = validate(&file);
+        // Many of the files are a pool alone.
+        let warning = stderr.lines().find(|line| !line.contains("is not advertised"));
+        assert_eq!((code, problems, warning), (Some(0), json!([]), None), "{}", file.display());
         let plan = ferrolb(&["plan", "--node", "a", "--members", "a", "--output", "json"], &file);
         assert_eq!(plan.status.code(), Some(0), "{}", file.display());
     }

@@ -152,3 +152,80 @@ fn a_conversion_says_that_route_distribution_stays_in_the_values() {
         assert!(output.status.success() && stderr.contains("left out: routeDistribution"), "{stderr}");
     }
 }
+
+/// Validates files beside a valid configuration, and checks the exit code and a part of the output.
+fn validates(files: &[(&str, &str)], code: i32, expected: &str) {
+    let output = ferrolb(&["validate"], folder(&[files, &[("pools.yaml", VALUES)]].concat()).path());
+    let printed = stdout_of(&output) + &stderr_of(&output);
+    assert!(output.status.code() == Some(code) && printed.contains(expected), "{files:?}: {printed}");
+}
+
+#[test]
+fn the_values_of_a_release_are_read_or_it_is_not_valid() {
+    let object = |kind: &str, spec: &str| {
+        format!("{{apiVersion: x/v1, kind: {kind}, metadata: {{name: lb}}, spec: {{{spec}}}}}")
+    };
+    let argo = |helm: &str| {
+        object("Application", &format!("sources: [{{path: pools}}, {{chart: ferrolb, helm: {{{helm}}}}}]"))
+    };
+    for text in [
+        argo("valuesObject: VALUES"),
+        argo("values: 'VALUES'"),
+        argo("parameters: [{name: speaker.checks, value: MODE}, {name: controller.replicas, value: '3'}]"),
+        object("Application", "source: {repoURL: 'oci://example/ferrolb', path: ., helm: {valuesObject: VALUES}}"),
+        object("ApplicationSet", "template: {spec: {source: {path: charts/ferrolb/, helm: {valuesObject: VALUES}}}}"),
+        object("HelmRelease", "chartRef: {name: ferrolb-chart}, values: VALUES"),
+        object("HelmChart", "chart: 'https://example/ferrolb-0.5.0.tgz', valuesContent: 'VALUES'"),
+        "{apiVersion: x/v1, kind: Kustomization, helmCharts: [{name: ferrolb, valuesInline: VALUES}]}".to_owned(),
+        "ferrolb: VALUES".to_owned(),
+    ] {
+        let text = text.replace("VALUES", "{speaker: {checks: MODE}}");
+        validates(&[("a.yaml", &text.replace("MODE", "report"))], 0, "0 nodes\n");
+        validates(&[("a.yaml", &text.replace("MODE", "reprot"))], 2, "speaker.checks");
+    }
+
+    for (text, code, expected) in [
+        (argo("valueFiles: [$values/pools.yaml]"), 0, "0 nodes\n"),
+        (argo("valueFiles: [$values/elsewhere/pools.yaml]"), 2, "were not read"),
+        (argo("parameters: [{name: 'bgpPeers[0].name', value: tor}]"), 2, "were not read"),
+        (argo("values: '{'"), 2, "values"),
+        (
+            object("HelmRelease", "chartRef: {name: ferrolb}, valuesFrom: [{kind: Secret, name: lb}]"),
+            2,
+            "were not read",
+        ),
+        (argo("valuesObject: {pools: []}").replace("ferrolb", "ferrolb-config"), 0, "1 left out"),
+        ("{speaker: {}, replicas: 2}".to_owned(), 2, "replicas"),
+        ("ipAdressPools: []".to_owned(), 2, "ipAdressPools"),
+    ] {
+        validates(&[("a.yaml", &text)], code, expected);
+    }
+}
+
+#[test]
+fn the_secret_of_a_password_is_checked_only_if_it_can_be_read() {
+    let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: bgp}\ntype: Opaque\n";
+    for values in [
+        "bgpPeers: [{name: tor, myASN: 1, peerASN: 2, peerAddress: 192.0.2.1, passwordSecret: {name: bgp}}]",
+        "routeDistribution: {enabled: true, passwordSecret: bgp}",
+    ] {
+        validates(&[("a.yaml", values)], 0, "was not checked");
+        validates(&[("a.yaml", values), ("b.yaml", &format!("{secret}sops: {{}}"))], 0, "was not checked");
+        validates(&[("a.yaml", values), ("b.yaml", secret)], 2, "Opaque");
+    }
+}
+
+#[test]
+fn requests_that_no_pool_serves_and_pools_that_nothing_advertises_are_named() {
+    for (request, reason) in
+        [("loadBalancerIPs: 192.0.2.1", "[\"192.0.2.1\"] is not"), ("address-pool: x", "unknown pool")]
+    {
+        let cluster = CLUSTER.replace("{name: web, ", &format!("{{name: web, annotations: {{metallb.io/{request}}}, "));
+        validates(&[("a.yaml", &cluster)], 0, &format!("Service default/web cannot be served: {reason}"));
+    }
+    validates(
+        &[("a.yaml", "ipAddressPools: [{name: idle, addresses: [192.0.2.0/24]}]")],
+        0,
+        "pool idle is not advertised",
+    );
+}

@@ -68,6 +68,19 @@ pub fn is_values(document: &Value) -> bool {
     has_configuration(document) || (!map.is_empty() && map.keys().all(|key| VALUES_KEYS.contains(&key.as_str())))
 }
 
+/// The values for ferrolb within those of a chart that depends on it.
+pub fn of_dependency(values: &Value) -> Option<&Value> {
+    values.get("ferrolb").filter(|own| own.is_object())
+}
+
+/// The values in a mapping that is evidently for ferrolb's chart, although it has keys that the chart does not know.
+pub fn meant_as_values(document: &Value) -> Option<&Value> {
+    let own = ["speaker", "nodeFailure", crate::return_path::KEY, route_distribution_spec::KEY];
+    let is_own =
+        |key: &String| own.into_iter().chain(Kind::in_values().map(|(list, _)| list)).any(|own| resembles(key, own));
+    if document.as_object()?.keys().any(is_own) { Some(document) } else { of_dependency(document) }
+}
+
 /// Whether a mapping has a key of Helm values under which there is configuration.
 pub fn has_configuration(values: &Value) -> bool {
     let is_certain = |key: &String| key == "configInline" || Kind::in_values().any(|(list, _)| list == key.as_str());

@@ -13,9 +13,9 @@ pub(super) const NAMED: usize = 5;
 /// Reason why an address cannot be assigned. The allocator is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Error)]
 pub enum AssignError {
-    /// No pool holds all of the addresses.
-    #[error("[{}] is not allowed in config", quoted(.0))]
-    NotInConfig(Vec<IpAddr>),
+    /// No pool has the address.
+    #[error("[\"{0}\"] is not allowed in config")]
+    NotInConfig(IpAddr),
     /// The pool's `serviceAllocation` does not admit the Service.
     #[error("pool {0} not compatible for ip assignment")]
     NotAdmitted(String),
@@ -66,10 +66,6 @@ pub enum AssignError {
     /// No pool has this name.
     #[error("unknown pool {0:?}")]
     UnknownPool(String),
-}
-
-fn quoted(ips: &[IpAddr]) -> String {
-    ips.iter().map(|ip| format!("\"{ip}\"")).collect::<Vec<_>>().join(" ")
 }
 
 /// Joins the first [`NAMED`] of `names` with `separator`, and appends the number of the rest plus `unseen`.

@@ -8,6 +8,7 @@ mod external;
 mod families;
 mod free;
 mod pool;
+mod previous;
 mod reason;
 mod reserved;
 mod sharing;
@@ -23,6 +24,7 @@ use ferrolb_config::{Labels, Pool};
 use ferrolb_source::{Addresses, Family, ObjectKey, Port};
 use foldhash::HashMap;
 use ipnet::IpNet;
+use smallvec::SmallVec;
 
 pub use error::AssignError;
 pub(crate) use error::some_of;
@@ -49,34 +51,13 @@ pub struct Requester<'a> {
     pub ports: &'a [Port],
 }
 
-/// The addresses that a Service holds, and their pool.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assignment {
-    /// IPv4 before IPv6.
-    pub ips: Addresses,
-    /// Name of the pool.
-    pub pool: Arc<str>,
-}
-
-/// Addresses that can be assigned to a Service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Offer {
-    pool: PoolId,
-    ips: Addresses,
-}
-
-// === impl Offer ===
-
-impl Offer {
-    /// The pool of the addresses.
-    pub fn pool(&self) -> PoolId {
-        self.pool
-    }
-
-    /// IPv4 before IPv6.
-    pub fn ips(&self) -> &Addresses {
-        &self.ips
-    }
+/// The free addresses that an offer may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Supply {
+    /// Those that no Service may want back.
+    Unclaimed,
+    /// Also the previous addresses of other Services.
+    All,
 }
 
 /// Index of a pool in one allocator, in order of name.
@@ -112,8 +93,8 @@ impl Count {
 /// The addresses and ports that a Service holds.
 #[derive(Debug)]
 struct Holding {
-    assignment: Assignment,
-    pool: PoolId,
+    /// IPv4 before IPv6.
+    ips: Addresses,
     /// The ports of a Service that shares its address, else none.
     ports: Box<[Port]>,
 }
@@ -131,6 +112,7 @@ pub struct Allocator {
     general: Vec<PoolId>,
     holdings: HashMap<Arc<ObjectKey>, Holding>,
     users: HashMap<IpAddr, Users>,
+    previous: HashMap<Arc<ObjectKey>, Addresses>,
     reserved: Reservations,
     external: ExternalIps,
     unusable: BTreeMap<IpAddr, Unusable>,
@@ -179,9 +161,9 @@ impl Allocator {
         self.pools.binary_search_by(|state| state.name.as_ref().cmp(name)).ok().map(PoolId)
     }
 
-    /// The assignment of a Service.
-    pub fn assignment(&self, key: &ObjectKey) -> Option<&Assignment> {
-        self.holdings.get(key).map(|holding| &holding.assignment)
+    /// The addresses that a Service holds, IPv4 before IPv6.
+    pub fn addresses(&self, key: &ObjectKey) -> &[IpAddr] {
+        self.holdings.get(key).map_or(&[], |holding| &holding.ips)
     }
 
     /// The pool from which `ip` can be allocated, and the position of `ip` in that pool.
@@ -192,75 +174,76 @@ impl Allocator {
         (range.contains(ip) && !is_skipped()).then(|| (*pool, (*index, free::number(ip))))
     }
 
-    /// The one pool that holds all of `ips`.
-    fn pool_of(&self, ips: &[IpAddr]) -> Result<PoolId, AssignError> {
-        let mut pools = ips.iter().map(|ip| self.locate(*ip).map(|(pool, _)| pool));
-        let first = pools.next().flatten();
-        let pool = first.filter(|_| pools.all(|pool| pool == first));
-        pool.ok_or_else(|| AssignError::NotInConfig(ips.to_vec()))
+    /// The pool from which `ip` can be allocated.
+    pub fn pool_of(&self, ip: IpAddr) -> Option<PoolId> {
+        self.locate(ip).map(|(pool, _)| pool)
     }
 
     /// Assigns exactly these addresses and releases all others of the Service. Addresses that the Service already holds are checked again.
     ///
     /// # Errors
     /// The addresses cannot be assigned; the allocator is unchanged.
-    pub fn assign(&mut self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<&Assignment, AssignError> {
-        let offer = self.check(requester, ips)?;
-        self.take(requester, offer)
-    }
-
-    /// Checks whether these addresses can be assigned.
-    ///
-    /// # Errors
-    /// The reason why they cannot.
-    pub fn check(&self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<Offer, AssignError> {
-        let id = self.pool_of(ips)?;
-        self.admit(requester, id)?;
+    pub fn assign(&mut self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<(), AssignError> {
         let mut ips = Addresses::from_slice(ips);
         ips.sort_unstable();
-        ips.dedup();
-        self.check_conflicts(requester, &ips)?;
-        Ok(Offer { pool: id, ips })
-    }
+        for ip in &ips {
+            self.check(requester, *ip)?;
+        }
+        if self.holds_already(requester, &ips) {
+            return Ok(());
+        }
 
-    /// Checks that no other Service holds or reserves these addresses in conflict with the requester.
-    fn check_conflicts(&self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<(), AssignError> {
-        for ip in ips {
-            match self.users.get(ip) {
-                Some(users) => users.admits(requester, *ip)?,
-                None => self.reserved.admits(*ip)?,
-            }
+        self.release(requester.key);
+        for ip in &ips {
+            self.occupy(*ip, requester);
+        }
+        if !ips.is_empty() {
+            self.count_service(&ips, 1);
+            let ports = if requester.sharing.is_some() { requester.ports.into() } else { Box::default() };
+            self.holdings.insert(Arc::clone(requester.key), Holding { ips, ports });
         }
         Ok(())
     }
 
-    /// Assigns the offered addresses and releases all others of the Service.
+    /// Checks that a pool has an address for this Service, and that no other Service is in the way.
     ///
     /// # Errors
-    /// Another Service has taken an offered address meanwhile; the allocator is unchanged.
-    pub fn accept(&mut self, requester: &Requester<'_>, offer: Offer) -> Result<&Assignment, AssignError> {
-        self.check_conflicts(requester, &offer.ips)?;
-        self.take(requester, offer)
+    /// The reason why the Service may not have the address.
+    pub fn check(&self, requester: &Requester<'_>, ip: IpAddr) -> Result<(), AssignError> {
+        self.admit(requester, self.pool_of(ip).ok_or(AssignError::NotInConfig(ip))?)?;
+        match self.users.get(&ip) {
+            Some(users) => users.admits(requester, ip),
+            None => self.reserved.admits(ip),
+        }
     }
 
-    fn take(&mut self, requester: &Requester<'_>, Offer { pool: id, ips }: Offer) -> Result<&Assignment, AssignError> {
-        if !self.holds_already(requester, &ips) {
-            self.release(requester.key);
-            for ip in &ips {
-                self.occupy(*ip, requester);
-            }
-            let Some(state) = self.pools.get_mut(id.0) else { return Err(AssignError::NotInConfig(ips.to_vec())) };
-            state.services += 1;
-            let assignment = Assignment { ips, pool: Arc::clone(&state.name) };
-            let ports = if requester.sharing.is_some() { requester.ports.into() } else { Box::default() };
-            self.holdings.insert(Arc::clone(requester.key), Holding { assignment, pool: id, ports });
+    /// Checks an address that the Service does not hold yet. Other tenants and the network can prevent an assignment, but not end one.
+    ///
+    /// # Errors
+    /// The reason why the Service may not get the address.
+    pub fn check_new(&self, requester: &Requester<'_>, ip: IpAddr) -> Result<(), AssignError> {
+        self.check(requester, ip)?;
+        // An address that another Service already holds counts as usable.
+        if self.holders(ip).is_empty() {
+            self.check_usable([&ip])?;
         }
-        self.assignment(requester.key).ok_or_else(|| AssignError::NotInConfig(Vec::new()))
+        self.external.admits(requester, ip)
+    }
+
+    /// Changes the number of Services in each pool that has one of `ips`.
+    fn count_service(&mut self, ips: &[IpAddr], difference: isize) {
+        let mut pools: SmallVec<[PoolId; 2]> = ips.iter().filter_map(|ip| self.pool_of(*ip)).collect();
+        pools.dedup();
+        for pool in pools {
+            if let Some(state) = self.pools.get_mut(pool.0) {
+                state.services = state.services.saturating_add_signed(difference);
+            }
+        }
     }
 
     fn holds_already(&self, requester: &Requester<'_>, ips: &[IpAddr]) -> bool {
         let ports = if requester.sharing.is_some() { requester.ports } else { &[] };
-        let same = |holding: &Holding| holding.assignment.ips.as_slice() == ips && *holding.ports == *ports;
+        let same = |holding: &Holding| holding.ips.as_slice() == ips && *holding.ports == *ports;
         let shares = |ip: &IpAddr| self.users.get(ip).and_then(Users::sharing) == requester.sharing;
         self.holdings.get(requester.key).is_some_and(same) && ips.iter().all(shares)
     }
@@ -272,15 +255,15 @@ impl Allocator {
         let family = Family::of(ip);
         let users = self.users.entry(ip).or_default();
         let count = state.counts.of_mut(family);
+        count.services += 1;
         if users.is_empty() {
             count.used += 1;
             if is_excluded {
                 count.withheld = count.withheld.saturating_sub(1);
             } else {
-                state.free.take(position);
+                state.take(family, position);
             }
         }
-        count.services += 1;
         users.join(requester);
         if let Some(sharing) = requester.sharing {
             let groups = state.groups.of_mut(family);
@@ -293,11 +276,9 @@ impl Allocator {
 
     /// Releases the addresses of a Service. Returns whether the Service had any; if so, an address is now free or easier to share.
     pub fn release(&mut self, key: &ObjectKey) -> bool {
-        let Some(Holding { assignment, pool, ports }) = self.holdings.remove(key) else { return false };
-        if let Some(state) = self.pools.get_mut(pool.0) {
-            state.services = state.services.saturating_sub(1);
-        }
-        for ip in assignment.ips {
+        let Some(Holding { ips, ports }) = self.holdings.remove(key) else { return false };
+        self.count_service(&ips, -1);
+        for ip in ips {
             self.vacate(ip, key, &ports);
         }
         true
@@ -330,7 +311,7 @@ impl Allocator {
             if is_excluded {
                 count.withheld += 1;
             } else {
-                state.free.give_back(position);
+                state.give_back(family, position);
             }
         }
     }
@@ -339,7 +320,7 @@ impl Allocator {
     fn withhold(&mut self, ip: IpAddr) {
         let Some((id, position)) = self.withheld_position(ip) else { return };
         if let Some(state) = self.pools.get_mut(id.0) {
-            state.free.take(position);
+            state.take(Family::of(ip), position);
             state.counts.of_mut(Family::of(ip)).withheld += 1;
         }
     }
@@ -348,7 +329,7 @@ impl Allocator {
     fn end_withholding(&mut self, ip: IpAddr) {
         let Some((id, position)) = self.withheld_position(ip) else { return };
         if let Some(state) = self.pools.get_mut(id.0) {
-            state.free.give_back(position);
+            state.give_back(Family::of(ip), position);
             let count = state.counts.of_mut(Family::of(ip));
             count.withheld = count.withheld.saturating_sub(1);
         }
@@ -365,24 +346,16 @@ impl Allocator {
         self.locate(ip).filter(|_| is_free)
     }
 
-    /// Offers one address of each of `families` from a pool, ignoring `serviceAllocation`. `None`: a family has no address left.
-    pub fn offer(&self, requester: &Requester<'_>, pool: PoolId, families: &[Family]) -> Option<Offer> {
+    /// The first address of a pool that is free or that the Service may share, ignoring `serviceAllocation`.
+    pub fn offer(&self, requester: &Requester<'_>, pool: PoolId, family: Family, supply: Supply) -> Option<IpAddr> {
         let state = self.pools.get(pool.0)?;
-        let first = |family: &Family| state.free.address(state.first(requester, *family, &self.external)?);
-        let mut ips: Addresses = families.iter().map(first).collect::<Option<_>>()?;
-        ips.sort_unstable();
-        Some(Offer { pool, ips })
+        let last_resort = state.free_previous.of(family).first().copied().filter(|_| supply == Supply::All);
+        state.free.address(state.first(requester, family, &self.external).or(last_resort)?)
     }
 
-    /// Finds an additional address of `family` for a Service. Returns that address, and an offer of both addresses.
-    pub fn addition(&self, requester: &Requester<'_>, family: Family) -> Option<(IpAddr, Offer)> {
-        let Holding { assignment, pool, .. } = self.holdings.get(requester.key)?;
-        let Offer { ips, .. } = self.offer(requester, *pool, &[family])?;
-        let added = *ips.first()?;
-        let mut ips = assignment.ips.clone();
-        ips.push(added);
-        ips.sort_unstable();
-        Some((added, Offer { pool: *pool, ips }))
+    /// Whether a pool serves Services that request nothing.
+    pub fn has_auto_assign(&self, pool: PoolId) -> bool {
+        self.pools.get(pool.0).is_some_and(|state| state.pool.auto_assign)
     }
 
     /// Checks that the `serviceAllocation` of a pool admits this Service.
@@ -403,8 +376,8 @@ impl Allocator {
     }
 
     /// Pools without `serviceAllocation`, by name.
-    pub fn general(&self) -> impl Iterator<Item = PoolId> {
-        self.general.iter().copied()
+    pub fn general(&self) -> &[PoolId] {
+        &self.general
     }
 
     /// The counters of a pool; `None` for a pool that does not exist.
@@ -423,8 +396,8 @@ impl Allocator {
     }
 
     /// The name of a pool.
-    pub fn name(&self, pool: PoolId) -> &str {
-        self.pools.get(pool.0).map_or("", |state| state.name.as_ref())
+    pub fn name(&self, pool: PoolId) -> Arc<str> {
+        self.pools.get(pool.0).map(|state| Arc::clone(&state.name)).unwrap_or_default()
     }
 
     /// The pool that contains an address, whether or not the address can be allocated.
@@ -436,7 +409,8 @@ impl Allocator {
     pub fn pools_overlapping(&self, range: AddressRange) -> impl Iterator<Item = &str> {
         let begin = self.ranges.partition_point(|(other, ..)| other.last() < range.first());
         let after = self.ranges.get(begin..).unwrap_or_default();
-        after.iter().take_while(move |(other, ..)| other.overlaps(&range)).map(|(_, pool, _)| self.name(*pool))
+        let overlapping = after.iter().take_while(move |(other, ..)| other.overlaps(&range));
+        overlapping.filter_map(|(_, pool, _)| Some(&*self.pools.get(pool.0)?.name))
     }
 
     /// `status` of a pool.

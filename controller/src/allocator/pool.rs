@@ -1,5 +1,6 @@
 //! Usage of one pool: free addresses, shareable addresses, and counters.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,7 +24,12 @@ const SEARCH_LIMIT: usize = 64;
 pub(super) struct PoolUsage {
     pub(super) name: Arc<str>,
     pub(super) pool: Pool,
+    /// The free addresses, except for those in `free_previous`.
     pub(super) free: FreeAddresses,
+    /// The free addresses that have a previous holder.
+    pub(super) free_previous: PerFamily<BTreeSet<Position>>,
+    /// Number of Services that had an address before.
+    pub(super) previous_holders: HashMap<Position, usize>,
     pub(super) counts: PerFamily<Count>,
     /// Number of Services that hold an address of the pool.
     pub(super) services: usize,
@@ -44,9 +50,25 @@ impl PoolUsage {
             name: pool.name.as_str().into(),
             pool: pool.clone(),
             free,
+            free_previous: PerFamily::default(),
+            previous_holders: HashMap::default(),
             counts,
             services: 0,
             groups: PerFamily::default(),
+        }
+    }
+
+    pub(super) fn take(&mut self, family: Family, position: Position) {
+        if !self.free_previous.of_mut(family).remove(&position) {
+            self.free.take(position);
+        }
+    }
+
+    pub(super) fn give_back(&mut self, family: Family, position: Position) {
+        if self.previous_holders.contains_key(&position) {
+            self.free_previous.of_mut(family).insert(position);
+        } else {
+            self.free.give_back(position);
         }
     }
 

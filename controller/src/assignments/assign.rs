@@ -1,262 +1,286 @@
-//! Which addresses one Service keeps, gets and loses: MetalLB's decisions in MetalLB's order.
+//! Which addresses one Service keeps, gets and loses. Each family is decided by itself.
+//!
+//! All Services take one step before any takes the next, so that none gets an address to which another has the better right:
+//!
+//! 1. [`keep`](Assigner::keep) the addresses of the status,
+//! 2. [`restore`](Assigner::restore) those that an edit has taken,
+//! 3. [`serve_request`](Assigner::serve_request),
+//! 4. [`finish`](Assigner::finish): choose the missing addresses, and report.
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use ferrolb_api::EventReason;
-use ferrolb_config::Labels;
-use ferrolb_source::{Addresses, EventType, Family, FamilyPolicy, ObjectKey, Service};
+use ferrolb_source::{Addresses, EventType, Family, FamilyPolicy, Service, ServiceStatus};
+use jiff::Timestamp;
+use smallvec::SmallVec;
 
-use super::entry::Loss;
 use super::event::Outcome;
-use super::pick::{AllocationFailure, any, join, list, requested};
-use super::request::{addresses, pool, resolve_pool, sharing_key};
-use crate::allocator::{Allocator, Assignment, Offer, Requester, SharingKey};
+use super::grace::{FormerPool, GRACE_PERIOD, GracePeriods};
+use super::pick::{self, AllocationFailure, list};
+use super::previous::{PreviousAddress, PreviousAddresses};
+use super::request::Request;
+use crate::allocator::{Allocator, AssignError, PoolId, Requester};
 
-/// Service to assign addresses to, with everything but the allocator that the assignment depends on.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Request<'a> {
-    pub(super) key: &'a Arc<ObjectKey>,
+/// One Service, with all that its addresses depend on.
+pub(super) struct Assigner<'a> {
+    pub(super) allocator: &'a mut Allocator,
+    pub(super) grace: &'a mut GracePeriods,
+    pub(super) requester: Requester<'a>,
     pub(super) service: &'a Service,
-    /// Whether the Service is a load balancer of the controller's class.
-    pub(super) is_served: bool,
-    pub(super) namespace_labels: &'a Labels,
-    /// The addresses that the Service holds: those of its status, or those that were just assigned.
-    pub(super) held: &'a [IpAddr],
-    /// The part of `held` that is already in the status while the rest is not yet written; else empty. The Service must not lose
-    /// an address in use because of one that no client knows yet.
-    pub(super) written: &'a [IpAddr],
-    /// Addresses that the Service lost to configuration changes, oldest first.
-    pub(super) losses: &'a [Loss],
-}
-
-/// One run of [`Request::assign`].
-struct Assigner<'a, 'b> {
-    request: &'a Request<'a>,
-    requester: Requester<'a>,
-    allocator: &'a mut Allocator,
-    outcome: &'a mut Outcome<'b>,
-}
-
-// === impl Request ===
-
-impl<'a> Request<'a> {
-    /// Claims addresses that the Service holds or has lost, if it may have them; allocates no new ones. Runs for all Services
-    /// before any allocation, so that no Service gets the address of another.
-    pub(super) fn claim(&self, allocator: &mut Allocator, ips: &[IpAddr]) {
-        if self.is_served && !ips.is_empty() && self.families_fit(ips) {
-            let sharing = sharing_key(self.service);
-            // `assign` meets the same error and reports it.
-            let _refused = allocator.assign(&self.requester(sharing.as_ref()), ips).is_err();
-        }
-    }
-
-    /// Reconciles the assignment of this Service in the allocator.
-    pub(super) fn assign(&self, allocator: &mut Allocator, outcome: &mut Outcome<'_>) {
-        let sharing = sharing_key(self.service);
-        Assigner { request: self, requester: self.requester(sharing.as_ref()), allocator, outcome }.run();
-    }
-
-    fn requester<'b>(&self, sharing: Option<&'b SharingKey>) -> Requester<'b>
-    where
-        'a: 'b,
-    {
-        Requester {
-            key: self.key,
-            labels: &self.service.labels,
-            namespace_labels: self.namespace_labels,
-            sharing,
-            ports: &self.service.ports,
-        }
-    }
-
-    fn prefers_dual_stack(&self) -> bool {
-        self.service.family_policy == FamilyPolicy::PreferDualStack && self.service.cluster_families.len() == 2
-    }
-
-    /// Whether `ips` are of the families that the Service should have.
-    fn families_fit(&self, ips: &[IpAddr]) -> bool {
-        let families = &self.service.cluster_families;
-        let enough = ips.len() == families.len() || self.prefers_dual_stack();
-        families_differ(ips) && enough && ips.iter().all(|ip| families.contains(&Family::of(*ip)))
-    }
-}
-
-/// Whether `ips` are at most one of each family.
-fn families_differ(ips: &[IpAddr]) -> bool {
-    match ips {
-        [] | [_] => true,
-        [first, second] => Family::of(*first) != Family::of(*second),
-        _ => false,
-    }
+    /// The families in which the Service should have an address; none if it is not served.
+    pub(super) families: &'a [Family],
+    pub(super) request: Request,
+    /// The reason why the request is not clear. The Service then keeps its addresses, and gets no others.
+    pub(super) invalid: Option<AllocationFailure>,
+    /// The status so far, written or not.
+    pub(super) status: &'a ServiceStatus,
+    pub(super) previous: PreviousAddresses,
+    pub(super) now: Instant,
+    pub(super) timestamp: Timestamp,
 }
 
 // === impl Assigner ===
 
-impl Assigner<'_, '_> {
-    fn run(mut self) {
-        let service = self.request.service;
-        if !self.request.is_served {
-            return self.release();
-        }
-        if !self.allocator.has_pools() {
-            return self.fail(&AllocationFailure::NoPools);
-        }
-        match &*service.cluster_families {
-            [] => return self.fail(&AllocationFailure::NoClusterIp),
-            [_] if service.family_policy == FamilyPolicy::RequireDualStack => return self.too_few_cluster_ips(),
-            [_] => {}
-            [first, second] if first != second => {}
-            _ => return self.same_family_twice(),
-        }
-        let mut held = self.keep();
-        let pool = pool(service);
-        if let (Some(assignment), Some(name)) = (&held, pool)
-            && resolve_pool(name, self.allocator) != self.allocator.pool(&assignment.pool)
-        {
-            self.release();
-            held = None;
-        }
-        let ips = match addresses(service) {
-            Ok(ips) => ips,
-            Err(error) if held.is_some() => {
-                return self
-                    .outcome
-                    .report(EventType::Warning, EventReason::LoadBalancerFailed, &error, || error.to_string());
+impl Assigner<'_> {
+    /// Claims the addresses of the status that the Service may still have. Returns whether it has released any.
+    pub(super) fn keep(&mut self) -> bool {
+        let mut kept = Addresses::new();
+        let mut previous = self.previous.ips();
+        for &ip in &self.status.ips {
+            let is_first = Family::of(ip).among(&kept).is_none();
+            if is_first && self.wants(ip) && self.allocator.check(&self.requester, ip).is_ok() {
+                kept.push(ip);
+            } else {
+                previous.push(ip);
             }
-            Err(error) => return self.fail(&AllocationFailure::Request(error)),
+        }
+
+        self.allocator.set_previous(self.requester.key, previous);
+        self.allocator.assign(&self.requester, &kept).is_ok() && kept.len() < self.status.ips.len()
+    }
+
+    /// Takes previous addresses back, in their undo period even in place of another address. Returns whether it has taken any.
+    pub(super) fn restore(&mut self) -> bool {
+        let before = Addresses::from_slice(self.addresses());
+        for &family in self.families {
+            let has_other = self.address(family).is_some();
+            // That the other Services have left a shared address undoes nothing.
+            let is_abandoned = |ip| has_other && self.allocator.holders(ip).is_empty();
+            let found = self
+                .previous
+                .undoable(self.timestamp)
+                .find(|it| Family::of(it.ip) == family && !(it.shared && is_abandoned(it.ip)) && self.may_get(it.ip));
+            if let Some(&PreviousAddress { ip, .. }) = found {
+                self.take(ip);
+            }
+        }
+
+        // A Service from a backup has no address either, but still has the annotation of its pool.
+        if self.status.is_empty() && self.addresses().is_empty() {
+            let last = self.families.iter().find_map(|family| family.among(&self.previous.ips()));
+            if let Some(ip) = last.filter(|ip| self.may_get(*ip)) {
+                self.take(ip);
+            }
+        }
+        *before != *self.addresses()
+    }
+
+    /// Takes the requested addresses that are available.
+    pub(super) fn serve_request(&mut self) {
+        for ip in self.request.ips.clone() {
+            if self.may_get(ip) {
+                self.take(ip);
+            }
+        }
+    }
+
+    /// Chooses the addresses that are still missing, reports what has happened, and returns the new status.
+    pub(super) fn finish(&mut self, outcome: &mut Outcome) -> ServiceStatus {
+        let in_grace = self.review_lost(outcome);
+        let chosen = if self.invalid.is_none() { self.complete(&in_grace) } else { Ok(()) };
+        let failure = self.invalid.clone().or(chosen.err());
+
+        let mut ips = Addresses::from_slice(self.addresses());
+        ips.extend(in_grace.iter().copied());
+        ips.sort_unstable();
+        self.report_new(&ips, outcome);
+        self.remember(&ips, failure.is_none());
+
+        match failure {
+            _ if !in_grace.is_empty() => outcome.fail(EventReason::AddressNotInPool, &in_grace, || {
+                let (ips, seconds) = (list(&in_grace), GRACE_PERIOD.as_secs());
+                format!(
+                    "no pool has {ips} any more; unless a pool gets it, the Service loses it in at most {seconds} s"
+                )
+            }),
+            Some(failure) => failure.report(self.allocator, &self.requester, self.invalid.is_some(), outcome),
+            None => {}
+        }
+
+        let mut undoable = self.previous.undoable(self.timestamp);
+        outcome.waiting |= undoable.any(|it| self.wants(it.ip) && !self.allocator.holders(it.ip).is_empty());
+        ServiceStatus { pool: self.pool_names(&ips), ips, previous: self.previous.annotation(), has_more: false }
+    }
+
+    /// Reports the addresses that the Service wants and may not keep. Returns those that are in their grace period.
+    fn review_lost(&mut self, outcome: &mut Outcome) -> Addresses {
+        let held = &self.status.ips;
+        if held.iter().any(|ip| Family::of(*ip).among(held) != Some(*ip)) {
+            outcome.report(EventType::Warning, EventReason::NoLbIpsIpFamily, held, || {
+                format!("the addresses {} are not one of each family; the extra ones are removed", list(held))
+            });
+        }
+
+        let mut in_grace = Addresses::new();
+        for &family in self.families {
+            let Some(ip) = family.among(held) else { continue };
+            if self.address(family).is_some() || !self.wants(ip) {
+                continue;
+            }
+            match self.allocator.check(&self.requester, ip) {
+                // The Services that share the address have changed alike in this pass.
+                Ok(()) => self.take(ip),
+                Err(AssignError::NotInConfig(_)) if self.is_in_grace(ip) => in_grace.push(ip),
+                Err(error) => outcome.report(EventType::Normal, EventReason::ClearAssignment, &error, || {
+                    format!("current IP [\"{ip}\"] not allowed by config, will attempt for new IP assignment: {error}")
+                }),
+            }
+        }
+        in_grace
+    }
+
+    fn is_in_grace(&mut self, ip: IpAddr) -> bool {
+        let Some((_, name)) = self.status.pools().find(|(held, _)| *held == ip) else { return false };
+        let pool = match self.allocator.pool(name) {
+            None => FormerPool::Deleted,
+            Some(_) if self.replacement(Family::of(ip)).is_some() => FormerPool::HasReplacement,
+            Some(_) => FormerPool::LacksReplacement,
         };
-        // Both are sorted, so they are compared as sets.
-        if held.as_ref().is_some_and(|held| !ips.is_empty() && ips != held.ips) {
-            self.release();
-            held = None;
-        }
-        if held.is_none() {
-            held = self.restore(&ips, pool);
-        }
-        match held {
-            Some(held) if held.ips.len() == 1 && ips.is_empty() && self.request.prefers_dual_stack() => self.add(&held),
-            Some(_) => {}
-            None => self.allocate(&ips, pool),
-        }
+        self.grace.lasts(ip, name, pool, self.now)
     }
 
-    fn too_few_cluster_ips(&mut self) {
-        self.release();
-        self.outcome.report(EventType::Warning, EventReason::NotEnoughClusterIps, (), || {
-            "RequireDualStack needs two cluster IPs, one of each family".to_owned()
-        });
-        self.outcome.waiting = true;
+    /// Chooses an address for each family that has none.
+    fn complete(&mut self, in_grace: &[IpAddr]) -> Result<(), AllocationFailure> {
+        if self.families.is_empty() {
+            return Ok(());
+        }
+
+        let is_required = self.service.family_policy == FamilyPolicy::RequireDualStack;
+        let mut families: SmallVec<[Family; 2]> = self.families.into();
+        if !is_required && !self.request.ips.is_empty() {
+            // A Service that names its addresses is not exposed in another family.
+            families.retain(|family| family.among(&self.status.ips).is_some());
+        }
+
+        // Families that had an address come first: they determine the pool of the other.
+        families.sort_by_key(|family| family.among(&self.status.ips).is_none());
+        for &family in families.iter().filter(|family| family.among(in_grace).is_none()) {
+            if self.address(family).is_none()
+                && let Some(ip) = self.replacement(family)
+            {
+                self.take(ip);
+            }
+        }
+
+        for ip in self.request.ips.iter().filter(|ip| !self.addresses().contains(ip)) {
+            self.allocator.check_new(&self.requester, *ip)?;
+        }
+        if self.addresses().is_empty() && in_grace.is_empty() {
+            let previous = self.previous.ips();
+            for ip in pick::any(self.allocator, &self.requester, self.service, self.request.pool, &previous)? {
+                self.take(ip);
+            }
+        }
+
+        let Some(&family) = families.iter().find(|family| self.address(**family).is_none()) else { return Ok(()) };
+        let pool = self.address(family.other()).and_then(|ip| self.allocator.pool_of(ip));
+        Err(AllocationFailure::MissingFamily { family, pool, is_required })
     }
 
-    fn same_family_twice(&mut self) {
-        self.release();
-        let families = &self.request.service.cluster_families;
-        self.outcome.report(EventType::Warning, EventReason::NoClusterIpsIpFamily, families, || {
-            format!("the cluster IPs are {}; a Service has at most one of each family", join(families))
-        });
-        self.outcome.waiting = true;
-    }
-
-    /// Claims the held addresses again, which checks them against the current pools, rules and other Services.
-    fn keep(&mut self) -> Option<Assignment> {
-        let held = self.request.held;
-        if held.is_empty() {
-            self.release();
+    /// An address from the pool that the Service has had in this family, else from the pool of its other address.
+    fn replacement(&self, family: Family) -> Option<IpAddr> {
+        if self.invalid.is_some() || family.among(&self.request.ips).is_some() {
             return None;
         }
-        if !self.request.families_fit(held) {
-            if !families_differ(held) {
-                self.outcome.report(EventType::Warning, EventReason::NoLbIpsIpFamily, held, || {
-                    format!("the addresses {} are not one of each family; new ones are assigned", list(held))
-                });
-            }
-            self.release();
-            return None;
-        }
-        let error = match self.allocator.assign(&self.requester, held) {
-            Ok(assignment) => return Some(assignment.clone()),
-            Err(error) => error,
+
+        let is_open = |pool: &PoolId| match self.request.pool {
+            Some(requested) => requested == *pool,
+            None => self.allocator.has_auto_assign(*pool),
         };
-        self.outcome.report(EventType::Normal, EventReason::ClearAssignment, &error, || {
-            format!("current IP {} not allowed by config, will attempt for new IP assignment: {error}", list(held))
+        let mut of_family = self.status.pools().filter(|(ip, _)| Family::of(*ip) == family);
+        let former = of_family.find_map(|(_, name)| self.allocator.pool(name)).filter(is_open);
+        let other = self.address(family.other()).and_then(|ip| self.allocator.pool_of(ip));
+
+        let mut pools: SmallVec<[PoolId; 2]> = former.into_iter().chain(other).collect();
+        pools.retain(|pool| self.allocator.admit(&self.requester, *pool).is_ok());
+        pick::first(self.allocator, &self.requester, &pools, &[family], &self.previous.ips())?.pop()
+    }
+
+    fn report_new(&self, ips: &[IpAddr], outcome: &mut Outcome) {
+        let new: Addresses = ips.iter().copied().filter(|ip| !self.status.ips.contains(ip)).collect();
+        if !new.is_empty() {
+            outcome.report(EventType::Normal, EventReason::IpAllocated, &new, || match *new {
+                [ip] if ips.len() > 1 && self.status.ips.len() == 1 => format!("Assigned additional IP \"{ip}\""),
+                _ => format!("Assigned IP {}", list(ips)),
+            });
+        }
+    }
+
+    /// Updates the previous addresses of a Service that now has `ips`.
+    fn remember(&mut self, ips: &[IpAddr], is_complete: bool) {
+        for (ip, pool) in self.status.pools().filter(|(ip, _)| !ips.contains(ip)) {
+            let refusal = self.allocator.check(&self.requester, ip);
+            let shared = self.wants(ip) && matches!(refusal, Err(AssignError::InUse { .. } | AssignError::Port { .. }));
+            self.previous.add(ip, pool, shared, self.timestamp);
+        }
+        for ip in ips {
+            self.previous.remove(*ip, self.timestamp);
+        }
+
+        self.previous.end_undo(|PreviousAddress { ip, pool, .. }| {
+            let is_served = is_complete || Family::of(*ip).among(ips).is_some();
+            // Then the address has left the requested pool, and not the Service.
+            let is_same_request = self.request.ips.is_empty() && self.request.pool == self.allocator.pool(pool);
+            is_served && !is_same_request && !self.request.accepts(*ip, self.allocator)
         });
-        self.release();
-        None
+        self.allocator.set_previous(self.requester.key, self.previous.ips());
     }
 
-    /// Restores the addresses in the status, else addresses lost to a configuration change (most recent first), if the Service
-    /// may have them and they match any `requested` addresses and `pool`.
-    fn restore(&mut self, requested: &Addresses, pool: Option<&str>) -> Option<Assignment> {
-        let (request, allocator) = (self.request, &*self.allocator);
-        let is_suitable = |ips: &&[IpAddr]| {
-            !ips.is_empty() && request.families_fit(ips) && (requested.is_empty() || **ips == **requested)
-        };
-        let earlier = std::iter::once(request.written).chain(request.losses.iter().rev().map(|loss| &*loss.ips));
-        let mut offers = earlier.filter(is_suitable).filter_map(|ips| allocator.check(&self.requester, ips).ok());
-        let offer = offers.find(|offer| pool.is_none_or(|name| resolve_pool(name, allocator) == Some(offer.pool())))?;
-        self.take(offer);
-        self.allocator.assignment(request.key).cloned()
-    }
-
-    /// Adds an address of the missing family from the pool of the held address.
-    fn add(&mut self, held: &Assignment) {
-        let missing = if held.ips.iter().any(IpAddr::is_ipv4) { Family::V6 } else { Family::V4 };
-        if let Some((ip, offer)) = self.allocator.addition(&self.requester, missing) {
-            if self.accept(offer) {
-                let message = || format!("Assigned additional IP \"{ip}\"");
-                self.outcome.report(EventType::Normal, EventReason::IpAllocated, ip, message);
-            }
-            return;
-        }
-        let allocator = &*self.allocator;
-        let pool = allocator.pool(&held.pool);
-        self.outcome.report(EventType::Normal, EventReason::AdditionalAssignFailed, (pool, missing), || {
-            format!("no additional {missing} address: {}", allocator.describe(pool.as_slice(), &[missing]))
+    /// The annotation `ip-allocated-from-pool` for `ips`.
+    fn pool_names(&self, ips: &[IpAddr]) -> Option<Arc<str>> {
+        let mut names = ips.iter().filter_map(|ip| match self.allocator.pool_of(*ip) {
+            Some(pool) => Some(self.allocator.name(pool)),
+            None => self.status.pools().find(|(held, _)| held == ip).map(|(_, name)| name.into()),
         });
-        self.outcome.waiting = true;
-    }
-
-    fn allocate(&mut self, ips: &Addresses, pool: Option<&str>) {
-        let service = self.request.service;
-        let offer = if ips.is_empty() {
-            any(self.allocator, &self.requester, service, pool)
-        } else {
-            requested(self.allocator, &self.requester, service, ips, pool, self.request.held)
-        };
-        match offer {
-            Ok(offer) => self.take(offer),
-            Err(failure) => self.fail(&failure),
+        match (names.next()?, names.next()) {
+            (first, Some(second)) if first != second => Some(format!("{first},{second}").into()),
+            (first, _) => Some(first),
         }
     }
 
-    fn take(&mut self, offer: Offer) {
-        let ips = offer.ips().clone();
-        if self.accept(offer) {
-            let message = || format!("Assigned IP {}", list(&ips));
-            self.outcome.report(EventType::Normal, EventReason::IpAllocated, &ips, message);
+    fn wants(&self, ip: IpAddr) -> bool {
+        self.families.contains(&Family::of(ip)) && self.request.accepts(ip, self.allocator)
+    }
+
+    fn may_get(&self, ip: IpAddr) -> bool {
+        self.invalid.is_none() && self.wants(ip) && self.allocator.check_new(&self.requester, ip).is_ok()
+    }
+
+    fn addresses(&self) -> &[IpAddr] {
+        self.allocator.addresses(self.requester.key)
+    }
+
+    fn address(&self, family: Family) -> Option<IpAddr> {
+        family.among(self.addresses())
+    }
+
+    /// Takes an address that was just checked, in place of the Service's address of that family.
+    fn take(&mut self, ip: IpAddr) {
+        let ips: Addresses = self.address(Family::of(ip).other()).into_iter().chain([ip]).collect();
+        if let Err(error) = self.allocator.assign(&self.requester, &ips) {
+            self.invalid = Some(AllocationFailure::Internal(error));
         }
-    }
-
-    /// Accepts an offer that was just made. No other Service can have taken it since; a failure is reported as an `InternalError` event.
-    fn accept(&mut self, offer: Offer) -> bool {
-        let Err(error) = self.allocator.accept(&self.requester, offer) else { return true };
-        self.release();
-        let message = || format!("an address that is free cannot be assigned: {error}");
-        self.outcome.report(EventType::Warning, EventReason::InternalError, (), message);
-        self.outcome.waiting = true;
-        false
-    }
-
-    fn release(&mut self) {
-        self.allocator.release(self.request.key);
-    }
-
-    fn fail(&mut self, failure: &AllocationFailure) {
-        self.release();
-        let (key, allocator, requester) = (self.request.key, &*self.allocator, &self.requester);
-        let message = || format!("Failed to allocate IP for \"{key}\": {}", failure.message(allocator, requester));
-        self.outcome.report(EventType::Warning, EventReason::AllocationFailed, failure, message);
-        self.outcome.waiting = true;
     }
 }

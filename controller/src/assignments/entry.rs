@@ -5,12 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
-use ferrolb_source::{Addresses, EventType, ObjectKey, Service, Version};
+use ferrolb_source::{Addresses, EventType, ObjectKey, Service, ServiceStatus, Version};
 use smallvec::SmallVec;
 
-use super::event::{Fingerprints, ServiceEvent};
-use crate::allocator::Assignment;
+use super::event::{Fingerprints, Outcome, ServiceEvent};
 use crate::write_state::WriteState;
 
 /// Initial backoff after a refused status update; doubles up to [`MAX_BACKOFF`].
@@ -23,45 +21,8 @@ pub(super) const REASONS_MAX: usize = 4;
 const TOLERATED_OVERWRITES: u32 = 3;
 /// Number of failed writes of a status that get no event: an API server may be restarting.
 const TOLERATED_FAILURES: u32 = 4;
-/// Maximum number of losses that are remembered for one Service.
-const LOSSES_MAX: usize = 4;
 /// Interval at which a warning is published again: API servers delete events after an hour.
 pub(crate) const REMIND_AFTER: Duration = Duration::from_secs(30 * 60);
-
-/// The part of a Service's status, and the annotation, that the controller writes.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Status {
-    /// `status.loadBalancer.ingress[].ip` in order.
-    pub ips: Addresses,
-    /// Annotation `metallb.io/ip-allocated-from-pool`.
-    pub pool: Option<Arc<str>>,
-    /// Whether the status has fields that the controller never writes, such as a host name. A write replaces them.
-    pub has_more: bool,
-}
-
-impl From<&Service> for Status {
-    fn from(service: &Service) -> Self {
-        let pool = service.annotations.get(ALLOCATED_FROM_POOL).map(Arc::from);
-        Self { ips: service.ingress.clone(), pool, has_more: service.ingress_has_more }
-    }
-}
-
-impl From<Option<&Assignment>> for Status {
-    fn from(assignment: Option<&Assignment>) -> Self {
-        assignment.map_or_else(Self::default, |Assignment { ips, pool }| Self {
-            ips: ips.clone(),
-            pool: Some(Arc::clone(pool)),
-            has_more: false,
-        })
-    }
-}
-
-impl Status {
-    /// Whether the status has neither addresses nor a pool.
-    pub(super) fn is_empty(&self) -> bool {
-        self.ips.is_empty() && self.pool.is_none()
-    }
-}
 
 /// Observed status of a Service: that of the last event of the watch or of the last successful write.
 #[derive(Debug)]
@@ -70,14 +31,7 @@ enum ObservedStatus {
     Desired,
     /// An empty status. Needs no allocation: in a new cluster, thousands of Services have one.
     Nothing,
-    Other(Box<Status>),
-}
-
-/// Addresses that a Service lost to a configuration change. The Service gets them back once they can be assigned again.
-#[derive(Debug, Clone)]
-pub(super) struct Loss {
-    pub(super) at: Instant,
-    pub(super) ips: Addresses,
+    Other(Box<ServiceStatus>),
 }
 
 /// One Service.
@@ -85,10 +39,8 @@ pub(super) struct Loss {
 pub(super) struct Entry {
     pub(super) service: Arc<Service>,
     /// The desired status.
-    pub(super) desired: Status,
+    pub(super) desired: ServiceStatus,
     observed: ObservedStatus,
-    /// Oldest first.
-    pub(super) losses: Vec<Loss>,
     pub(super) write: WriteState,
     /// Whether the Service waits for an address, or for a second one.
     waiting: bool,
@@ -137,12 +89,11 @@ pub(super) struct IndexKeys {
 impl Entry {
     /// An entry whose assignment is the current status of the Service.
     pub(super) fn new(service: Arc<Service>) -> Self {
-        let observed = Status::from(service.as_ref());
+        let observed = ServiceStatus::from(service.as_ref());
         let mut entry = Self {
             service,
-            desired: Status { has_more: false, ..observed.clone() },
+            desired: ServiceStatus { has_more: false, ..observed.clone() },
             observed: ObservedStatus::Desired,
-            losses: Vec::new(),
             write: WriteState::Settled,
             waiting: false,
             fingerprints: Fingerprints::new(),
@@ -155,10 +106,10 @@ impl Entry {
     }
 
     /// Records the status as reported by the source or set by a write.
-    pub(super) fn observe(&mut self, observed: Status) {
+    pub(super) fn observe(&mut self, observed: ServiceStatus) {
         self.observed = match observed {
             observed if observed == self.desired => ObservedStatus::Desired,
-            observed if observed == Status::default() => ObservedStatus::Nothing,
+            observed if observed == ServiceStatus::default() => ObservedStatus::Nothing,
             observed => ObservedStatus::Other(Box::new(observed)),
         };
     }
@@ -172,10 +123,10 @@ impl Entry {
     }
 
     /// Whether the observed status equals `desired`.
-    pub(super) fn shows(&self, desired: &Status) -> bool {
+    pub(super) fn shows(&self, desired: &ServiceStatus) -> bool {
         match &self.observed {
             ObservedStatus::Desired => self.desired == *desired,
-            ObservedStatus::Nothing => *desired == Status::default(),
+            ObservedStatus::Nothing => *desired == ServiceStatus::default(),
             ObservedStatus::Other(observed) => **observed == *desired,
         }
     }
@@ -185,42 +136,23 @@ impl Entry {
         matches!(self.observed, ObservedStatus::Desired)
     }
 
-    /// Records the current addresses as a loss, if `desired`, the result of a configuration change, lacks any of them.
-    pub(super) fn remember_loss(&mut self, desired: &Status, now: Instant) {
-        let ips = &self.desired.ips;
-        if ips.iter().all(|ip| desired.ips.contains(ip)) {
-            return;
-        }
-        self.losses.retain(|loss| loss.ips != *ips);
-        if self.losses.len() == LOSSES_MAX {
-            self.losses.remove(0);
-        }
-        self.losses.push(Loss { at: now, ips: ips.clone() });
-    }
-
     /// Records the result of reconciling the Service: desired status, events, and whether it waits for an address.
-    pub(super) fn assign(
-        &mut self,
-        desired: Status,
-        events: SmallVec<[ServiceEvent; 1]>,
-        fingerprints: Fingerprints,
-        waiting: bool,
-        now: Instant,
-    ) {
+    pub(super) fn assign(&mut self, desired: ServiceStatus, outcome: Outcome, now: Instant) {
+        let Outcome { events, fingerprints, waiting, has_failed, .. } = outcome;
         let before = std::mem::replace(&mut self.desired, desired);
         if before != self.desired {
             // A refusal of the previous status does not apply to the new one.
             self.write = self.write.changed();
             let observed = match std::mem::replace(&mut self.observed, ObservedStatus::Nothing) {
                 ObservedStatus::Desired => before,
-                ObservedStatus::Nothing => Status::default(),
+                ObservedStatus::Nothing => ServiceStatus::default(),
                 ObservedStatus::Other(observed) => *observed,
             };
             self.observe(observed);
         }
         self.fingerprints = fingerprints;
         self.waiting = waiting;
-        if !waiting {
+        if !has_failed {
             self.reminder = None;
         } else if let Some(warning) = events.iter().rfind(|event| event.event_type == EventType::Warning) {
             self.reminder = Some(Box::new((now + REMIND_AFTER, warning.clone())));

@@ -22,22 +22,24 @@ pub(super) type Fingerprints = SmallVec<[u64; 2]>;
 
 /// Result of reconciling one Service.
 #[derive(Debug)]
-pub(super) struct Outcome<'a> {
+pub(super) struct Outcome {
     /// Fingerprints of the previous reconciliation, whose events are already published.
-    known: &'a [u64],
+    known: Fingerprints,
     /// New events in the order in which they happened.
     pub(super) events: SmallVec<[ServiceEvent; 1]>,
     /// Fingerprints of all current events, new or not.
     pub(super) fingerprints: Fingerprints,
     /// Whether the Service waits for an address, or for a second one. It is reconciled again when an address becomes free.
     pub(super) waiting: bool,
+    /// Whether the Service lacks something that it needs. The last warning then has the reason.
+    pub(super) has_failed: bool,
 }
 
 // === impl Outcome ===
 
-impl<'a> Outcome<'a> {
-    pub(super) fn new(known: &'a [u64]) -> Self {
-        Self { known, events: SmallVec::new(), fingerprints: Fingerprints::new(), waiting: false }
+impl Outcome {
+    pub(super) fn new(known: Fingerprints) -> Self {
+        Self { known, events: SmallVec::new(), fingerprints: Fingerprints::new(), waiting: false, has_failed: false }
     }
 
     /// Runs `warn`, and keeps the reason why the Service waits as its newest warning: people and `ferrolb status` read that one.
@@ -46,12 +48,19 @@ impl<'a> Outcome<'a> {
         let count = self.events.len();
         let cause = self.events.iter().rposition(|event| event.event_type == EventType::Warning);
         warn(self);
-        if !self.waiting || self.events.len() == count {
+        if !self.has_failed || self.events.len() == count {
             return;
         }
 
         let cause = cause.map(|index| self.events.remove(index)).or_else(|| published.cloned());
         self.events.extend(cause);
+    }
+
+    /// Reports why the Service lacks something that it needs, and lets it wait.
+    pub(super) fn fail(&mut self, reason: EventReason, cause: impl Hash, message: impl FnOnce() -> String) {
+        self.report(EventType::Warning, reason, cause, message);
+        self.waiting = true;
+        self.has_failed = true;
     }
 
     /// Adds an event, unless it is already published. `message` is called only for a new event.

@@ -5,8 +5,10 @@
 mod assign;
 mod entry;
 mod event;
+mod grace;
 mod overlaps;
 mod pick;
+mod previous;
 mod request;
 mod services;
 mod statuses;
@@ -18,22 +20,27 @@ use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
-use assign::Request;
+use assign::Assigner;
 pub(crate) use entry::REMIND_AFTER;
-pub use entry::Status;
 use entry::{Entry, ServiceRef};
 use event::Outcome;
 pub use event::ServiceEvent;
-use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
+use ferrolb_api::annotations::{ALLOCATED_FROM_POOL, PREVIOUS_IPS};
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::{Config, Labels};
-use ferrolb_source::{Cluster, EventType, ObjectKey, Service};
-use request::{sharing_annotation, sharing_key};
+use ferrolb_source::{Addresses, Cluster, EventType, ObjectKey, Service, ServiceStatus};
+pub(crate) use grace::GRACE_PERIOD;
+use grace::GracePeriods;
+use jiff::Timestamp;
+use pick::AllocationFailure;
+use previous::PreviousAddresses;
+use request::{Request, sharing_key};
 use services::Difference;
 pub use statuses::{StatusWrite, Statuses};
 use unusable::Nodes;
 
-use crate::allocator::Allocator;
+use crate::allocator::{Allocator, Requester};
+use crate::clock;
 use crate::write_state::WriteState;
 
 /// The assignments of all Services.
@@ -47,6 +54,7 @@ pub struct Assignments {
     config: Option<Arc<Config>>,
     namespaces: BTreeMap<String, Labels>,
     allocator: Allocator,
+    grace: GracePeriods,
     nodes: Nodes,
     /// Services that got their addresses while the networks of the nodes were not known.
     unchecked: BTreeSet<Arc<ObjectKey>>,
@@ -71,16 +79,13 @@ enum Ownership {
 #[derive(Debug)]
 struct Pass {
     now: Instant,
-    /// Whether the configuration or a Namespace changed.
-    config_changed: bool,
+    timestamp: Timestamp,
     /// Services to reconcile.
     dirty: Vec<ServiceRef>,
     /// Services of other classes that changed.
     other_class: Vec<ServiceRef>,
-    /// Whether an address may have become free.
+    /// Whether an address may have become free or easier to share.
     freed: bool,
-    /// Whether a Service that holds an address has changed its sharing key or its ports.
-    sharing_changed: bool,
 }
 
 /// Extent of a change of the configuration.
@@ -122,54 +127,49 @@ impl Assignments {
             self.services.append(&mut removed);
             self.services.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         }
-        let mut pass = Pass {
-            now,
-            config_changed: change != ConfigChange::None,
-            dirty: Vec::new(),
-            other_class: Vec::new(),
-            freed: false,
-            sharing_changed: false,
-        };
+        let mut pass =
+            Pass { now, timestamp: clock::timestamp(now), dirty: Vec::new(), other_class: Vec::new(), freed: false };
         for ServiceRef { key, .. } in &removed {
             pass.freed |= self.forget(key);
             pass.freed |= self.allocator.unreserve(key);
+            self.allocator.set_previous(key, Addresses::new());
         }
         for service in &changed {
             self.update_service(service.clone(), &mut pass);
         }
-        pass.dirty.sort_unstable();
-        self.claim_all(change, &pass.dirty);
+        self.keep_all(change, &mut pass);
+        self.read_previous(change, &changed);
         self.reserve_all(change, &mut pass);
         self.withhold_external(change, &removed, changed, &mut pass);
         self.withhold_unusable(cluster, change == ConfigChange::Pools, &mut pass);
-        if pass.config_changed {
-            self.reclaim();
-            pass.dirty = self.statuses.services().collect();
-        } else if pass.freed {
-            // Services that already wait for an address take precedence over new requests, as they are older.
-            pass.dirty.extend(self.statuses.waiting().cloned());
+
+        pass.freed |= self.grace.is_due(now);
+        while pass.freed || !pass.dirty.is_empty() {
+            self.assign_all(&mut pass);
         }
-        pass.dirty.sort_unstable();
-        pass.dirty.dedup();
-        pass.freed = pass.sharing_changed;
-        for service in std::mem::take(&mut pass.dirty) {
-            self.reconcile(&service.key, &mut pass);
-        }
-        while std::mem::take(&mut pass.freed) {
-            let waiting: Vec<ServiceRef> = self.statuses.waiting().cloned().collect();
-            for service in waiting {
-                self.reconcile(&service.key, &mut pass);
-            }
-        }
+        self.grace.expire(now);
     }
 
-    /// Assignments that are only tried out.
-    pub(crate) fn dry_run(class: Option<String>) -> Self {
-        Self { is_dry_run: true, ..Self::new(class) }
+    /// The time at which [`update`](Self::update) has work even without a change.
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.grace.next_deadline()
     }
 
-    /// The reason why a Service waits for an address.
-    pub(crate) fn failure(&self, key: &ObjectKey) -> Option<&str> {
+    /// Replaces addresses that are in no pool at once.
+    pub(crate) fn disable_grace_periods(&mut self) {
+        self.grace.is_disabled = true;
+    }
+
+    /// The assignments that a controller of `class` would arrive at, after all grace periods.
+    pub fn dry_run(class: Option<&str>, cluster: &Cluster, config: &Arc<Config>) -> Self {
+        let mut assignments = Self { is_dry_run: true, ..Self::new(class.map(str::to_owned)) };
+        assignments.disable_grace_periods();
+        assignments.update(cluster, config, clock::now());
+        assignments
+    }
+
+    /// The reason why a Service lacks an address, or why its request is not served.
+    pub fn failure(&self, key: &ObjectKey) -> Option<&str> {
         let (_, warning) = self.statuses.get(key)?.reminder.as_deref()?;
         Some(&warning.message)
     }
@@ -178,7 +178,10 @@ impl Assignments {
     fn reconfigure(&mut self, cluster: &Cluster, config: &Arc<Config>, is_complete: bool) -> ConfigChange {
         let change = match &self.config {
             Some(before) if Arc::ptr_eq(before, config) => ConfigChange::None,
-            Some(before) if before.pools != config.pools => ConfigChange::Pools,
+            Some(before) if before.pools != config.pools => {
+                self.grace.reconfigure(before, config);
+                ConfigChange::Pools
+            }
             Some(before) if before == config => ConfigChange::None,
             Some(_) => ConfigChange::Rules,
             None => ConfigChange::Pools,
@@ -219,17 +222,18 @@ impl Assignments {
             }
             return;
         };
-        let (observed, before) = (Status::from(service.as_ref()), Status::from(entry.service.as_ref()));
+        let (observed, before) = (ServiceStatus::from(service.as_ref()), ServiceStatus::from(entry.service.as_ref()));
         let is_replaced = service.version.uid != entry.service.version.uid;
         let is_unchanged = observed == before && !is_replaced;
-        pass.sharing_changed |= !entry.desired.ips.is_empty()
+        pass.freed |= !entry.desired.ips.is_empty()
             && (sharing_key(&entry.service) != sharing_key(service) || entry.service.ports != service.ports);
         let is_written_by_us = !observed.is_empty();
         let is_managed = match ownership {
             Ownership::Served => true,
             // The controller clears a status that it wrote itself, and leaves one that another controller has written since.
             Ownership::OtherClass => is_written_by_us && (is_unchanged || observed.ips == entry.desired.ips),
-            Ownership::NoLoadBalancer => is_written_by_us,
+            // The edit may have removed status and annotations. The address must become a previous one all the same.
+            Ownership::NoLoadBalancer => is_written_by_us || !(is_replaced || entry.shows(&observed)),
         };
         if !is_managed {
             pass.freed |= self.forget(key);
@@ -240,15 +244,15 @@ impl Assignments {
         }
         let starts_backoff = self.statuses.change(key, |entry| {
             let was_current = entry.is_current();
+            if is_replaced {
+                entry.desired.previous.clone_from(&observed.previous);
+            }
             // Only a changed status counts as observed: the source may still deliver an older state after a newer status was
             // written. A recreated Service has had no write yet, so its status always counts.
             if !is_unchanged {
                 entry.observe(observed);
             }
             entry.write = if is_replaced { WriteState::Due } else { entry.write.changed() };
-            if is_replaced {
-                entry.losses.clear();
-            }
             entry.service = Arc::clone(service);
             was_current && !entry.is_current() && !is_replaced && entry.overwritten(pass.now)
         });
@@ -258,48 +262,102 @@ impl Assignments {
         pass.dirty.push(new);
     }
 
-    /// Claims all held addresses before any allocation. Unchanged Services come first: the holder of an address keeps it,
-    /// regardless of age.
-    fn claim_all(&mut self, change: ConfigChange, changed: &[ServiceRef]) {
+    /// Claims the addresses that Services keep. Unchanged Services come first: the holder of an address keeps it, regardless of age.
+    fn keep_all(&mut self, change: ConfigChange, pass: &mut Pass) {
         if change == ConfigChange::Pools {
             let pools = self.config.iter().flat_map(|config| config.pools.values());
             self.allocator = Allocator::new(pools).expecting(self.statuses.len());
-            if changed.len() < self.statuses.len() {
-                let is_unchanged = |service: &ServiceRef| changed.binary_search(service).is_err();
-                let mut unchanged: Vec<ServiceRef> = self.statuses.services().filter(is_unchanged).collect();
-                unchanged.sort_unstable();
-                for service in unchanged {
-                    self.claim(&service.key);
-                }
-            }
         }
-        for service in changed {
-            self.claim(&service.key);
+
+        let mut services = std::mem::take(&mut pass.dirty);
+        services.sort_unstable();
+        if change != ConfigChange::None && services.len() < self.statuses.len() {
+            let is_unchanged = |service: &ServiceRef| services.binary_search(service).is_err();
+            let mut unchanged: Vec<ServiceRef> = self.statuses.services().filter(is_unchanged).collect();
+            unchanged.sort_unstable();
+            services.splice(..0, unchanged);
+        }
+
+        for service in &services {
+            self.keep(&service.key, pass);
+        }
+        pass.dirty = services;
+    }
+
+    fn keep(&mut self, key: &Arc<ObjectKey>, pass: &mut Pass) {
+        pass.freed |= self.step(key, pass, |assigner| assigner.keep()) == Some(true);
+    }
+
+    /// Reads the previous addresses of Services that are no load balancers at present.
+    fn read_previous(&mut self, change: ConfigChange, changed: &[ServiceRef]) {
+        let services = if change == ConfigChange::Pools { &self.services } else { changed };
+        for ServiceRef { key, service } in services.iter().filter(|known| self.statuses.get(&known.key).is_none()) {
+            self.allocator.set_previous(key, PreviousAddresses::parse(service.annotations.get(PREVIOUS_IPS)).ips());
         }
     }
 
-    fn claim(&mut self, key: &Arc<ObjectKey>) {
-        let Some(entry) = self.statuses.get(key) else { return };
-        let request = request_of(key, entry, &self.namespaces, self.class.as_deref());
-        for ips in [request.held, request.written] {
-            // Keep an assignment that is already claimed.
-            if self.allocator.assignment(key).is_none() {
-                request.claim(&mut self.allocator, ips);
+    /// Reconciles the changed Services, and the waiting ones if an address may have become free. Among equals, the oldest is first.
+    fn assign_all(&mut self, pass: &mut Pass) {
+        let mut services = std::mem::take(&mut pass.dirty);
+        if std::mem::take(&mut pass.freed) {
+            services.extend(self.statuses.waiting().cloned());
+        }
+        services.sort_unstable();
+        services.dedup();
+
+        // One Service may wait for the address that another one leaves.
+        let mut has_moved = true;
+        while std::mem::take(&mut has_moved) {
+            for ServiceRef { key, .. } in &services {
+                has_moved |= self.step(key, pass, |assigner| assigner.restore()) == Some(true);
             }
+        }
+        for ServiceRef { key, .. } in &services {
+            self.step(key, pass, |assigner| assigner.serve_request());
+        }
+
+        // Services that depend on one address or pool choose before those that take anything.
+        services.sort_by_cached_key(|ServiceRef { key, service }| {
+            let has_previous = service.annotations.get(PREVIOUS_IPS).is_some();
+            (!has_previous, service.requested_pool().is_none(), self.allocator.addresses(key).is_empty())
+        });
+        for ServiceRef { key, .. } in &services {
+            self.reconcile(key, pass);
         }
     }
 
-    /// Claims, for Services without addresses, those that they lost to earlier configuration changes. When a deleted pool is
-    /// recreated, each Service gets its own address back.
-    fn reclaim(&mut self) {
-        for (loss, ServiceRef { key, .. }) in self.statuses.losses() {
-            if let Some(entry) = self.statuses.get(&key)
-                && self.allocator.assignment(&key).is_none()
-            {
-                let request = request_of(&key, entry, &self.namespaces, self.class.as_deref());
-                request.claim(&mut self.allocator, &loss.ips);
-            }
-        }
+    /// Takes one step of the assignment of a Service.
+    fn step<T>(&mut self, key: &Arc<ObjectKey>, pass: &Pass, step: impl FnOnce(&mut Assigner<'_>) -> T) -> Option<T> {
+        static NO_LABELS: LazyLock<Labels> = LazyLock::new(Labels::new);
+
+        let Entry { service, desired, .. } = self.statuses.get(key)?;
+        let (families, request) = match AllocationFailure::of_cluster_ips(service) {
+            _ if !service.is_ours(self.class.as_deref()) => (&[][..], Ok(Request::default())),
+            Some(failure) => (&[][..], Err(failure)),
+            None => (&*service.cluster_families, Request::of(service, &self.allocator)),
+        };
+        let sharing = sharing_key(service);
+        let requester = Requester {
+            key,
+            labels: &service.labels,
+            namespace_labels: self.namespaces.get(&*key.namespace).unwrap_or(&NO_LABELS),
+            sharing: sharing.as_ref(),
+            ports: &service.ports,
+        };
+
+        Some(step(&mut Assigner {
+            allocator: &mut self.allocator,
+            grace: &mut self.grace,
+            requester,
+            service,
+            families,
+            invalid: request.as_ref().err().cloned(),
+            request: request.unwrap_or_default(),
+            status: desired,
+            previous: PreviousAddresses::parse(desired.previous.as_deref()),
+            now: pass.now,
+            timestamp: pass.timestamp,
+        }))
     }
 
     /// Reserves the addresses in the status of Services of other classes, and marks the holders of these addresses for reconciliation.
@@ -337,7 +395,7 @@ impl Assignments {
             affected.extend(self.allocator.set_external(key, &[], None));
         }
         for ServiceRef { key, service } in &changed {
-            affected.extend(self.allocator.set_external(key, &service.external_ips, sharing_annotation(service)));
+            affected.extend(self.allocator.set_external(key, &service.external_ips, service.sharing_annotation()));
         }
         pass.freed |= !affected.is_empty();
 
@@ -354,25 +412,22 @@ impl Assignments {
 
     fn reconcile(&mut self, key: &Arc<ObjectKey>, pass: &mut Pass) {
         let Some(entry) = self.statuses.get(key) else { return };
-        let before = self.allocator.assignment(key).cloned();
-        let request = request_of(key, entry, &self.namespaces, self.class.as_deref());
-        let mut outcome = Outcome::new(&entry.fingerprints);
-        request.assign(&mut self.allocator, &mut outcome);
-        let after = self.allocator.assignment(key);
-        // An address may have become free or easier to share.
-        pass.freed |= before.is_some() && before.as_ref() != after;
-        if after.is_some() && before.as_ref() != after && !self.nodes.is_reported() {
-            self.unchecked.insert(Arc::clone(key));
+        let mut outcome = Outcome::new(entry.fingerprints.clone());
+        let Some(desired) = self.step(key, pass, |assigner| assigner.finish(&mut outcome)) else { return };
+        let Some(entry) = self.statuses.get(key) else { return };
+
+        pass.freed |= entry.desired.ips.iter().any(|ip| !desired.ips.contains(ip));
+        for ip in desired.ips.iter().filter(|ip| !entry.desired.ips.contains(ip) && !entry.service.ingress.contains(ip))
+        {
+            self.recent.push_back((pass.now, *ip));
+            if !self.nodes.is_reported() {
+                self.unchecked.insert(Arc::clone(key));
+            }
         }
-        if let Some(after) = after {
-            let is_new = |ip: &&IpAddr| {
-                before.as_ref().is_none_or(|before| !before.ips.contains(ip)) && !entry.service.ingress.contains(ip)
-            };
-            self.recent.extend(after.ips.iter().filter(is_new).map(|ip| (pass.now, *ip)));
-        }
-        let desired = Status::from(after);
-        if let Some(config) = self.config.as_deref().filter(|_| request.is_served) {
-            let published = entry.reminder.as_deref().map(|(_, event)| event).filter(|_| desired.ips.is_empty());
+
+        let is_served = entry.service.is_ours(self.class.as_deref());
+        if let Some(config) = self.config.as_deref().filter(|_| is_served) {
+            let published = entry.reminder.as_deref().map(|(_, event)| event);
             outcome.keeping_cause_last(published, |outcome| {
                 warnings::add(key, entry, &desired, config, &self.allocator, outcome);
             });
@@ -382,15 +437,8 @@ impl Assignments {
         }
         // Keep the entry until the source reports the cleared status: an older state may still arrive.
         let is_cleaned_up =
-            !request.is_served && entry.shows(&desired) && Status::from(entry.service.as_ref()).is_empty();
-        let is_lost_to_config = pass.config_changed && request.is_served;
-        let Outcome { events, fingerprints, waiting, .. } = outcome;
-        self.statuses.change(key, |entry| {
-            if is_lost_to_config {
-                entry.remember_loss(&desired, pass.now);
-            }
-            entry.assign(desired, events, fingerprints, waiting, pass.now);
-        });
+            !is_served && entry.shows(&desired) && ServiceStatus::from(entry.service.as_ref()).is_empty();
+        self.statuses.change(key, |entry| entry.assign(desired, outcome, pass.now));
         if is_cleaned_up {
             self.forget(key);
         }
@@ -409,24 +457,4 @@ impl Assignments {
 /// with a class recognizes its former Services by the annotation alone.
 fn has_leftovers(service: &Service, class: Option<&str>) -> bool {
     service.annotations.get(ALLOCATED_FROM_POOL).is_some() || (class.is_none() && !service.ingress.is_empty())
-}
-
-fn request_of<'a>(
-    key: &'a Arc<ObjectKey>,
-    entry: &'a Entry,
-    namespaces: &'a BTreeMap<String, Labels>,
-    class: Option<&str>,
-) -> Request<'a> {
-    static NO_LABELS: LazyLock<Labels> = LazyLock::new(Labels::new);
-    Request {
-        key,
-        service: &entry.service,
-        is_served: entry.service.is_ours(class),
-        namespace_labels: namespaces.get(&*key.namespace).unwrap_or(&NO_LABELS),
-        held: &entry.desired.ips,
-        written: Some(entry.outdated())
-            .filter(|ips| ips.iter().all(|ip| entry.desired.ips.contains(ip)))
-            .unwrap_or_default(),
-        losses: &entry.losses,
-    }
 }

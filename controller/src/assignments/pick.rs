@@ -1,19 +1,30 @@
-//! Choice of addresses for a Service that has none, and the reasons why that fails.
+//! Choice of addresses that a Service does not name, and the reasons why that fails.
 
 use std::net::IpAddr;
 
-use ferrolb_source::{Addresses, Families, Family, FamilyPolicy, Service};
+use ferrolb_api::EventReason;
+use ferrolb_source::{Addresses, EventType, Families, Family, FamilyPolicy, RequestError, Service};
 use smallvec::SmallVec;
 
-use super::request::{RequestError, resolve_pool};
-use crate::allocator::{Allocator, AssignError, Offer, PoolId, Requester};
+use super::event::Outcome;
+use crate::allocator::{Allocator, AssignError, PoolId, Requester, Supply};
 
 /// Reason why a Service gets no address. Usage counts and names of other Services are only in the message, so they do not affect equality.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum AllocationFailure {
     NoPools,
     /// Without a cluster IP the address families of the Service are not known.
     NoClusterIp,
+    TooFewClusterIps,
+    SameFamilyTwice(Families),
+    /// The Service has an address of `pool`, which has none of the other family for it.
+    MissingFamily {
+        family: Family,
+        pool: Option<PoolId>,
+        is_required: bool,
+    },
+    /// The allocator has refused an address that it had just offered.
+    Internal(AssignError),
     /// The annotations or `spec.loadBalancerIP` of the Service are invalid.
     Request(RequestError),
     Assign(AssignError),
@@ -42,7 +53,50 @@ impl From<AssignError> for AllocationFailure {
 // === impl AllocationFailure ===
 
 impl AllocationFailure {
-    pub(super) fn message(&self, allocator: &Allocator, requester: &Requester<'_>) -> String {
+    /// The reason why the cluster IPs of a Service do not say which families it has.
+    pub(super) fn of_cluster_ips(service: &Service) -> Option<Self> {
+        match &*service.cluster_families {
+            [] => Some(Self::NoClusterIp),
+            [_] if service.family_policy == FamilyPolicy::RequireDualStack => Some(Self::TooFewClusterIps),
+            [_] => None,
+            [first, second] if first != second => None,
+            _ => Some(Self::SameFamilyTwice(service.cluster_families)),
+        }
+    }
+
+    /// Adds the event, with MetalLB's reason. `is_invalid`: the request is not clear.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most failures have the same event")]
+    pub(super) fn report(
+        &self,
+        allocator: &Allocator,
+        requester: &Requester<'_>,
+        is_invalid: bool,
+        outcome: &mut Outcome,
+    ) {
+        let message = || self.message(allocator, requester);
+        let ips = allocator.addresses(requester.key);
+        match self {
+            Self::MissingFamily { is_required: false, .. } => {
+                outcome.report(EventType::Normal, EventReason::AdditionalAssignFailed, self, message);
+                outcome.waiting = true;
+            }
+            Self::TooFewClusterIps => outcome.fail(EventReason::NotEnoughClusterIps, self, message),
+            Self::SameFamilyTwice(_) => outcome.fail(EventReason::NoClusterIpsIpFamily, self, message),
+            Self::Internal(_) => outcome.fail(EventReason::InternalError, self, message),
+            _ if is_invalid && !ips.is_empty() => outcome.fail(EventReason::LoadBalancerFailed, self, || {
+                format!(
+                    "{}; the Service keeps {}, but would get no address if it were created again",
+                    message(),
+                    list(ips)
+                )
+            }),
+            _ => outcome.fail(EventReason::AllocationFailed, self, || {
+                format!("Failed to allocate IP for \"{}\": {}", requester.key, message())
+            }),
+        }
+    }
+
+    fn message(&self, allocator: &Allocator, requester: &Requester<'_>) -> String {
         let not_shared = |pools: &[PoolId], families: &[Family]| {
             let refusal = allocator.sharing_refusal(requester, pools, families);
             refusal.map(|error| format!("; {error}")).unwrap_or_default()
@@ -50,6 +104,14 @@ impl AllocationFailure {
         match self {
             Self::NoPools => "no address pool is configured".to_owned(),
             Self::NoClusterIp => "the Service has no cluster IP yet, so its address family is not known".to_owned(),
+            Self::TooFewClusterIps => "RequireDualStack needs two cluster IPs, one of each family".to_owned(),
+            Self::SameFamilyTwice(families) => {
+                format!("the cluster IPs are {}; a Service has at most one of each family", join(families))
+            }
+            Self::MissingFamily { family, pool, .. } => {
+                format!("no additional {family} address: {}", allocator.describe(pool.as_slice(), &[*family]))
+            }
+            Self::Internal(error) => format!("an address that is free cannot be assigned: {error}"),
             Self::Request(error) => error.to_string(),
             Self::Assign(error) => error.to_string(),
             Self::PoolFull(pool, families) => {
@@ -82,73 +144,62 @@ pub(super) fn list(ips: &[IpAddr]) -> String {
     format!("[{}]", quoted.join(" "))
 }
 
-pub(super) fn join(families: &[Family]) -> String {
+fn join(families: &[Family]) -> String {
     families.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Exactly the requested addresses, of the requested pool if there is one. `held` are the addresses that the Service has had so far.
-pub(super) fn requested(
-    allocator: &Allocator,
-    requester: &Requester<'_>,
-    service: &Service,
-    ips: &Addresses,
-    pool: Option<&str>,
-    held: &[IpAddr],
-) -> Result<Offer, AllocationFailure> {
-    let families: Families = ips.iter().copied().map(Family::of).collect();
-    if !families.same_as(service.cluster_families) {
-        return Err(AllocationFailure::OtherFamilies(ips.clone(), service.cluster_families));
-    }
-    let offer = allocator.check(requester, ips)?;
-    // An address that another Service already holds counts as usable.
-    allocator.check_usable(ips.iter().filter(|ip| allocator.holders(**ip).is_empty()))?;
-    for ip in ips.iter().filter(|ip| !held.contains(ip)) {
-        allocator.check_external(requester.key, requester.sharing, *ip)?;
-    }
-    match pool {
-        Some(name) if resolve_pool(name, allocator) != Some(offer.pool()) => {
-            let requested = name.to_owned();
-            Err(AllocationFailure::OtherPool { ips: ips.clone(), requested, pool: offer.pool() })
-        }
-        _ => Ok(offer),
-    }
-}
-
-/// Offers any address of the requested pool, else of the pools that admit this Service.
+/// Addresses for a Service that has none: of the requested pool, else of the pools that admit the Service.
 pub(super) fn any(
     allocator: &Allocator,
     requester: &Requester<'_>,
     service: &Service,
-    pool: Option<&str>,
-) -> Result<Offer, AllocationFailure> {
-    let service_families = service.cluster_families;
-    let alternatives = alternatives(service)?;
-    if let Some(name) = pool {
-        let id = resolve_pool(name, allocator).ok_or_else(|| AssignError::UnknownPool(name.to_owned()))?;
-        allocator.admit(requester, id)?;
-        let offer = alternatives.iter().find_map(|families| allocator.offer(requester, id, families));
-        return offer.ok_or(AllocationFailure::PoolFull(id, service_families));
+    requested: Option<PoolId>,
+    previous: &[IpAddr],
+) -> Result<Addresses, AllocationFailure> {
+    let families = service.cluster_families;
+    let mut alternatives: SmallVec<[Families; 3]> = SmallVec::from_slice(&[families]);
+    if families.len() == 2 && service.family_policy == FamilyPolicy::PreferDualStack {
+        let primary = service.families.first().copied().unwrap_or(Family::V4);
+        alternatives.extend([Families::only(primary), Families::only(primary.other())]);
     }
-    let pinned: SmallVec<[PoolId; 4]> = allocator.pinned(requester).collect();
-    // Pinned pools are tried for all alternatives first: one family from a pinned pool beats both families from a general pool.
-    let offer = |pool, families: &Families| allocator.offer(requester, pool, families);
-    let from_pinned = |families| pinned.iter().find_map(|pool| offer(*pool, families));
-    let from_general = |families| allocator.general().find_map(|pool| offer(pool, families));
-    let offer = alternatives.iter().find_map(from_pinned).or_else(|| alternatives.iter().find_map(from_general));
-    offer.ok_or_else(|| {
-        AllocationFailure::Exhausted(pinned.iter().copied().chain(allocator.general()).collect(), service_families)
-    })
+    let from = |pools: &[PoolId]| {
+        alternatives.iter().find_map(|families| first(allocator, requester, pools, families, previous))
+    };
+
+    if let Some(pool) = requested {
+        allocator.admit(requester, pool)?;
+        return from(&[pool]).ok_or(AllocationFailure::PoolFull(pool, families));
+    }
+
+    // One family from a pinned pool beats both families from a general pool.
+    let mut pools: SmallVec<[PoolId; 4]> = allocator.pinned(requester).collect();
+    if let Some(ips) = from(&pools).or_else(|| from(allocator.general())) {
+        return Ok(ips);
+    }
+    pools.extend_from_slice(allocator.general());
+    Err(AllocationFailure::Exhausted(pools, families))
 }
 
-/// The acceptable sets of families, in order of preference.
-fn alternatives(service: &Service) -> Result<SmallVec<[Families; 3]>, AllocationFailure> {
-    let families = service.cluster_families;
-    match (families.len(), service.family_policy) {
-        (2, FamilyPolicy::SingleStack) => Err(AllocationFailure::SingleStack),
-        (2, FamilyPolicy::PreferDualStack) => {
-            let first = service.families.first().copied().unwrap_or(Family::V4);
-            Ok([families, Families::only(first), Families::only(first.other())].into_iter().collect())
+/// An address of each family from the first pool that has them. The Service's own `previous` addresses come first in a pool, and
+/// those of other Services come after all pools.
+pub(super) fn first(
+    allocator: &Allocator,
+    requester: &Requester<'_>,
+    pools: &[PoolId],
+    families: &[Family],
+    previous: &[IpAddr],
+) -> Option<Addresses> {
+    for supply in [Supply::Unclaimed, Supply::All] {
+        for &pool in pools {
+            let is_available =
+                |ip: &IpAddr| allocator.pool_of(*ip) == Some(pool) && allocator.check_new(requester, *ip).is_ok();
+            let own: Addresses = previous.iter().copied().filter(is_available).collect();
+            let choose =
+                |family: &Family| family.among(&own).or_else(|| allocator.offer(requester, pool, *family, supply));
+            if let Some(ips) = families.iter().map(choose).collect() {
+                return Some(ips);
+            }
         }
-        _ => Ok(std::iter::once(families).collect()),
     }
+    None
 }

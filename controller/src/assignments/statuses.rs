@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_api::EventReason;
-use ferrolb_source::{Addresses, EventType, ObjectKey, Version};
+use ferrolb_source::{Addresses, EventType, ObjectKey, ServiceStatus, Version};
 use foldhash::HashMap;
 
-use super::entry::{Entry, IndexKeys, Loss, REMIND_AFTER, ServiceRef, Status};
+use super::entry::{Entry, IndexKeys, REMIND_AFTER, ServiceRef};
 use super::event::ServiceEvent;
 use super::pick::list;
 use crate::write_state::WriteState;
@@ -26,7 +26,7 @@ pub struct StatusWrite {
     /// The version of the Service that the status was chosen for.
     pub version: Version,
     /// The desired status.
-    pub status: Status,
+    pub status: ServiceStatus,
 }
 
 /// The Services that the controller serves or has served. Indexes over them keep the cost of a change from growing with
@@ -61,15 +61,15 @@ impl Statuses {
 
     /// The part of the desired status that can be written now, if any. An address that is still in the status of another Service
     /// has to wait; addresses that this Service gives up are removed first.
-    fn writable(&self, entry: &Entry) -> Option<Status> {
+    fn writable(&self, entry: &Entry) -> Option<ServiceStatus> {
         let outdated = entry.outdated();
         let is_new = |ip: &IpAddr| !outdated.contains(ip);
         if !entry.desired.ips.iter().any(|ip| is_new(ip) && self.releasing.contains_key(ip)) {
             return Some(entry.desired.clone());
         }
         let ips: Addresses = entry.desired.ips.iter().copied().filter(|ip| !is_new(ip)).collect();
-        let pool = entry.desired.pool.clone().filter(|_| !ips.is_empty());
-        (ips.len() < outdated.len()).then_some(Status { ips, pool, has_more: false })
+        let pool = entry.desired.pools().find(|(ip, _)| ips.contains(ip)).map(|(_, name)| name.into());
+        (ips.len() < outdated.len()).then_some(ServiceStatus { ips, pool, ..entry.desired.clone() })
     }
 
     /// Records a successful write. The written status counts as observed until the source reports another.
@@ -227,17 +227,6 @@ impl Statuses {
 
     pub(super) fn services(&self) -> impl Iterator<Item = ServiceRef> {
         self.entries.iter().map(|(key, entry)| ServiceRef { key: Arc::clone(key), service: Arc::clone(&entry.service) })
-    }
-
-    /// Addresses that Services lost to configuration changes: most recent first, then oldest Service first.
-    pub(super) fn losses(&self) -> Vec<(Loss, ServiceRef)> {
-        let of_entry = |(key, entry): (&Arc<ObjectKey>, &Entry)| {
-            let service = ServiceRef { key: Arc::clone(key), service: Arc::clone(&entry.service) };
-            entry.losses.iter().map(|loss| (loss.clone(), service.clone())).collect::<Vec<_>>()
-        };
-        let mut losses: Vec<_> = self.entries.iter().flat_map(of_entry).collect();
-        losses.sort_unstable_by(|(a, of_a), (b, of_b)| b.at.cmp(&a.at).then_with(|| of_a.cmp(of_b)));
-        losses
     }
 
     /// Services that wait for an address, or for a second one, oldest first.

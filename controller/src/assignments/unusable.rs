@@ -9,8 +9,9 @@ use ferrolb_api::{CONTROL_PLANE_LABEL, EventReason};
 use ferrolb_source::{Cluster, EventType, Node, NodeNetwork};
 use ipnet::IpNet;
 
-use super::entry::{ServiceRef, Status};
-use super::{Assignments, Pass, ServiceEvent};
+use super::entry::ServiceRef;
+use super::event::Outcome;
+use super::{Assignments, Pass};
 use crate::allocator::Unusable;
 
 /// Time after an assignment in which it is revoked if the address turns out to be the API server's. Where the control plane's hosts are no
@@ -62,18 +63,22 @@ impl Assignments {
     /// installation. No speaker has announced them yet.
     fn revoke_unusable(&mut self, pass: &mut Pass, is_revoked: fn(&Unusable) -> bool) {
         for key in self.unchecked.clone() {
-            let Some(assignment) = self.allocator.assignment(&key) else { continue };
-            if !assignment.ips.iter().filter_map(|ip| self.allocator.unusable().get(ip)).any(is_revoked) {
+            let Some(entry) = self.statuses.get(&key) else { continue };
+            let mut desired = entry.desired.clone();
+            let mut outcome = Outcome::new(entry.fingerprints.clone());
+            for ip in entry.desired.ips.iter().filter(|ip| self.allocator.unusable().get(ip).is_some_and(is_revoked)) {
+                let Err(error) = self.allocator.check_usable([ip]) else { continue };
+                let message = || format!("{error}, will attempt for new IP assignment");
+                outcome.report(EventType::Normal, EventReason::ClearAssignment, &error, message);
+                desired.ips.retain(|other| other != ip);
+            }
+            if desired == entry.desired {
                 continue;
             }
-            let Err(error) = self.allocator.check_usable(&assignment.ips) else { continue };
-            let message = format!("{error}, will attempt for new IP assignment").into_boxed_str();
-            let event = ServiceEvent { event_type: EventType::Normal, reason: EventReason::ClearAssignment, message };
-            pass.freed |= self.allocator.release(&key);
-            self.statuses.change(&key, |entry| {
-                let fingerprints = std::mem::take(&mut entry.fingerprints);
-                entry.assign(Status::default(), [event].into_iter().collect(), fingerprints, true, pass.now);
-            });
+
+            outcome.fingerprints.clone_from(&entry.fingerprints);
+            self.statuses.change(&key, |entry| entry.assign(desired, outcome, pass.now));
+            self.keep(&key, pass);
             pass.dirty.extend(self.service_ref(&key));
         }
     }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use ferrolb_api::{EventReason, annotations};
 use ferrolb_config::Config;
-use ferrolb_source::{EventType, ObjectKey, Service};
+use ferrolb_source::{EventType, ObjectKey, Service, ServiceStatus};
 
-use super::entry::{Entry, Status};
+use super::entry::Entry;
 use super::event::Outcome;
 use super::request::sharing_key;
 use crate::allocator::Allocator;
@@ -17,10 +17,10 @@ const UNKNOWN_MAX: usize = 4;
 pub(super) fn add(
     key: &Arc<ObjectKey>,
     entry: &Entry,
-    desired: &Status,
+    desired: &ServiceStatus,
     config: &Config,
     allocator: &Allocator,
-    outcome: &mut Outcome<'_>,
+    outcome: &mut Outcome,
 ) {
     address_in_use(desired, allocator, outcome);
     external_ip(key, &entry.service, desired, allocator, outcome);
@@ -34,7 +34,7 @@ pub(super) fn add(
 }
 
 /// Warns if an assigned address is also in the status of a Service of another class.
-fn address_in_use(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
+fn address_in_use(desired: &ServiceStatus, allocator: &Allocator, outcome: &mut Outcome) {
     for ip in &desired.ips {
         if let Some(other) = allocator.reserved_by(*ip).first() {
             outcome.report(EventType::Warning, EventReason::AddressInUse, (ip, other), || {
@@ -48,7 +48,13 @@ fn address_in_use(desired: &Status, allocator: &Allocator, outcome: &mut Outcome
 }
 
 /// Warns if an assigned address is in `spec.externalIPs` of another Service.
-fn external_ip(key: &ObjectKey, service: &Service, desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
+fn external_ip(
+    key: &ObjectKey,
+    service: &Service,
+    desired: &ServiceStatus,
+    allocator: &Allocator,
+    outcome: &mut Outcome,
+) {
     let sharing = sharing_key(service);
     for ip in &desired.ips {
         if let Err(error) = allocator.check_external(key, sharing.as_ref(), *ip) {
@@ -63,7 +69,7 @@ fn external_ip(key: &ObjectKey, service: &Service, desired: &Status, allocator: 
 }
 
 /// Warns of an address of a pool in `spec.externalIPs`, where some controllers of Gateways put the address that a user has asked for.
-fn external_ip_in_pool(service: &Service, desired: &Status, config: &Config, outcome: &mut Outcome<'_>) {
+fn external_ip_in_pool(service: &Service, desired: &ServiceStatus, config: &Config, outcome: &mut Outcome) {
     let mut others = service.external_ips.iter().filter(|ip| !desired.ips.contains(ip));
     if let Some(ip) = others.find(|ip| config.pool_of(&[**ip]).is_some()) {
         outcome.report(EventType::Warning, EventReason::ExternalIpInPool, ip, || {
@@ -76,7 +82,7 @@ fn external_ip_in_pool(service: &Service, desired: &Status, config: &Config, out
 }
 
 /// Warns if the Service keeps an address that was found to be unusable after its assignment.
-fn unusable_address(desired: &Status, allocator: &Allocator, outcome: &mut Outcome<'_>) {
+fn unusable_address(desired: &ServiceStatus, allocator: &Allocator, outcome: &mut Outcome) {
     if let Err(error) = allocator.check_usable(&desired.ips) {
         outcome.report(EventType::Warning, EventReason::UnusableAddress, &error, || {
             format!("{error}; the Service keeps the address until it requests a different address or is recreated")
@@ -86,10 +92,11 @@ fn unusable_address(desired: &Status, allocator: &Allocator, outcome: &mut Outco
 
 /// Warns of a shared address whose advertisement selects Services. Speakers do not announce it: selecting one Service would
 /// announce all that share the address.
-fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: &mut Outcome<'_>) {
-    let Some(pool) = desired.pool.as_deref() else { return };
+fn not_announced(service: &Service, desired: &ServiceStatus, config: &Config, outcome: &mut Outcome) {
     let mut selecting = config.l2_advertisements.iter().filter(|ad| {
-        !ad.service_selectors.is_empty() && ad.pools.contains(pool) && ad.matches_service(&service.labels)
+        !ad.service_selectors.is_empty()
+            && desired.pools().any(|(_, pool)| ad.pools.contains(pool))
+            && ad.matches_service(&service.labels)
     });
     // The cheap check first: few advertisements select Services.
     if let Some(ad) = selecting.next()
@@ -107,11 +114,11 @@ fn not_announced(service: &Service, desired: &Status, config: &Config, outcome: 
 }
 
 /// Warns of unknown annotations, with the probably intended name, and of annotations that are written as labels.
-fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
+fn unknown_annotations(service: &Service, outcome: &mut Outcome) {
     for key in annotations::unknown(&service.annotations).take(UNKNOWN_MAX) {
         outcome.report(EventType::Warning, EventReason::UnknownAnnotation, key, || {
             let meant = annotations::meant(key);
-            // A Service with both requests gets no address.
+            // A Service with two different requests gets no address.
             let is_second_request = meant == [annotations::LOAD_BALANCER_IPS] && service.requested_ip.is_some();
             let instead = if is_second_request { " and remove spec.loadBalancerIP" } else { "" };
             format!("unknown annotation {key} has no effect; use {}{instead}", meant.join(", "))
@@ -125,7 +132,7 @@ fn unknown_annotations(service: &Service, outcome: &mut Outcome<'_>) {
 }
 
 /// Warns of deprecated annotations on each write of the Service, as MetalLB does.
-fn deprecated_annotations(key: &Arc<ObjectKey>, service: &Service, desired: &Status, outcome: &mut Outcome<'_>) {
+fn deprecated_annotations(key: &Arc<ObjectKey>, service: &Service, desired: &ServiceStatus, outcome: &mut Outcome) {
     let mut names = annotations::deprecated(&service.annotations).peekable();
     if names.peek().is_some() {
         outcome.report(

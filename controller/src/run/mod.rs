@@ -60,6 +60,7 @@ pub async fn once(args: &ControllerArgs) -> Result<Vec<String>, RunError> {
     }
     let cluster = directory::load(&path, configured_namespace(args.namespace.clone()).as_deref())?;
     let mut reconciler = Reconciler::new(args.class(), Metrics::new(&Registry::new())?);
+    reconciler.assignments.disable_grace_periods();
     reconciler.configure(&cluster);
     if !reconciler.errors().is_empty() {
         return Err(RunError::Refused(reconciler.errors().to_vec()));
@@ -325,9 +326,7 @@ impl Controller {
 
 async fn perform(writer: &Writer, write: Write) -> WriteResult {
     let result = match &write {
-        Write::Service(StatusWrite { key, version, status }) => {
-            writer.service_status(key, version, &status.ips, status.pool.as_deref()).await
-        }
+        Write::Service(StatusWrite { key, version, status }) => writer.service_status(key, version, status).await,
         Write::Pool(key, status) => writer.pool_status(key, *status).await,
         Write::Configuration(state) => writer.configuration_state(state).await,
     };

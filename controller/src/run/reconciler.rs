@@ -43,7 +43,7 @@ struct ObjectStatus<T> {
 #[derive(Debug)]
 pub(super) struct Reconciler {
     class: Option<String>,
-    assignments: Assignments,
+    pub(super) assignments: Assignments,
     unserved: Unserved,
     /// Whether the warnings of waiting Services say that the newest configuration is refused.
     warns_of_refusal: bool,
@@ -412,14 +412,20 @@ impl Reconciler {
 
     /// The time at which to call [`handle_deadline`](Self::handle_deadline).
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
-        self.backoff.next_deadline(now).into_iter().chain(self.assignments.statuses.next_refused()).min()
+        let deadlines = [
+            self.backoff.next_deadline(now),
+            self.assignments.statuses.next_refused(),
+            self.assignments.next_deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
-    /// Queues the writes whose backoff has expired. Returns whether the backoff that all failed writes share has expired.
+    /// Queues the writes whose backoff has expired. Returns whether to reconcile: a grace period, or the backoff that all failed writes
+    /// share, has expired.
     pub(super) fn handle_deadline(&mut self, now: Instant) -> bool {
         self.assignments.statuses.retry_refused(now);
         if !self.backoff.is_over(now) {
-            return false;
+            return self.assignments.next_deadline().is_some_and(|deadline| deadline <= now);
         }
         self.assignments.statuses.retry_failed();
         for pool in self.pools.values_mut() {

@@ -120,7 +120,7 @@ fn decide(
             let mut verdict = Verdict::from(problems.as_slice());
             if kind == Kind::IpAddressPool && verdict.denial.is_none() {
                 let after = changed(&cluster.resources, &object, new.as_ref());
-                verdict.warnings.extend(lost_addresses::warning(cluster, class, &cluster.resources, &after));
+                verdict.warnings.extend(lost_addresses::of_pools(cluster, class, &cluster.resources, &after));
             }
             verdict
         }

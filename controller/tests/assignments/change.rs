@@ -35,13 +35,13 @@ fn what_is_still_allowed_stays_and_the_rest_is_replaced() {
             None,
             &["ClearAssignment", "AllocationFailed"],
         ),
-        (&[], "", None, &["AllocationFailed"]),
+        (&[], "", None, &["ClearAssignment", "AllocationFailed"]),
     ] {
         let mut world = World::new(&[("default", before)]);
         world.put("web", V4);
         world.settle().events.clear();
         world.pools(pools);
-        world.settle();
+        world.wait(60).events.retain(|(_, reason, _)| *reason != "AddressNotInPool");
         assert_eq!((world.ips("web").as_str(), world.pool_of("web")), (ips, pool), "{pools:?}");
         assert_eq!(world.reasons("web"), reasons, "{pools:?}");
         // What is free afterwards is free: nothing leaked on the way.
@@ -52,15 +52,16 @@ fn what_is_still_allowed_stays_and_the_rest_is_replaced() {
 }
 
 #[test]
-fn a_service_that_requests_a_renamed_pool_loses_its_address_until_the_name_is_back() {
+fn a_service_that_requests_a_renamed_pool_keeps_its_address_with_a_warning() {
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
     world.put("web", &asks("metallb.io/address-pool: default", ""));
     world.settle().events.clear();
     world.pools(&[("renamed", "addresses: [10.0.0.0/24]")]);
     world.settle();
-    assert_eq!(world.ips("web"), "");
-    let expected = "Failed to allocate IP for \"default/web\": unknown pool \"default\"";
-    assert_eq!(world.events("web"), [("AllocationFailed", expected.to_owned())]);
+    assert_eq!(world.wait(600).ips("web"), "10.0.0.0");
+    let expected =
+        "unknown pool \"default\"; the Service keeps [\"10.0.0.0\"], but would get no address if it were created again";
+    assert_eq!(world.events("web"), [("LoadBalancerFailed", expected.to_owned())]);
     world.pools(&[("default", "addresses: [10.0.0.0/24]")]);
     world.settle();
     assert_eq!(world.ips("web"), "10.0.0.0");

@@ -77,6 +77,7 @@ fn a_service_that_goes_to_another_class_gives_back_what_it_has_from_us() {
     world.settle();
     assert_eq!((world.ips("web").as_str(), world.pool_of("web")), ("", None));
     world.put("next", V4);
+    world.change("next", |service| service.requested_ip = Some("10.0.0.0".into()));
     world.settle();
     assert_eq!(world.ips("next"), "10.0.0.0");
 }
@@ -116,6 +117,7 @@ fn a_type_change_that_takes_the_class_away_gives_the_address_back() {
         }
         assert_eq!((world.ips("web").as_str(), world.pool_of("web")), ("", None));
         world.put("next", &of_class("ours.example/lb"));
+        world.change("next", |service| service.requested_ip = Some("10.0.0.0".into()));
         world.settle();
         assert_eq!(world.ips("next"), "10.0.0.0");
     }

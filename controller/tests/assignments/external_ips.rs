@@ -60,8 +60,7 @@ fn external_ips_never_take_an_address_away() {
     assert_eq!(world.reasons("web"), ["AddressInUse"]);
 
     world.pools(&[]);
-    assert_eq!(world.settle().ips("web"), "");
-    world.pools(POOL);
+    world.wait(59).pools(POOL);
     assert_eq!(world.settle().ips("web"), "10.0.0.0", "a pool that comes back");
 
     let dual = "metadata: {annotations: {metallb.io/loadBalancerIPs: '10.0.0.0,fd00::1'}}, \

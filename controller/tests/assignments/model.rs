@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{Config, Labels, Origin, Resource, Resources, parse};
 use ferrolb_controller::Allocator;
-use ferrolb_controller::allocator::{Requester, SharingKey, Unusable};
+use ferrolb_controller::allocator::{Requester, SharingKey, Supply, Unusable};
 use ferrolb_source::{Family, ObjectKey, Port};
 use proptest::prelude::*;
 
@@ -124,11 +124,13 @@ fn apply(
             sharing: sharing.as_ref(),
             ports: &ports,
         };
-        let offer = match exactly {
-            Some(ip) => allocator.check(&requester, &[ip]).ok(),
-            None => allocator.offer(&requester, allocator.pool("pool").unwrap(), families),
+        let offer =
+            |family: &Family| allocator.offer(&requester, allocator.pool("pool").unwrap(), *family, Supply::All);
+        let ips = match exactly {
+            Some(ip) => vec![ip],
+            None => families.iter().map(offer).collect::<Option<_>>()?,
         };
-        offer.map(|offer| allocator.accept(&requester, offer).unwrap().ips.to_vec())
+        allocator.assign(&requester, &ips).ok().map(|()| allocator.addresses(requester.key).to_vec())
     };
     match what {
         Operation::Allocate(service, key, numbers, families) => {

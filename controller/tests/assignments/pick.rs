@@ -63,7 +63,7 @@ fn a_namespace_selector_that_matches_no_namespace_admits_no_service() {
     world.settle();
     assert_eq!(
         (world.ips("any").as_str(), world.ips("by-pool").as_str(), world.ips("by-ip").as_str()),
-        ("10.0.1.0", "10.0.1.1", "10.0.1.7")
+        ("10.0.1.1", "10.0.1.0", "10.0.1.7")
     );
     world.namespace(&[]);
     world.settle();
@@ -92,7 +92,7 @@ fn the_event_of_a_full_pool_names_a_few_of_its_holders() {
         world.remove("s0");
         world.put("later", V4);
         world.settle();
-        assert_eq!((world.ips("web").as_str(), world.reasons("asks")), ("10.0.0.0", vec![]));
+        assert_eq!((world.ips("asks").as_str(), world.reasons("web")), ("10.0.0.0", vec![]));
     }
 }
 
@@ -134,5 +134,5 @@ fn counters_follow_what_is_held() {
     assert_eq!((status.assigned_ipv4, status.available_ipv4), (2, 252));
     assert_eq!((status.assigned_ipv6, status.available_ipv6), (0, i64::MAX), "more than fits is the most that fits");
     assert_eq!(world.assignments.allocator().services("default"), 2);
-    assert_eq!(world.assignments.allocator().assignment(&key("s1")), None);
+    assert!(world.assignments.allocator().addresses(&key("s1")).is_empty());
 }

@@ -99,7 +99,7 @@ fn requests_for_addresses_and_pools_are_honoured_or_denied_with_the_reason() {
         ("metallb.io/loadBalancerIPs: 10.0.9.0", "", "[\"10.0.9.0\"] is not allowed in config"),
         ("metallb.io/loadBalancerIPs: 192.0.2.1", "", "is not allowed in config"),
         ("metallb.io/loadBalancerIPs: fd00::1", "", "does not match the ipFamily of the service"),
-        ("metallb.io/loadBalancerIPs: 10.0.0.9", "loadBalancerIP: 10.0.0.9", "can not have both"),
+        ("metallb.io/loadBalancerIPs: 10.0.0.9", "loadBalancerIP: 10.0.0.8", "can not have both"),
         ("metallb.io/loadBalancerIPs: nonsense", "", "invalid address \"nonsense\""),
         (
             "metallb.io/loadBalancerIPs: 10.0.0.9, metallb.io/address-pool: manual",
@@ -151,11 +151,11 @@ fn dual_stack_takes_both_from_one_pool_or_says_why_not() {
     world.pools(&[("a4", "addresses: [10.0.1.0/24]")]);
     world.put("prefer", &dual("PreferDualStack"));
     world.update();
-    assert_eq!(world.ips("prefer"), "10.0.1.0", "one address is better than none");
+    assert_eq!(world.ips("prefer"), "10.0.1.1", "one address is better than none");
     world.pools(&[("a4", "addresses: [10.0.1.0/24, fd00::/120]")]);
     world.update();
-    // The older ones that ask for IPv6 too are served first.
-    assert_eq!(world.ips("prefer"), "10.0.1.0 fd00::2", "the missing one is added later");
+    // The older ones have kept theirs.
+    assert_eq!(world.ips("prefer"), "10.0.1.1 fd00::2", "the missing one is added later");
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn an_address_that_the_pools_no_longer_have_is_replaced() {
     assert_eq!(world.update().reasons(), ["ClearAssignment", "IPAllocated"]);
     assert_eq!(world.ips("web"), "10.0.5.0");
     world.pools(&[]);
-    world.update();
+    world.wait(60);
     assert!(world.ips("web").is_empty());
 }
 

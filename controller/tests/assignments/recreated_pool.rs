@@ -34,7 +34,7 @@ fn every_service_has_its_address_again_and_new_ones_get_the_rest() {
     let before = held(&world);
     assert_eq!((before["d"].as_str(), before["e"].as_str()), ("10.0.0.4", "10.0.0.2"));
     world.pools(&[]);
-    world.settle().events.clear();
+    world.wait(60).events.clear();
     assert_eq!(held(&world), BTreeMap::new());
     world.remove("a");
     world.put("new", V4);
@@ -61,7 +61,7 @@ fn pools_that_are_replaced_one_after_the_other_give_back_what_each_had() {
     let open = ("second", "addresses: [10.0.1.0/29]");
     for pools in [&[open][..], &[], &[first], &[first, second]] {
         world.pools(pools);
-        world.settle();
+        world.wait(60);
     }
     assert_eq!(held(&world), before);
 }
@@ -70,15 +70,19 @@ fn pools_that_are_replaced_one_after_the_other_give_back_what_each_had() {
 fn what_a_service_requests_meanwhile_counts_and_another_service_of_its_name_has_lost_nothing() {
     let mut world = aged();
     world.pools(&[]);
-    world.settle();
+    world.wait(60);
     world.put("a", &asks("metallb.io/loadBalancerIPs: 10.0.0.7", ""));
     world.put("b", &asks("metallb.io/address-pool: other", ""));
-    world.change("f", |service| service.version.uid = "another".into());
+    world.remove("c");
+    world.change("f", |service| {
+        service.version.uid = "another".into();
+        service.annotations.remove(ferrolb_api::annotations::PREVIOUS_IPS);
+    });
     world.settle();
     world.pools(&[POOL[0], ("other", "addresses: [10.0.1.0/29]")]);
     world.settle();
-    let ips = ["a", "b", "c", "d", "e", "f"].map(|name| world.ips(name));
-    assert_eq!(ips, ["10.0.0.7", "10.0.1.0", "10.0.0.3", "10.0.0.4", "10.0.0.2", "10.0.0.0"]);
+    let ips = ["a", "b", "d", "e", "f"].map(|name| world.ips(name));
+    assert_eq!(ips, ["10.0.0.7", "10.0.1.0", "10.0.0.4", "10.0.0.2", "10.0.0.3"]);
 }
 
 /// A Service of one of several kinds is created, or one is deleted.
@@ -135,7 +139,7 @@ proptest! {
         apply(&mut world, &before);
         let held_before = held(&world);
         world.pools(&[]);
-        world.settle();
+        world.wait(60);
         // A Service that is deleted and recreated is another one.
         let survivors = |steps: &[Step], name: &str| {
             !steps.iter().any(|step| matches!(step, Step::Delete(deleted) if format!("s{deleted}") == name))

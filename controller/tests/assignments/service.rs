@@ -24,12 +24,13 @@ fn requests_come_out_as_the_service_says_or_with_the_reason_why_not() {
         ("metallb.io/loadBalancerIPs: 10.0.8.1", "", "", "pool other not compatible for ip assignment"),
         ("metallb.io/loadBalancerIPs: 192.0.2.1", "", "", "[\"192.0.2.1\"] is not allowed in config"),
         ("metallb.io/loadBalancerIPs: 'fd00::1'", "", "", "does not match the ipFamily of the service"),
-        ("metallb.io/loadBalancerIPs: '10.0.0.1, fd00::1'", "", "", "does not match the ipFamily of the service"),
+        ("metallb.io/loadBalancerIPs: '10.0.0.1, fd00::1'", "", "10.0.0.1", "Assigned IP"),
         ("metallb.io/loadBalancerIPs: '10.0.0.1,10.0.0.2'", "", "", "at most one address of each family"),
-        ("metallb.io/loadBalancerIPs: '10.0.0.1,'", "", "", "invalid address \"\""),
+        ("metallb.io/loadBalancerIPs: '10.0.0.1,'", "", "10.0.0.1", "Assigned IP"),
         ("", "loadBalancerIP: 10.0.0.8", "10.0.0.8", "Assigned IP"),
         ("", "loadBalancerIP: 10.0.0.x", "", "invalid spec.loadBalancerIP \"10.0.0.x\""),
-        ("metallb.io/loadBalancerIPs: 10.0.0.8", "loadBalancerIP: 10.0.0.8", "", "service can not have both"),
+        ("metallb.io/loadBalancerIPs: 10.0.0.8", "loadBalancerIP: 10.0.0.8", "10.0.0.8", "Assigned IP"),
+        ("metallb.io/loadBalancerIPs: 10.0.0.8", "loadBalancerIP: 10.0.0.9", "", "service can not have both"),
         (
             "metallb.io/loadBalancerIPs: 10.0.0.8, metallb.io/address-pool: manual",
             "",
@@ -126,7 +127,8 @@ fn a_held_address_survives_an_invalid_request() {
     world.put("web", &asks("metallb.io/loadBalancerIPs: nonsense", ""));
     world.settle();
     assert_eq!(world.ips("web"), "10.0.0.0");
-    let expected = "invalid address \"nonsense\" in metallb.io/loadBalancerIPs: write one address, or an IPv4 and an IPv6 address separated by a comma";
+    let expected = "invalid address \"nonsense\" in metallb.io/loadBalancerIPs: write one address, or an IPv4 and an IPv6 address separated by a comma; \
+                    the Service keeps [\"10.0.0.0\"], but would get no address if it were created again";
     assert_eq!(world.events("web"), [("LoadBalancerFailed", expected.to_owned())]);
 }
 
@@ -172,7 +174,7 @@ fn a_service_that_cannot_have_an_address_loses_the_one_it_shows() {
         world.settle();
         assert_eq!((world.ips("web").as_str(), world.pool_of("web")), ("", None), "{spec}");
         assert_eq!(world.reasons("web"), reason.into_iter().collect::<Vec<_>>(), "{spec}");
-        world.put("next", V4);
+        world.put("next", &asks("metallb.io/loadBalancerIPs: 10.0.0.0", ""));
         world.settle();
         assert_eq!(world.ips("next"), "10.0.0.0", "{spec}: it is free again");
     }
@@ -182,16 +184,16 @@ fn a_service_that_cannot_have_an_address_loses_the_one_it_shows() {
 fn addresses_of_the_wrong_families_are_replaced_and_undeterminable_ones_are_named() {
     for (ips, reasons) in [
         (&["fd00::5"][..], &["IPAllocated"][..]),
-        (&["10.0.0.5", "fd00::5"], &["IPAllocated"]),
-        (&["10.0.0.5", "10.0.0.6"], &["nolbIPsIPFamily", "IPAllocated"]),
-        (&["10.0.0.5", "10.0.0.6", "fd00::5"], &["nolbIPsIPFamily", "IPAllocated"]),
+        (&["10.0.0.5", "fd00::5"], &[]),
+        (&["10.0.0.5", "10.0.0.6"], &["nolbIPsIPFamily"]),
+        (&["10.0.0.5", "10.0.0.6", "fd00::5"], &["nolbIPsIPFamily"]),
         (&["192.0.2.5"], &["ClearAssignment", "IPAllocated"]),
         (&["10.0.0.5"], &[]),
     ] {
         let mut world = World::new(POOLS);
         world.put("web", &shows(V4, ips));
         world.settle();
-        let kept = reasons.is_empty();
+        let kept = ips.contains(&"10.0.0.5");
         assert_eq!(world.ips("web"), if kept { "10.0.0.5" } else { "10.0.0.0" });
         assert_eq!(world.reasons("web"), reasons, "{ips:?}");
     }
@@ -211,7 +213,7 @@ fn without_any_pool_a_service_loses_its_address_and_has_an_event() {
     world.settle();
     assert_eq!(world.ips("web"), "");
     let expected = "Failed to allocate IP for \"default/web\": no address pool is configured";
-    assert_eq!(world.events("web"), [("AllocationFailed", expected.to_owned())]);
+    assert_eq!(world.events("web")[1..], [("AllocationFailed", expected.to_owned())]);
 }
 
 #[test]

@@ -101,7 +101,7 @@ fn a_refusal_says_what_keeps_two_services_from_sharing() {
         for request in ["metallb.io/loadBalancerIPs: 10.0.0.0, ", ""] {
             let mut world = World::new(&[("default", "addresses: [10.0.0.0/32]")]);
             world.put("first", &first);
-            world.put("second", &second.replace("{annotations: {", &format!("{{annotations: {{{request}")));
+            world.settle().put("second", &second.replace("{annotations: {", &format!("{{annotations: {{{request}")));
             world.settle();
             let events = world.events("second");
             assert!(events[0].0 == "AllocationFailed" && events[0].1.contains(why), "{events:?}");
@@ -110,7 +110,7 @@ fn a_refusal_says_what_keeps_two_services_from_sharing() {
     }
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/32]")]);
     world.put("first", &shared("k", http));
-    world.put("second", &asks("metallb.io/loadBalancerIPs: 10.0.0.0", http));
+    world.settle().put("second", &asks("metallb.io/loadBalancerIPs: 10.0.0.0", http));
     world.settle();
     let events = world.events("second");
     assert!(events[0].1.ends_with("this Service has no annotation metallb.io/allow-shared-ip"), "{events:?}");

@@ -102,34 +102,34 @@ fn an_added_address_that_was_never_written_does_not_cost_the_one_in_use() {
         world.put("web", &shows(&dual("PreferDualStack", ""), &["10.0.1.7"]));
         world.reconcile();
         change(&mut world);
-        assert_eq!(world.settle().ips("web"), "10.0.1.7");
+        assert_eq!(world.wait(60).ips("web"), "10.0.1.7");
     }
 }
 
 #[test]
-fn a_pool_that_loses_a_family_takes_both_addresses_and_gives_by_policy() {
-    for (policy, ips) in [("PreferDualStack", "10.0.1.0"), ("RequireDualStack", "")] {
+fn a_pool_that_loses_a_family_takes_only_that_address() {
+    for (policy, reason) in [("PreferDualStack", "AdditionalAssignFailed"), ("RequireDualStack", "AllocationFailed")] {
         let mut world = World::new(&[("a", "addresses: [10.0.1.0/24, 'fd01::/120']")]);
         world.put("web", &dual(policy, ""));
         world.settle().events.clear();
         world.pools(&[("a", "addresses: [10.0.1.0/24]")]);
-        world.settle();
-        assert_eq!(world.ips("web"), ips);
-        assert_eq!(world.reasons("web")[0], "ClearAssignment");
+        assert_eq!(world.wait(60).ips("web"), "10.0.1.0");
+        assert_eq!(world.reasons("web"), ["AddressNotInPool", "ClearAssignment", reason]);
     }
 }
 
 #[test]
-fn requested_addresses_are_of_all_families_of_the_service() {
+fn each_requested_address_is_served_by_itself() {
     let mut world = World::new(&[("p", DUAL), ("q", "addresses: ['fd01::/126']")]);
     let requests = |ips: &str, policy: &str| {
         format!("metadata: {{annotations: {{metallb.io/loadBalancerIPs: '{ips}'}}}}, {}", dual(policy, ""))
     };
     for (ips, policy, expected, message) in [
         ("fd00::2,10.0.0.2", "RequireDualStack", "10.0.0.2 fd00::2", "Assigned IP [\"10.0.0.2\" \"fd00::2\"]"),
-        ("10.0.0.2", "RequireDualStack", "", "does not match the ipFamily of the service"),
-        ("10.0.0.2", "PreferDualStack", "", "does not match the ipFamily of the service"),
-        ("10.0.0.2,fd01::1", "PreferDualStack", "", "[\"10.0.0.2\" \"fd01::1\"] is not allowed in config"),
+        ("10.0.0.2", "RequireDualStack", "10.0.0.2 fd00::", "Assigned IP"),
+        ("10.0.0.2", "PreferDualStack", "10.0.0.2", "Assigned IP"),
+        ("10.0.0.2,fd01::1", "PreferDualStack", "10.0.0.2 fd01::1", "Assigned IP"),
+        ("10.0.0.2,fd02::1", "RequireDualStack", "10.0.0.2", "[\"fd02::1\"] is not allowed in config"),
     ] {
         world.put("web", &requests(ips, policy));
         world.settle();
@@ -139,8 +139,7 @@ fn requested_addresses_are_of_all_families_of_the_service() {
         world.remove("web");
         world.settle();
     }
-    // A Service that already holds the one address that it requests keeps it: no address is added that would be removed again.
-    world.put("web", &shows(&requests("10.0.0.2", "PreferDualStack"), &["10.0.0.2"]));
-    world.settle();
-    assert_eq!(world.ips("web"), "10.0.0.2");
+    // A request for one family does not cost the other address.
+    world.put("web", &shows(&requests("10.0.0.2", "PreferDualStack"), &["10.0.0.1", "fd00::3"]));
+    assert_eq!(world.settle().ips("web"), "10.0.0.2 fd00::3");
 }

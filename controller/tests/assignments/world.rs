@@ -1,13 +1,13 @@
 //! A cluster in memory that shows every status that is written.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
 use ferrolb_config::{Config, Labels, Origin, Resource, Resources, parse};
 use ferrolb_controller::Assignments;
 use ferrolb_controller::assignments::{ServiceEvent, StatusWrite};
-use ferrolb_source::{Age, Cluster, ClusterIps, Node, ObjectKey, Service};
+use ferrolb_source::{Age, Cluster, ClusterIps, Node, ObjectKey, Service, ServiceStatus};
 
 /// A load balancer of one family.
 pub(crate) const V4: &str = "spec: {type: LoadBalancer, clusterIP: 10.96.0.1, ports: [{port: 80}]}";
@@ -35,6 +35,8 @@ pub(crate) struct World {
     /// All events so far: Service, reason, message.
     pub(crate) events: Vec<(String, &'static str, String)>,
     number: usize,
+    start: Option<Instant>,
+    elapsed: Duration,
 }
 
 impl World {
@@ -85,10 +87,8 @@ impl World {
         let age = age.unwrap_or_else(|| Age::read_at(format!("{:04}", self.number), 0, 0));
         let mut service = Service::project(&typed, age, ClusterIps::AsWritten);
         if let Some(before) = self.cluster.services.get(&key(name)).filter(|_| service.ingress.is_empty()) {
-            service.ingress.clone_from(&before.ingress);
-            if let Some(pool) = before.annotations.get(ALLOCATED_FROM_POOL) {
-                service.annotations.insert(ALLOCATED_FROM_POOL, pool);
-            }
+            ServiceStatus { has_more: service.ingress_has_more, ..ServiceStatus::from(&**before) }
+                .apply_to(&mut service);
         }
         self.cluster.services.insert(key(name), Arc::new(service));
     }
@@ -105,7 +105,7 @@ impl World {
 
     /// Reconciles without writing any status.
     pub(crate) fn reconcile(&mut self) {
-        self.assignments.update(&self.cluster, &self.config, now());
+        self.assignments.update(&self.cluster, &self.config, *self.start.get_or_insert_with(now) + self.elapsed);
     }
 
     /// Reconciles and writes every status; the source shows them.
@@ -122,15 +122,13 @@ impl World {
     /// A status is written, and the source shows it.
     pub(crate) fn write(&mut self, write: &StatusWrite) {
         self.assignments.statuses.written(write);
-        let status = &write.status;
-        self.change(&write.key.name, |service| {
-            service.ingress.clone_from(&status.ips);
-            service.ingress_has_more = false;
-            match &status.pool {
-                Some(pool) => service.annotations.insert(ALLOCATED_FROM_POOL, &**pool),
-                None => service.annotations.remove(ALLOCATED_FROM_POOL),
-            }
-        });
+        self.change(&write.key.name, |service| write.status.apply_to(service));
+    }
+
+    /// Settles, lets time pass, and settles again.
+    pub(crate) fn wait(&mut self, seconds: u64) -> &mut Self {
+        self.settle().elapsed += Duration::from_secs(seconds);
+        self.settle()
     }
 
     /// Updates until nothing changes any more.
@@ -149,9 +147,14 @@ impl World {
         self
     }
 
-    pub(crate) fn restart(&mut self) -> &mut Self {
+    /// The next update is that of a new controller.
+    pub(crate) fn stop(&mut self) {
         self.assignments = Assignments::new(self.class.clone());
         self.events.clear();
+    }
+
+    pub(crate) fn restart(&mut self) -> &mut Self {
+        self.stop();
         self.settle()
     }
 

@@ -277,3 +277,85 @@ async fn notes_name_what_has_no_meaning_and_what_keeps_speakers_away() {
     }
     assert!(!printed.contains("bgpDebounceTimeout") && !printed.contains("frr-k8s"), "they are not set: {printed}");
 }
+
+/// Keys of the values, by a short name.
+const CONFIGURATION: [(&str, &str); 13] = [
+    ("pool", "ipAddressPools: [{name: a, labels: {x: z}, addresses: [10.0.0.0/24, 'fd00::/64']}]"),
+    ("ranges", "ipAddressPools: [{name: b, addresses: [10.0.0.9 - 10.0.0.10, 'fd00::9-fd00:0:0:0::1F']}]"),
+    ("beside", "ipAddressPools: [{name: b, addresses: [10.0.0.0/24, 'fd00::20/123']}]"),
+    ("no-pool", "ipAddressPools: []"),
+    ("l2", "l2Advertisements: [{name: all}]"),
+    (
+        "by-label",
+        "l2Advertisements: [{name: x, ipAddressPoolSelectors: [{matchExpressions: [{key: x, operator: Exists}]}]}]",
+    ),
+    ("no-l2", "l2Advertisements: []"),
+    ("bgp", "bgpAdvertisements: [{name: all}]"),
+    ("peer", "bgpPeers: [{name: tor, myASN: 1, peerASN: 2, peerAddress: 192.0.2.1}]"),
+    ("inline", "configInline: {address-pools: [{name: a, protocol: layer2, addresses: [10.0.0.0/24, 'fd00::/64']}]}"),
+    ("no-inline", "configInline: {}"),
+    ("class", "loadBalancerClass: example.com/lb"),
+    ("no-class", "loadBalancerClass: ''"),
+];
+
+#[tokio::test]
+async fn an_upgrade_fails_only_if_it_forgets_what_a_service_depends_on() {
+    for helm in [helm(), helm4()] {
+        let Some((cluster, helm)) = cluster(helm).await else { return };
+        let (chart, file) = (repository("charts/ferrolb"), cluster.folder().join("values.yaml"));
+        let upgrade = |names: &str, flag: &str| {
+            let keys = CONFIGURATION.iter().filter(|(name, _)| names.split(' ').any(|given| given == *name));
+            std::fs::write(&file, keys.map(|(_, text)| *text).collect::<Vec<_>>().join("\n")).unwrap();
+            let (chart, file) = (chart.to_str().unwrap(), file.to_str().unwrap());
+            let line = ["upgrade", "-i", "ferrolb", chart, "-n", "lb", "--create-namespace", "-f", file, flag];
+            administered(&cluster, &helm, &line)
+        };
+        let passes = |names| drop(upgrade(names, "--reset-values").unwrap());
+        let lacks = |names, key: &str| {
+            let error = upgrade(names, "--reset-values").unwrap_err();
+            assert!(error.contains(&format!("--set-json '{key}=")) && error.contains("--reuse-values"), "{error}");
+        };
+        let create = async |name: &str, class: &str| {
+            let spec = format!("{{type: LoadBalancer, ports: [{{port: 80}}], loadBalancerClass: {class}}}");
+            let service = format!("apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\nspec: {spec}");
+            kubectl(&cluster, &["create", "-f", "-"], &service).await;
+            let status = r#"{"status": {"loadBalancer": {"ingress": [{"ip": "10.0.0.10"}, {"ip": "fd00::1f"}]}}}"#;
+            kubectl(&cluster, &["patch", "service", name, "--subresource=status", "-p", status], "").await;
+        };
+
+        passes("pool l2 class");
+        create("classy", "example.com/lb").await;
+        lacks("pool l2", "loadBalancerClass");
+        passes("pool l2 no-class");
+        passes("");
+
+        passes("inline");
+        create("web", "null").await;
+        for names in ["", "beside l2", "pool", "ranges by-label"] {
+            lacks(names, "configInline.address-pools");
+        }
+        upgrade("", "--reuse-values").unwrap();
+        passes("ranges l2");
+        lacks("l2", "ipAddressPools");
+        lacks("beside", "l2Advertisements");
+        passes("pool bgp peer");
+        lacks("pool bgp", "bgpPeers");
+        lacks("pool peer", "bgpAdvertisements");
+        for names in ["inline", "pool by-label", "pool no-l2", "no-pool", "inline", "no-inline", "pool l2"] {
+            passes(names);
+        }
+
+        // No controller answers here.
+        kubectl(&cluster, &["delete", "validatingwebhookconfigurations", "--all"], "").await;
+        for (kind, spec, key) in [
+            ("IPAddressPool", "addresses: [10.0.0.0/24, 'fd00::/64']", "ipAddressPools"),
+            ("L2Advertisement", "", "l2Advertisements"),
+        ] {
+            lacks("", key);
+            let resource =
+                format!("apiVersion: metallb.io/v1beta1\nkind: {kind}\nmetadata: {{name: a}}\nspec: {{{spec}}}");
+            kubectl(&cluster, &["create", "-n", "lb", "-f", "-"], &resource).await;
+        }
+        passes("");
+    }
+}

@@ -163,7 +163,9 @@ impl Stage {
     fn settle(&self) {
         let values = || self.cluster.helm(&["get", "values", "ferrolb", "--namespace", NAMESPACE], "").unwrap();
         if !self.heal() || self.usual_values.get() != Some(&values()) {
-            self.cluster.install(VALUES, &[]).unwrap();
+            self.cluster
+                .install(VALUES, &["--set-json=ipAddressPools=[],l2Advertisements=[],bgpAdvertisements=[],bgpPeers=[]"])
+                .unwrap();
             self.usual_values.get_or_init(values);
         }
 

@@ -3,7 +3,7 @@
 use ferrolb_lab::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::common::{NAMESPACE, WEB, stage};
+use crate::common::{NAMESPACE, VALUES, WEB, stage};
 
 /// A custom resource in the namespace of the installation.
 fn resource(version: &str, kind: &str, name: &str, spec: &Value) -> String {
@@ -50,6 +50,57 @@ fn the_api_server_calls_the_validating_webhook_through_its_service() {
     assert_eq!(edit("metallb.io/loadBalancerIPs=10.10.53.7"), "");
     stage.cluster.kubectl(&["delete", "service", "user"]).unwrap();
     stage.cluster.kubectl(&delete).unwrap();
+}
+
+#[test]
+fn a_pool_leaves_the_values_and_is_split_under_a_new_leader_without_a_failed_connection() {
+    let Some(stage) = stage() else { return };
+    let cluster = &stage.cluster;
+    let run =
+        |line: &str| cluster.kubectl(&line.split(' ').chain(["--namespace", NAMESPACE]).collect::<Vec<_>>()).unwrap();
+    let addresses = || run("get services --all-namespaces --output=jsonpath={.items[*].status.loadBalancer}");
+    let create = |name: &str, ranges: &[&str]| {
+        let pool = resource("v1beta1", "IPAddressPool", name, &json!({ "addresses": ranges }));
+        cluster.wait_for("the webhook has seen the deletion", |cluster| cluster.apply(&pool).ok()).unwrap();
+    };
+    let is_from = |pools: &str| {
+        let has_pools = |cluster: &Cluster| {
+            let service = cluster.get(&["service", "web"]).ok()?;
+            (service.pointer("/metadata/annotations/metallb.io~1ip-allocated-from-pool")? == pools).then_some(())
+        };
+        cluster.wait_for(&format!("the addresses are from {pools}"), has_pools).unwrap();
+    };
+    let (v4, v6) = ("10.10.52.0/24", "fd00:10:10::52:0/112");
+    let before = addresses();
+
+    let report = stage.under_load(stage.addresses(WEB).pop().unwrap(), |_| {
+        let refusal = cluster.install("{}", &[]).unwrap_err().to_string();
+        assert!(refusal.contains("configInline.address-pools") && refusal.contains("--reuse-values"), "{refusal}");
+        create("default", &[v4, v6]);
+        create("public", &["10.10.53.0/24", "fd00:10:10::53:0/112"]);
+        cluster.apply(&resource("v1beta1", "L2Advertisement", "all", &json!({}))).unwrap();
+        cluster.install("{}", &[]).unwrap();
+
+        run("delete ipaddresspool default");
+        let leader = || run("get lease ferrolb-controller --output=jsonpath={.spec.holderIdentity}");
+        let first = leader();
+        run(&format!("delete pod {first} --wait=false"));
+        cluster
+            .wait_for("another controller leads", |_| Some(leader()).filter(|it| !it.is_empty() && *it != first))
+            .unwrap();
+        create("ipv4", &[v4]);
+        create("ipv6", &[v6]);
+        is_from("ipv4,ipv6");
+        for address in stage.addresses(WEB) {
+            stage.owner(address);
+        }
+
+        run("delete ipaddresspool ipv4 ipv6");
+        cluster.install(VALUES, &[]).unwrap();
+        is_from("default");
+        run("delete ipaddresspool/public l2advertisement/all");
+    });
+    assert_eq!((addresses(), report.failures), (before, 0), "{report:?}");
 }
 
 #[test]

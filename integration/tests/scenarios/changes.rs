@@ -7,8 +7,10 @@ use crate::backend::{Fixture, NAMESPACE};
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![
-        ("a Service that is no load balancer any more has no address", |fixture| cleared(fixture).boxed_local()),
-        ("an address leaves with its pool and comes from another", |fixture| moved(fixture).boxed_local()),
+        ("a Service that is no load balancer has no address until it is one again", |fixture| {
+            cleared(fixture).boxed_local()
+        }),
+        ("an address leaves a pool that shrinks, and returns in another", |fixture| moved(fixture).boxed_local()),
         ("a Service that waits is served when an address becomes free", |fixture| freed(fixture).boxed_local()),
         ("a renamed pool keeps its Services", |fixture| renamed(fixture).boxed_local()),
         ("counters that were tampered with are put back", |fixture| tampered(fixture).boxed_local()),
@@ -29,19 +31,24 @@ async fn cleared(fixture: &mut Fixture) {
     fixture.until("the annotation is gone", async || fixture.pool_of("web").await.is_none()).await;
     fixture.counts("default", 0).await;
     fixture.service("next", "", "").await;
-    fixture.has("next", &["10.10.52.0"]).await;
+    fixture.has("next", &["10.10.52.1"]).await;
+    fixture.kill();
+    fixture.service("web", "", "").await;
+    fixture.start();
+    fixture.has("web", &["10.10.52.0"]).await;
 }
 
 async fn moved(fixture: &mut Fixture) {
     fixture.pool("first", "10.10.52.0/24", "").await;
     fixture.service("web", "", "").await;
     fixture.has("web", &["10.10.52.0"]).await;
-    fixture.pool("second", "10.10.53.0/24", "").await;
-    fixture.settle().await;
-    fixture.has("web", &["10.10.52.0"]).await;
-    fixture.delete("IPAddressPool", NAMESPACE, "first").await;
-    fixture.has("web", &["10.10.53.0"]).await;
+    fixture.pool("first", "10.10.52.128/25", "").await;
+    fixture.has("web", &["10.10.52.128"]).await;
     fixture.has_event("web", "ClearAssignment", "10.10.52.0").await;
+    fixture.kill();
+    fixture.pool("second", "10.10.52.0/25", "").await;
+    fixture.start();
+    fixture.has("web", &["10.10.52.0"]).await;
     fixture.until("the annotation follows", async || fixture.pool_of("web").await.as_deref() == Some("second")).await;
 }
 

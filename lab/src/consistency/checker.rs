@@ -6,10 +6,11 @@
 //!
 //! * [`Invariant::NoDoubleAssignment`]: a Service is assigned an address that another one holds only if it may share it with one of
 //!   the versions that the other one has had since its own last status.
-//! * [`Invariant::Eligible`]: addresses are from one pool, match the requested pool and addresses, and have the right families.
+//! * [`Invariant::Eligible`]: addresses match the requested pool and addresses, and have the right families.
 //! * [`Invariant::NoLossWithoutCause`]: a Service loses an address only if, since the assignment, there was a version that the
 //!   address did not fit, or another holder that it could not be shared with. When a Service changes its sharing key, another one
-//!   may just have been assigned its address, with the status update still in flight.
+//!   may just have been assigned its address, with the status update still in flight. Each family counts by itself, and a pool that
+//!   is renamed, split or merged is no cause. An address may give way to the one that the Service had before a mistake.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -181,10 +182,13 @@ impl Checker {
         let Some(History { now, excused, .. }) = self.services.get(name) else { return };
         let (now, blind) = (now.clone(), *excused);
         if let Some(before) = lost {
-            let fitted =
-                |version: &ServiceVersion| version.load_balancer && version.objection(&before.now.ingress).is_none();
+            let has_cause = |ip: &IpAddr| {
+                before.now.undoes(&now, *ip)
+                    || before.since.iter().any(|version| !version.load_balancer || version.objection(*ip).is_some())
+            };
+            let mut gone = before.now.ingress.iter().filter(|ip| !now.ingress.contains(ip));
             let overtaken = before.since.windows(2).any(|pair| matches!(pair, [was, is] if was.shuts_out(is)));
-            if !before.excused && !blind && !overtaken && before.since.iter().all(fitted) {
+            if !before.excused && !blind && !overtaken && !gone.all(has_cause) {
                 let what = format!("{name} had {:?} and has {:?}", before.now.ingress, now.ingress);
                 return self.violate(Invariant::NoLossWithoutCause, what, name, &before.now.ingress);
             }
@@ -192,7 +196,7 @@ impl Checker {
         }
         if !given.is_empty()
             && !blind
-            && let Some(objection) = now.objection(now.holds())
+            && let Some(objection) = now.objection_to_any(now.holds())
         {
             let what = format!("{name} was given {:?}: {objection}", now.ingress);
             return self.violate(Invariant::Eligible, what, name, &now.ingress);

@@ -208,3 +208,17 @@ fn in_the_end_counters_are_right_and_nothing_is_left_over() {
     assert_eq!(left(vec![plain("a", (1, 1), &[A]), cleared(&[])], 0), 0);
     assert_eq!(left(vec![plain("a", (1, 1), &[A]), cleared(&[A])], 0), 2);
 }
+
+#[test]
+fn a_cause_in_one_family_excuses_no_loss_in_the_other() {
+    let dual = json!({ "clusterIPs": ["10.96.0.1", "fd96::1"], "ipFamilyPolicy": "PreferDualStack" });
+    let both = [A, "fd00:10:52::"];
+    let ends_with = |ip| {
+        rule(vec![
+            seen("a", (1, 1), json!({}), dual.clone(), &both),
+            plain("a", (2, 2), &both),
+            plain("a", (3, 2), &[ip]),
+        ])
+    };
+    assert_eq!((ends_with(A), ends_with(B)), (None, Some(Invariant::NoLossWithoutCause)));
+}

@@ -7,7 +7,7 @@ use ferrolb_api::v1beta1::IPAddressPoolStatus;
 
 use super::checker::Checker;
 use super::pools::{POOLS, Pool};
-use super::service::{AddressRequest, Policy, ServiceVersion};
+use super::service::{Policy, ServiceVersion};
 
 /// A difference between the final and the expected state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,8 +31,9 @@ pub(super) fn mismatches(checker: &Checker, counters: &BTreeMap<String, IPAddres
                 what: format!("{}: {what}", seen.name),
             });
         };
-        let from = seen.holds().first().and_then(|ip| Pool::of(*ip)).map(|pool| pool.name);
-        if seen.from.as_deref() != from {
+        let mut from: Vec<&str> = seen.holds().iter().filter_map(|ip| Pool::of(*ip)).map(|pool| pool.name).collect();
+        from.dedup();
+        if seen.from.as_deref().unwrap_or_default() != from.join(",") {
             add(format!("says that it has its addresses from {:?}", seen.from));
         }
         match (seen.load_balancer, seen.ingress.as_slice()) {
@@ -44,7 +45,7 @@ pub(super) fn mismatches(checker: &Checker, counters: &BTreeMap<String, IPAddres
                 }
             }
             (true, ips) => {
-                if let Some(objection) = seen.objection(ips) {
+                if let Some(objection) = seen.objection_to_any(ips) {
                     add(format!("has {ips:?}: {objection}"));
                 }
                 if let Some(ip) = addition(seen, &all) {
@@ -77,26 +78,29 @@ fn available(seen: &ServiceVersion, ip: IpAddr, all: &[&ServiceVersion]) -> bool
 
 /// Addresses that a Service without any could have.
 fn possible(seen: &ServiceVersion, all: &[&ServiceVersion]) -> Option<Vec<IpAddr>> {
-    match seen.address_request() {
-        AddressRequest::Exactly(ips) => {
-            // A dual-stack Service must request addresses of both families.
-            let can = seen.objection(&ips).is_none()
-                && (seen.policy != Policy::Prefer || ips.len() == 2)
-                && ips.iter().all(|ip| available(seen, *ip, all));
-            can.then_some(ips)
-        }
-        AddressRequest::AnyOf { pools, families } => pools.iter().find_map(|pool| {
-            families.iter().find_map(|families| families.iter().map(|v6| free(seen, pool, *v6, all)).collect())
-        }),
+    if !seen.requested.is_empty() {
+        let mut own = seen.families.iter().filter_map(|v6| seen.requested_in(*v6));
+        return own.find(|ip| seen.is_clear() && available(seen, *ip, all)).map(|ip| vec![ip]);
     }
+
+    let needed = if seen.policy == Policy::Prefer { 1 } else { seen.families.len() };
+    for pool in POOLS.iter().filter(|pool| seen.pool.as_deref().map_or(pool.auto, |asked| asked == pool.name)) {
+        let ips: Vec<IpAddr> = seen.families.iter().filter_map(|v6| free(seen, pool, *v6, all)).collect();
+        if ips.len() >= needed {
+            return Some(ips);
+        }
+    }
+    None
 }
 
 /// The address of the other family that a Service with one of two could have.
 fn addition(seen: &ServiceVersion, all: &[&ServiceVersion]) -> Option<IpAddr> {
-    let [ip] = seen.holds() else { return None };
-    let AddressRequest::AnyOf { families, .. } = seen.address_request() else { return None };
-    let pool = Pool::of(*ip)?;
-    (families.len() > 1).then(|| free(seen, pool, ip.is_ipv4(), all)).flatten()
+    let ([ip], 2, true) = (seen.holds(), seen.families.len(), seen.is_clear()) else { return None };
+    match seen.requested_in(ip.is_ipv4()) {
+        Some(requested) => available(seen, requested, all).then_some(requested),
+        None if seen.policy == Policy::Prefer && !seen.requested.is_empty() => None,
+        None => free(seen, Pool::of(*ip)?, ip.is_ipv4(), all),
+    }
 }
 
 fn free(seen: &ServiceVersion, pool: &Pool, v6: bool, all: &[&ServiceVersion]) -> Option<IpAddr> {

@@ -16,6 +16,8 @@ pub struct Plan {
     pub freezes: usize,
     /// kill -9 of the API server, which is started again.
     pub outages: usize,
+    /// A pool is split into two of other names and merged again. The leader changes while the addresses are in no pool.
+    pub splits: usize,
 }
 
 /// A fault of the control plane.
@@ -26,24 +28,26 @@ pub(super) enum Fault {
     HandOver,
     Freeze,
     Outage,
+    Split,
 }
 
 // === impl Plan ===
 
 impl Plan {
     /// For every run of the tests: within about a minute.
-    pub const SHORT: Self = Self { restarts: 6, take_overs: 1, hand_overs: 1, freezes: 0, outages: 1 };
+    pub const SHORT: Self = Self { restarts: 6, take_overs: 1, hand_overs: 1, freezes: 0, outages: 1, splits: 1 };
     /// For a soak: about half an hour.
-    pub const LONG: Self = Self { restarts: 100, take_overs: 50, hand_overs: 10, freezes: 10, outages: 20 };
+    pub const LONG: Self = Self { restarts: 100, take_overs: 50, hand_overs: 10, freezes: 10, outages: 20, splits: 20 };
 
     pub(super) fn faults(&self, rng: &mut StdRng) -> Vec<Fault> {
-        let Self { restarts, take_overs, hand_overs, freezes, outages } = *self;
+        let Self { restarts, take_overs, hand_overs, freezes, outages, splits } = *self;
         let mut faults: Vec<Fault> = [
             (Fault::Restart, restarts),
             (Fault::TakeOver, take_overs),
             (Fault::HandOver, hand_overs),
             (Fault::Freeze, freezes),
             (Fault::Outage, outages),
+            (Fault::Split, splits),
         ]
         .into_iter()
         .flat_map(|(fault, times)| std::iter::repeat_n(fault, times))

@@ -43,6 +43,7 @@ use self::controllers::Controllers;
 use self::faults::Fault;
 pub use self::faults::Plan;
 use self::observer::Observer;
+use self::pools::SPLIT;
 use crate::apiserver::ControlPlane;
 use crate::error::{Error, refused};
 
@@ -79,8 +80,8 @@ impl fmt::Display for Report {
         let Self { seed, plan, operations, statistics } = self;
         writeln!(
             f,
-            "seed {seed}: {} restarts, {} take-overs, {} hand-overs, {} freezes, {} outages of the API server",
-            plan.restarts, plan.take_overs, plan.hand_overs, plan.freezes, plan.outages
+            "seed {seed}: {} restarts, {} take-overs, {} hand-overs, {} freezes, {} outages of the API server, {} splits of a pool",
+            plan.restarts, plan.take_overs, plan.hand_overs, plan.freezes, plan.outages, plan.splits
         )?;
         writeln!(
             f,
@@ -173,14 +174,30 @@ async fn inject_faults(
             Fault::HandOver => controllers.hand_over().await?,
             Fault::Freeze => controllers.freeze().await?,
             Fault::Outage => cluster.kill_api_server()?,
+            Fault::Split => split_and_merge(cluster, controllers).await?,
         }
         pause(DOWNTIME, rng).await;
         match fault {
             Fault::Outage => cluster.start_api_server().await?,
-            Fault::Restart | Fault::TakeOver | Fault::HandOver | Fault::Freeze => controllers.start_missing()?,
+            Fault::Restart | Fault::TakeOver | Fault::HandOver | Fault::Freeze | Fault::Split => {
+                controllers.start_missing()?
+            }
         }
     }
     pause(PACE, rng).await;
+    Ok(())
+}
+
+async fn split_and_merge(cluster: &ControlPlane, controllers: &mut Controllers) -> Result<(), Error> {
+    let (whole, halves) = (&[SPLIT][..], &SPLIT.halves()[..]);
+    for (old, new) in [(whole, halves), (halves, whole)] {
+        setup::pools(cluster, "delete", old).await?;
+        controllers.hand_over().await?;
+        controllers.start_missing()?;
+        sleep(Duration::from_millis(PACE.end)).await;
+        setup::pools(cluster, "apply", new).await?;
+        sleep(Duration::from_millis(PACE.end)).await;
+    }
     Ok(())
 }
 

@@ -31,11 +31,14 @@ pub(super) const POOLS: [Pool; 4] = [
     Pool::new("large", true, ([10, 10, 52, 0], 40), (0x52, 12)),
     Pool::new(MARKER_POOL, false, ([203, 0, 113, 0], 1), (0x113, 1)),
     Pool::new("named", false, ([10, 10, 54, 0], 6), (0x54, 6)),
-    Pool::new("small", true, ([10, 10, 53, 0], 12), (0x53, 16)),
+    SPLIT,
 ];
 
 /// The pools that clients ask for by name.
-pub(super) const ASKED: [&str; 3] = ["large", "named", "small"];
+pub(super) const ASKED: [&str; 2] = ["large", "named"];
+
+/// The pool that is split and merged again.
+pub(super) const SPLIT: Pool = Pool::new("small", true, ([10, 10, 53, 0], 12), (0x53, 16));
 
 // === impl Pool ===
 
@@ -80,17 +83,26 @@ impl Pool {
         }
     }
 
+    /// A pool of another name for each family.
+    pub(super) fn halves(self) -> [Self; 2] {
+        [
+            Self { name: "ipv4", v6: Range { count: 0, ..self.v6 }, ..self },
+            Self { name: "ipv6", v4: Range { count: 0, ..self.v4 }, ..self },
+        ]
+    }
+
     /// The IPAddressPool object.
     pub(super) fn manifest(&self) -> Value {
         let range = |v6| {
             let all = self.addresses(v6);
             all.first().zip(all.last()).map(|(first, last)| format!("{first}-{last}"))
         };
+        let ranges: Vec<String> = [false, true].into_iter().filter_map(range).collect();
         json!({
             "apiVersion": "metallb.io/v1beta1",
             "kind": "IPAddressPool",
             "metadata": { "name": self.name, "namespace": NAMESPACE },
-            "spec": { "addresses": [range(false), range(true)], "autoAssign": self.auto },
+            "spec": { "addresses": ranges, "autoAssign": self.auto },
         })
     }
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Service;
+use serde_json::Value;
 
 use super::pools::Pool;
 
@@ -14,6 +15,7 @@ pub(super) const EDIT: &str = "churn.ferrolb.io/edit";
 const POOL: &str = "metallb.io/address-pool";
 const REQUESTED: &str = "metallb.io/loadBalancerIPs";
 const SHARING: &str = "metallb.io/allow-shared-ip";
+const PREVIOUS: &str = "ferrolb.io/previous-ips";
 const ALLOCATED_FROM: &str = "metallb.io/ip-allocated-from-pool";
 
 /// `spec.ipFamilyPolicy`.
@@ -38,15 +40,17 @@ pub(super) struct ServiceVersion {
     backend: String,
     ports: BTreeSet<(String, i32)>,
     /// For each family of its cluster IPs whether it is IPv6.
-    families: Vec<bool>,
+    pub(super) families: Vec<bool>,
     pub(super) policy: Policy,
     /// The requested addresses, sorted.
-    requested: Vec<IpAddr>,
-    pool: Option<String>,
+    pub(super) requested: Vec<IpAddr>,
+    pub(super) pool: Option<String>,
     /// The pool that the annotation `ip-allocated-from-pool` names.
     pub(super) from: Option<String>,
     /// `status.loadBalancer.ingress`, sorted.
     pub(super) ingress: Vec<IpAddr>,
+    /// The previous addresses that the Service may return to.
+    undoable: Vec<IpAddr>,
 }
 
 // === impl ServiceVersion ===
@@ -63,7 +67,11 @@ impl ServiceVersion {
         let balancer = object.status.as_ref().and_then(|status| status.load_balancer.clone()).unwrap_or_default();
         let ingress = balancer.ingress.unwrap_or_default().into_iter().filter_map(|entry| entry.ip);
         let cluster_ips = spec.cluster_ips.unwrap_or_default();
+        let mut previous: Vec<Value> =
+            serde_json::from_str(&annotation(PREVIOUS).unwrap_or_default()).unwrap_or_default();
+        previous.retain(|entry| entry.get("undoUntil").is_some());
         Self {
+            undoable: previous.iter().filter_map(|entry| entry.get("ip")?.as_str()?.parse().ok()).collect(),
             name: object.metadata.name.clone().unwrap_or_default(),
             uid: object.metadata.uid.clone().unwrap_or_default(),
             revision: object
@@ -110,46 +118,37 @@ impl ServiceVersion {
         self.sharing.is_some() && on(self) != on(next)
     }
 
-    /// Reason why the Service's own specification does not permit `ips`; `None`: it does.
-    pub(super) fn objection(&self, ips: &[IpAddr]) -> Option<String> {
-        let pool = ips.first().and_then(|ip| Pool::of(*ip));
-        let Some(pool) = pool.filter(|pool| ips.iter().all(|ip| pool.contains(*ip))) else {
-            return Some("the addresses are not from one pool".to_owned());
-        };
+    /// Reason why the Service's own specification does not permit `ip`; `None`: it does.
+    pub(super) fn objection(&self, ip: IpAddr) -> Option<String> {
+        let Some(pool) = Pool::of(ip) else { return Some(format!("{ip} is in no pool")) };
         if self.pool.as_deref().is_some_and(|asked| asked != pool.name) {
             return Some(format!("it asks for another pool than {}", pool.name));
         }
-        if !self.requested.is_empty() && self.requested != ips {
+        if self.requested_in(ip.is_ipv6()).is_some_and(|requested| requested != ip) {
             return Some(format!("it asks for {:?}", self.requested));
         }
-        let mut of_ips: Vec<bool> = ips.iter().map(IpAddr::is_ipv6).collect();
-        let mut own = self.families.clone();
-        of_ips.sort_unstable();
-        own.sort_unstable();
-        let one_of_two = self.policy == Policy::Prefer && matches!(of_ips.as_slice(), [v6] if own.contains(v6));
-        (of_ips != own && !one_of_two).then(|| "the families are not its own".to_owned())
+        (!self.families.contains(&ip.is_ipv6())).then(|| format!("{ip} is not of its families"))
     }
 
-    /// The addresses that would satisfy the Service: the requested ones, or else any of certain pools and families.
-    pub(super) fn address_request(&self) -> AddressRequest {
-        if !self.requested.is_empty() {
-            return AddressRequest::Exactly(self.requested.clone());
-        }
-        let asked = self.pool.as_deref();
-        let pools = super::pools::POOLS.iter().filter(|pool| asked.map_or(pool.auto, |asked| asked == pool.name));
-        let mut families = vec![self.families.clone()];
-        if let (Policy::Prefer, [first, second]) = (self.policy, self.families.as_slice()) {
-            families.extend([vec![*first], vec![*second]]);
-        }
-        AddressRequest::AnyOf { pools: pools.collect(), families }
+    /// The first objection to one of `ips`, unless the request is unclear.
+    pub(super) fn objection_to_any(&self, ips: &[IpAddr]) -> Option<String> {
+        ips.iter().find_map(|ip| self.objection(*ip)).filter(|_| self.is_clear())
     }
-}
 
-/// Addresses that satisfy a Service.
-#[derive(Debug)]
-pub(super) enum AddressRequest {
-    Exactly(Vec<IpAddr>),
-    AnyOf { pools: Vec<&'static Pool>, families: Vec<Vec<bool>> },
+    pub(super) fn requested_in(&self, v6: bool) -> Option<IpAddr> {
+        self.requested.iter().copied().find(|ip| ip.is_ipv6() == v6)
+    }
+
+    /// Whether the requested addresses fit the families and the requested pool. If not, the Service keeps what it has.
+    pub(super) fn is_clear(&self) -> bool {
+        let own: Vec<IpAddr> = self.families.iter().filter_map(|v6| self.requested_in(*v6)).collect();
+        own.is_empty() == self.requested.is_empty() && own.iter().all(|ip| self.objection(*ip).is_none())
+    }
+
+    /// Whether the next version has given up `ip` for a previous address.
+    pub(super) fn undoes(&self, next: &Self, ip: IpAddr) -> bool {
+        self.undoable.iter().any(|old| old.is_ipv6() == ip.is_ipv6() && !next.undoable.contains(old))
+    }
 }
 
 impl fmt::Display for ServiceVersion {

@@ -7,7 +7,7 @@ use kube::Api;
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-use super::pools::{MARKER_POOL, POOLS};
+use super::pools::{MARKER_POOL, POOLS, Pool};
 use super::{NAMESPACE, SERVICES};
 use crate::apiserver::{ControlPlane, Options};
 use crate::error::{Error, api};
@@ -24,9 +24,14 @@ pub(super) async fn control_plane(programs: PathBuf) -> Result<ControlPlane, Err
     for namespace in [NAMESPACE, SERVICES] {
         kubectl(&cluster, &["create", "namespace", namespace], &Value::Null).await?;
     }
-    let pools: Vec<Value> = POOLS.iter().map(super::pools::Pool::manifest).collect();
-    kubectl(&cluster, &["apply", "-f", "-"], &json!({ "apiVersion": "v1", "kind": "List", "items": pools })).await?;
+    pools(&cluster, "apply", &POOLS).await?;
     Ok(cluster)
+}
+
+/// Runs `kubectl apply` or `kubectl delete` for pools.
+pub(super) async fn pools(cluster: &ControlPlane, verb: &str, pools: &[Pool]) -> Result<(), Error> {
+    let items: Vec<Value> = pools.iter().map(Pool::manifest).collect();
+    kubectl(cluster, &[verb, "-f", "-"], &json!({ "apiVersion": "v1", "kind": "List", "items": items })).await
 }
 
 /// Creates the marker Service. Once it has an address, the controller has seen all earlier changes.

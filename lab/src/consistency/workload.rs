@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
-use super::pools::{ASKED, Pool};
+use super::pools::{ASKED, Pool, SPLIT};
 use super::service::EDIT;
 
 /// The desired state of a Service.
@@ -78,7 +78,8 @@ impl DesiredService {
 
     /// Requests specific addresses, mostly of families and a pool that the Service is eligible for.
     fn request(&mut self, rng: &mut StdRng) {
-        let name = self.pool.or_else(|| ASKED.choose(rng).copied()).unwrap_or("large");
+        let name =
+            self.pool.or_else(|| ASKED.choose(rng).copied().filter(|_| rng.random_ratio(2, 3))).unwrap_or(SPLIT.name);
         let Some(pool) = Pool::named(name) else { return };
         let mut draw = |v6| pool.addresses(v6).choose(rng).map(ToString::to_string).unwrap_or_default();
         self.requested = Some(if self.policy == "SingleStack" {

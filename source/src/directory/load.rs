@@ -38,6 +38,8 @@ pub struct Manifests {
     pub used: Vec<ObjectRef>,
     /// The Helm values as they were written.
     pub values: Vec<(ObjectRef, serde_json::Value)>,
+    /// The values that a release refers to, and that are not among those.
+    pub unread: Vec<Problem>,
 }
 
 /// Reads a directory or a single file once, with Calico's resources.
@@ -66,7 +68,15 @@ pub fn load_manifests(path: &Path, namespace: Option<&str>) -> Result<Manifests,
             used.push(manifest.object.clone());
         }
     }
-    Ok(Manifests { cluster, used, values: files.reader.values.unwrap_or_default() })
+
+    let values = files.reader.values.unwrap_or_default();
+    let mut unread = files.reader.unread;
+    unread.retain(|reference| {
+        // A path starts at a folder that is not known here, such as Argo CD's `$values`.
+        let path: PathBuf = reference.value.split('/').skip_while(|part| part.starts_with(['$', '.'])).collect();
+        path.file_name().is_none() || !values.iter().any(|(file, _)| root.join(&*file.name).ends_with(&path))
+    });
+    Ok(Manifests { cluster, used, values, unread })
 }
 
 fn read_directory(path: &Path, files: &mut Files) -> Result<(), SourceError> {

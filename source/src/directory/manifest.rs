@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
 use ferrolb_api::calico::v1::BlockAffinity;
 use ferrolb_api::v1alpha1::NodeNetworkSpec;
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
@@ -17,13 +16,15 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::release;
 use crate::calico::Block;
 use crate::cluster::SkippedObject;
 use crate::component::Component;
 use crate::endpoint::{Endpoint, project_endpoints};
 use crate::interner::Interner;
 use crate::node_network::NodeNetwork;
-use crate::object::{Addresses, Age, ClusterIps, Node, ObjectKey, Position, Service};
+use crate::object::{Age, ClusterIps, Node, ObjectKey, Position, Service};
+use crate::service_status::ServiceStatus;
 
 /// An object in a file.
 #[derive(Debug, Clone)]
@@ -67,14 +68,6 @@ pub(super) enum Content {
     Network(Arc<NodeNetwork>),
     /// No content that ferrolb uses.
     Nothing,
-}
-
-/// Status of a Service.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct ServiceStatus {
-    addresses: Addresses,
-    has_more: bool,
-    pool: Option<Arc<str>>,
 }
 
 // === impl Manifest ===
@@ -155,44 +148,6 @@ impl Manifest {
     }
 }
 
-// === impl ServiceStatus ===
-
-impl ServiceStatus {
-    fn of(service: &Service, interner: &mut Interner) -> Self {
-        Self {
-            addresses: service.ingress.clone(),
-            has_more: service.ingress_has_more,
-            pool: service.annotations.get(ALLOCATED_FROM_POOL).map(|pool| interner.intern(pool)),
-        }
-    }
-
-    fn is_of(&self, service: &Service) -> bool {
-        let Self { addresses, has_more, pool } = self;
-        let known = service.annotations.get(ALLOCATED_FROM_POOL);
-        service.ingress == *addresses && service.ingress_has_more == *has_more && known == pool.as_deref()
-    }
-
-    fn apply_to(&self, service: &mut Service) {
-        service.ingress.clone_from(&self.addresses);
-        service.ingress_has_more = self.has_more;
-        match &self.pool {
-            Some(pool) => service.annotations.insert(ALLOCATED_FROM_POOL, &**pool),
-            None => service.annotations.remove(ALLOCATED_FROM_POOL),
-        }
-    }
-}
-
-/// The values for ferrolb's chart in a HelmRelease of Flux, or in an Application of Argo CD.
-fn release_values(document: &Value) -> Option<&Value> {
-    let (names, values) = match document.get("kind")?.as_str()? {
-        "HelmRelease" => (["/spec/chart/spec/chart", "/spec/chartRef/name"], "/spec/values"),
-        "Application" => (["/spec/source/chart", "/spec/source/path"], "/spec/source/helm/valuesObject"),
-        _ => return None,
-    };
-    let chart = names.into_iter().chain(["/metadata/name"]).find_map(|name| document.pointer(name)?.as_str())?;
-    document.pointer(values).filter(|values| chart.contains("ferrolb") && !values.is_null())
-}
-
 /// Converts YAML documents to manifests, one document at a time.
 #[derive(Debug)]
 pub(super) struct Reader {
@@ -200,6 +155,8 @@ pub(super) struct Reader {
     pub(super) component: Component,
     /// The Helm values so far, where files are read to be checked. Only then are those of a release read too.
     pub(super) values: Option<Vec<(ObjectRef, Value)>>,
+    /// The values that releases take from elsewhere.
+    pub(super) unread: Vec<Problem>,
     interner: Interner,
     position: Position,
 }
@@ -208,7 +165,13 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(component: Component) -> Self {
-        Self { component, values: None, interner: Interner::default(), position: Position::default() }
+        Self {
+            component,
+            values: None,
+            unread: Vec::new(),
+            interner: Interner::default(),
+            position: Position::default(),
+        }
     }
 
     /// The manifests in a part of `file`. Lists are unfolded.
@@ -282,6 +245,11 @@ impl Reader {
             let message = format!("unknown key {key:?}; did you mean {meant}?");
             return self.invalid(Problem::new(object, key, "", message));
         }
+        if self.values.is_some()
+            && let Some(values) = legacy::meant_as_values(document)
+        {
+            return self.helm_values(values);
+        }
         let kind = document.get("kind").and_then(Value::as_str).filter(|_| document.get("metadata").is_some());
         if let Some(kind) = kind.filter(|kind| Kind::meant("", kind).is_some()) {
             return self.invalid(not_understood(&object, "", kind));
@@ -303,11 +271,16 @@ impl Reader {
         manifest
     }
 
+    fn release(&mut self, release: &Value) -> Manifest {
+        let values =
+            release::values(release, &ObjectRef::new("Values", "", self.position.to_string()), &mut self.unread);
+        self.helm_values(legacy::of_dependency(&values).unwrap_or(&values)).measured(&values)
+    }
+
     fn objects(&mut self, document: &Value) -> Vec<Manifest> {
-        if self.values.is_some()
-            && let Some(values) = release_values(document)
-        {
-            return vec![self.helm_values(values).measured(values)];
+        let releases = if self.values.is_some() { release::releases(document) } else { Vec::new() };
+        if !releases.is_empty() {
+            return releases.into_iter().map(|release| self.release(release)).collect();
         }
 
         let kind = document.get("kind").and_then(Value::as_str).unwrap_or_default();
@@ -364,6 +337,9 @@ impl Reader {
             Kind::CalicoBlockAffinity => self.parse::<BlockAffinity>(object, document, |affinity| {
                 Block::of(&affinity.spec).map_or(Content::Nothing, |block| Content::Block(block.into()))
             }),
+            Kind::Secret if document.get("sops").is_some() => {
+                self.skipped(object, "not read: it is encrypted with SOPS")
+            }
             Kind::Secret => match read(kind, document, UnknownFields::Refuse) {
                 Ok(mut secret) => {
                     let is_calicos = CalicoSecrets::NAMESPACES.contains(&&*object.namespace);
@@ -440,7 +416,8 @@ impl Reader {
             Content::Service(Arc::new(service), None)
         });
         if let Content::Service(service, written) = &mut manifest.content {
-            let status = ServiceStatus::of(service, &mut self.interner);
+            let mut status = ServiceStatus::from(&**service);
+            status.pool = status.pool.map(|pool| self.interner.intern(&pool));
             if self.is_status() {
                 manifest.content = Content::ServiceStatus(status);
             } else if status != ServiceStatus::default() {

@@ -8,6 +8,7 @@ mod files;
 mod load;
 mod manifest;
 mod read;
+mod release;
 mod remote;
 pub(crate) mod status;
 mod watch;

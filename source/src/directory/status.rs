@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::iter;
-use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
 use ferrolb_api::v1alpha1::{BGPSessionStatusStatus, NodeNetworkSpec};
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::Kind;
@@ -22,6 +20,7 @@ use serde_json::{Value, json};
 use super::remote::unmounted;
 use crate::event::{Event, WriteError};
 use crate::object::ObjectKey;
+use crate::service_status::ServiceStatus;
 use crate::status_objects::{ServiceAnnouncement, session_name};
 
 /// Name of the folder for status files, below the directory of the manifests.
@@ -110,9 +109,10 @@ impl StatusDirectory {
         Ok(())
     }
 
-    /// Writes the addresses of a Service, and its pool as an annotation.
-    pub(crate) fn write_service(&self, key: &ObjectKey, ips: &[IpAddr], pool: Option<&str>) -> Result<(), WriteError> {
-        let annotations: BTreeMap<&str, &str> = pool.map(|pool| (ALLOCATED_FROM_POOL, pool)).into_iter().collect();
+    pub(crate) fn write_service(&self, key: &ObjectKey, status: &ServiceStatus) -> Result<(), WriteError> {
+        let mut annotations = BTreeMap::from(status.annotations());
+        annotations.retain(|_, value| value.is_some());
+        let ips = &status.ips;
         let balancer = if ips.is_empty() {
             json!({})
         } else {

@@ -9,12 +9,11 @@ mod node_bgp_status;
 mod node_summaries;
 mod status;
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_api::annotations::ALLOCATED_FROM_POOL;
 use ferrolb_api::v1beta1::{IPAddressPool, IPAddressPoolStatus};
 use k8s_openapi::api::core::v1 as core;
 use kube::api::{DeleteParams, Patch, PatchParams, Request};
@@ -33,6 +32,7 @@ use super::own_statuses::OwnStatuses;
 use crate::cluster::Cluster;
 use crate::event::{WriteError, WriteErrorClass};
 use crate::object::{ObjectKey, Version};
+use crate::service_status::ServiceStatus;
 
 /// Delay before the counters of a pool are written, so that speakers see the assigned address first.
 const POOL_STATUS_DELAY: Duration = Duration::from_millis(20);
@@ -88,18 +88,18 @@ impl KubernetesWriter {
         }
     }
 
-    /// Patches the status subresource, which takes the annotation too. The API server refuses the patch of a Service that has
+    /// Patches the status subresource, which takes the annotations too. The API server refuses the patch of a Service that has
     /// changed since `version`.
     pub(crate) async fn write_service(
         &self,
         key: &ObjectKey,
         version: &Version,
-        ips: &[IpAddr],
-        pool: Option<&str>,
+        status: &ServiceStatus,
     ) -> Result<(), WriteError> {
+        let ips = &status.ips;
         let ingress = (!ips.is_empty()).then(|| ips.iter().map(|ip| json!({ "ip": ip })).collect::<Vec<_>>());
         let mut patch = json!({
-            "metadata": { "annotations": { ALLOCATED_FROM_POOL: pool } },
+            "metadata": { "annotations": BTreeMap::from(status.annotations()) },
             "status": { "loadBalancer": { "ingress": ingress } },
         });
         if let Some(metadata) = patch.get_mut("metadata").and_then(Value::as_object_mut) {

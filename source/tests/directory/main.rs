@@ -48,6 +48,10 @@ fn problem_texts(cluster: &Cluster) -> Vec<String> {
     cluster.problems.iter().map(ToString::to_string).collect()
 }
 
+fn assigned(ips: &[std::net::IpAddr], pool: Option<&str>) -> ferrolb_source::ServiceStatus {
+    ferrolb_source::ServiceStatus { ips: ips.into(), pool: pool.map(Into::into), ..Default::default() }
+}
+
 fn web() -> ObjectKey {
     ObjectKey::new("default", "web")
 }
@@ -254,14 +258,14 @@ async fn a_written_status_wins_over_the_manifest_and_survives() {
 
     let writer = Writer::directory(folder.path());
     writer
-        .service_status(&web(), &Version::default(), &["10.10.52.0".parse().unwrap()], Some("default"))
+        .service_status(&web(), &Version::default(), &assigned(&["10.10.52.0".parse().unwrap()], Some("default")))
         .await
         .unwrap();
     let service = Arc::clone(&load(&folder).services[&web()]);
     assert_eq!(*service.ingress, ["10.10.52.0".parse::<std::net::IpAddr>().unwrap()]);
     assert_eq!(service.annotations.get("metallb.io/ip-allocated-from-pool"), Some("default"));
 
-    writer.service_status(&web(), &Version::default(), &[], None).await.unwrap();
+    writer.service_status(&web(), &Version::default(), &assigned(&[], None)).await.unwrap();
     assert!(load(&folder).services[&web()].ingress.is_empty());
 
     writer.retain_services(&|_| false).unwrap();
@@ -273,7 +277,7 @@ async fn status_files_are_as_the_contract_says() {
     let folder = directory(&[]);
     let writer = Writer::directory(folder.path());
     writer
-        .service_status(&web(), &Version::default(), &["10.10.52.0".parse().unwrap()], Some("default"))
+        .service_status(&web(), &Version::default(), &assigned(&["10.10.52.0".parse().unwrap()], Some("default")))
         .await
         .unwrap();
     let text = fs::read_to_string(folder.path().join("status/services/default/web.yaml")).unwrap();

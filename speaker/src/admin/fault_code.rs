@@ -266,6 +266,14 @@ fault_codes! {
     ///
     /// Remedy: Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;
+    /// A Service requests one of ferrolb's addresses or pools, but has a `loadBalancerClass` that ferrolb does not serve.
+    ///
+    /// Remedy: Create the Service again with [ferrolb's class](services.md#running-alongside-another-load-balancer), or remove the request.
+    OtherClass: Remark, 0;
+    /// A Service has an address, but [not what it requests](services.md#mistakes), so it might get none if it were created again.
+    ///
+    /// Remedy: Correct the request or the pools. The Service's events have the reason.
+    RequestNotServed: Remark, 10;
     /// Calico's BIRD or another program announces an address. Declare the latter with the pool's label `ferrolb.io/announced-by`, whose value
     /// names the program.
     ///

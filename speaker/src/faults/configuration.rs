@@ -1,6 +1,9 @@
 //! The faults of the configuration, and of Services that have no address or a wrong annotation.
 
 use ferrolb_api::annotations::KEEP_UDP_FLOWS;
+use ferrolb_config::Config;
+use ferrolb_config::legacy::resource_name;
+use ferrolb_source::{Family, Service};
 
 use crate::admin::{Fault, FaultCode};
 use crate::node::Node;
@@ -20,14 +23,60 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     }
 
     let class = snapshot.options.class.as_deref();
-    for (key, service) in snapshot.cluster.services.iter().filter(|(_, service)| service.is_ours(class)) {
+    for (key, service) in snapshot.cluster.services.iter().filter(|(_, service)| service.load_balancer) {
+        if !service.is_ours(class) {
+            if let Some(message) = snapshot.config.as_ref().and_then(|config| other_class(service, class, config)) {
+                faults.push(Fault::new(FaultCode::OtherClass, "Service", key, message));
+            }
+            continue;
+        }
+
         if service.ingress.is_empty() {
             // Only the controller knows the reason; the command line adds it from the Service's events.
             faults.push(Fault::new(FaultCode::Pending, "Service", key, "no address is assigned"));
+        } else if let Some(message) = snapshot.config.as_ref().and_then(|config| unserved_request(service, config)) {
+            faults.push(Fault::new(FaultCode::RequestNotServed, "Service", key, message));
         }
         if let Err(value) = service.keeps_udp_flows() {
             let message = format!("annotation {KEEP_UDP_FLOWS}: {value:?} is ignored; write \"true\" or \"false\"");
             faults.push(Fault::new(FaultCode::Configuration, "Service", key, message));
         }
+    }
+}
+
+/// The message for a Service of another class that waits for something from these pools.
+fn other_class(service: &Service, class: Option<&str>, config: &Config) -> Option<String> {
+    let requested = service.requested_addresses().unwrap_or_default();
+    let request = match requested.iter().find(|ip| !service.ingress.contains(ip) && config.pool_of(&[**ip]).is_some()) {
+        Some(ip) => ip.to_string(),
+        None if service.ingress.is_empty() => format!("pool {:?}", config.pools.get(service.requested_pool()?)?.name),
+        None => return None,
+    };
+
+    let [has, served] = [service.class.as_deref(), class].map(|class| match class {
+        Some(class) => format!("loadBalancerClass {class:?}"),
+        None => "no loadBalancerClass".to_owned(),
+    });
+    Some(format!("requests {request}, but has {has}; ferrolb serves Services with {served}"))
+}
+
+/// The message for a Service with addresses that are not all that it requests.
+fn unserved_request(service: &Service, config: &Config) -> Option<String> {
+    let requested = match service.requested_addresses() {
+        Ok(requested) => requested,
+        Err(error) => return Some(error.to_string()),
+    };
+    if let Some(ip) = requested
+        .iter()
+        .find(|ip| !service.ingress.contains(ip) && service.cluster_families.contains(&Family::of(**ip)))
+    {
+        return Some(format!("requests {ip}, but does not have it"));
+    }
+
+    let name = service.requested_pool()?;
+    match config.pools.get(name).or_else(|| config.pools.get(&resource_name(name))) {
+        Some(pool) if service.ingress.iter().all(|ip| pool.contains(*ip)) => None,
+        Some(_) => Some(format!("requests pool {name:?}, but has an address outside it")),
+        None => Some(format!("requests pool {name:?}, which does not exist")),
     }
 }

@@ -84,8 +84,7 @@ impl Node {
             node.offer_configuration();
             node.configuration.commit_routing();
         }
-        node.snapshot.config = node.configuration.config().cloned();
-        node.snapshot.routing_only = node.configuration.routing_only().cloned();
+        node.follow_configuration();
         node.plan = Arc::new(plan(&node.snapshot));
         Self { boot: Some(node.snapshot.view.me.boot), origin: Some(origin), timers, decided, ..node }
     }

@@ -35,12 +35,12 @@ use ferrolb_fib::plan::Desired;
 use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{self as gossip, BgpFamilies, Departure, Facts, NodeName, RingFacts, View};
 use ferrolb_l2::Interface;
-use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
+use ferrolb_source::{Cluster, KernelSetting};
 
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::network::Network;
-use crate::plan::{Announcement, LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
+use crate::plan::{LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
 use crate::reachability::Prober;
 pub use checkpoint::Checkpoint;
 use checks::LocalChecks;
@@ -463,8 +463,7 @@ impl Node {
         if changed {
             self.configuration.commit_routing();
         }
-        self.snapshot.config = self.configuration.config().cloned();
-        self.snapshot.routing_only = self.configuration.routing_only().cloned();
+        self.follow_configuration();
 
         let has_changed = have_nodes_changed || config != self.snapshot.config.as_ref().map(Arc::as_ptr);
         if has_changed && !self.links.all().is_empty() {
@@ -482,22 +481,28 @@ impl Node {
         self.configuration.offer(&cluster.resources, &cluster.problems, forbids)
     }
 
-    /// Whether a configuration has pools for all addresses that this node announces and that their Services still have. If not, the
-    /// controller will assign other addresses, and clients use the old ones until then.
-    fn keeps_addresses(&self, config: &Config) -> bool {
-        let Snapshot { cluster, config: before, .. } = &self.snapshot;
-        let l2 = |announced: &Announcement| {
-            let mut services = announced.services.iter().filter_map(|key| cluster.services.get(key));
-            let in_use = services.any(|service| service.ingress.contains(&announced.vip));
-            !in_use || config.pool_of(&[announced.vip]).is_some()
+    /// Whether a candidate still has the addresses that Services have from the pools in force. If not, clients use them until the
+    /// controller's grace period ends, and every node must be able to take them over.
+    fn keeps_addresses(&self, candidate: &Config) -> bool {
+        let Some(in_force) = self.configuration.config() else { return true };
+        let Snapshot { cluster, options, .. } = &self.snapshot;
+        let ours = cluster.services.values().filter(|service| service.is_ours(options.class.as_deref()));
+        let mut addresses = ours.flat_map(|service| &service.ingress);
+        addresses.all(|ip| candidate.pool_of(&[*ip]).is_some() || in_force.pool_of(&[*ip]).is_none())
+    }
+
+    /// Gives the snapshot the configuration in force. The controller already assigns the addresses of a candidate that waits.
+    fn follow_configuration(&mut self) {
+        self.snapshot.routing_only = self.configuration.routing_only().cloned();
+        let (Some(in_force), Some(candidate)) = (self.configuration.config(), self.configuration.candidate()) else {
+            self.snapshot.config = self.configuration.config().cloned();
+            return;
         };
-        let bgp = |key: &ObjectKey| {
-            cluster.services.get(key).is_none_or(|service| {
-                config.pool_of(&service.ingress).is_some()
-                    || before.as_ref().is_none_or(|before| before.pool_of(&service.ingress).is_none())
-            })
-        };
-        self.plan.l2.iter().all(l2) && self.plan.bgp.services.keys().all(bgp)
+
+        let config = in_force.with_new_addresses(candidate);
+        if self.snapshot.config.as_deref() != Some(&config) {
+            self.snapshot.config = Some(Arc::new(config));
+        }
     }
 
     fn decide(&mut self, now: Time) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bgp::{self, BgpExplanation};
 use super::eligibility::{Eligibility, EligibilityCache};
-use super::{Cause, Demotion, NodePlan, Preemption, Reason, Snapshot, Strategy, control_plane, plan};
+use super::{Cause, Demotion, NodePlan, Preemption, Reason, ServiceParts, Snapshot, Strategy, control_plane, plan};
 
 /// The role of one node in announcing a Service by L2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,17 +95,22 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
         _ if service.ingress.is_empty() => Explanation::PENDING.to_owned(),
         None => "this speaker has no active configuration".to_owned(),
         Some(config) => {
-            explanation.pool = config.pool_of(&service.ingress).map(|pool| pool.name.clone());
-            let pool = explanation.pool.as_deref().unwrap_or_default();
-            let ads = config.l2_advertisements.iter();
-            let ads = ads.filter(|ad| ad.pools.contains(pool) && ad.matches_service(&service.labels));
+            let mut pools: Vec<&str> =
+                service.ingress.iter().filter_map(|ip| Some(&*config.pool_of(&[*ip])?.name)).collect();
+            pools.dedup();
+            explanation.pool = (!pools.is_empty()).then(|| pools.join(","));
+            let ads = config.l2_advertisements.iter().filter(|ad| ad.matches_service(&service.labels));
+            let ads = ads.filter(|ad| pools.iter().any(|pool| ad.pools.contains(*pool)));
             explanation.advertisements = ads.map(|ad| ad.name.clone()).collect();
             let plan = plan(snapshot);
             explanation.bgp = bgp::explain(snapshot, config, &plan, key, service);
             match &explanation.bgp {
                 Some(over_bgp) if explanation.advertisements.is_empty() => over_bgp.summary.clone(),
                 _ => {
-                    let eligibility = EligibilityCache::new(snapshot, config).assess(key, service);
+                    let mut cache = EligibilityCache::new(snapshot, config);
+                    let parts = ServiceParts::of(config, [(key, &**service)]);
+                    let all = parts.get(key, service).iter().map(|part| cache.assess(key, part));
+                    let eligibility = all.min_by_key(|eligibility| eligibility.nowhere.is_some())?;
                     over_l2(snapshot, &plan, key, &eligibility, &mut explanation)
                 }
             }

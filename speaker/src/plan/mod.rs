@@ -25,6 +25,7 @@ mod pod_networks;
 mod priority;
 mod reason;
 mod router;
+mod service_parts;
 mod session;
 mod snapshot;
 mod sources;
@@ -84,6 +85,7 @@ use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
 use packet_rules::kept_connections;
+use service_parts::ServiceParts;
 
 /// Whether this node announces one address of one Service over one protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -173,7 +175,7 @@ pub struct NodePlan {
 struct Candidate<'a> {
     key: &'a ObjectKey,
     addresses: &'a [IpAddr],
-    /// `None`: the addresses are those of the API server.
+    /// The Service, or one of its [`ServiceParts`]; `None`: the addresses are those of the API server.
     service: Option<&'a Service>,
     eligibility: Arc<Eligibility>,
 }
@@ -188,7 +190,8 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     let Some(config) = snapshot.routing() else {
         return NodePlan::without_config(&snapshot.options, &snapshot.cluster);
     };
-    let candidates = if snapshot.config.is_some() { candidates(snapshot, config) } else { Vec::new() };
+    let parts = ServiceParts::of(config, snapshot.cluster.services.iter().map(|(key, service)| (key, &**service)));
+    let candidates = if snapshot.config.is_some() { candidates(snapshot, config, &parts) } else { Vec::new() };
     let groups = Groups::of(&candidates);
     let eligible: Eligible = groups.by_claim.iter().map(|(vip, group)| (*vip, group.eligible())).collect();
     let elections = elect(snapshot, &eligible, ranks);
@@ -218,7 +221,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         let Some(claim) = candidate.addresses.first().map(|first| groups.claim_of(*first)) else { continue };
         let election = elections.get(&claim);
         let reason = l2_reason(snapshot, candidate, claim, election);
-        for address in candidate.addresses {
+        for address in candidate.service.map_or(candidate.addresses, |part| &part.ingress) {
             let over_bgp = plan.bgp.reason(candidate.key, *address, by_advertisement.as_ref());
             let verdict = |protocol, reason: &Reason, owner| Verdict {
                 service: candidate.key.clone(),
@@ -288,19 +291,19 @@ fn has_l2(config: &Config, candidate: &Candidate<'_>) -> bool {
     }
 }
 
-fn candidates<'a>(snapshot: &'a Snapshot, config: &Arc<Config>) -> Vec<Candidate<'a>> {
+fn candidates<'a>(snapshot: &'a Snapshot, config: &Arc<Config>, parts: &'a ServiceParts) -> Vec<Candidate<'a>> {
     let class = snapshot.options.class.as_deref();
     let mut assessor = EligibilityCache::new(snapshot, config);
     let ours = snapshot.cluster.services.iter().filter(|(_, service)| service.is_ours(class));
-    ours.filter(|(_, service)| !service.ingress.is_empty())
-        .map(|(key, service)| Candidate {
-            key,
-            addresses: &service.ingress,
-            service: Some(service),
-            eligibility: assessor.assess(key, service),
-        })
-        .chain(control_plane::candidate(snapshot))
-        .collect()
+    let mut candidates = Vec::new();
+    for (key, service) in ours.filter(|(_, service)| !service.ingress.is_empty()) {
+        for part in parts.get(key, service) {
+            let eligibility = assessor.assess(key, part);
+            candidates.push(Candidate { key, addresses: &service.ingress, service: Some(part), eligibility });
+        }
+    }
+    candidates.extend(control_plane::candidate(snapshot));
+    candidates
 }
 
 /// The other announcers of the cluster, for ARP and NDP.

@@ -10,7 +10,7 @@ use ferrolb_source::{ObjectKey, Protocol, Service, TrafficPolicy};
 use super::bgp::Receivers;
 use super::eligibility::{Eligibility, EligibilityCache};
 use super::sources::OtherNodes;
-use super::{BgpPlan, NodePlan, Reason, Snapshot, Verdict};
+use super::{BgpPlan, NodePlan, Reason, ServiceParts, Snapshot, Verdict};
 
 /// Maximum number of nodes that a message names.
 const MAX_NAMED: usize = 3;
@@ -46,6 +46,10 @@ pub fn unannounced_addresses(
         if is_sent(plan, established, key, *address) {
             continue;
         }
+        let parts = ServiceParts::of(config, [(key, &**service)]);
+        let Some(service) = parts.get(key, service).iter().find(|part| part.ingress.contains(address)) else {
+            continue;
+        };
         if verdicts.iter().any(|verdict| verdict.owner.is_some()) && eligibility.assess(key, service).has_announcer() {
             continue;
         }
@@ -74,7 +78,9 @@ pub fn unannounced_addresses(
 
 /// Whether this node advertises an address over an established session.
 fn is_sent(plan: &NodePlan, established: &BTreeMap<String, BgpFamilies>, key: &ObjectKey, address: IpAddr) -> bool {
-    let Some(advertised) = plan.bgp.services.get(key) else { return false };
+    let Some(advertised) = plan.bgp.services.get(key).filter(|it| it.addresses.contains(&address)) else {
+        return false;
+    };
     advertised.peers.iter().filter_map(|peer| established.get(&**peer)).any(|families| carries(*families, address))
 }
 

@@ -317,3 +317,30 @@ fn a_service_is_pending_only_when_the_controller_has_had_its_time() {
         assert_eq!(list.iter().count(), count, "after {second} s");
     }
 }
+
+#[test]
+fn a_request_that_is_not_served_is_a_remark() {
+    let other = Some("example.com/lb");
+    for (class, has_address, annotation, value, expected) in [
+        (other, false, "loadBalancerIPs", VIP, Some(FaultCode::OtherClass)),
+        (other, false, "loadBalancerIPs", "192.0.2.1", None),
+        (other, false, "address-pool", "theirs", None),
+        (other, true, "loadBalancerIPs", VIP, None),
+        (None, true, "loadBalancerIPs", VIP, None),
+        (None, true, "loadBalancerIPs", "nonsense", Some(FaultCode::RequestNotServed)),
+        (None, true, "address-pool", "renamed", Some(FaultCode::RequestNotServed)),
+    ] {
+        let mut requesting = ferrolb_source::Service { class: class.map(Into::into), ..service("", VIP) };
+        requesting.ingress.retain(|_| has_address);
+        requesting.annotations.insert(format!("metallb.io/{annotation}"), value);
+        let mut world = World::new();
+        world.cluster.services.insert(web(), Arc::new(requesting));
+
+        let mut codes = faults_of(&world.machine("node-a", start()).0).into_iter().map(|fault| fault.code);
+        assert_eq!(
+            codes.find(|code| matches!(code, FaultCode::OtherClass | FaultCode::RequestNotServed)),
+            expected,
+            "{value}"
+        );
+    }
+}

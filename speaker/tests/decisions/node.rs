@@ -50,6 +50,54 @@ fn a_refused_configuration_leaves_the_last_good_one_in_force() {
 }
 
 #[test]
+fn in_a_grace_period_any_node_announces_the_old_addresses_and_the_new_ones() {
+    for is_renamed in [false, true] {
+        let mut world = World::new();
+        world.claim("node-b", 1);
+        let (mut node, _) = world.machine("node-a", start());
+
+        let pool = &mut world.cluster.resources.pools[0];
+        pool.spec = serde_yaml::from_str("addresses: [10.0.9.0/24]").unwrap();
+        if is_renamed {
+            pool.name = "renamed".to_owned();
+        }
+        world.serve("new", "10.0.9.1");
+        node.handle(start(), Input::Cluster(Arc::new(world.cluster.clone())));
+
+        world.claim("node-a", 2);
+        world.claim_for("10.0.9.1".parse().unwrap(), "node-a", 1);
+        world.send_view(&mut node, start());
+        assert_eq!(node.plan().l2.len(), 2);
+    }
+}
+
+#[test]
+fn addresses_of_two_pools_follow_the_advertisements_of_their_own_pool() {
+    for (over_l2, over_bgp) in [(&["v4", "v6"][..], &["v6"][..]), (&["v6"], &["v4", "v6"]), (&["v4"], &["v4"])] {
+        let mut world = World::new();
+        world.cluster.resources = ferrolb_config::CopyOnWrite::default();
+        world.values(&serde_json::json!({
+            "ipAddressPools": [{ "name": "v4", "addresses": ["10.0.0.0/24"] }, { "name": "v6", "addresses": ["fd00::/64"] }],
+            "l2Advertisements": [{ "name": "l2", "ipAddressPools": over_l2 }],
+            "bgpAdvertisements": [{ "name": "bgp", "ipAddressPools": over_bgp }],
+            "bgpPeers": [
+                { "name": "v4", "myASN": 1, "peerASN": 2, "peerAddress": "192.0.2.1" },
+                { "name": "v6", "myASN": 1, "peerASN": 2, "peerAddress": "2001:db8::1" },
+            ],
+        }));
+        let mut both = service("", "10.0.0.1");
+        both.ingress.push("fd00::1".parse().unwrap());
+        world.cluster.services.insert(web(), Arc::new(both));
+        world.claim("node-a", 1);
+
+        let plan = world.plan("node-a");
+        assert!(plan.l2.iter().map(|it| if it.vip.is_ipv4() { &"v4" } else { &"v6" }).eq(over_l2), "{plan:?}");
+        assert_eq!(plan.bgp.advertised().map(|(peer, ..)| peer).collect::<Vec<_>>(), over_bgp);
+        assert_eq!(plan.bgp.services[&web()].peers.join(" "), over_bgp.join(" "));
+    }
+}
+
+#[test]
 fn a_conflict_with_a_node_ends_when_that_node_rejoins() {
     let mac = [2, 0, 0, 0, 0, 2];
     let mut world = World::new();

@@ -45,6 +45,5 @@ fails if it lacks one that the installed release uses. Like added-values.yaml, t
   {{- end }}
 {{- end }}
 {{- if $forgotten }}
-{{- $remedy := printf "Pass your values again with --values, or add --reuse-values. `helm get values %s --namespace %s` prints them." .Release.Name .Release.Namespace }}
-{{- fail (printf "this upgrade lacks values that pods or replies depend on:\n- %s\n%s" (join "\n- " $forgotten) $remedy) }}
+{{- fail (printf "this upgrade lacks values that pods or replies depend on:\n- %s\n%s" (join "\n- " $forgotten) (include "ferrolb.repeatValues" .)) }}
 {{- end }}

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::BgpPlan;
 use crate::plan::router::{AddressFamilies, Advertisements, InactivePeer, Inactivity, Neighbor};
-use crate::plan::{NodePlan, Reason, Snapshot, Wait, sources};
+use crate::plan::{NodePlan, Reason, ServiceParts, Snapshot, Wait, sources};
 
 /// Whether and how a node advertises a Service over BGP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,8 +128,10 @@ pub(crate) fn explain(
 ) -> Option<BgpExplanation> {
     let verdicts = plan.verdicts.iter().filter(|verdict| verdict.protocol == Protocol::Bgp && verdict.service == *key);
     let reason = &verdicts.min_by_key(|verdict| !verdict.announce)?.reason;
-    let (router, _) = sources::router(snapshot, config, &plan.pod_networks, [(key, service)].into_iter());
-    let advertisements = router.services.first().map(|routed| routed.advertisements.clone()).unwrap_or_default();
+    let parts = ServiceParts::of(config, [(key, service)]);
+    let parts = parts.get(key, service).iter().map(|part| (key, part));
+    let (router, _) = sources::router(snapshot, config, &plan.pod_networks, parts);
+    let advertisements = router.services.iter().flat_map(|routed| routed.advertisements.clone()).collect();
     let subject = Subject { addresses: &service.ingress, reason, advertisements: &advertisements, plan: &plan.bgp };
 
     let mut peers: Vec<PeerVerdict> = router.inactive.iter().map(inactive_verdict).collect();
@@ -157,13 +159,15 @@ pub(crate) fn explain(
 
 /// The names of the BGPAdvertisements that select a Service and this node, also while the node withholds the routes.
 fn selecting(snapshot: &Snapshot, config: &Config, service: &Service) -> Vec<String> {
-    let (Some(node), Some(pool)) = (snapshot.node(&snapshot.me), config.pool_of(&service.ingress)) else {
-        return Vec::new();
-    };
+    let Some(node) = snapshot.node(&snapshot.me) else { return Vec::new() };
+    let pools: Vec<_> = service.ingress.iter().filter_map(|ip| config.pool_of(&[*ip])).collect();
 
     let mut names = Vec::new();
     for ad in &config.bgp_advertisements {
-        if ad.pools.contains(&pool.name) && ad.covers_node(&node.labels) && ad.matches_service(&service.labels) {
+        if pools.iter().any(|pool| ad.pools.contains(&pool.name))
+            && ad.covers_node(&node.labels)
+            && ad.matches_service(&service.labels)
+        {
             names.push(ad.name.clone());
         }
     }
@@ -182,16 +186,21 @@ pub fn withheld_routes(snapshot: &Snapshot, plan: &NodePlan, peer: &str) -> Vec<
     for verdict in &plan.verdicts {
         services.extend(snapshot.cluster.services.get(&verdict.service).map(|service| (&verdict.service, &**service)));
     }
-    let (router, _) = sources::router(snapshot, config, &plan.pod_networks, services.into_iter());
+    let parts = ServiceParts::of(config, services.clone());
+    let parts = services.iter().flat_map(|(key, service)| parts.get(key, service).iter().map(|part| (*key, part)));
+    let (router, _) = sources::router(snapshot, config, &plan.pod_networks, parts);
     let Some(neighbor) = router.neighbors().find(|neighbor| neighbor.peer.name == peer) else { return withheld };
-    let routed: BTreeMap<_, _> = router.services.iter().map(|routed| (routed.key, &routed.advertisements)).collect();
+    let mut routed = BTreeMap::new();
+    for service in &router.services {
+        routed.extend(service.addresses.iter().map(|ip| ((service.key, *ip), &service.advertisements)));
+    }
 
     let none = Advertisements::default();
     // The verdict for BGP follows the verdict for layer 2.
     for verdict in
         plan.verdicts.chunk_by(|a, b| (a.address, &a.service) == (b.address, &b.service)).filter_map(<[_]>::last)
     {
-        let advertisements = routed.get(&verdict.service).copied().unwrap_or(&none);
+        let advertisements = routed.get(&(&verdict.service, verdict.address)).copied().unwrap_or(&none);
         let subject =
             Subject { addresses: &[verdict.address], reason: &verdict.reason, advertisements, plan: &plan.bgp };
         let PeerVerdict { announced: false, code, reason, .. } = subject.verdict(neighbor) else { continue };

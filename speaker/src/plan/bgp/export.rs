@@ -2,12 +2,13 @@
 //! for those that it does not, so what is shown cannot differ from what is sent.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ferrolb_bgp::policy::{Filter, Subject};
 use ferrolb_bgp::rib::{Route, RouteSet};
 use ferrolb_bgp::wire::{AsPath, AsSegment, Attributes, NextHop, SegmentKind};
+use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 
 use super::covering::{CoveringRoutes, Reach};
@@ -51,11 +52,18 @@ pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
 
     // Thousands of Services share a few lists of peers.
     let mut known: BTreeMap<(&Advertisements, AddressFamilies), Arc<[Arc<str>]>> = BTreeMap::new();
-    let mut services = Vec::with_capacity(router.services.len());
+    let mut services: Vec<(ObjectKey, AdvertisedService)> = Vec::with_capacity(router.services.len());
     for service in &router.services {
         let families = AddressFamilies::of(service.addresses);
         let peers = known.entry((&service.advertisements, families));
         let peers = peers.or_insert_with(|| receivers(&groups, &service.advertisements, families));
+        // A Service comes once for each of its pools.
+        if let Some((_, advertised)) = services.last_mut().filter(|(key, _)| key == service.key) {
+            let all: BTreeSet<&Arc<str>> = advertised.peers.iter().chain(&**peers).collect();
+            advertised.peers = all.into_iter().cloned().collect();
+            advertised.addresses.extend_from_slice(service.addresses);
+            continue;
+        }
         let advertised = AdvertisedService { addresses: service.addresses.clone(), peers: Arc::clone(peers) };
         services.push((service.key.clone(), advertised));
     }

@@ -198,8 +198,9 @@ mod tests {
             let requester =
                 Requester { key: &key, labels: &labels, namespace_labels: &labels, sharing: None, ports: &[] };
             let pool = of_two.pool("a").unwrap();
-            let offer = of_two.offer(&requester, pool, &[Family::V4, Family::V6]).unwrap();
-            of_two.accept(&requester, offer).unwrap();
+            let ips = [Family::V4, Family::V6]
+                .map(|family| of_two.offer(&requester, pool, family, crate::allocator::Supply::All).unwrap());
+            of_two.assign(&requester, &ips).unwrap();
         }
         metrics.pools(&of_two);
         metrics.updates.inc();

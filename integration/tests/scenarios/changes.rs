@@ -42,6 +42,9 @@ async fn moved(fixture: &mut Fixture) {
     fixture.pool("first", "10.10.52.0/24", "").await;
     fixture.service("web", "", "").await;
     fixture.has("web", &["10.10.52.0"]).await;
+    fixture.pool("another", "10.10.53.0/24", "").await;
+    fixture.settle().await;
+    fixture.has("web", &["10.10.52.0"]).await;
     fixture.pool("first", "10.10.52.128/25", "").await;
     fixture.has("web", &["10.10.52.128"]).await;
     fixture.has_event("web", "ClearAssignment", "10.10.52.0").await;
@@ -74,8 +77,9 @@ async fn renamed(fixture: &mut Fixture) {
     fixture.has("web", &["10.10.52.9"]).await;
     fixture.kill();
     fixture.delete("IPAddressPool", NAMESPACE, "before").await;
-    fixture.pool("after", "10.10.52.0/24", "").await;
     fixture.start();
+    fixture.has_event("web", "AddressNotInPool", "10.10.52.9").await;
+    fixture.pool("after", "10.10.52.0/24", "").await;
     fixture.until("the annotation follows", async || fixture.pool_of("web").await.as_deref() == Some("after")).await;
     fixture.has("web", &["10.10.52.9"]).await;
     let events = fixture.events("web").await;

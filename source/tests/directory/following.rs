@@ -62,10 +62,7 @@ async fn a_written_status_counts_while_its_file_is_there_and_the_manifests_own_b
     let before = shown(&watched.cluster.borrow());
     assert_eq!(before, [("10.10.52.9".to_owned(), 0), (String::new(), 0)]);
     for (key, ip) in [(web(), [10, 10, 52, 1]), (bare.clone(), [10, 10, 52, 2])] {
-        writer
-            .service_status(&key, &Version::default(), &crate::assigned(&[ip.into()], Some("default")))
-            .await
-            .unwrap();
+        writer.service_status(&key, &Version::default(), &assigned(&[ip.into()], Some("default"))).await.unwrap();
     }
     let written = [("10.10.52.1".to_owned(), 1), ("10.10.52.2".to_owned(), 1)];
     watched.until("saw both statuses", |cluster| shown(cluster) == written).await;
@@ -95,7 +92,7 @@ async fn changes_are_followed_and_a_broken_file_keeps_its_last_valid_content() {
 
     fs::remove_file(path.join("sub/web.yaml")).unwrap();
     watched.until("saw the Service go", |cluster| cluster.services.is_empty()).await;
-    Writer::directory(&path).service_status(&web(), &Version::default(), &crate::assigned(&[], None)).await.unwrap();
+    Writer::directory(&path).service_status(&web(), &Version::default(), &assigned(&[], None)).await.unwrap();
     watched.end().await;
 }
 
@@ -244,7 +241,7 @@ async fn what_a_killed_writer_left_behind_is_removed_and_what_is_being_written_i
         assert!(file(name).exists(), "{name}");
     }
     let ip = "10.10.52.0".parse().unwrap();
-    writer.service_status(&web(), &Version::default(), &crate::assigned(&[ip], None)).await.unwrap();
+    writer.service_status(&web(), &Version::default(), &assigned(&[ip], None)).await.unwrap();
     assert!(file("services/default/web.yaml").exists());
 }
 

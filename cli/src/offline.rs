@@ -113,7 +113,7 @@ pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, pr
     problems.extend(unread);
     for problem in problems.iter_mut().filter(|problem| is_absent_secret(problem, &cluster)) {
         problem.class = Class::WithoutEffect;
-        "the Secret is not among the files, so it was not checked".clone_into(&mut problem.message);
+        problem.message += "; a Secret that is kept elsewhere was not checked";
     }
 
     warn_of_annotations(&cluster);

@@ -32,12 +32,11 @@ impl Service {
     /// The request is malformed or ambiguous.
     pub fn requested_addresses(&self) -> Result<Addresses, RequestError> {
         let mut ips = Addresses::new();
-        let mut add = |ip| match Family::of(ip).among(&ips) {
-            Some(other) => other == ip,
-            None => {
+        let mut add = |ip| {
+            if Family::of(ip).among(&ips).is_none() {
                 ips.push(ip);
-                true
             }
+            ips.contains(&ip)
         };
 
         let list = self.annotation(LOAD_BALANCER_IPS).unwrap_or_default();

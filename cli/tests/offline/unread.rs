@@ -175,6 +175,7 @@ fn the_values_of_a_release_are_read_or_it_is_not_valid() {
         object("Application", "source: {repoURL: 'oci://example/ferrolb', path: ., helm: {valuesObject: VALUES}}"),
         object("ApplicationSet", "template: {spec: {source: {path: charts/ferrolb/, helm: {valuesObject: VALUES}}}}"),
         object("HelmRelease", "chartRef: {name: ferrolb-chart}, values: VALUES"),
+        object("HelmRelease", "chartRef: {name: lb}, values: VALUES"),
         object("HelmChart", "chart: 'https://example/ferrolb-0.5.0.tgz', valuesContent: 'VALUES'"),
         "{apiVersion: x/v1, kind: Kustomization, helmCharts: [{name: ferrolb, valuesInline: VALUES}]}".to_owned(),
         "ferrolb: VALUES".to_owned(),

@@ -66,18 +66,15 @@ impl Assigner<'_> {
         let before = Addresses::from_slice(self.addresses());
         for &family in self.families {
             let has_other = self.address(family).is_some();
-            // That the other Services have left a shared address undoes nothing.
-            let is_abandoned = |ip| has_other && self.allocator.holders(ip).is_empty();
             let found = self
                 .previous
                 .undoable(self.timestamp)
-                .find(|it| Family::of(it.ip) == family && !(it.shared && is_abandoned(it.ip)) && self.may_get(it.ip));
+                .find(|it| Family::of(it.ip) == family && self.may_get(it.ip) && (!has_other || self.is_undone(it)));
             if let Some(&PreviousAddress { ip, .. }) = found {
                 self.take(ip);
             }
         }
 
-        // A Service from a backup has no address either, but still has the annotation of its pool.
         if self.status.is_empty() && self.addresses().is_empty() {
             let last = self.families.iter().find_map(|family| family.among(&self.previous.ips()));
             if let Some(ip) = last.filter(|ip| self.may_get(*ip)) {
@@ -85,6 +82,14 @@ impl Assigner<'_> {
             }
         }
         *before != *self.addresses()
+    }
+
+    /// Whether a previous address is available because the edit that took it was undone. It is not if the other Services have left a
+    /// shared address, or if the address was set aside in another pool.
+    fn is_undone(&self, previous: &PreviousAddress) -> bool {
+        let Some(pool) = self.allocator.pool_of(previous.ip) else { return false };
+        let is_abandoned = previous.shared && self.allocator.holders(previous.ip).is_empty();
+        !is_abandoned && (self.is_open(pool) || *self.allocator.name(pool) == previous.pool)
     }
 
     /// Takes the requested addresses that are available.
@@ -205,12 +210,8 @@ impl Assigner<'_> {
             return None;
         }
 
-        let is_open = |pool: &PoolId| match self.request.pool {
-            Some(requested) => requested == *pool,
-            None => self.allocator.has_auto_assign(*pool),
-        };
         let mut of_family = self.status.pools().filter(|(ip, _)| Family::of(*ip) == family);
-        let former = of_family.find_map(|(_, name)| self.allocator.pool(name)).filter(is_open);
+        let former = of_family.find_map(|(_, name)| self.allocator.pool(name)).filter(|pool| self.is_open(*pool));
         let other = self.address(family.other()).and_then(|ip| self.allocator.pool_of(ip));
 
         let mut pools: SmallVec<[PoolId; 2]> = former.into_iter().chain(other).collect();
@@ -257,6 +258,14 @@ impl Assigner<'_> {
         match (names.next()?, names.next()) {
             (first, Some(second)) if first != second => Some(format!("{first},{second}").into()),
             (first, _) => Some(first),
+        }
+    }
+
+    /// Whether the controller may choose an address of this pool for the Service.
+    fn is_open(&self, pool: PoolId) -> bool {
+        match self.request.pool {
+            Some(requested) => requested == pool,
+            None => self.allocator.has_auto_assign(pool),
         }
     }
 

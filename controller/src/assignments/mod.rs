@@ -285,7 +285,7 @@ impl Assignments {
     }
 
     fn keep(&mut self, key: &Arc<ObjectKey>, pass: &mut Pass) {
-        pass.freed |= self.step(key, pass, |assigner| assigner.keep()) == Some(true);
+        pass.freed |= self.step(key, pass, |mut assigner| assigner.keep()) == Some(true);
     }
 
     /// Reads the previous addresses of Services that are no load balancers at present.
@@ -309,11 +309,11 @@ impl Assignments {
         let mut has_moved = true;
         while std::mem::take(&mut has_moved) {
             for ServiceRef { key, .. } in &services {
-                has_moved |= self.step(key, pass, |assigner| assigner.restore()) == Some(true);
+                has_moved |= self.step(key, pass, |mut assigner| assigner.restore()) == Some(true);
             }
         }
         for ServiceRef { key, .. } in &services {
-            self.step(key, pass, |assigner| assigner.serve_request());
+            self.step(key, pass, |mut assigner| assigner.serve_request());
         }
 
         // Services that depend on one address or pool choose before those that take anything.
@@ -327,7 +327,7 @@ impl Assignments {
     }
 
     /// Takes one step of the assignment of a Service.
-    fn step<T>(&mut self, key: &Arc<ObjectKey>, pass: &Pass, step: impl FnOnce(&mut Assigner<'_>) -> T) -> Option<T> {
+    fn step<T>(&mut self, key: &Arc<ObjectKey>, pass: &Pass, step: impl FnOnce(Assigner<'_>) -> T) -> Option<T> {
         static NO_LABELS: LazyLock<Labels> = LazyLock::new(Labels::new);
 
         let Entry { service, desired, .. } = self.statuses.get(key)?;
@@ -345,7 +345,9 @@ impl Assignments {
             ports: &service.ports,
         };
 
-        Some(step(&mut Assigner {
+        // A Service from a backup has the annotations of another object, and no status.
+        let is_copy = desired.ips.is_empty() && desired.pool.is_some();
+        Some(step(Assigner {
             allocator: &mut self.allocator,
             grace: &mut self.grace,
             requester,
@@ -354,7 +356,7 @@ impl Assignments {
             invalid: request.as_ref().err().cloned(),
             request: request.unwrap_or_default(),
             status: desired,
-            previous: PreviousAddresses::parse(desired.previous.as_deref()),
+            previous: PreviousAddresses::parse(desired.previous.as_deref().filter(|_| !is_copy)),
             now: pass.now,
             timestamp: pass.timestamp,
         }))
@@ -413,7 +415,7 @@ impl Assignments {
     fn reconcile(&mut self, key: &Arc<ObjectKey>, pass: &mut Pass) {
         let Some(entry) = self.statuses.get(key) else { return };
         let mut outcome = Outcome::new(entry.fingerprints.clone());
-        let Some(desired) = self.step(key, pass, |assigner| assigner.finish(&mut outcome)) else { return };
+        let Some(desired) = self.step(key, pass, |mut assigner| assigner.finish(&mut outcome)) else { return };
         let Some(entry) = self.statuses.get(key) else { return };
 
         pass.freed |= entry.desired.ips.iter().any(|ip| !desired.ips.contains(ip));

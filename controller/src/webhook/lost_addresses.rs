@@ -13,35 +13,34 @@ use crate::clock::now;
 
 /// The warnings for a change of the pools from `before` to `after`.
 pub(super) fn of_pools(cluster: &Cluster, class: Option<&str>, before: &Resources, after: &Resources) -> Vec<String> {
-    let [before, after] =
-        [before, after].map(|resources| Assignments::dry_run(class, cluster, &Arc::new(parse(resources).config)));
-    let (before, after) = (before.allocator(), after.allocator());
+    let before = parse(before).config;
+    let assignments = Assignments::dry_run(class, cluster, &Arc::new(parse(after).config));
+    let after = assignments.allocator();
+
+    let (mut in_no_pool, mut moved) = (Vec::new(), Vec::new());
+    for (key, service) in cluster.services.iter().filter(|(_, service)| service.is_ours(class)) {
+        let lost = service.ingress.iter().filter(|ip| !after.addresses(key).contains(ip));
+        let (mut outside, inside): (Vec<IpAddr>, Vec<IpAddr>) = lost.partition(|ip| after.pool_of(**ip).is_none());
+        outside.retain(|ip| before.pool_of(&[*ip]).is_some());
+        if !outside.is_empty() {
+            in_no_pool.push(format!("{key} ({})", join(&outside)));
+        }
+        if !inside.is_empty() {
+            moved.push(format!("{key} from {} to {}", join(&service.ingress), join(after.addresses(key))));
+        }
+    }
 
     let mut warnings = Vec::new();
-    for in_no_pool in [true, false] {
-        let mut named = Vec::new();
-        for (key, service) in cluster.services.iter() {
-            let mut lost = service.ingress.clone();
-            lost.retain(|ip| !after.addresses(key).contains(ip) && after.pool_of(*ip).is_none() == in_no_pool);
-            // An address in its grace period is lost if a pool gets it that the Service may not use.
-            lost.retain(|ip| before.addresses(key).contains(ip) || (!in_no_pool && before.pool_of(*ip).is_none()));
-            if !lost.is_empty() && service.is_ours(class) {
-                named.push(format!("{key} ({})", join(&lost)));
-            }
-        }
-
-        let lose = match named.len() {
-            0 => continue,
-            1 => "1 service loses its address".to_owned(),
-            count => format!("{count} services lose their addresses"),
-        };
-        let named = some_of(named.into_iter(), 0, ", ");
-        warnings.push(if in_no_pool {
-            let seconds = GRACE_PERIOD.as_secs();
-            format!("{lose}, which no pool has any more: {named}; this takes at most {seconds} s, so apply a replacing pool now")
-        } else {
-            format!("{lose} because of serviceAllocation or a requested pool, or to return to a previous address: {named}")
-        });
+    if !in_no_pool.is_empty() {
+        let count = in_no_pool.len();
+        let lose = if count == 1 { "service loses its address" } else { "services lose their addresses" };
+        warnings
+            .push(format!("{count} {lose}, which no pool has any more: {}", some_of(in_no_pool.into_iter(), 0, ", ")));
+        let seconds = GRACE_PERIOD.as_secs();
+        warnings.push(format!("to rename, split or merge pools without a loss, delete the old ones and apply the new ones within {seconds} s"));
+    }
+    if !moved.is_empty() {
+        warnings.push(format!("this change moves {}", some_of(moved.into_iter(), 0, "; ")));
     }
     warnings
 }
@@ -58,11 +57,12 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
 
     let config = Arc::new(parse(&cluster.resources).config);
     let mut assignments = Assignments::dry_run(class, cluster, &config);
+    if assignments.allocator().addresses(&key) != &*before.ingress {
+        return None;
+    }
     let known = assignments.failure(&key).map(str::to_owned);
     let mut lost = before.ingress.clone();
-    lost.retain(|ip| {
-        assignments.allocator().addresses(&key).contains(ip) && after.cluster_families.contains(&Family::of(*ip))
-    });
+    lost.retain(|ip| after.cluster_families.contains(&Family::of(*ip)));
     let is_requested = after.requested_addresses() != before.requested_addresses()
         || after.requested_pool() != before.requested_pool();
 
@@ -70,14 +70,14 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
     changed.services.insert(key.clone(), after.into());
     assignments.update(&changed, &config, now());
     let addresses = assignments.allocator().addresses(&key);
-    lost.retain(|ip| !addresses.contains(ip));
+    lost.retain(|ip| Family::of(*ip).among(addresses).is_none_or(|new| new != *ip && !is_requested));
 
     match assignments.failure(&key) {
         Some(cause) if !lost.is_empty() => {
             Some(format!("Service {key} loses {} and gets no other address: {cause}", join(&lost)))
         }
         Some(cause) if known.as_deref() != Some(cause) => Some(format!("Service {key}: {cause}")),
-        None if !lost.is_empty() && !is_requested => {
+        None if !lost.is_empty() => {
             Some(format!("Service {key} moves from {} to {}", join(&before.ingress), join(addresses)))
         }
         Some(_) | None => None,
@@ -85,5 +85,8 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
 }
 
 fn join(ips: &[IpAddr]) -> String {
+    if ips.is_empty() {
+        return "no address".to_owned();
+    }
     ips.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ")
 }

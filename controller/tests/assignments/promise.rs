@@ -103,7 +103,12 @@ fn a_mistaken_edit_is_undone_although_other_services_came_meanwhile() {
 #[test]
 fn a_service_does_not_return_to_an_address_that_it_left_on_purpose() {
     let mut world = World::new(&[LAN, PUBLIC]);
-    for annotations in ["metallb.io/address-pool: public", "metallb.io/address-pool: lan", ""] {
+    for annotations in [
+        "metallb.io/address-pool: public",
+        "metallb.io/loadBalancerIPs: 10.0.0.7",
+        "metallb.io/loadBalancerIPs: 10.0.0.0",
+        "",
+    ] {
         world.put("web", &asks(annotations, ""));
         world.settle();
     }
@@ -118,6 +123,11 @@ fn a_service_does_not_return_to_an_address_that_it_left_on_purpose() {
         world.pools(&[("lan", &format!("addresses: [{ranges}]")), PUBLIC]);
         assert_eq!(world.settle().ips("web"), ip);
     }
+
+    let renumbered = ("lan", "addresses: [10.2.0.0/29]");
+    world.pools(&[renumbered]);
+    world.settle().pools(&[renumbered, ("reserved", "{addresses: [10.0.0.0/29], autoAssign: false}")]);
+    assert_eq!(world.settle().ips("web"), "10.2.0.0");
 }
 
 #[test]

@@ -129,7 +129,7 @@ async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning(
         [("db", "null", "192.0.2.9"), ("web", "null", "192.0.2.1"), ("other", "cloud", "192.0.2.2")]
     {
         let service = format!(
-            "{{metadata: {{name: {name}}}, spec: {{type: LoadBalancer, loadBalancerClass: {class}}}, \
+            "{{metadata: {{name: {name}}}, spec: {{type: LoadBalancer, clusterIP: 10.96.0.1, loadBalancerClass: {class}}}, \
              status: {{loadBalancer: {{ingress: [{{ip: {ip}}}]}}}}}}"
         );
         let service = Service::project(&serde_yaml::from_str(&service).unwrap(), Age::default(), ClusterIps::AsWritten);
@@ -137,12 +137,18 @@ async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning(
     }
     webhooks.cluster.send_replace(Arc::new(cluster));
     let (allowed, _, warnings) = webhooks.update(POOL, &first, &pool("first", &["192.0.2.0/29"])).await;
+    let advice =
+        "to rename, split or merge pools without a loss, delete the old ones and apply the new ones within 60 s";
     let one = "1 service loses its address, which no pool has any more: default/db (192.0.2.9)";
-    assert_eq!((allowed, warnings), (true, vec![one.to_owned()]));
+    assert_eq!((allowed, warnings), (true, vec![one.to_owned(), advice.to_owned()]));
     let (allowed, _, warnings) = webhooks.review(POOL, review("DELETE", NAMESPACE, &Value::Null, &first)).await;
     let both =
         "2 services lose their addresses, which no pool has any more: default/db (192.0.2.9), default/web (192.0.2.1)";
-    assert_eq!((allowed, warnings), (true, vec![both.to_owned()]));
+    assert_eq!((allowed, warnings), (true, vec![both.to_owned(), advice.to_owned()]));
+    let mut closed = first.clone();
+    closed["spec"]["serviceAllocation"] = json!({ "namespaces": ["other"] });
+    let moved = "this change moves default/db from 192.0.2.9 to no address; default/web from 192.0.2.1 to no address";
+    assert_eq!(webhooks.update(POOL, &first, &closed).await.2, [moved]);
     let (_, _, warnings) = webhooks.update(POOL, &first, &pool("first", &["192.0.2.0/27"])).await;
     assert_eq!(warnings, Vec::<String>::new());
     webhooks.end().await;

@@ -196,5 +196,9 @@ fn validate(file: &Path) -> Vec<String> {
     command.env_remove("FERROLB_NAMESPACE").env_remove("METALLB_NAMESPACE").arg("validate").arg(folder.path());
     let output = command.output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
-    stderr.lines().filter_map(|line| line.strip_prefix("  ")).map(str::to_owned).collect()
+    let errors = stderr.lines().filter_map(|line| line.strip_prefix("  "));
+    let of_secrets = stderr.lines().filter_map(|line| {
+        line.strip_prefix("warning: ")?.strip_suffix("; a Secret that is kept elsewhere was not checked")
+    });
+    errors.chain(of_secrets).map(str::to_owned).collect()
 }

@@ -150,10 +150,10 @@ fn addresses_of_no_pool_or_of_another_family_are_not_eligible() {
         let spec = json!({ "ipFamilyPolicy": policy, "clusterIPs": ["10.96.0.1", "fd00::1"] });
         rule(vec![seen("a", (1, 1), json!({}), spec, ips)])
     };
-    assert_eq!(dual("RequireDualStack", &[A]), Some(Invariant::Eligible));
+    assert_eq!(dual("RequireDualStack", &[A]), None);
     assert_eq!(dual("PreferDualStack", &[A]), None);
     assert_eq!(dual("RequireDualStack", &[A, "fd00:10:52::"]), None);
-    assert_eq!(dual("RequireDualStack", &[A, "fd00:10:53::"]), Some(Invariant::Eligible));
+    assert_eq!(dual("RequireDualStack", &[A, "fd00:10:99::"]), Some(Invariant::Eligible));
 }
 
 #[test]

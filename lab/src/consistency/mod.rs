@@ -180,7 +180,7 @@ async fn inject_faults(
         match fault {
             Fault::Outage => cluster.start_api_server().await?,
             Fault::Restart | Fault::TakeOver | Fault::HandOver | Fault::Freeze | Fault::Split => {
-                controllers.start_missing()?
+                controllers.start_missing()?;
             }
         }
     }

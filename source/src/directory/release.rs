@@ -1,6 +1,6 @@
 //! The values for ferrolb's chart in the objects that install it: those of Argo CD, Flux, k3s and Kustomize.
 
-use ferrolb_config::{ObjectRef, Problem};
+use ferrolb_config::{ObjectRef, Problem, legacy};
 use serde_json::{Value, json};
 
 /// Fields with values, as a mapping or as text. Argo CD ignores `values` beside `valuesObject`.
@@ -25,11 +25,17 @@ pub(super) fn releases(document: &Value) -> Vec<&Value> {
         Some("ApplicationSet") => of_application(at("/spec/template/spec")),
         Some("HelmChart") if is_ferrolb(&at("/spec")["chart"]) => vec![at("/spec")],
         Some("HelmRelease") => {
-            // A `chartRef` names another object, and a patch may name no chart at all.
-            let name = at("/spec/chartRef/name").as_str().or(at("/metadata/name").as_str()).unwrap_or_default();
-            let is_ours = match at("/spec/chart/spec/chart") {
-                Value::Null => name.contains("ferrolb") && !name.contains("config"),
-                chart => is_ferrolb(chart),
+            // A `chartRef` names another object, and a patch may name no chart at all. Then names and values must tell.
+            let is_named = |word| {
+                ["/spec/chartRef/name", "/metadata/name"]
+                    .into_iter()
+                    .filter_map(|name| at(name).as_str())
+                    .any(|name| name.contains(word))
+            };
+            let has_our_keys = legacy::meant_as_values(at("/spec/values")).is_some() && !is_named("metallb");
+            let is_ours = match document.pointer("/spec/chart/spec/chart") {
+                Some(chart) => is_ferrolb(chart),
+                None => (is_named("ferrolb") || has_our_keys) && !is_named("config"),
             };
             if is_ours { vec![at("/spec")] } else { Vec::new() }
         }

@@ -190,7 +190,7 @@ mod tests {
         let read = |version: u8, port: u16, more: &str, component| {
             let text = format!(
                 "{{metadata: {{uid: u, resourceVersion: '{version}', annotations: {{metallb.universe.tf/allow-shared-ip: k, \
-                 metallb.io/address-pool: p{version}}}}}, spec: {{type: LoadBalancer, ports: [{{port: {port}}}]{more}}}, \
+                 metallb.io/ip-allocated-from-pool: p{version}}}}}, spec: {{type: LoadBalancer, ports: [{{port: {port}}}]{more}}}, \
                  status: {{loadBalancer: {{ingress: [{{ip: 192.0.2.1}}]}}}}}}"
             );
             service(&serde_yaml::from_str(&text).unwrap(), component)

@@ -266,9 +266,10 @@ fault_codes! {
     ///
     /// Remedy: Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;
-    /// A Service requests one of ferrolb's addresses or pools, but has a `loadBalancerClass` that ferrolb does not serve.
+    /// A Service requests or uses one of ferrolb's addresses or pools, but has a `loadBalancerClass` that ferrolb does not serve.
     ///
-    /// Remedy: Create the Service again with [ferrolb's class](services.md#running-alongside-another-load-balancer), or remove the request.
+    /// Remedy: Unless another load balancer serves it, create the Service again with
+    /// [ferrolb's class](services.md#running-alongside-another-load-balancer).
     OtherClass: Remark, 0;
     /// A Service has an address, but [not what it requests](services.md#mistakes), so it might get none if it were created again.
     ///

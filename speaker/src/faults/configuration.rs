@@ -12,8 +12,11 @@ use crate::plan::{assumed_release, competing_pools};
 pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     faults.extend(node.problems().iter().map(Fault::from));
-    if node.is_stale() && node.problems().is_empty() {
-        let message = "the newest configuration waits until the controller has removed the addresses that are no longer in any pool";
+    if let Some((key, ip)) = node.address_without_pool() {
+        let message = format!(
+            "the newest configuration waits, because none of its pools has {ip} of {key}; unless you apply such a pool, the \
+             controller takes the address within a minute"
+        );
         faults.push(Fault::new(FaultCode::Configuration, "Namespace", &snapshot.cluster.namespace, message));
     }
 
@@ -44,12 +47,15 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     }
 }
 
-/// The message for a Service of another class that waits for something from these pools.
+/// The message for a Service of another class that requests or has something from these pools.
 fn other_class(service: &Service, class: Option<&str>, config: &Config) -> Option<String> {
     let requested = service.requested_addresses().unwrap_or_default();
-    let request = match requested.iter().find(|ip| !service.ingress.contains(ip) && config.pool_of(&[**ip]).is_some()) {
-        Some(ip) => ip.to_string(),
-        None if service.ingress.is_empty() => format!("pool {:?}", config.pools.get(service.requested_pool()?)?.name),
+    let request = match requested.iter().chain(&service.ingress).find(|ip| config.pool_of(&[**ip]).is_some()) {
+        Some(ip) if requested.contains(ip) => format!("requests {ip}"),
+        Some(ip) => format!("uses {ip}"),
+        None if service.ingress.is_empty() => {
+            format!("requests pool {:?}", config.pools.get(service.requested_pool()?)?.name)
+        }
         None => return None,
     };
 
@@ -57,7 +63,7 @@ fn other_class(service: &Service, class: Option<&str>, config: &Config) -> Optio
         Some(class) => format!("loadBalancerClass {class:?}"),
         None => "no loadBalancerClass".to_owned(),
     });
-    Some(format!("requests {request}, but has {has}; ferrolb serves Services with {served}"))
+    Some(format!("{request}, but has {has}; ferrolb serves Services with {served}"))
 }
 
 /// The message for a Service with addresses that are not all that it requests.

@@ -30,12 +30,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_config::{Config, InForce, Problem};
+use ferrolb_config::{InForce, Problem};
 use ferrolb_fib::plan::Desired;
 use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{self as gossip, BgpFamilies, Departure, Facts, NodeName, RingFacts, View};
 use ferrolb_l2::Interface;
-use ferrolb_source::{Cluster, KernelSetting};
+use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
 
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
@@ -457,7 +457,7 @@ impl Node {
 
         self.snapshot.cluster = cluster;
         let changed = self.offer_configuration();
-        if self.configuration.candidate().is_some_and(|candidate| self.keeps_addresses(candidate)) {
+        if self.address_without_pool().is_none() {
             self.configuration.commit();
         }
         if changed {
@@ -481,14 +481,14 @@ impl Node {
         self.configuration.offer(&cluster.resources, &cluster.problems, forbids)
     }
 
-    /// Whether a candidate still has the addresses that Services have from the pools in force. If not, clients use them until the
-    /// controller's grace period ends, and every node must be able to take them over.
-    fn keeps_addresses(&self, candidate: &Config) -> bool {
-        let Some(in_force) = self.configuration.config() else { return true };
+    /// An address of a Service that the pools in force have, and those of the candidate lack. Clients use it until the controller's grace
+    /// period ends, and every node must be able to take it over.
+    pub(crate) fn address_without_pool(&self) -> Option<(&ObjectKey, IpAddr)> {
+        let (in_force, candidate) = (self.configuration.config()?, self.configuration.candidate()?);
         let Snapshot { cluster, options, .. } = &self.snapshot;
-        let ours = cluster.services.values().filter(|service| service.is_ours(options.class.as_deref()));
-        let mut addresses = ours.flat_map(|service| &service.ingress);
-        addresses.all(|ip| candidate.pool_of(&[*ip]).is_some() || in_force.pool_of(&[*ip]).is_none())
+        let ours = cluster.services.iter().filter(|(_, service)| service.is_ours(options.class.as_deref()));
+        let mut addresses = ours.flat_map(|(key, service)| service.ingress.iter().map(move |ip| (key, *ip)));
+        addresses.find(|(_, ip)| candidate.pool_of(&[*ip]).is_none() && in_force.pool_of(&[*ip]).is_some())
     }
 
     /// Gives the snapshot the configuration in force. The controller already assigns the addresses of a candidate that waits.

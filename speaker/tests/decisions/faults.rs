@@ -325,7 +325,7 @@ fn a_request_that_is_not_served_is_a_remark() {
         (other, false, "loadBalancerIPs", VIP, Some(FaultCode::OtherClass)),
         (other, false, "loadBalancerIPs", "192.0.2.1", None),
         (other, false, "address-pool", "theirs", None),
-        (other, true, "loadBalancerIPs", VIP, None),
+        (other, true, "loadBalancerIPs", "", Some(FaultCode::OtherClass)),
         (None, true, "loadBalancerIPs", VIP, None),
         (None, true, "loadBalancerIPs", "nonsense", Some(FaultCode::RequestNotServed)),
         (None, true, "address-pool", "renamed", Some(FaultCode::RequestNotServed)),

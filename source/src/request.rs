@@ -11,8 +11,8 @@ use crate::object::{Addresses, Service};
 /// Error in the addresses that a Service requests.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Error)]
 pub enum RequestError {
-    /// The annotation and the field contradict each other.
-    #[error("service can not have both {LOAD_BALANCER_IPS} and svc.Spec.LoadBalancerIP with different addresses")]
+    /// Both the annotation and the field are set.
+    #[error("service can not have both {LOAD_BALANCER_IPS} and svc.Spec.LoadBalancerIP")]
     Both,
     /// A part of the annotation is no address.
     #[error("invalid address {0:?} in {LOAD_BALANCER_IPS}: write one address, or an IPv4 and an IPv6 address separated by a comma{hint}", hint = overlooked(.0))]
@@ -54,6 +54,16 @@ impl Service {
             }
         }
         Ok(ips)
+    }
+
+    /// The error for which MetalLB and release 0.4.0 ignore a request that [`requested_addresses`](Self::requested_addresses) understands.
+    pub fn request_irregularity(&self) -> Option<RequestError> {
+        let list = self.annotation(LOAD_BALANCER_IPS)?;
+        if self.requested_ip.is_some() {
+            return Some(RequestError::Both);
+        }
+        (list.split(',').count() != self.requested_addresses().ok()?.len())
+            .then(|| RequestError::Address(list.to_owned()))
     }
 
     /// The name of the requested pool.

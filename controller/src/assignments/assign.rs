@@ -85,11 +85,12 @@ impl Assigner<'_> {
     }
 
     /// Whether a previous address is available because the edit that took it was undone. It is not if the other Services have left a
-    /// shared address, or if the address was set aside in another pool.
+    /// shared address, or if the address was set aside in another pool later than a split would.
     fn is_undone(&self, previous: &PreviousAddress) -> bool {
         let Some(pool) = self.allocator.pool_of(previous.ip) else { return false };
         let is_abandoned = previous.shared && self.allocator.holders(previous.ip).is_empty();
-        !is_abandoned && (self.is_open(pool) || *self.allocator.name(pool) == previous.pool)
+        !is_abandoned
+            && (self.is_open(pool) || *self.allocator.name(pool) == previous.pool || previous.is_recent(self.timestamp))
     }
 
     /// Takes the requested addresses that are available.

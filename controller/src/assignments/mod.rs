@@ -334,7 +334,7 @@ impl Assignments {
         let (families, request) = match AllocationFailure::of_cluster_ips(service) {
             _ if !service.is_ours(self.class.as_deref()) => (&[][..], Ok(Request::default())),
             Some(failure) => (&[][..], Err(failure)),
-            None => (&*service.cluster_families, Request::of(service, &self.allocator)),
+            None => (&*service.cluster_families, Request::of(service, &desired.ips, &self.allocator)),
         };
         let sharing = sharing_key(service);
         let requester = Requester {

@@ -85,7 +85,7 @@ impl AllocationFailure {
             Self::Internal(_) => outcome.fail(EventReason::InternalError, self, message),
             _ if is_invalid && !ips.is_empty() => outcome.fail(EventReason::LoadBalancerFailed, self, || {
                 format!(
-                    "{}; the Service keeps {}, but would get no address if it were created again",
+                    "{}; the Service keeps {}, but would not get that if it were created again",
                     message(),
                     list(ips)
                 )

@@ -9,6 +9,8 @@ use ferrolb_source::{Addresses, Family};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::grace::GRACE_PERIOD;
+
 /// Time in which a Service gives up a new address for the one that it lost. Later, DNS records may have the new one.
 const UNDO_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 /// Maximum number of previous addresses of one Service in one family.
@@ -27,6 +29,13 @@ pub(super) struct PreviousAddress {
     /// Whether the Service lost the address because it could not share it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) shared: bool,
+}
+
+impl PreviousAddress {
+    /// Whether the address was lost less than a grace period ago.
+    pub(super) fn is_recent(&self, now: Timestamp) -> bool {
+        self.undo_until > Some(now + UNDO_PERIOD - GRACE_PERIOD)
+    }
 }
 
 /// The previous addresses of a Service, oldest first.

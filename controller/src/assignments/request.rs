@@ -19,8 +19,8 @@ pub(super) struct Request {
 // === impl Request ===
 
 impl Request {
-    /// The request of a Service, or the reason why it is not clear what the Service wants.
-    pub(super) fn of(service: &Service, allocator: &Allocator) -> Result<Self, AllocationFailure> {
+    /// The request of a Service that has the addresses `held`, or the reason why it is not clear what the Service wants.
+    pub(super) fn of(service: &Service, held: &[IpAddr], allocator: &Allocator) -> Result<Self, AllocationFailure> {
         if !allocator.has_pools() {
             return Err(AllocationFailure::NoPools);
         }
@@ -33,6 +33,12 @@ impl Request {
         }
         if ips.len() < 2 && families.len() == 2 && service.family_policy == FamilyPolicy::SingleStack {
             return Err(AllocationFailure::SingleStack);
+        }
+
+        // Such a request may have been ignored for months, and an upgrade must not act on it.
+        let moves = ips.iter().any(|ip| Family::of(*ip).among(held).is_some_and(|held| held != *ip));
+        if moves && let Some(error) = service.request_irregularity() {
+            return Err(AllocationFailure::Request(error));
         }
 
         let Some(name) = service.requested_pool() else { return Ok(Self { ips, pool: None }) };

@@ -60,7 +60,7 @@ fn a_service_that_requests_a_renamed_pool_keeps_its_address_with_a_warning() {
     world.settle();
     assert_eq!(world.wait(600).ips("web"), "10.0.0.0");
     let expected =
-        "unknown pool \"default\"; the Service keeps [\"10.0.0.0\"], but would get no address if it were created again";
+        "unknown pool \"default\"; the Service keeps [\"10.0.0.0\"], but would not get that if it were created again";
     assert_eq!(world.events("web"), [("LoadBalancerFailed", expected.to_owned())]);
     world.pools(&[("default", "addresses: [10.0.0.0/24]")]);
     world.settle();

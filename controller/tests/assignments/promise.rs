@@ -125,9 +125,23 @@ fn a_service_does_not_return_to_an_address_that_it_left_on_purpose() {
     }
 
     let renumbered = ("lan", "addresses: [10.2.0.0/29]");
-    world.pools(&[renumbered]);
-    world.settle().pools(&[renumbered, ("reserved", "{addresses: [10.0.0.0/29], autoAssign: false}")]);
-    assert_eq!(world.settle().ips("web"), "10.2.0.0");
+    for (seconds, ip) in [(10, "10.0.0.0"), (600, "10.2.0.0")] {
+        world.pools(&[LAN]);
+        world.settle().pools(&[renumbered]);
+        world.wait(seconds).pools(&[renumbered, ("reserved", "{addresses: [10.0.0.0/29], autoAssign: false}")]);
+        assert_eq!(world.settle().ips("web"), ip);
+    }
+}
+
+#[test]
+fn a_request_that_earlier_releases_ignored_moves_no_service_but_serves_a_new_one() {
+    for (list, spec) in [("10.0.0.7,", ""), ("10.0.0.7,10.0.0.7", ""), ("10.0.0.7", "loadBalancerIP: 10.0.0.7")] {
+        let yaml = asks(&format!("metallb.io/loadBalancerIPs: '{list}'"), spec);
+        let mut world = with_web(&yaml);
+        assert_eq!((world.ips("web").as_str(), world.reasons("web")), ("10.0.0.5", vec!["LoadBalancerFailed"]));
+        world.put("new", &yaml);
+        assert_eq!(world.settle().ips("new"), "10.0.0.7");
+    }
 }
 
 #[test]
@@ -182,7 +196,7 @@ fn step() -> impl Strategy<Value = Step> {
     let request = prop_oneof![
         6 => Just(String::new()),
         1 => (0..3).prop_map(|pool| format!("metallb.io/address-pool: p{pool}")),
-        2 => "metallb\\.io/loadBalancerIPs: '(10\\.0\\.0\\.[0-6])?,(fd00::[0-6])?'",
+        2 => "metallb\\.io/loadBalancerIPs: '(10\\.0\\.0\\.[0-6](,fd00::[0-6])?|fd00::[0-6])'",
     ];
     let service = (request, 0..7).prop_map(|(request, kind)| match kind {
         0 => V4.replace("LoadBalancer", "ClusterIP"),

@@ -128,7 +128,7 @@ fn a_held_address_survives_an_invalid_request() {
     world.settle();
     assert_eq!(world.ips("web"), "10.0.0.0");
     let expected = "invalid address \"nonsense\" in metallb.io/loadBalancerIPs: write one address, or an IPv4 and an IPv6 address separated by a comma; \
-                    the Service keeps [\"10.0.0.0\"], but would get no address if it were created again";
+                    the Service keeps [\"10.0.0.0\"], but would not get that if it were created again";
     assert_eq!(world.events("web"), [("LoadBalancerFailed", expected.to_owned())]);
 }
 

@@ -168,7 +168,7 @@ fault_codes! {
     /// Remedy: The message has the kernel's error. Grant `NET_RAW` if it is missing, or leave the interface out of the advertisement's
     /// `interfaces`.
     InterfaceFailed: Fault, 3, Each(NodeFault);
-    /// A Service has had no address for 3 s. The message is the controller's newest warning event.
+    /// A Service has had no address for 3 s, or none in a family that it needs. The message is the controller's newest warning event.
     ///
     /// Remedy: Add or extend a pool, or correct the Service, [as the event says](troubleshooting.md#a-service-has-no-address).
     Pending: Fault, 30;

@@ -3,7 +3,7 @@
 use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_config::Config;
 use ferrolb_config::legacy::resource_name;
-use ferrolb_source::{Family, Service};
+use ferrolb_source::{Family, FamilyPolicy, Service};
 
 use crate::admin::{Fault, FaultCode};
 use crate::node::Node;
@@ -37,6 +37,8 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
         if service.ingress.is_empty() {
             // Only the controller knows the reason; the command line adds it from the Service's events.
             faults.push(Fault::new(FaultCode::Pending, "Service", key, "no address is assigned"));
+        } else if let Some(family) = missing_family(service) {
+            faults.push(Fault::new(FaultCode::Pending, "Service", key, format!("no {family} address is assigned")));
         } else if let Some(message) = snapshot.config.as_ref().and_then(|config| unserved_request(service, config)) {
             faults.push(Fault::new(FaultCode::RequestNotServed, "Service", key, message));
         }
@@ -64,6 +66,13 @@ fn other_class(service: &Service, class: Option<&str>, config: &Config) -> Optio
         None => "no loadBalancerClass".to_owned(),
     });
     Some(format!("{request}, but has {has}; ferrolb serves Services with {served}"))
+}
+
+/// A family in which a Service requires or requests an address, and has none.
+fn missing_family(service: &Service) -> Option<Family> {
+    let family = *service.cluster_families.iter().find(|family| family.among(&service.ingress).is_none())?;
+    let is_requested = family.among(&service.requested_addresses().unwrap_or_default()).is_some();
+    (is_requested || service.family_policy == FamilyPolicy::RequireDualStack).then_some(family)
 }
 
 /// The message for a Service with addresses that are not all that it requests.

@@ -78,6 +78,13 @@ impl Eligibility {
         !self.eligible.is_empty() && self.no_quorum.is_none()
     }
 
+    /// Whether both have eligible nodes, but none in common.
+    pub(super) fn excludes(&self, other: &Self) -> bool {
+        self.has_announcer()
+            && other.has_announcer()
+            && self.eligible.keys().all(|node| !other.eligible.contains_key(node))
+    }
+
     /// A sentence about an owner that is outside the subnet of an address, with the reason why a node inside does not announce.
     pub(super) fn outside_subnet(&self, view: &View, owner: &NodeName) -> Option<String> {
         if self.eligible.get(owner).is_some_and(|priority| priority.outside == 0) {

@@ -301,6 +301,14 @@ fn candidates<'a>(snapshot: &'a Snapshot, config: &Arc<Config>, parts: &'a Servi
             let eligibility = assessor.assess(key, part);
             candidates.push(Candidate { key, addresses: &service.ingress, service: Some(part), eligibility });
         }
+
+        // The addresses of a Service have one owner, unless their pools are for different nodes.
+        if let [.., first, second] = &mut *candidates
+            && first.key == second.key
+            && first.eligibility.excludes(&second.eligibility)
+        {
+            (first.addresses, second.addresses) = service.ingress.split_at(1);
+        }
     }
     candidates.extend(control_plane::candidate(snapshot));
     candidates

@@ -319,7 +319,7 @@ fn a_service_is_pending_only_when_the_controller_has_had_its_time() {
 }
 
 #[test]
-fn a_request_that_is_not_served_is_a_remark() {
+fn a_request_that_is_not_served_is_shown() {
     let other = Some("example.com/lb");
     for (class, has_address, annotation, value, expected) in [
         (other, false, "loadBalancerIPs", VIP, Some(FaultCode::OtherClass)),
@@ -328,9 +328,11 @@ fn a_request_that_is_not_served_is_a_remark() {
         (other, true, "loadBalancerIPs", "", Some(FaultCode::OtherClass)),
         (None, true, "loadBalancerIPs", VIP, None),
         (None, true, "loadBalancerIPs", "nonsense", Some(FaultCode::RequestNotServed)),
+        (None, true, "loadBalancerIPs", "fd00::1", Some(FaultCode::Pending)),
         (None, true, "address-pool", "renamed", Some(FaultCode::RequestNotServed)),
     ] {
         let mut requesting = ferrolb_source::Service { class: class.map(Into::into), ..service("", VIP) };
+        requesting.cluster_families = ferrolb_source::Families::both(ferrolb_source::Family::V4);
         requesting.ingress.retain(|_| has_address);
         requesting.annotations.insert(format!("metallb.io/{annotation}"), value);
         let mut world = World::new();
@@ -338,7 +340,7 @@ fn a_request_that_is_not_served_is_a_remark() {
 
         let mut codes = faults_of(&world.machine("node-a", start()).0).into_iter().map(|fault| fault.code);
         assert_eq!(
-            codes.find(|code| matches!(code, FaultCode::OtherClass | FaultCode::RequestNotServed)),
+            codes.find(|code| matches!(code, FaultCode::OtherClass | FaultCode::Pending | FaultCode::RequestNotServed)),
             expected,
             "{value}"
         );

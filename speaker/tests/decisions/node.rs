@@ -6,6 +6,7 @@ use std::time::Duration;
 use ferrolb_gossip::{Departure, Facts};
 use ferrolb_l2::AddressClaim;
 use ferrolb_speaker::node::{Input, Observation};
+use serde_json::json;
 
 use crate::world::{World, claimed, name, service, start, take_outputs, vip, web};
 
@@ -71,13 +72,36 @@ fn in_a_grace_period_any_node_announces_the_old_addresses_and_the_new_ones() {
     }
 }
 
+/// A Service with an address in each of the pools `v4` and `v6`, claimed by node-a.
+fn split_by_family(mut values: serde_json::Value) -> World {
+    let mut world = World::new();
+    world.cluster.resources = ferrolb_config::CopyOnWrite::default();
+    values["ipAddressPools"] =
+        json!([{ "name": "v4", "addresses": ["10.0.0.0/24"] }, { "name": "v6", "addresses": ["fd00::/64"] }]);
+    world.values(&values);
+
+    let mut both = service("", "10.0.0.1");
+    both.ingress.push("fd00::1".parse().unwrap());
+    world.cluster.services.insert(web(), Arc::new(both));
+    world.claim("node-a", 1);
+    world
+}
+
+#[test]
+fn addresses_of_two_pools_for_different_nodes_have_different_owners() {
+    let advertisement =
+        |pool| json!({ "name": pool, "ipAddressPools": [pool], "nodeSelectors": [{ "matchLabels": { "for": pool } }] });
+    let mut world = split_by_family(json!({ "l2Advertisements": [advertisement("v4"), advertisement("v6")] }));
+    world.node("node-a", |node| node.labels.insert("for", "v4"));
+    world.node("node-b", |node| node.labels.insert("for", "v6"));
+    assert!(world.plan("node-a").l2.iter().map(|it| it.vip).eq([vip()]));
+    assert!(world.plan("node-b").claims.iter().map(ToString::to_string).eq(["fd00::1"]));
+}
+
 #[test]
 fn addresses_of_two_pools_follow_the_advertisements_of_their_own_pool() {
     for (over_l2, over_bgp) in [(&["v4", "v6"][..], &["v6"][..]), (&["v6"], &["v4", "v6"]), (&["v4"], &["v4"])] {
-        let mut world = World::new();
-        world.cluster.resources = ferrolb_config::CopyOnWrite::default();
-        world.values(&serde_json::json!({
-            "ipAddressPools": [{ "name": "v4", "addresses": ["10.0.0.0/24"] }, { "name": "v6", "addresses": ["fd00::/64"] }],
+        let world = split_by_family(json!({
             "l2Advertisements": [{ "name": "l2", "ipAddressPools": over_l2 }],
             "bgpAdvertisements": [{ "name": "bgp", "ipAddressPools": over_bgp }],
             "bgpPeers": [
@@ -85,11 +109,6 @@ fn addresses_of_two_pools_follow_the_advertisements_of_their_own_pool() {
                 { "name": "v6", "myASN": 1, "peerASN": 2, "peerAddress": "2001:db8::1" },
             ],
         }));
-        let mut both = service("", "10.0.0.1");
-        both.ingress.push("fd00::1".parse().unwrap());
-        world.cluster.services.insert(web(), Arc::new(both));
-        world.claim("node-a", 1);
-
         let plan = world.plan("node-a");
         assert!(plan.l2.iter().map(|it| if it.vip.is_ipv4() { &"v4" } else { &"v6" }).eq(over_l2), "{plan:?}");
         assert_eq!(plan.bgp.advertised().map(|(peer, ..)| peer).collect::<Vec<_>>(), over_bgp);

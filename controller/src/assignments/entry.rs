@@ -41,6 +41,8 @@ pub(super) struct Entry {
     /// The desired status.
     pub(super) desired: ServiceStatus,
     observed: ObservedStatus,
+    /// The addresses of writes that are in flight or got no answer. They may be in the status.
+    pub(super) unconfirmed: Addresses,
     pub(super) write: WriteState,
     /// Whether the Service waits for an address, or for a second one.
     waiting: bool,
@@ -79,7 +81,6 @@ pub(super) struct IndexKeys {
     pub(super) write: WriteState,
     /// The Service, if it waits for an address.
     pub(super) waiting: Option<Arc<Service>>,
-    /// Addresses that are still in the status but no longer assigned to the Service.
     pub(super) releasing: Addresses,
     pub(super) refused: bool,
 }
@@ -94,6 +95,7 @@ impl Entry {
             service,
             desired: ServiceStatus { has_more: false, ..observed.clone() },
             observed: ObservedStatus::Desired,
+            unconfirmed: Addresses::new(),
             write: WriteState::Settled,
             waiting: false,
             fingerprints: Fingerprints::new(),
@@ -131,9 +133,14 @@ impl Entry {
         }
     }
 
-    /// Whether the observed status equals the desired status.
+    /// Whether the observed status equals the desired status, and no write may add another address.
     pub(super) fn is_current(&self) -> bool {
-        matches!(self.observed, ObservedStatus::Desired)
+        matches!(self.observed, ObservedStatus::Desired) && self.releasing().is_empty()
+    }
+
+    /// Addresses that are or may be in the status, but are no longer assigned to the Service.
+    pub(super) fn releasing(&self) -> Addresses {
+        self.outdated().iter().chain(&self.unconfirmed).copied().filter(|ip| !self.desired.ips.contains(ip)).collect()
     }
 
     /// Records the result of reconciling the Service: desired status, events, and whether it waits for an address.
@@ -222,11 +229,10 @@ impl Entry {
     }
 
     pub(super) fn index_keys(&self) -> IndexKeys {
-        let releasing = self.outdated().iter().copied().filter(|ip| !self.desired.ips.contains(ip));
         IndexKeys {
             write: self.write,
             waiting: self.waiting.then(|| Arc::clone(&self.service)),
-            releasing: releasing.collect(),
+            releasing: self.releasing(),
             refused: self.unsettled.as_ref().is_some_and(|unsettled| unsettled.refusals > 0),
         }
     }

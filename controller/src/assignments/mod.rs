@@ -253,6 +253,10 @@ impl Assignments {
                 entry.observe(observed);
             }
             entry.write = if is_replaced { WriteState::Due } else { entry.write.changed() };
+            // A write is for one version, so a later version shows whether it took effect.
+            if service.version != entry.service.version {
+                entry.unconfirmed.clear();
+            }
             entry.service = Arc::clone(service);
             was_current && !entry.is_current() && !is_replaced && entry.overwritten(pass.now)
         });

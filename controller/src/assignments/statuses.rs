@@ -54,6 +54,8 @@ impl Statuses {
         let (key, status) = due.flatten().find_map(writable)?;
         let version = self.change(&key, |entry| {
             entry.write = WriteState::InFlight { changed: false };
+            entry.unconfirmed.retain(|ip| !status.ips.contains(ip));
+            entry.unconfirmed.extend_from_slice(&status.ips);
             entry.service.version.clone()
         })?;
         Some(StatusWrite { key, version, status })
@@ -62,14 +64,13 @@ impl Statuses {
     /// The part of the desired status that can be written now, if any. An address that is still in the status of another Service
     /// has to wait; addresses that this Service gives up are removed first.
     fn writable(&self, entry: &Entry) -> Option<ServiceStatus> {
-        let outdated = entry.outdated();
-        let is_new = |ip: &IpAddr| !outdated.contains(ip);
+        let is_new = |ip: &IpAddr| !entry.shows(&entry.desired) && !entry.outdated().contains(ip);
         if !entry.desired.ips.iter().any(|ip| is_new(ip) && self.releasing.contains_key(ip)) {
             return Some(entry.desired.clone());
         }
         let ips: Addresses = entry.desired.ips.iter().copied().filter(|ip| !is_new(ip)).collect();
         let pool = entry.desired.pools().find(|(ip, _)| ips.contains(ip)).map(|(_, name)| name.into());
-        (ips.len() < outdated.len()).then_some(ServiceStatus { ips, pool, ..entry.desired.clone() })
+        (!entry.releasing().is_empty()).then_some(ServiceStatus { ips, pool, ..entry.desired.clone() })
     }
 
     /// Records a successful write. The written status counts as observed until the source reports another.
@@ -77,6 +78,7 @@ impl Statuses {
         self.change(key, |entry| {
             if entry.is_writing(version) {
                 entry.write = entry.write.written();
+                entry.unconfirmed.clear();
                 entry.observe(status.clone());
             }
         });
@@ -101,6 +103,7 @@ impl Statuses {
                 return None;
             }
             entry.write = entry.write.failed();
+            entry.unconfirmed.retain(|ip| !status.ips.contains(ip));
             (entry.write == WriteState::Failed && !entry.is_current()).then(|| entry.refuse(reason, now))
         });
         let Some(is_new) = is_new.flatten() else { return false };

@@ -48,6 +48,34 @@ fn an_address_is_written_for_its_next_holder_once_the_last_one_does_not_show_it(
 }
 
 #[test]
+fn an_address_is_not_written_for_its_next_holder_while_an_earlier_write_of_it_may_take_effect() {
+    for is_answered in [true, false] {
+        let mut world = World::new(&[("default", "addresses: [10.0.0.1/32]")]);
+        world.put("first", V4);
+        world.put("next", &format!("metadata: {{labels: {{a: b}}}}, {V4}"));
+        world.reconcile();
+        let writes = world.begin_writes();
+
+        world.pools(&[(
+            "default",
+            "{addresses: [10.0.0.1/32], serviceAllocation: {serviceSelectors: [{matchLabels: {a: b}}]}}",
+        )]);
+        world.reconcile();
+        assert_eq!(world.begin_writes(), []);
+
+        if is_answered {
+            world.write(&writes[0]);
+        } else {
+            world.assignments.statuses.failed(&writes[0]);
+        }
+        let writes = world.begin_writes();
+        assert_eq!(plain(&writes), [("first", String::new())]);
+        world.write(&writes[0]);
+        assert_eq!(plain(&world.begin_writes()), [("next", "10.0.0.1".to_owned())]);
+    }
+}
+
+#[test]
 fn a_deleted_service_does_not_hold_back_the_next_holder_of_its_address() {
     let mut world = World::new(&[("default", "addresses: [10.0.0.1/32]")]);
     world.put("old", V4);

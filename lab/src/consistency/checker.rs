@@ -194,10 +194,7 @@ impl Checker {
             }
             self.statistics.taken += 1;
         }
-        if !given.is_empty()
-            && !blind
-            && let Some(objection) = now.objection_to_any(now.holds())
-        {
+        if !blind && let Some(objection) = now.objection_to_any(given) {
             let what = format!("{name} was given {:?}: {objection}", now.ingress);
             return self.violate(Invariant::Eligible, what, name, &now.ingress);
         }

@@ -3,7 +3,6 @@
 //! | Noun | What it is | From |
 //! | --- | --- | --- |
 //! | [`Allocator`] | the pools: which address is free, which Services hold the others | MetalLB |
-//! | [`Assignment`](allocator::Assignment) | the addresses that one Service holds, and their pool | MetalLB |
 //! | [`Assignments`] | the assignments of all Services, and the progress of writing each status (`WriteState`) | Kubernetes: desired and observed state |
 //! | `Reconciler` | the configuration in force and the `Assignments`; says which status is written next, and which events are published | controller-runtime |
 //! | [`Candidate`](lease::Candidate), [`Tenure`](lease::Tenure) | a process that competes for the Lease, and until when it is the leader | client-go: leader election |

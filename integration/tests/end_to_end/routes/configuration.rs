@@ -55,10 +55,13 @@ fn routes_stay_when_the_values_are_removed_and_go_when_they_are_turned_off() {
     let values = lab.read("values.yaml").unwrap().unwrap();
     let pings = Pings::start(&lab, &[(1, 2), (1, 3)]);
 
-    // The pool goes with the values, which shows that the speakers have read the change.
+    // The advertisement goes with the values, which shows that the speakers have read the change.
     let address = lab.wait_for_address(WEB).unwrap();
     lab.wait_for_owner(address).unwrap();
     lab.remove("values.yaml").unwrap();
+    says(&lab, "node-1", &["status"], &["none of its pools has"]);
+    lab.apply("pool.yaml", &OVERLAPPING_POOL.replace("10.10.52.128/25", "10.10.52.0/24, 'fd00:10:10::52:0/112'"))
+        .unwrap();
     lab.wait_for("no node announces", |lab| lab.announcers(address).unwrap().is_empty().then_some(())).unwrap();
     keeps_reaching(&lab, 1, 2, 20);
 
@@ -73,6 +76,7 @@ fn routes_stay_when_the_values_are_removed_and_go_when_they_are_turned_off() {
     flush(&lab, "node-1");
     reaches(&lab, "pod-1", 3);
 
+    lab.remove("pool.yaml").unwrap();
     lab.apply("values.yaml", &values.replace("enabled: true", "enabled: false")).unwrap();
     for node in nodes(&lab) {
         lab.wait_for(&format!("{node} has no routes"), |lab| kernel(lab, &node).is_empty().then_some(())).unwrap();

@@ -197,7 +197,7 @@ IMAGE_BINARIES = target/image/build/$(shell uname -m)-unknown-linux-gnu/release
 bench: setup $(if $(BINARIES),,image) ## Measure ferrolb, MetalLB, keepalived, BIRD and FRR, and write docs/benchmarks.md (PARTS=crashes,bgp: only some; needs root and Go)
 	@[ "$$(id -u)" -eq 0 ] || { echo "bench: this needs root: run it with sudo" >&2; exit 1; }
 	@lab/setup.sh keepalived bgp cluster
-	@$(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm metallb'
+	@$(MAKE) --no-print-directory kubernetes PROGRAMS='cluster helm metallb flannel traefik'
 	$(CARGO) build --profile measure --locked -p ferrolb-lab -p ferrolb-bgp -p ferrolb-bfd -p ferrolb-l2 -p ferrolb-gossip \
 	  --bin lab --example deliver --example detect --example flood --example fleet --example bounds
 	install $(or $(BINARIES),$(IMAGE_BINARIES))/ferrolb{,-controller,-speaker} target/measure

@@ -170,12 +170,16 @@ fn layer2(explanation: &Explanation, printer: Printer) -> String {
     let Explanation { addresses, pool, advertisements, endpoints: (usable, all), nodes, .. } = explanation;
     let or_none = |text: String| if text.is_empty() { "none".to_owned() } else { text };
     let addresses = or_none(addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "));
+    let only_node = match &explanation.only_node {
+        Some(node) => format!(", only on {node}: if that node fails, the Service is down until a pod is replaced"),
+        None => String::new(),
+    };
     // Only the address of the API server has nodes without a pool.
     let text = if pool.is_none() && !nodes.is_empty() {
         format!("\naddress {addresses}\n")
     } else {
         format!(
-            "\naddress         {addresses}\npool            {}\nL2Advertisement {}\nendpoints       {usable} of {all} can serve\n",
+            "\naddress         {addresses}\npool            {}\nL2Advertisement {}\nendpoints       {usable} of {all} can serve{only_node}\n",
             or_none(pool.clone().unwrap_or_default()),
             or_none(advertisements.join(", ")),
         )

@@ -462,6 +462,7 @@ mod tests {
                 .collect(),
             mesh: MeshState::Down,
             ring: Some(RingFacts {
+                reaches_all: true,
                 addresses: vec![ipv6; 100],
                 mac: Some([2; 6]),
                 tunnel_port: Some(1),

@@ -77,6 +77,10 @@ impl ImpairmentCause {
     pub const FILTERED: Self = Self(11);
     /// The node has no route to distant clients.
     pub const NO_DEFAULT_ROUTE: Self = Self(12);
+    /// Probes through the pod network reach no other node.
+    pub const POD_NETWORK: Self = Self(13);
+    /// Only small probes do.
+    pub const SMALL_MTU: Self = Self(14);
 }
 
 /// A clause about the node.
@@ -95,6 +99,8 @@ impl fmt::Display for ImpairmentCause {
             Self::NO_POD_ROUTES => f.write_str("it has no route to the pods of other nodes"),
             Self::FILTERED => f.write_str("its firewall drops what it has passed before"),
             Self::NO_DEFAULT_ROUTE => f.write_str("it has no default route"),
+            Self::POD_NETWORK => f.write_str("its packets to the pods of other nodes get lost"),
+            Self::SMALL_MTU => f.write_str("its large packets to the pods of other nodes get lost"),
             Self(number) => write!(f, "it fails check {number} of a later version"),
         }
     }

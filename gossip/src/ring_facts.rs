@@ -7,11 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::tlv;
 
-/// Tags of the items: an address of 4 or 16 bytes, a hardware address, a port, and two addresses.
+/// Tags of the items: an address of 4 or 16 bytes, a hardware address, a port, two addresses, and an empty one.
 const ADDRESS: u8 = 1;
 const MAC: u8 = 2;
 const TUNNEL_PORT: u8 = 3;
 const RANGE: u8 = 4;
+const REACHES_ALL: u8 = 5;
 
 /// The facts of a node that takes part in rings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,9 @@ pub struct RingFacts {
     /// First and last addresses of ranges for which the node may have connections, besides the addresses that it has claimed. At most
     /// [`RingFacts::MAX_RANGES`].
     pub ranges: Vec<(IpAddr, IpAddr)>,
+    /// Whether the node can pass packets to all others that take part, so that a move keeps connections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reaches_all: bool,
 }
 
 // === impl RingFacts ===
@@ -86,6 +90,9 @@ impl RingFacts {
         for (first, last) in &self.ranges {
             tlv::write(&mut out, RANGE, &[octets(*first), octets(*last)].concat());
         }
+        if self.reaches_all {
+            tlv::write(&mut out, REACHES_ALL, &[]);
+        }
         out
     }
 
@@ -101,6 +108,7 @@ impl RingFacts {
                     let (first, last) = item.split_at(item.len() / 2);
                     facts.ranges.extend(address(first).zip(address(last)));
                 }
+                REACHES_ALL => facts.reaches_all = true,
                 _ => {}
             }
         }
@@ -134,7 +142,7 @@ mod tests {
         fn ranges_cover_all_addresses_and_are_read_as_written(all in prop::collection::btree_set(any::<IpAddr>(), 0..80)) {
             let addresses = all.iter().copied().take(2).collect();
             let ranges = RingFacts::ranges_of(&all);
-            let facts = RingFacts { addresses, mac: Some([2; 6]), tunnel_port: Some(7947), ranges };
+            let facts = RingFacts { addresses, mac: Some([2; 6]), tunnel_port: Some(7947), ranges, reaches_all: true };
             prop_assert_eq!(&RingFacts::decode(&facts.encode()).bounded(), &facts);
             prop_assert!(all.iter().all(|address| facts.covers(*address)));
         }

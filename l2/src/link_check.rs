@@ -39,16 +39,11 @@ const GATEWAY_BAD_AFTER: u32 = 5;
 /// Answers in a row after which a result is good again.
 const GOOD_AFTER: u32 = 3;
 
-/// Small requests to a witness between two that have the size of the MTU.
-const SMALL_REQUESTS: u32 = 1;
-
 /// A link to check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckedLink {
     /// This node's address on the link. All witnesses have its family.
     pub source: IpAddr,
-    /// The MTU.
-    pub mtu: u32,
     /// The gateway.
     pub gateway: Option<IpAddr>,
     /// Least time between two requests to the gateway, which all nodes on the link share.
@@ -82,8 +77,6 @@ pub struct LinkHealth {
     pub gateway: CheckResult,
     /// Whether the link is free of losses. Good only while another node reports some.
     pub losses: CheckResult,
-    /// Whether the witnesses answer small requests only.
-    pub drops_large_frames: bool,
 }
 
 /// A request to send.
@@ -92,7 +85,6 @@ pub(crate) struct Request {
     pub(crate) witness: IpAddr,
     /// `None`: the request is broadcast.
     pub(crate) mac: Option<MacAddr>,
-    pub(crate) is_large: bool,
 }
 
 /// The state machine.
@@ -124,19 +116,9 @@ struct Witness {
     asked: Option<Instant>,
     /// Requests since the last answer.
     unanswered: u32,
-    unanswered_large: u32,
-    /// Requests since the last large one.
-    small_requests: u32,
     probation: u32,
     /// Whether the witness is silent although another one has answered.
     is_down: bool,
-}
-
-impl Witness {
-    /// Whether the witness has missed large requests only, and too few for a result.
-    fn doubts_mtu(&self) -> bool {
-        self.unanswered == 0 && (1..SILENT_AFTER).contains(&self.unanswered_large)
-    }
 }
 
 impl LinkCheck {
@@ -203,8 +185,7 @@ impl LinkCheck {
 
     /// Time from which the next request is due, on a node whose speakers make so many `checks`; `None`: at once.
     pub(crate) fn request_at(&self, checks: u32) -> Option<Instant> {
-        let doubts_mtu = self.witnesses.values().any(Witness::doubts_mtu);
-        let interval = if self.is_at_rest() && !doubts_mtu { REST_INTERVAL * checks } else { REQUEST_INTERVAL };
+        let interval = if self.is_at_rest() { REST_INTERVAL * checks } else { REQUEST_INTERVAL };
         let at = self.last?.0 + interval.mul_f64(self.jitter);
         Some(at).max(self.gateway_at().filter(|_| self.link.nodes.is_empty()))
     }
@@ -221,30 +202,13 @@ impl LinkCheck {
         let is_gateway_due = !was_gateway && self.gateway_at() <= Some(now);
         let address = self.link.gateway.filter(|_| is_gateway_due || node.is_none()).or(node)?;
 
-        // The gateway may have a smaller MTU than the nodes. It only has to tell whose fault it is if no node receives large frames.
-        let mut nodes = self.link.nodes.iter().filter_map(|node| self.witnesses.get(node));
-        let has_missed_large = self.witnesses.get(&address)?.doubts_mtu();
-        let needs_large = has_missed_large
-            || Some(address) == node
-            || node.is_some() && nodes.all(|it| it.is_down || it.unanswered_large > 0);
-        let may_be_large = needs_large && self.is_at_rest();
-
         let witness = self.witnesses.get_mut(&address)?;
-        let is_answered = witness.mac.is_some() && witness.unanswered == 0;
-        let is_large = may_be_large && is_answered && witness.small_requests >= SMALL_REQUESTS;
-
         // A silent witness may have another hardware address by now.
         let mac = witness.mac.filter(|_| witness.unanswered < GATEWAY_UNKNOWN_AFTER);
         witness.asked = Some(now);
-        if is_large {
-            witness.unanswered_large = witness.unanswered_large.saturating_add(1);
-            witness.small_requests = 0;
-        } else {
-            witness.unanswered = witness.unanswered.saturating_add(1);
-            witness.small_requests = witness.small_requests.saturating_add(1);
-        }
+        witness.unanswered = witness.unanswered.saturating_add(1);
 
-        let request = Request { witness: address, mac, is_large };
+        let request = Request { witness: address, mac };
         self.quick_requests = self.quick_requests.saturating_sub(1);
         self.last = Some((now, request));
         self.jitter = rng.random_range(JITTER);
@@ -256,16 +220,6 @@ impl LinkCheck {
     pub(crate) fn expire(&mut self, now: Instant) {
         let Some((_, request)) = self.last.filter(|_| self.miss_at().is_some_and(|at| at <= now)) else { return };
         self.is_waiting = false;
-        if request.is_large {
-            // After the first such miss, the link may have failed just now.
-            if self.witnesses.values().map(|witness| u64::from(witness.unanswered_large)).sum::<u64>() == 1 {
-                self.quick_requests = DEAD_AFTER;
-            }
-            for witness in self.witnesses.values_mut().filter(|witness| witness.unanswered_large < SILENT_AFTER) {
-                witness.small_requests = SMALL_REQUESTS;
-            }
-            return self.judge();
-        }
 
         let is_expected = self.witnesses.get(&request.witness).is_some_and(|witness| witness.is_down);
         if !is_expected || self.witnesses.values().all(|witness| witness.is_down) {
@@ -298,9 +252,7 @@ impl LinkCheck {
         let was_outage = self.unanswered >= outage;
         let last = self.last.map(|(_, last)| last).filter(|last| last.witness == address);
         let Some(witness) = self.witnesses.get_mut(&address) else { return };
-        if last.is_some_and(|last| last.is_large) && self.is_waiting {
-            witness.unanswered_large = 0;
-        } else if witness.unanswered == 0 {
+        if witness.unanswered == 0 {
             // The kernel has asked, or the witness answers on two interfaces.
             return;
         }
@@ -350,12 +302,6 @@ impl LinkCheck {
         self.health.gateway = self.gateway().map_or(CheckResult::Unknown, |gateway| {
             result(gateway.is_down && gateway.unanswered >= GATEWAY_BAD_AFTER * factor, gateway.probation)
         });
-
-        // A router may ignore large requests, so a node has to do so too.
-        let mut answering = self.witnesses.iter().filter(|(_, witness)| !witness.is_down);
-        self.health.drops_large_frames = !has_losses
-            && answering.clone().any(|(address, _)| self.link.nodes.contains(address))
-            && answering.all(|(_, witness)| witness.unanswered_large >= SILENT_AFTER);
 
         self.health.losses = self.losses.result();
     }

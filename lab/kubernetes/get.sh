@@ -6,13 +6,14 @@
 #   get.sh helm4    Helm 4
 #   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
 #   get.sh flannel  flanneld and the CNI plugin flannel, for the tests beside it
+#   get.sh traefik  Traefik, for the tests behind an ingress; needs micromamba
 #   get.sh conformance  Kubernetes' network tests, and the image that they start
 #
 # KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
 # Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
 # from the module in this folder; Helm 4 from its own module, as it needs newer libraries of Kubernetes. All is kept per user and version.
 #
-# Exit code 3: there is no Go compiler to build them with; what needs them is to be skipped.
+# Exit code 3: Go or micromamba is missing; what needs them is to be skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -27,6 +28,7 @@ fi
 # conda-forge's etcd is too old for these.
 packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
 helm4=4.2.0
+traefik=3.7.1
 flannel=0.27.4
 # The last release of the standard CNI plugins that has the plugin flannel.
 flannel_plugin=0.9.1
@@ -39,8 +41,9 @@ case ${1:-} in
   helm | helm4) programs=(helm) assets="" instead="" ;;
   metallb) programs=(controller speaker) assets="" instead="" ;;
   flannel) programs=(flanneld flannel) assets="" instead="" ;;
+  traefik) programs=(traefik) assets="" instead="" ;;
   conformance) programs=(network.test) assets="" instead="" ;;
-  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel and conformance"; exit 2 ;;
+  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel, traefik and conformance"; exit 2 ;;
 esac
 package() {
   case $1 in
@@ -66,6 +69,7 @@ folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -
 [[ ${1:-} != metallb ]] || folder+=/metallb
 [[ ${1:-} != conformance ]] || folder+=/conformance-$(cat conformance/* | sha256sum | head -c 8)
 [[ ${1:-} != helm4 ]] || folder=$cache/helm-$helm4
+[[ ${1:-} != traefik ]] || folder=$cache/traefik-$traefik
 [[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
 if complete "$folder"; then echo "$folder"; exit 0; fi
 command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$instead"; exit 3; }
@@ -108,6 +112,7 @@ fi
 
 installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl helm)
 [[ ${1:-} != helm4 ]] || packages=("kubernetes-helm=$helm4") installed=(helm)
+[[ ${1:-} != traefik ]] || packages=("traefik=$traefik") installed=(traefik)
 if [[ ! ${1:-} =~ metallb|flannel|conformance && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
   say "installing ${packages[*]} once into $folder ..."
   rm -rf "$folder/.conda"
@@ -118,6 +123,8 @@ if [[ ! ${1:-} =~ metallb|flannel|conformance && ! -x $folder/kubectl && ! -x $f
   fi
   rm -rf "$folder/.conda"
 fi
+
+[[ ${1:-} != traefik ]] || complete "$folder" || { say "Traefik comes from conda-forge: install micromamba"; exit 3; }
 
 if [[ ${1:-} == helm4 && ! -x $folder/helm ]]; then
   say "building Helm $helm4 once into $folder ..."

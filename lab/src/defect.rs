@@ -38,6 +38,8 @@ pub enum Defect {
     Lossy,
     /// Its switch port has the MTU 1400.
     Mtu,
+    /// Its firewall closes Flannel's port. Without an overlay, its switch port drops the packets for pods.
+    Overlay,
     /// It crashes while it owns the address of default/taken, which another host uses.
     ForeignHost,
 }
@@ -62,6 +64,7 @@ impl Defect {
             Self::Flush | Self::StaleProxy | Self::LateProxy | Self::ForwardDrop | Self::PodRoutes => "dryRunFailed",
             Self::Forwarding => "kernelSetting",
             Self::Mtu => "mtuMismatch",
+            Self::Overlay => "podsUnreachable",
             Self::ForeignHost => "addressInUse",
         }
     }

@@ -12,6 +12,7 @@
 //! | [`return_path`], [`ping`] | the tables that mark replies with the link of their request, and that answer ping for Services | |
 //! | [`dead_endpoints`], [`reset`] | the table that makes kube-proxy choose another endpoint; the segment that ends a client's connection | |
 //! | [`dry_run`] | a packet that shows what the node would do with a client's, and its table | |
+//! | [`Echo`](echo::Echo) | a request that tests the way to the pods of another node | RFC 792, RFC 4443 |
 //! | `driver::Nftables`, `driver::Conntrack` | the kernel's tables and connections, by netlink | `nfnetlink.h` |
 //!
 //! Without the feature `driver` the crate does no I/O.
@@ -23,6 +24,7 @@ pub mod dead_endpoints;
 #[cfg(feature = "driver")]
 pub mod driver;
 pub mod dry_run;
+pub mod echo;
 pub mod masquerade;
 pub mod numbers;
 pub mod ping;

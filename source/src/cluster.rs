@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
@@ -64,6 +65,11 @@ impl Cluster {
     /// cleaned up, because an address may depend on the unreadable object.
     pub fn is_complete_for_allocation(&self) -> bool {
         !self.reading && self.problems.iter().all(|problem| problem.scope == Scope::Announcement)
+    }
+
+    /// Whether a Node has an address, which its pods in the host's network share.
+    pub fn is_address_of(&self, node: &str, address: IpAddr) -> bool {
+        self.nodes.get(node).is_some_and(|node| node.addresses().any(|own| own == address))
     }
 
     /// The endpoints of a Service.

@@ -17,6 +17,7 @@
 
 mod pods;
 mod quorum;
+mod replacement;
 mod run;
 
 pub use quorum::{Guard, Input, NodeFailure, Quorum};

@@ -8,14 +8,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_api::{ConditionReason, ConditionType};
-use futures::stream::{self, StreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use tokio::sync::watch;
 
+use super::replacement::has_replacement;
 use crate::COMPONENT;
 use crate::call::timed;
 use crate::clock::now;
@@ -43,6 +45,8 @@ pub(super) enum Authority {
 pub(super) struct PodUpdate {
     /// Number of Pods that were made not ready.
     pub(super) updated: usize,
+    /// Number of Pods that stay ready.
+    pub(super) spared: usize,
     /// The error that remained after all attempts, if some Pods could not be updated.
     pub(super) error: Option<String>,
 }
@@ -63,6 +67,8 @@ pub(super) struct PodUpdater {
     pub(super) client: Client,
     pub(super) authority: Authority,
     pub(super) node: String,
+    /// All nodes that are down, this one included.
+    pub(super) down: BTreeSet<String>,
     /// Namespaces with load balancers: their Pods come first.
     pub(super) served: BTreeSet<Arc<str>>,
 }
@@ -70,17 +76,11 @@ pub(super) struct PodUpdater {
 // === impl PodUpdater ===
 
 impl PodUpdater {
-    /// Makes every ready Pod of the node not ready, as long as this controller may.
+    /// Makes the Pods of the node that have a replacement not ready, as long as this controller may.
     pub(super) async fn run(&self) -> PodUpdate {
         let mut update = PodUpdate::default();
         for limit in TIMEOUTS {
-            update.error = match self.patch_all(limit).await {
-                Ok(results) => {
-                    update.updated += results.iter().filter(|result| result.is_ok()).count();
-                    results.into_iter().find_map(Result::err)
-                }
-                Err(error) => Some(error),
-            };
+            update.error = self.patch_all(limit, &mut update).await.err();
             if update.error.is_none() {
                 break;
             }
@@ -89,19 +89,38 @@ impl PodUpdater {
         update
     }
 
-    async fn patch_all(&self, limit: Duration) -> Result<Vec<Result<(), String>>, String> {
+    async fn patch_all(&self, limit: Duration, update: &mut PodUpdate) -> Result<(), String> {
         // From the API server's cache, which has an index of this field.
         let of_node = ListParams::default().fields(&format!("spec.nodeName={}", self.node)).match_any();
         let pods = Api::<Pod>::all(self.client.clone());
         let pods = self.call(format!("list Pods of Node {}", self.node), limit, pods.list(&of_node)).await?;
         let is_served = |pod: &Pod| pod.metadata.namespace.as_deref().is_some_and(|name| self.served.contains(name));
         let (served, others): (Vec<Pod>, Vec<Pod>) = pods.items.into_iter().filter(is_ready).partition(is_served);
-        let mut results = Vec::new();
-        for pods in [served, others] {
+
+        let mut outcome = Ok(());
+        update.spared = 0;
+        for mut pods in [served, others] {
+            let slices = self.slices(&pods, limit).await?;
+            update.spared += pods.extract_if(.., |pod| !has_replacement(pod, &slices, &self.down)).count();
+
             let patches = stream::iter(pods.into_iter().map(|pod| self.patch(pod, limit)));
-            results.extend(patches.buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await);
+            for result in patches.buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await {
+                update.updated += usize::from(result.is_ok());
+                outcome = outcome.and(result);
+            }
         }
-        Ok(results)
+        outcome
+    }
+
+    /// The EndpointSlices in the namespaces of some Pods, from the API server's cache.
+    async fn slices(&self, pods: &[Pod], limit: Duration) -> Result<Vec<EndpointSlice>, String> {
+        let namespaces: BTreeSet<String> = pods.iter().filter_map(ResourceExt::namespace).collect();
+        let lists = stream::iter(namespaces).map(|namespace| async move {
+            let slices = Api::<EndpointSlice>::namespaced(self.client.clone(), &namespace);
+            let call = format!("list EndpointSlices of namespace {namespace}");
+            Ok(self.call(call, limit, slices.list(&ListParams::default().match_any())).await?.items)
+        });
+        lists.buffer_unordered(CONCURRENCY).try_concat().await
     }
 
     /// Patches a Pod at its listed version. A Pod that has changed since is checked again in the next attempt: its kubelet may be alive.
@@ -154,6 +173,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+    use crate::failure::replacement::tests::slice;
 
     fn pod(namespace: &str) -> Value {
         json!({
@@ -172,7 +192,10 @@ mod tests {
                 if *calls.lock() == 1 {
                     std::future::pending::<()>().await;
                 }
-                let answer = if request.method() == Method::GET {
+                let answer = if request.uri().path().ends_with("endpointslices") {
+                    let namespace = request.uri().path().rsplit('/').nth(1).unwrap();
+                    json!({ "metadata": {}, "items": [slice(namespace, "web", &["n1", "n2"])] })
+                } else if request.method() == Method::GET {
                     json!({ "metadata": {}, "items": [pod("kube-system"), pod("shop")] })
                 } else {
                     patched.lock().push(request.uri().path().to_owned());
@@ -192,6 +215,7 @@ mod tests {
             client: client(&patched),
             authority: Authority::VacantUntil(start + Duration::from_secs(15)),
             node: "n1".to_owned(),
+            down: ["n1".to_owned()].into(),
             served: BTreeSet::from(["shop".into()]),
         };
         let update = updater.run().await;

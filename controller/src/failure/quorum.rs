@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 const REPORT_TTL: Duration = Duration::from_secs(15);
 /// Time after the start without decisions: until then it is not known which nodes renew their Lease.
 const STARTUP: Duration = Duration::from_secs(20);
-/// Minimum interval between two failures of the endpoints of one node.
-const COOLDOWN: Duration = Duration::from_secs(300);
 /// A node is unavailable if it has not renewed its Lease for the Lease's duration divided by this. Kubelets renew four times per duration.
 const LEASE_DURATION_DIVISOR: u32 = 2;
 
@@ -60,8 +58,6 @@ pub enum Guard {
     Starting,
     /// The node has renewed its Lease since it was reported.
     Lease,
-    /// The endpoints of the node were failed less than five minutes ago.
-    Flapping,
     /// Too many nodes are unavailable.
     Share,
 }
@@ -158,6 +154,11 @@ impl Quorum {
         (nodes, speakers)
     }
 
+    /// The nodes that most speakers report.
+    pub fn reported(&self, now: Instant) -> BTreeSet<String> {
+        self.majority(now).0.into_keys().collect()
+    }
+
     /// The decisions of a controller that is not the leader: none, unless the leader is on one of the nodes to fail.
     pub fn decide_as_standby(&mut self, now: Instant, node_of_leader: &str) -> Vec<NodeFailure> {
         let (reported, _) = self.majority(now);
@@ -210,8 +211,6 @@ impl Quorum {
             Some(Guard::Starting)
         } else if node.renewed > since {
             Some(Guard::Lease)
-        } else if node.failed.is_some_and(|failed| now.duration_since(failed) < COOLDOWN) {
-            Some(Guard::Flapping)
         } else {
             (unavailable >= max).then_some(Guard::Share)
         }
@@ -246,7 +245,6 @@ impl Guard {
         match self {
             Self::Starting => "starting",
             Self::Lease => "lease",
-            Self::Flapping => "flapping",
             Self::Share => "share",
         }
     }
@@ -257,7 +255,6 @@ impl fmt::Display for Guard {
         f.write_str(match self {
             Self::Starting => "this controller has just started",
             Self::Lease => "its kubelet has renewed the node's Lease since the node was reported",
-            Self::Flapping => "they were failed less than five minutes ago",
             Self::Share => "too many other nodes are unavailable (nodeFailure.maxUnavailable)",
         })
     }

@@ -213,6 +213,7 @@ impl FailureController {
             client: self.context.client.clone(),
             authority: authority.clone(),
             node: failure.node.clone(),
+            down: self.quorum.reported(now()),
             served: served.map(|(key, _)| Arc::clone(&key.namespace)).collect(),
         };
         let known = failure.clone();
@@ -223,6 +224,9 @@ impl FailureController {
     fn finished(&self, failure: &NodeFailure, update: &PodUpdate) {
         self.failures.inc();
         let mut outcome = format!("{} of its pods were made not ready", update.updated);
+        if update.spared > 0 {
+            outcome = format!("{outcome}, {} were left ready as they have no replacement or no Service", update.spared);
+        }
         if let Some(error) = &update.error {
             outcome = format!("{outcome}, others could not be: {error}");
         }

@@ -26,6 +26,16 @@ fn pod(node: &str) -> Value {
     })
 }
 
+/// A slice of a Service with the pods on these nodes.
+fn slice(service: &str, nodes: &[&str]) -> Value {
+    let endpoint = |node: &&str| json!({ "addresses": ["10.244.0.1"], "nodeName": node, "targetRef": { "name": format!("on-{node}") } });
+    json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": { "name": service, "namespace": DEFAULT_NAMESPACE, "labels": { "kubernetes.io/service-name": service } },
+        "endpoints": nodes.iter().map(endpoint).collect::<Vec<_>>(),
+    })
+}
+
 fn lease(node: &str) -> Value {
     let spec = json!({ "holderIdentity": node, "leaseDurationSeconds": 40, "renewTime": micro_time() });
     let metadata = json!({ "name": node, "namespace": "kube-node-lease" });
@@ -77,11 +87,14 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
     let Some(mut installation) = installation().await else { return };
     let client = installation.client().await;
     printed(&apply(&installation.cluster, &manifest_text(MANIFEST)).await);
-    let items: Vec<Value> = NODES.iter().flat_map(|node| [pod(node), lease(node), report(node, &[])]).collect();
+    let mut primary = pod("primary");
+    primary["spec"]["nodeName"] = "n3".into();
+    let mut items = vec![primary, slice("all", &["n1", "n2", "n3", "primary"]), slice("primary", &["primary"])];
+    items.extend(NODES.iter().flat_map(|node| [pod(node), lease(node), report(node, &[])]));
     printed(
         &apply(&installation.cluster, &json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()).await,
     );
-    for node in NODES {
+    for node in NODES.into_iter().chain(["primary"]) {
         kubelet_says_ready(&client, node).await;
     }
     installation.stop_controller().await;
@@ -106,7 +119,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
     })
     .await;
     assert!(message.starts_with("2 of 3 speakers ") && message.contains("1 of its pods"), "{message}");
-    for node in ["n1", "n2"] {
+    for node in ["n1", "n2", "primary"] {
         assert_eq!(ready(&client, node).await.unwrap()["status"], "True", "{node}");
     }
 
@@ -150,9 +163,7 @@ async fn pods_of_a_node_that_most_speakers_miss_are_made_not_ready_and_no_others
     .await;
     assert_eq!(get(&client, &leader_lease("")).await.unwrap()["spec"]["holderIdentity"], "on-n2");
     every_right_is_used(&installation.cluster, &rights(MANIFEST)).await;
-    for node in NODES {
-        for object in [pod(node), lease(node), report(node, &[])] {
-            delete(&client, &object).await;
-        }
+    for object in &items {
+        delete(&client, object).await;
     }
 }

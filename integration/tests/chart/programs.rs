@@ -113,6 +113,8 @@ fn reasons() -> Vec<Reason> {
         StandingIn,
         Draining,
         Drained,
+        Terminating(DrainPhase::Withdrawn),
+        WaitingForProxy,
         Impaired(ImpairmentCause::FORWARDING_OFF, DrainPhase::Withdrawn),
         Covered(Box::new(CoveringRoute { prefix: "192.0.2.0/24".parse().unwrap(), kind: NetworkKind::ServiceRange })),
         NotCovered,

@@ -102,10 +102,13 @@ impl Suite {
     fn passes(&self, name: &str) -> bool {
         let log = self.logs.join(name.replace(' ', "-") + ".log");
         let reports = self.ginkgo(&log, &format!("--ginkgo.focus={}", regex::escape(name)));
-        let has_passed = matches!(&reports[..], [report] if report["State"] == "passed");
 
-        // The specs of rolling updates allow some losses.
+        // The specs of rolling updates allow some losses. A refusal is none that a busy machine explains.
         let text = fs::read_to_string(&log).unwrap();
+        let is_refused =
+            text.lines().any(|line| line.contains("Got error testing") && line.contains("connection refused"));
+        let has_passed = matches!(&reports[..], [report] if report["State"] == "passed") && !is_refused;
+
         let sum = |label| text.lines().filter_map(|line| line.split_once(label)?.1.parse::<u64>().ok()).sum::<u64>();
         let losses = match sum("total HTTP requests: ") {
             0 => String::new(),

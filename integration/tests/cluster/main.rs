@@ -19,6 +19,7 @@ mod faults;
 mod fixed_addresses;
 mod flannel;
 mod forgotten_values;
+mod ingress;
 mod installation;
 mod interruptions;
 mod kind;

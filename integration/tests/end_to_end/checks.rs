@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
-use ferrolb_lab::{Defect, Family, Lab, Options, ProbeOptions, RouteMode, missing_rewriting};
+use ferrolb_lab::{Defect, Family, Lab, Options, RouteMode, missing_rewriting};
 
 use crate::common::{WEB, beside, can_run, client_is_served, lab_with, nodes, settled_owner, shell};
 
@@ -89,17 +88,8 @@ fn an_address_leaves_a_node_that_loses_its_default_route_or_closes_its_firewall_
 }
 
 #[test]
-fn a_small_mtu_is_named_and_a_conflict_outlives_the_owner() {
-    let Some((lab, addresses, owner)) = scene(Options::default()) else { return };
-    lab.impair(&owner, Defect::Mtu).unwrap();
-    lab.wait_for_fault(&[&owner], Defect::Mtu.fault_code()).unwrap();
-
-    let options = ProbeOptions { every: Duration::from_millis(100), ..ProbeOptions::new((addresses[0], 80)) };
-    for (bytes, passes) in [(1_300, true), (1_420, false)] {
-        let seen = lab.probe(&ProbeOptions { request_bytes: Some(bytes), ..options.clone() }).unwrap().wait().unwrap();
-        assert_eq!(seen.successes > 0, passes, "{seen:?}");
-    }
-
+fn a_conflict_outlives_the_owner() {
+    let Some((lab, _, owner)) = scene(Options::default()) else { return };
     lab.impair(&owner, Defect::ForeignHost).unwrap();
     lab.wait_for_fault(&beside(&lab, &owner), Defect::ForeignHost.fault_code()).unwrap();
     let answerers = lab.answerers("client", &[[10, 10, 52, 250].into()]).unwrap();

@@ -53,6 +53,8 @@ mod record;
 mod restraint;
 #[cfg(test)]
 mod routes;
+mod sick_nodes;
+#[cfg(test)]
 mod status;
 #[cfg(test)]
 mod uplinks;

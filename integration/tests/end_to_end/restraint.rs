@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Api, Defect, Lab, Options, ProbeOptions, Router, missing_rewriting, releases, skip};
+use ferrolb_lab::{Api, Defect, Flow, Lab, Options, ProbeOptions, Router, Traffic, missing_rewriting, releases, skip};
 use serde_json::Value;
 
 use crate::common::{can_run, lab_with, nodes, publish, shell, target};
@@ -172,7 +172,7 @@ fn a_node_that_starts_without_routes_to_pods_draws_no_traffic_until_it_has_them(
 }
 
 #[test]
-fn a_rollout_behind_a_firewall_that_admits_by_source_keeps_all_paths_and_the_log_quiet() {
+fn a_rollout_behind_a_firewall_that_admits_by_source_keeps_the_ready_pods_path_and_the_log_quiet() {
     let Some(scene) = Scene::new(3, Api::Directory) else { return };
     scene.admit_by_source("123", "prerouting");
     let ingress = publish(&scene.lab, "default/ingress", LOCAL, "1 2");
@@ -181,10 +181,24 @@ fn a_rollout_behind_a_firewall_that_admits_by_source_keeps_all_paths_and_the_log
 
     scene.on("2", "nft flush chain ip wall c; nft add rule ip wall c ip saddr 192.0.0.8 counter drop");
     publish(&scene.lab, "default/ingress", LOCAL, "1t 2 3t");
-    scene.arrives_at(ingress, "123");
-    scene.stays_at(&[(ingress, "123")]);
+    scene.arrives_at(ingress, "2");
+    scene.stays_at(&[(ingress, "2")]);
     let rule = shell(&scene.lab, "node-2", "nft list chain ip wall c");
     assert!(rule.contains("packets 0 ") || rule.contains("packets 1 "), "{rule}");
+}
+
+#[test]
+fn new_connections_leave_a_terminating_pod_and_open_ones_stay() {
+    let Some(scene) = Scene::new(2, Api::Directory) else { return };
+    let ingress = publish(&scene.lab, "default/ingress", LOCAL, "1");
+    scene.arrives_at(ingress, "1");
+    let mut flows = scene.lab.flows().unwrap();
+    flows.open(&[target(ingress)], &[Traffic::Idle; 10]).unwrap();
+    assert!(flows.check().unwrap().iter().all(Flow::works));
+
+    publish(&scene.lab, "default/ingress", LOCAL, "1t 2");
+    scene.arrives_at(ingress, "2");
+    assert!(flows.check().unwrap().iter().all(Flow::works));
 }
 
 #[test]

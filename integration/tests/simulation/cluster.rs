@@ -442,6 +442,9 @@ impl Simulation {
         let probes = self.processes.get(&node).is_some_and(Process::is_probing);
         let answering = if probes { self.answering_ports(node) } else { BTreeSet::new() };
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
+        if let Some(thread) = &mut process.dry_runs {
+            thread.exchange_echoes(node, &self.machines);
+        }
         let machine = self.machines.get_mut(&node).unwrap();
         let writes = machine.kernel.writes();
         let commands = process.run_task(now, machine, &seeds, &answering);

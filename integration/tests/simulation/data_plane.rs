@@ -9,6 +9,7 @@ use ferrolb_bgp::wire::Family;
 use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
+use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::{Cluster, TrafficPolicy};
 use ipnet::IpNet;
 
@@ -36,6 +37,12 @@ pub(crate) struct DataPlane {
     pub(crate) admits_only_client: bool,
     /// The destinations that the FORWARD chain drops.
     pub(crate) closed: Vec<IpNet>,
+    /// Whether large packets for pods get lost between this node and others, and whether small ones do too.
+    pub(crate) loses_large: bool,
+    pub(crate) loses_small: bool,
+    /// Whether the firewall drops ICMP errors, and whether the pods' policies drop pings.
+    pub(crate) drops_errors: bool,
+    pub(crate) pods_drop_pings: bool,
 }
 
 impl DataPlane {
@@ -52,6 +59,10 @@ impl DataPlane {
             has_policies: false,
             admits_only_client: false,
             closed: Vec::new(),
+            loses_large: false,
+            loses_small: false,
+            drops_errors: false,
+            pods_drop_pings: false,
         }
     }
 
@@ -107,6 +118,31 @@ impl DataPlane {
             Stage::Passed
         };
         Trace { stage: stage.min(packet.last_stage), destination }
+    }
+
+    /// Whether a packet gets lost on its way to an address on the machine `to`.
+    pub(crate) fn loses(&self, to: &Self, destination: IpAddr, is_large: bool) -> bool {
+        let is_in_overlay = self.node != to.node && Node::of_pod(destination).is_some();
+        is_in_overlay && [self, to].iter().any(|plane| plane.loses_small || plane.loses_large && is_large)
+    }
+
+    /// The answer to a request for the machine `to`, or for one of its pods.
+    pub(crate) fn echo(&self, to: &Self, Echo { destination, expires, is_large }: Echo) -> EchoResult {
+        let Some(route) = self.route(destination) else { return EchoResult::SendError };
+        if Node::of_pod(destination).is_none() {
+            return EchoResult::Reply;
+        }
+
+        let is_routed = route.prefix.prefix_len() > 0 || self.router_knows_pods;
+        let arrives = is_routed && to.forwards && !self.loses(to, destination, is_large);
+        let is_open = !to.pods_drop_pings && !to.closed.iter().any(|prefix| prefix.contains(&destination));
+        if arrives && expires && !self.drops_errors && !to.drops_errors {
+            EchoResult::TimeExceeded(to.node.address(Family::Ipv4).addr())
+        } else if arrives && !expires && is_open {
+            EchoResult::Reply
+        } else {
+            EchoResult::Timeout
+        }
     }
 
     /// Whether such a packet gets to the machine of its destination, or to the pod if that is on this one.

@@ -19,6 +19,8 @@ pub(crate) struct LoadBalancer {
     pub(crate) policy: TrafficPolicy,
     /// Nodes on which the Service's endpoints run.
     pub(crate) endpoints: BTreeSet<Node>,
+    /// Those on which they are terminating.
+    pub(crate) terminating: BTreeSet<Node>,
     pub(crate) backends: Backends,
     pub(crate) has_unused_port: bool,
     pub(crate) has_source_ranges: bool,
@@ -76,6 +78,7 @@ impl LoadBalancer {
             endpoints.push(Endpoint {
                 node: node.map(|node| node.to_string().into()),
                 usable: true,
+                terminating: node.is_some_and(|node| self.terminating.contains(node)),
                 family: Some(Family::of(self.addresses[0])),
                 address: self.addresses[0].is_ipv4().then_some(address),
                 ports: from_value(json!("http/TCP")).unwrap(),

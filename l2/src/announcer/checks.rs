@@ -10,7 +10,7 @@ use super::Announcer;
 use super::interface_state::InterfaceState;
 use super::io::{Output, Purpose, Transmit, Yielding};
 use crate::link_check::{CheckResult, CheckedLink, LinkCheck, LinkHealth, REQUEST_INTERVAL, Request};
-use crate::wire::{ETHERNET_LEN, arp, ndp};
+use crate::wire::{arp, ndp};
 
 impl Announcer {
     /// The results of the checks, by index.
@@ -149,7 +149,7 @@ fn has_only_one_node(check: &LinkCheck) -> bool {
 
 /// A request like those by which the kernel confirms a neighbour (RFC 1122 §2.3.2.1, RFC 4861 §7.3.3).
 fn frame(mac: MacAddr, link: &CheckedLink, request: Request) -> Option<Vec<u8>> {
-    let mut frame = match (link.source, request.witness) {
+    Some(match (link.source, request.witness) {
         (IpAddr::V4(source), IpAddr::V4(witness)) => arp::gateway_request(mac, source, witness, request.mac).encode(),
         (IpAddr::V6(source), IpAddr::V6(witness)) => {
             let mut solicitation = ndp::solicitation(mac, source, witness);
@@ -160,10 +160,5 @@ fn frame(mac: MacAddr, link: &CheckedLink, request: Request) -> Option<Vec<u8>> 
             solicitation.encode()
         }
         (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => return None,
-    };
-
-    if request.is_large {
-        frame.resize(frame.len().max(ETHERNET_LEN + link.mtu as usize), 0);
-    }
-    Some(frame)
+    })
 }

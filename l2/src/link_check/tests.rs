@@ -16,7 +16,6 @@ const fn host(number: u8) -> IpAddr {
 fn link(me: u8, nodes: u8) -> CheckedLink {
     CheckedLink {
         source: host(20 + me),
-        mtu: 1500,
         gateway: Some(GATEWAY),
         gateway_interval: Duration::from_secs(nodes.into()) / 7,
         nodes: (1..nodes).take(3).map(|step| host(20 + (me + step) % nodes)).collect(),
@@ -101,7 +100,7 @@ fn time_until_move(seed: u64, nodes: u8, seconds: u64, share: impl Fn([IpAddr; 2
 }
 
 fn is_faulty(health: LinkHealth) -> bool {
-    [health.answers, health.gateway, health.losses].contains(&CheckResult::Bad) || health.drops_large_frames
+    [health.answers, health.gateway, health.losses].contains(&CheckResult::Bad)
 }
 
 /// Loses a share of the frames in each direction.
@@ -111,7 +110,7 @@ fn lossy(seed: u64, share: f64) -> impl FnMut(Request) -> bool {
 }
 
 #[test]
-fn a_dead_link_a_silent_gateway_and_a_small_mtu_are_told_apart() {
+fn a_dead_link_and_a_silent_gateway_are_told_apart() {
     for nodes in 1..=3 {
         assert!(time_until(nodes, 4, |_| true, |health| health.answers == CheckResult::Bad).is_some());
 
@@ -121,22 +120,11 @@ fn a_dead_link_a_silent_gateway_and_a_small_mtu_are_told_apart() {
             time_until(nodes, 600, to_gateway, |health| is_faulty(LinkHealth { gateway: CheckResult::Good, ..health })),
             None
         );
-
-        assert!(time_until(nodes, 20, |request| request.is_large, |health| health.drops_large_frames).is_some());
-        assert_eq!(
-            time_until(
-                nodes,
-                600,
-                |request| request.is_large,
-                |health| is_faulty(LinkHealth { drops_large_frames: false, ..health })
-            ),
-            None
-        );
     }
 }
 
 #[test]
-fn at_rest_there_is_less_than_a_request_a_second_and_none_to_the_gateway_is_large() {
+fn at_rest_there_is_less_than_a_request_a_second() {
     for nodes in 1..=3 {
         let mut requests = Vec::new();
         let note = |request| {
@@ -145,7 +133,6 @@ fn at_rest_there_is_less_than_a_request_a_second_and_none_to_the_gateway_is_larg
         };
         assert_eq!(time_until(nodes, 100, note, is_faulty), None);
         assert!((90..100).contains(&requests.len()), "{}", requests.len());
-        assert!(requests.iter().all(|request| request.witness != GATEWAY || !request.is_large));
     }
 }
 

@@ -60,6 +60,14 @@ pub fn flannel() -> Result<Option<PathBuf>, Error> {
     get(&["flannel"], "no Flannel")
 }
 
+/// The folder with `traefik`, in the same way.
+///
+/// # Errors
+/// [`Error::Refused`] when the script fails: that is no reason to skip.
+pub fn traefik() -> Result<Option<PathBuf>, Error> {
+    get(&["traefik"], "no Traefik, which also needs micromamba")
+}
+
 /// The folder with Kubernetes' `network.test` and its image `agnhost.tar`, in the same way.
 ///
 /// # Errors

@@ -147,8 +147,8 @@ impl<'a> LabTarget<'a> {
             self.lab.wait_for_fault(&self.nodes(), defect.fault_code())?;
         }
 
-        self.was_impaired.set(!matches!(defect, Defect::Mtu | Defect::ForeignHost));
-        if defect == Defect::Mtu { self.lab.heal(node) } else { Ok(()) }
+        self.was_impaired.set(defect != Defect::ForeignHost);
+        Ok(())
     }
 
     fn flap(&self, node: &str) -> Result<(), Error> {
@@ -209,7 +209,9 @@ impl Target for LabTarget<'_> {
         let mut defects = Defect::value_variants().to_vec();
         defects.retain(|defect| {
             defect.requirement(self.lab.layout(), has_api_server).is_none()
-                && (defect.fault_code() != "dryRunFailed" || missing_rewriting().is_none())
+                && (self.nodes().len() > 2 || !matches!(defect, Defect::Mtu | Defect::Overlay))
+                && (!["dryRunFailed", "mtuMismatch", "podsUnreachable"].contains(&defect.fault_code())
+                    || missing_rewriting().is_none())
         });
         defects
     }

@@ -130,8 +130,7 @@ impl Model {
         match fault {
             Fault::Kill(node) | Fault::Cut(node) | Fault::Unplug(node) => set(node, Health::Unreachable),
             Fault::Pause(node) | Fault::Stop(node) => set(node, Health::SpeakerDown),
-            // A small MTU is only named, and the target heals it then.
-            Fault::Impair(node, defect) if *defect != Defect::Mtu => {
+            Fault::Impair(node, _) => {
                 set(node, Health::Unreachable);
                 self.impaired = Some(node.clone());
             }
@@ -153,7 +152,6 @@ impl Model {
                 self.key_replaced = Some(self.faults);
             }
             Fault::Flap(_)
-            | Fault::Impair(..)
             | Fault::Silence(..)
             | Fault::Stall(..)
             | Fault::Crash(_)

@@ -49,7 +49,7 @@ pub(crate) fn write(setup: &Setup, folder: &Path) -> Result<(), Error> {
 }
 
 /// Writes an archive with one image, which contains the programs and their shared libraries.
-fn write_image(
+pub(super) fn write_image(
     folder: &Path,
     file: &str,
     name: &str,

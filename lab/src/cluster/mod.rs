@@ -27,6 +27,7 @@ pub(crate) mod flannel;
 mod handle;
 mod image_store;
 mod images;
+mod ingress;
 pub(crate) mod kind;
 mod leader;
 mod machine;

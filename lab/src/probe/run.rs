@@ -158,6 +158,7 @@ async fn ask(mut stream: TcpStream, request: &str) -> Option<String> {
     let limit = u64::try_from(ANSWER_LIMIT).unwrap_or(u64::MAX);
     (&mut stream).take(limit).read_to_end(&mut answer).await.ok()?;
     let answer = String::from_utf8_lossy(&answer);
-    let (_head, body) = answer.split_once("\r\n\r\n")?;
-    Some(body.trim().to_owned())
+    let (head, body) = answer.split_once("\r\n\r\n")?;
+    // An ingress controller answers also if its backend does not.
+    (head.split(' ').nth(1) == Some("200")).then(|| body.trim().to_owned())
 }

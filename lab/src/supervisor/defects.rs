@@ -4,7 +4,7 @@ use super::command::run;
 use super::{Supervisor, topology};
 use crate::defect::{Defect, TAKEN_FILE, taken_address};
 use crate::error::Error;
-use crate::layout::{API_MAC, Host, HostKind, SWITCH, second_port};
+use crate::layout::{API_MAC, Host, HostKind, POD_NETWORKS, SWITCH, second_port};
 
 /// Script that sends a signal to the real kube-proxy of a node, if there is one.
 const SIGNAL_PROXY: &str = "pkill --exact --ns $$ --nslist net kube-proxy --signal";
@@ -35,6 +35,12 @@ impl Supervisor {
             }
             Defect::Lossy => self.drop_at_port(node, &ports, "numgen random mod 100 < 30").await,
             Defect::Mtu => self.runner.ip_batch(SWITCH, &format!("link set {node} mtu 1400\n")).await,
+            Defect::Overlay => {
+                for (family, network) in ["ip", "ip6"].into_iter().zip(POD_NETWORKS) {
+                    self.drop_at_port(node, &ports, &format!("{family} daddr {network}")).await?;
+                }
+                self.filter(node, "input", "udp dport 8472 drop").await
+            }
             // Without a cluster, the server runs in the switch, on any port.
             Defect::ApiServer if self.setup.cluster.is_none() => {
                 self.drop_frames(
@@ -64,7 +70,13 @@ impl Supervisor {
     pub(super) async fn repair_defect(&self, node: &str, defect: Defect) -> Result<(), Error> {
         let removal = |table: &str| format!("table {table}\ndelete table {table}\n");
         match defect {
-            Defect::Deaf | Defect::PodLink | Defect::Vlan | Defect::Lossy | Defect::ApiServer | Defect::ForwardDrop => {
+            Defect::Deaf
+            | Defect::PodLink
+            | Defect::Vlan
+            | Defect::Lossy
+            | Defect::Overlay
+            | Defect::ApiServer
+            | Defect::ForwardDrop => {
                 self.runner.nft(SWITCH, &removal(&format!("bridge defect-{node}"))).await?;
                 self.runner.nft(node, &removal("inet defect")).await?;
             }

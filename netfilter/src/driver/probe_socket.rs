@@ -160,7 +160,7 @@ async fn next_reply(socket: Option<&UdpSocket>, family: Family) -> Option<(IpAdd
 }
 
 /// Length of the IP header that a raw socket delivers (`raw(7)`, RFC 3542 section 3). Replies have no options.
-fn ip_header(family: Family) -> u8 {
+pub(super) fn ip_header(family: Family) -> u8 {
     family.select(20, 0)
 }
 

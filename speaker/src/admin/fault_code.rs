@@ -111,10 +111,10 @@ fault_codes! {
     ///
     /// Remedy: Check the cable, switch port and VLAN of the link in the message, and whether the gateway answers ARP or NDP.
     LinkFailed: Fault, 0, First(NodeFault);
-    /// A link of a node [drops frames of the size of its MTU](checks.md#the-link).
+    /// Only small packets of a node [reach the pods of other nodes](checks.md#the-pod-network).
     ///
     /// Remedy: Raise the MTU of the switch ports, or lower that of the interface. `ping -M do -s SIZE` on the node shows what passes.
-    MtuMismatch: Fault, 3, Each(NodeFault);
+    MtuMismatch: Fault, 3, First(NodeFault);
     /// A node [does not reach the API server](checks.md#the-api-server), so it may send clients to pods that are gone.
     ///
     /// Remedy: Check the node's route and firewall towards the API server, and the speaker's right to list endpoint slices.
@@ -215,11 +215,12 @@ fault_codes! {
     ///
     /// Remedy: Restore the values with `enabled: true` before a node reboots. To remove the feature, set `enabled: false` afterwards.
     NotMaintained: Fault, 30, Each(NodeFault);
-    /// There is [no working route](routes.md#when-pods-are-not-reached) to the pods of a node, a kernel rejects routes to pods, or [a
-    /// tunnel of Calico](calico.md#after-a-boot) is missing.
+    /// There is [no working route](routes.md#when-pods-are-not-reached) to the pods of a node, a kernel rejects routes to pods, [a
+    /// tunnel of Calico](calico.md#after-a-boot) is missing, or [probes through the pod network](checks.md#the-pod-network) get lost.
     ///
     /// Remedy: Run `ferrolb explain-route` with a pod's address for the cause, or `ferrolb bgp fib` for rejected routes. For a missing
     /// tunnel, check the node's calico-node pod. If ferrolb does not distribute the routes, check that node's network plugin.
+    /// For lost probes, open that plugin's port between the nodes.
     PodsUnreachable: Fault, 3, Each(PodsUnreachable);
     /// A BFD session is down although its BGP session is established.
     ///
@@ -288,15 +289,17 @@ fault_codes! {
     ///
     /// Remedy: Apply the remedy of that case. If it has none, drain nodes and update speakers when clients can reconnect.
     ConnectionsLimited: Remark, 10;
-    /// New connections [avoid the endpoints](node-failure.md) of a node that does not answer, or whose speaker has not returned since.
+    /// New connections [avoid the endpoints](node-failure.md) of a node that does not answer, whose speaker has not returned since,
+    /// or that is [sick](node-failure.md#sick-nodes).
     ///
-    /// Remedy: Bring the node and its speaker back. The remark ends by itself.
+    /// Remedy: Bring the node and its speaker back, or mend its fault. The remark ends by itself.
     EndpointsAvoided: Remark, 0;
     /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
     ///
     /// Remedy: Apply the remedy of that case, or use `nodeFailure.failEndpoints`.
     AvoidanceLimited: Remark, 10;
     /// A node [makes no dry runs](checks.md#where-a-check-stands-back), or a firewall drops them that [is not judged](checks.md#firewalls).
+    /// Also reported if the [probe through the pod network](checks.md#the-pod-network) was never answered.
     ///
     /// Remedy: Grant `NET_ADMIN`, or admit the [dry run's packets](security.md#dry-runs) in the firewall. With IPVS or eBPF, monitor the
     /// Services from outside.

@@ -51,7 +51,7 @@ pub(super) struct Entry {
     /// The endpoints that were removed within [`SETTLES_IN`], each with the end of that time.
     former: Vec<(IpAddr, Instant)>,
     /// Time from which kube-proxy must know the target.
-    since: Instant,
+    pub(super) since: Instant,
     /// Time of the attempt that follows a change or a new failure.
     pub(super) due: Option<Instant>,
     /// Time of the last packet, and of the last turn to ask a filter that drops it.

@@ -1,12 +1,15 @@
-//! The schedule of [dry runs](ferrolb_netfilter::dry_run), and the check of routes. Uses no clock and no sockets.
+//! The schedule of [dry runs](ferrolb_netfilter::dry_run), the check of routes, and the probe through the pod network.
+//! Uses no clock and no sockets.
 //!
 //! At rest, a round has one packet, for all targets in turn. A target is tried out of turn when it has changed, when it begins to fail on
 //! another node, and when another target fails or recovers here. So all nodes know of a common failure before any of them hands over.
 
 mod entry;
+mod pod_network;
 mod report;
 mod rounds;
 mod routes;
+mod sick_nodes;
 pub mod targets;
 #[cfg(test)]
 mod tests;
@@ -17,9 +20,12 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Check, ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
+use ferrolb_source::ObjectKey;
 
 pub use self::entry::Circumstances;
 use self::entry::{Entry, SETTLES_IN, fails};
+pub(crate) use self::pod_network::CAUSES as PROBE_CAUSES;
+pub use self::pod_network::Echoes;
 use self::report::MAX_PORTS;
 pub use self::report::{FailedRun, Failure, Report};
 pub use self::rounds::{Rounds, Surroundings};
@@ -163,6 +169,17 @@ impl DryRuns {
             }
         }
         report.add_failures(failed, &working, is_starting, view);
+    }
+
+    /// The Services that have new targets, all of which kube-proxy translates already.
+    fn newly_translated(&self, now: Instant) -> impl Iterator<Item = &ObjectKey> {
+        let mut services = BTreeMap::new();
+        for entry in self.entries.values().filter(|entry| now < entry.since) {
+            if let Target::Service(key, _) = &entry.target {
+                *services.entry(key).or_insert(true) &= entry.translation == Some(Ok(()));
+            }
+        }
+        services.into_iter().filter_map(|(key, is_translated)| is_translated.then_some(key))
     }
 
     /// Tries the ports whose state on other members has changed. Their filters may have been opened together.

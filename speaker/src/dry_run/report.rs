@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_gossip::{Check, Facts, ImpairmentCause, Scope, View};
+use ferrolb_gossip::{Check, Facts, ImpairmentCause, NodeName, Scope, View};
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 use thiserror::Error;
@@ -36,6 +36,14 @@ pub struct Report {
     pub pod_routes: BTreeSet<IpNet>,
     /// The nodes whose endpoints have no route, while those of others have.
     pub unrouted_nodes: BTreeSet<Arc<str>>,
+    /// The nodes that the probe through the pod network does not reach, by the cause.
+    pub unreached_nodes: BTreeMap<ImpairmentCause, BTreeSet<NodeName>>,
+    /// Whether that probe gets no answer, and that is no result.
+    pub is_probe_unanswered: bool,
+    /// The members whose pods are out of reach, with the families. [`Scope::All`] includes the host's network.
+    pub sick_nodes: BTreeMap<NodeName, BTreeSet<Scope>>,
+    /// The Services with the policy `Local` whose first pod on this node is new, and known to kube-proxy.
+    pub newly_translated: BTreeSet<ObjectKey>,
 }
 
 /// A port that fails. Prints as a sentence.
@@ -127,6 +135,6 @@ pub(super) fn other_facts(view: &View) -> impl Iterator<Item = &Arc<Facts>> {
     view.facts.iter().filter(|(name, _)| **name != view.me.name).map(|(_, facts)| facts)
 }
 
-fn passes_elsewhere(view: &View, check: Check) -> bool {
+pub(super) fn passes_elsewhere(view: &View, check: Check) -> bool {
     other_facts(view).any(|facts| facts.passes.as_ref().is_some_and(|passes| passes.contains(&check)))
 }

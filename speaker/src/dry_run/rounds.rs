@@ -7,11 +7,14 @@ use std::time::{Duration, Instant};
 use ferrolb_fib::links::Links;
 use ferrolb_gossip::{ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Trace};
+use ferrolb_netfilter::echo::Echo;
 use ferrolb_netfilter::table::Family;
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, TrafficPolicy};
 use ipnet::IpNet;
 
+use super::pod_network::{Echoes, PodProbe};
 use super::routes::LookUp;
+use super::sick_nodes::SickNodes;
 use super::targets::{self, Targets};
 use super::{BATCHES, Circumstances, DryRuns, Report, Routes};
 use crate::network::Obstacle;
@@ -41,6 +44,9 @@ pub struct Surroundings<'a> {
 pub struct Rounds {
     runs: DryRuns,
     routes: Routes,
+    /// The probe of each announced family.
+    probes: BTreeMap<Scope, PodProbe>,
+    sick_nodes: SickNodes,
     /// The families of all addresses, tried or not.
     announced: BTreeSet<Scope>,
     /// The families that have had a target.
@@ -88,6 +94,7 @@ impl Rounds {
         let of_control_plane = options.control_plane.iter().flat_map(|own| &own.addresses);
         let addresses = services.flat_map(|service| &service.ingress).chain(of_control_plane);
         self.announced = addresses.copied().map(Scope::family_of).collect();
+        self.probes.retain(|family, _| tries_services && self.announced.contains(family));
         self.routes.set_cluster(me, node.cluster, node.links, node.look_up);
     }
 
@@ -125,6 +132,27 @@ impl Rounds {
         self.runs.handle(now, traces, Circumstances { has_policies, may_be_stale });
     }
 
+    /// The echo requests to send after a round, in this order. Another data plane than kube-proxy's may treat them in any way.
+    pub fn echoes(&mut self, now: Instant, node: Surroundings<'_>) -> Vec<Echo> {
+        if !self.tries_services {
+            return Vec::new();
+        }
+
+        let mut requests = self.sick_nodes.begin(now, node);
+        for &family in &self.announced {
+            requests.extend(self.probes.entry(family).or_default().begin(now, family, node, &self.routes));
+        }
+        requests
+    }
+
+    /// Handles the results of those requests.
+    pub fn handle_echoes(&mut self, now: Instant, view: &View, echoes: &Echoes) {
+        self.sick_nodes.handle(echoes);
+        for (&family, probe) in &mut self.probes {
+            probe.handle(family, view, echoes, Some(now) < self.stale_until);
+        }
+    }
+
     /// A family whose packets vanish before the first rule. It must not look as if they had passed.
     pub fn unseen_family(&self) -> Option<Family> {
         self.unseen.iter().find(|(_, rounds)| **rounds >= BLIND_AFTER).map(|(family, _)| *family)
@@ -149,6 +177,16 @@ impl Rounds {
         if obstacle.is_none() {
             self.runs.report(now, node.view, &mut report);
         }
+        for key in self.runs.newly_translated(now) {
+            if node.cluster.services.get(key).is_some_and(|service| service.traffic_policy == TrafficPolicy::Local) {
+                report.newly_translated.insert(key.clone());
+            }
+        }
+
+        for (&family, probe) in &self.probes {
+            probe.report(family, &mut report);
+        }
+        self.sick_nodes.report(node.view, &mut report);
         Report { obstacle: data_plane.err().or(obstacle), ..report }
     }
 }

@@ -93,6 +93,22 @@ impl Routes {
         }
     }
 
+    /// The routes to the pods of each node. Where one leads to its podCIDR, endpoints add none.
+    pub(super) fn to_pods(&self, family: Scope) -> BTreeMap<&str, Vec<IpNet>> {
+        let mut routes = BTreeMap::<&str, Vec<IpNet>>::new();
+        let mut with_pod_cidr = BTreeSet::new();
+        for (sample, route) in self.samples.iter().filter(|(sample, _)| sample.family == family) {
+            let Route::ToPods(prefix) = route else { continue };
+            if !sample.is_endpoint && self.pod_cidrs.contains(prefix) {
+                with_pod_cidr.insert(&sample.node);
+            } else if !sample.is_endpoint || with_pod_cidr.contains(&sample.node) {
+                continue;
+            }
+            routes.entry(&sample.node).or_default().push(*prefix);
+        }
+        routes
+    }
+
     /// Adds the results in these families.
     pub fn report(&self, families: &BTreeSet<Scope>, view: &View, look_up: LookUp<'_>, report: &mut Report) {
         for far in FAR {

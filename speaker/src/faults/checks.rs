@@ -13,6 +13,9 @@ use crate::network::Obstacle;
 use crate::node::{Node, Uplink};
 use crate::plan::Evidence;
 
+const OPEN_PORT: &str =
+    "check that firewalls pass the network plugin's traffic (Flannel: UDP 8472, Calico: UDP 4789 or IP-in-IP)";
+
 pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     let me = &snapshot.me;
@@ -82,7 +85,7 @@ fn is_common(node: &Node, cause: ImpairmentCause, failing: usize) -> bool {
 
 /// The code of a check and its remedy; `None`: it has a fault elsewhere.
 const fn remedy(cause: ImpairmentCause) -> Option<(FaultCode, &'static str)> {
-    use FaultCode::{ApiServerUnreachable, DryRunFailed, LinkFailed};
+    use FaultCode::{ApiServerUnreachable, DryRunFailed, LinkFailed, MtuMismatch, PodsUnreachable};
     Some(match cause {
         ImpairmentCause::LINK_DEAD => (LinkFailed, "check the cable, the switch port and the VLAN"),
         ImpairmentCause::GATEWAY_SILENT => (LinkFailed, "check the router and the VLAN"),
@@ -91,6 +94,8 @@ const fn remedy(cause: ImpairmentCause) -> Option<(FaultCode, &'static str)> {
         ImpairmentCause::NOT_TRANSLATED => (DryRunFailed, "restart kube-proxy, which is stuck or has lost its rules"),
         ImpairmentCause::NO_POD_ROUTES => (DryRunFailed, "check the pod of the network plugin"),
         ImpairmentCause::FILTERED => (DryRunFailed, "check the firewall, and that the conntrack table is not full"),
+        ImpairmentCause::POD_NETWORK => (PodsUnreachable, OPEN_PORT),
+        ImpairmentCause::SMALL_MTU => (MtuMismatch, "use one MTU for all nodes and their switch ports"),
         ImpairmentCause::NO_DEFAULT_ROUTE => (DryRunFailed, "restore the default route, which other nodes have"),
         ImpairmentCause::API_SERVER_UNREACHABLE => (ApiServerUnreachable, "check the API server and the way to it"),
         _ => return None,
@@ -109,7 +114,12 @@ fn details(node: &Node, cause: ImpairmentCause) -> Option<String> {
         return (!families.is_empty()).then(|| format!("this affects {}", families.join(" and ")));
     }
 
-    let runs = node.checks().dry_runs.as_ref()?.failed_runs.iter().filter(|run| run.check().0 == cause);
+    let report = node.checks().dry_runs.as_ref()?;
+    if let Some(names) = report.unreached_nodes.get(&cause) {
+        return Some(format!("it has probed {}", listed(&names.iter().map(NodeName::as_str).collect::<Vec<_>>())));
+    }
+
+    let runs = report.failed_runs.iter().filter(|run| run.check().0 == cause);
     let more = if runs.clone().count() > 1 { ", and other ports fail too" } else { "" };
     let run = runs.min_by_key(|run| !node.snapshot().passes_somewhere(run.check()))?;
     Some(format!("{run}{more}"))
@@ -135,11 +145,7 @@ fn of_link(
     } else if health.losses == CheckResult::Bad {
         (ImpairmentCause::LINK_LOSSY, format!("several neighbours miss requests on {name}"))
     } else {
-        let message = format!(
-            "no neighbour on {name} receives packets of {} bytes; use one MTU for the node, its switch port and its neighbours",
-            link.mtu
-        );
-        return health.drops_large_frames.then_some((FaultCode::MtuMismatch, message));
+        return None;
     };
     let (code, remedy) = remedy(cause)?;
     (is_dead || own.contains(&cause)).then(|| (code, format!("{cause}: {details}; {remedy}")))
@@ -158,6 +164,17 @@ fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
             add(FaultCode::ChecksLimited, format!("its firewall drops dry runs, and is not judged; {hint}"));
         }
         None => {}
+    }
+
+    if report.is_probe_unanswered {
+        let message = "its probes through the pod network get no answer, and are not judged";
+        add(FaultCode::ChecksLimited, format!("{message}; if the pods of other nodes are out of reach, {OPEN_PORT}"));
+    }
+    // One witness is too few for an impairment.
+    for (cause, names) in report.unreached_nodes.iter().filter(|(_, names)| names.len() == 1) {
+        if let (Some((code, remedy)), Some(name)) = (remedy(*cause), names.first()) {
+            add(code, format!("{cause}: it has probed only {name}, so the defect may be there; {remedy}"));
+        }
     }
 
     for network in &report.filtered_pods {

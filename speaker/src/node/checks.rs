@@ -195,6 +195,7 @@ impl Node {
             }
             state.passes.extend(&report.passes);
             state.pod_routes.clone_from(&report.pod_routes);
+            state.newly_translated.clone_from(&report.newly_translated);
         }
         if snapshot.options.checks != CheckMode::Off {
             state.passes.extend(CERTAIN.map(|cause| (cause, Scope::All)));

@@ -38,6 +38,8 @@ pub enum MoveCause {
     Balance,
     /// The previous owner lacks something, such as an endpoint, an interface or an address in the subnet.
     Ineligible,
+    /// All endpoints on the previous owner are terminating.
+    Terminating,
     /// A cause of a later version.
     #[serde(other)]
     Other,
@@ -88,7 +90,7 @@ pub struct Journal {
 
 impl MoveCause {
     /// The causes of this version.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Crash,
         Self::Drain,
         Self::Impaired,
@@ -97,6 +99,7 @@ impl MoveCause {
         Self::Preference,
         Self::Balance,
         Self::Ineligible,
+        Self::Terminating,
     ];
 
     /// The cause as one word.
@@ -110,6 +113,7 @@ impl MoveCause {
             Self::Preference => "preference",
             Self::Balance => "balance",
             Self::Ineligible => "ineligible",
+            Self::Terminating => "terminating",
             Self::Other => "other",
         }
     }
@@ -125,6 +129,7 @@ impl MoveCause {
             Self::Preference => "which is less preferred",
             Self::Balance => "which owned more than its share",
             Self::Ineligible => "which is no longer eligible",
+            Self::Terminating => "whose pods are terminating",
             Self::Other => "for a reason that this version does not know",
         }
     }
@@ -311,6 +316,7 @@ fn cause(snapshot: &Snapshot, plan: &NodePlan, vip: IpAddr, from: &NodeName, boo
         None => match plan.demotions.get(&vip) {
             Some(Demotion::Draining) => MoveCause::Drain,
             Some(Demotion::Impaired(_)) => MoveCause::Impaired,
+            Some(Demotion::Terminating) => MoveCause::Terminating,
             None if is_released && plan.owners.get(&vip) == Some(from) => MoveCause::Balance,
             Some(_) | None => MoveCause::Ineligible,
         },

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::NodeName;
+use ferrolb_gossip::{NodeName, Scope};
+use ferrolb_source::Family;
 
 use super::{Node, Phase};
 use crate::network::is_outnumbered;
@@ -29,10 +30,24 @@ impl Node {
         &self.prober
     }
 
-    /// The nodes whose pods may not run. Their connections are given up after `reset_after`; `None`: never.
+    /// The nodes whose pods may not serve. Their connections are given up after `reset_after`; `None`: never.
     pub fn outages(&self, reset_after: Option<Duration>) -> BTreeMap<NodeName, Outage> {
         let outages = self.prober.outages(reset_after).filter(|(name, address, _)| self.has_address(name, *address));
-        outages.map(|(name, _, outage)| (name.clone(), outage)).collect()
+        let dead: BTreeMap<NodeName, Outage> = outages.map(|(name, _, outage)| (name.clone(), outage)).collect();
+
+        let mut all = dead.clone();
+        for (name, scopes) in self.checks.dry_runs.iter().flat_map(|report| &report.sick_nodes) {
+            all.entry(name.clone()).or_insert(match scopes.first() {
+                Some(Scope::All) => Outage::Lossy,
+                Some(Scope::Prefix(family)) if scopes.len() == 1 => Outage::Sick(Some(Family::of(family.addr()))),
+                _ => Outage::Sick(None),
+            });
+        }
+
+        // More than a third of the nodes probably share a cause, and their load would be too much for the rest.
+        let members = &self.snapshot.view.members;
+        let nodes = members.len() + dead.keys().filter(|name| !members.contains_key(*name)).count();
+        if self.snapshot.options.checks.is_move() && all.len() <= (nodes / 3).max(1) { all } else { dead }
     }
 
     /// Time at which to call [`Node::poll_probes`].

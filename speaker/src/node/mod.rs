@@ -6,6 +6,7 @@ mod checks;
 mod conflicts;
 mod disputes;
 mod facts;
+mod first_endpoints;
 mod hand_over;
 mod hold_down;
 mod interfaces;
@@ -255,6 +256,7 @@ impl Node {
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));
         match input {
             Input::Cluster(cluster) => {
+                timers.first_endpoints.follow(now, &self.snapshot.cluster, &cluster);
                 self.unreported.cluster = true;
                 self.configure(cluster);
             }

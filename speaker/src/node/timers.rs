@@ -11,11 +11,12 @@ use ferrolb_source::ObjectKey;
 use serde::{Deserialize, Serialize};
 
 use super::disputes::Disputes;
+use super::first_endpoints::FirstEndpoints;
 use super::hold_down::HoldDown;
 use super::recent_claims::RecentClaims;
 use super::subnets::FormerSubnets;
 use super::time::Time;
-use crate::plan::{Cause, LinkState, NodePlan, Reason, Snapshot, Strategy, TimerState};
+use crate::plan::{Cause, LinkState, NodePlan, Reason, Snapshot, Strategy, TimerState, Verdict};
 
 /// Time for the expected successor to claim a vacant address before the next one may.
 const CLAIM_WITHIN: Duration = Duration::from_millis(300);
@@ -35,6 +36,8 @@ const GRACEFUL_SHUTDOWN_FOR: Duration = Duration::from_secs(10);
 
 /// The same for an impaired node, whose path serves no client.
 const IMPAIRED_SHUTDOWN_FOR: Duration = Duration::from_secs(1);
+/// The same for a node whose pods terminate, from the time at which all other nodes advertise.
+const TERMINATING_SHUTDOWN_FOR: Duration = Duration::from_millis(500);
 
 /// An address without an owner.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -98,6 +101,8 @@ pub struct Timers {
     pub(super) subnets: FormerSubnets,
     #[serde(default, skip_serializing_if = "HoldDown::is_empty")]
     pub(super) hold_down: HoldDown,
+    #[serde(default, skip_serializing_if = "FirstEndpoints::is_empty")]
+    pub(super) first_endpoints: FirstEndpoints,
     /// See [`TimerState::in_use`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     in_use: BTreeSet<IpAddr>,
@@ -128,6 +133,7 @@ impl Timers {
             recent_claims: RecentClaims::default(),
             subnets: FormerSubnets::default(),
             hold_down: HoldDown::default(),
+            first_endpoints: FirstEndpoints::default(),
             in_use: BTreeSet::new(),
             idle: BTreeSet::new(),
             expected_members: None,
@@ -187,6 +193,7 @@ impl Timers {
             joins: self.joins,
             in_use: self.in_use.clone(),
             idle: self.idle.clone(),
+            first_endpoints: self.first_endpoints.by_service(),
             impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
@@ -209,6 +216,7 @@ impl Timers {
         }
         self.hand_overs.retain(|_, hand_over| hand_over.deadline > now);
         self.subnets.expire(now);
+        self.first_endpoints.expire(now);
         self.rejoin_deadline = self.rejoin_deadline.filter(|deadline| *deadline > now);
     }
 
@@ -223,7 +231,7 @@ impl Timers {
         let later = later.chain(self.withdrawals.values().copied()).chain(self.disputes.deadlines());
         let later = later.chain(self.hold_down.deadlines());
         let pending = vacancies.chain(hand_overs).chain(self.rejoin_deadline).chain(self.subnets.deadlines());
-        pending.chain(later.filter(|at| *at > now)).min()
+        pending.chain(self.first_endpoints.deadlines()).chain(later.filter(|at| *at > now)).min()
     }
 
     /// Ends the hand-over of an address that its new owner announces. Returns whether there was one.
@@ -267,10 +275,17 @@ impl Timers {
         let first = |service: &ObjectKey| if known(service) { now + GRACEFUL_SHUTDOWN_FOR } else { now };
         let due = |service: &ObjectKey| self.withdrawals.get(service).copied().unwrap_or_else(|| first(service));
         self.withdrawals = plan.bgp.draining.keys().map(|service| (service.clone(), due(service))).collect();
-        for verdict in plan.verdicts.iter().filter(|verdict| matches!(verdict.reason, Reason::Impaired(..))) {
-            if let Some(at) = self.withdrawals.get_mut(&verdict.service) {
-                let was_advertised = before.bgp.services.contains_key(&verdict.service);
-                *at = (*at).min(if was_advertised { now + IMPAIRED_SHUTDOWN_FOR } else { now });
+        for Verdict { service, reason, .. } in &plan.verdicts {
+            let shutdown_for = if matches!(reason, Reason::Impaired(..)) {
+                IMPAIRED_SHUTDOWN_FOR
+            } else if matches!(reason, Reason::Terminating(_)) {
+                TERMINATING_SHUTDOWN_FOR
+            } else {
+                continue;
+            };
+            if let Some(at) = self.withdrawals.get_mut(service) {
+                let due = self.first_endpoints.last_deadline(service).unwrap_or(now) + shutdown_for;
+                *at = (*at).min(if before.bgp.services.contains_key(service) { due } else { now });
             }
         }
 

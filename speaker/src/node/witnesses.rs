@@ -61,7 +61,6 @@ fn check_from(uplinks: &Uplinks, source: IpAddr, link: &Link, snapshot: &Snapsho
     let rate = if snapshot.options.control_plane.is_some() { GATEWAY_RATES.1 } else { GATEWAY_RATES.0 };
     CheckedLink {
         source,
-        mtu: link.mtu,
         gateway,
         gateway_interval: Duration::from_secs(askers as u64) / rate,
         nodes: nodes.into_iter().filter(|node| Some(*node) != gateway).take(WITNESSES).collect(),

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
-use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, Service, TrafficPolicy};
+use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
 
 use super::{AvoidanceScope, Options};
 use crate::reachability::Outage;
@@ -29,6 +29,24 @@ pub struct Avoidance {
     pub addresses: Option<BTreeSet<IpAddr>>,
 }
 
+/// The prospects of an endpoint, in ascending order. One is avoided only for a better one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Dead,
+    Sick,
+    Healthy,
+}
+
+impl Health {
+    const fn of(outage: Option<&Outage>) -> Self {
+        match outage {
+            None => Self::Healthy,
+            Some(Outage::Lossy | Outage::Sick(_)) => Self::Sick,
+            Some(Outage::Suspected | Outage::Silent | Outage::Abandoned | Outage::Booting) => Self::Dead,
+        }
+    }
+}
+
 impl Avoidance {
     /// The avoidance in a cluster with these outages.
     ///
@@ -42,33 +60,44 @@ impl Avoidance {
 
         let is_for_all = options.avoid_endpoints == AvoidanceScope::All;
         let mut addresses = BTreeSet::new();
-        for (key, service, endpoints) in Self::services(options, cluster) {
+        let mut by_own_slices = BTreeMap::new();
+        for (key, ingress, endpoints) in Self::services(options, cluster) {
             let dead = dead_endpoints(cluster, outages, endpoints, before.by_service.get(key));
             if dead.is_empty() {
                 continue;
             }
 
-            let usable = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
-            let living: BTreeSet<Family> =
-                usable.filter(|address| !dead.contains_key(address)).map(Family::of).collect();
+            let mut best = BTreeMap::new();
+            for address in endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address) {
+                let health = Health::of(dead.get(&address).and_then(|node| outages.get(node)));
+                let best = best.entry(Family::of(address)).or_insert(health);
+                *best = health.max(*best);
+            }
+
+            let mut replaceable = BTreeSet::new();
             for (&address, node) in &dead {
-                avoidance.endpoints.extend(outages.get(node).map(|outage| (address, (node.clone(), *outage))));
-                if living.contains(&Family::of(address)) {
-                    avoidance.avoided.insert(address);
-                    avoidance.replaceable.extend(service.ingress.iter().map(|own| (Some(*own), address)));
+                let Some(outage) = outages.get(node) else { continue };
+                avoidance.endpoints.insert(address, (node.clone(), *outage));
+                if best.get(&Family::of(address)) > Some(&Health::of(Some(outage))) {
+                    replaceable.insert(address);
+                    avoidance.replaceable.extend(ingress.iter().map(|own| (Some(*own), address)));
                     avoidance.replaceable.extend(is_for_all.then_some((None, address)));
                 }
             }
-            addresses.extend(service.ingress.iter().copied());
+            avoidance.avoided.extend(&replaceable);
+            by_own_slices.insert(key, replaceable);
+            addresses.extend(ingress);
             avoidance.by_service.insert(key.clone(), dead);
         }
 
-        for (_, service, endpoints) in Self::services(options, cluster) {
+        for (key, ingress, endpoints) in Self::services(options, cluster) {
             for endpoint in endpoints.iter().filter_map(|it| it.address).filter(|it| avoidance.avoided.contains(it)) {
-                for &address in service.ingress.iter().filter(|address| address.is_ipv4() == endpoint.is_ipv4()) {
+                if by_own_slices.get(key).is_none_or(|replaceable| !replaceable.contains(&endpoint)) {
+                    avoidance.replaceable.remove(&(None, endpoint));
+                }
+                for &address in ingress.iter().filter(|address| address.is_ipv4() == endpoint.is_ipv4()) {
                     if !avoidance.replaceable.contains(&(Some(address), endpoint)) {
                         avoidance.spared.insert((address, endpoint));
-                        avoidance.replaceable.remove(&(None, endpoint));
                     }
                 }
             }
@@ -78,24 +107,23 @@ impl Avoidance {
         avoidance
     }
 
-    /// The Services whose connections avoid dead endpoints, with all their endpoints.
+    /// The Services whose connections avoid dead endpoints, with their load balancer's addresses and all their endpoints. A speaker has
+    /// the slices of all Services, but only the objects of LoadBalancers.
     pub(crate) fn services<'a>(
         options: &Options,
         cluster: &'a Cluster,
-    ) -> impl Iterator<Item = (&'a ObjectKey, &'a Service, &'a [Endpoint])> {
-        cluster.services.iter().filter_map(move |(key, service)| {
+    ) -> impl Iterator<Item = (&'a ObjectKey, &'a [IpAddr], &'a [Endpoint])> {
+        cluster.endpoints.iter().filter_map(move |(key, endpoints)| {
+            let service = cluster.services.get(key);
             let is_covered = match options.avoid_endpoints {
                 AvoidanceScope::None => false,
                 // With the policy `Local`, a node chooses among its own pods.
                 AvoidanceScope::External => {
-                    service.is_ours(options.class.as_deref()) && service.traffic_policy == TrafficPolicy::Cluster
+                    service?.is_ours(options.class.as_deref()) && service?.traffic_policy == TrafficPolicy::Cluster
                 }
                 AvoidanceScope::All => true,
             };
-            if !is_covered {
-                return None;
-            }
-            Some((key, &**service, cluster.endpoints.get(key).map_or(&[][..], |all| all)))
+            is_covered.then_some((key, service.map_or(&[][..], |service| &service.ingress), endpoints.as_slice()))
         })
     }
 
@@ -138,7 +166,7 @@ impl Avoidance {
             Some(Outage::Abandoned) => true,
             // The client has nothing to lose yet.
             Some(Outage::Silent) => !connection.has_reply,
-            Some(Outage::Suspected | Outage::Booting) | None => false,
+            Some(Outage::Suspected | Outage::Booting | Outage::Lossy | Outage::Sick(_)) | None => false,
         }
     }
 }
@@ -151,8 +179,6 @@ fn dead_endpoints(
     before: Option<&BTreeMap<IpAddr, NodeName>>,
 ) -> BTreeMap<IpAddr, NodeName> {
     let mut dead = before.cloned().unwrap_or_default();
-    dead.retain(|_, node| outages.contains_key(node));
-
     let mut living = Vec::new();
     for endpoint in endpoints {
         let Some(address) = endpoint.address else { continue };
@@ -174,5 +200,11 @@ fn dead_endpoints(
     for address in living {
         dead.remove(&address);
     }
+    dead.retain(|&address, node| match outages.get(node) {
+        Some(Outage::Sick(family)) => {
+            family.is_none_or(|family| family == Family::of(address)) && !cluster.is_address_of(node.as_str(), address)
+        }
+        outage => outage.is_some(),
+    });
     dead
 }

@@ -10,7 +10,7 @@ use ferrolb_gossip::ImpairmentCause;
 
 /// The checks, the gravest first, each with its weight and the seconds for which it must fail. In that time the other nodes find out
 /// whether they fail too.
-const CHECKS: [(ImpairmentCause, Evidence, u64); 12] = [
+const CHECKS: [(ImpairmentCause, Evidence, u64); 14] = [
     (ImpairmentCause::API_SERVER_NOT_READY, Evidence::Proof, 5),
     (ImpairmentCause::FORWARDING_OFF, Evidence::Proof, 5),
     (ImpairmentCause::LINK_DEAD, Evidence::Proof, 2),
@@ -19,6 +19,8 @@ const CHECKS: [(ImpairmentCause, Evidence, u64); 12] = [
     (ImpairmentCause::REVERSE_PATH, Evidence::Proof, 5),
     (ImpairmentCause::NO_POD_ROUTES, Evidence::Hint, 4),
     (ImpairmentCause::FILTERED, Evidence::Hint, 4),
+    (ImpairmentCause::POD_NETWORK, Evidence::Hint, 4),
+    (ImpairmentCause::SMALL_MTU, Evidence::Hint, 4),
     (ImpairmentCause::NO_DEFAULT_ROUTE, Evidence::Hint, 4),
     (ImpairmentCause::GATEWAY_SILENT, Evidence::GradualHint, 2),
     (ImpairmentCause::LINK_LOSSY, Evidence::GradualHint, 0),

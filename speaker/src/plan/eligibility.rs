@@ -9,6 +9,7 @@ use ferrolb_config::{Config, Interfaces, L2Advertisement, PartitionPolicy, Pool,
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
+use super::packet_rules::are_all_ports_kept;
 use super::priority::{Priority, Scopes, common_hints, priority};
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
@@ -134,6 +135,8 @@ struct CacheKey<'a> {
     policy: PartitionPolicy,
     /// The nodes with endpoints, and whether each has a ready one; `None`: `externalTrafficPolicy` is Cluster, so any node qualifies.
     local: Option<BTreeMap<&'a str, bool>>,
+    /// Whether the rings carry all ports; `None`: no node has only terminating endpoints.
+    is_kept: Option<bool>,
     subnets: ServiceSubnets,
     scopes: Scopes,
 }
@@ -166,11 +169,12 @@ impl<'a> EligibilityCache<'a> {
             }
             nodes
         });
+        let is_kept = local.iter().flatten().any(|(_, ready): (_, &bool)| !ready).then(|| are_all_ports_kept(service));
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
         let scopes = self.scopes.of_service(self.snapshot, service, endpoints);
-        let key = CacheKey { advertisements: about_nodes.collect(), policy, local, subnets, scopes };
+        let key = CacheKey { advertisements: about_nodes.collect(), policy, local, is_kept, subnets, scopes };
         self.eligibility(&advertisements, key)
     }
 
@@ -267,10 +271,13 @@ fn verdict(
         return Err(Reason::NoUsableInterface { allowed });
     }
     let weight: i32 = covering.iter().map(|ad| ad.weight(&node.labels)).sum();
+    let is_balanced = snapshot.options.strategy == Strategy::Balanced;
     Ok(Priority {
         // A preferred node was chosen, wherever it is.
         outside: if weight > 0 { 0 } else { priority.outside },
-        terminating: !ready && snapshot.options.strategy == Strategy::Balanced,
+        terminating: !ready && is_balanced,
+        resets: is_balanced
+            && key.is_kept.is_some_and(|is_kept| !is_kept || !snapshot.keeps_connections(name.as_str())),
         preference: Reverse(weight),
         ..priority
     })

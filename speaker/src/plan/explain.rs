@@ -35,6 +35,9 @@ pub struct Explanation {
     pub advertisements: Vec<String>,
     /// Number of endpoints that can serve, and of all endpoints.
     pub endpoints: (usize, usize),
+    /// The node that has all endpoints that can serve, in a cluster of several nodes.
+    #[serde(default, rename = "onlyNode", skip_serializing_if = "Option::is_none")]
+    pub only_node: Option<String>,
     /// The node that announces the Service by L2.
     pub owner: Option<String>,
     /// Epoch of the claim: how often the address has changed hands; 0: never claimed.
@@ -72,6 +75,13 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
         endpoints: (endpoints.iter().filter(|endpoint| endpoint.usable).count(), endpoints.len()),
         ..Explanation::default()
     };
+    let mut nodes = endpoints.iter().filter(|endpoint| endpoint.usable).map(|endpoint| endpoint.node.as_deref());
+    if let Some(first) = nodes.next()
+        && nodes.all(|node| node == first)
+        && snapshot.expects_members()
+    {
+        explanation.only_node = first.map(str::to_owned);
+    }
     for (port, name) in service.ports.iter().zip(service.port_names.iter()) {
         if explanation.endpoints.0 > 0 && !endpoints.iter().any(|endpoint| endpoint.serves(name)) {
             explanation

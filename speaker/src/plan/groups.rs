@@ -8,7 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::eligibility::EligibleNodes;
-use super::{Candidate, Reason};
+use super::{Candidate, Reason, Snapshot};
 
 /// Services with common addresses, in order; rarely more than one.
 #[derive(Debug)]
@@ -93,6 +93,22 @@ impl Group<'_> {
     /// Whether no Service of the group lacks a quorum.
     pub(super) fn has_quorum(&self) -> bool {
         self.0.iter().all(|candidate| candidate.eligibility.no_quorum.is_none())
+    }
+
+    /// Whether this node's kube-proxy may not know a Service yet that the last owner of `vip` still serves.
+    pub(super) fn awaits_proxy(&self, snapshot: &Snapshot, vip: IpAddr) -> bool {
+        let Snapshot { me, view, cluster, .. } = snapshot;
+        for candidate in self.0.iter().filter(|candidate| snapshot.awaits_proxy(me.as_str(), candidate.key)) {
+            let Some(owner) = view.claims.get(&vip).map(|held| &held.claim.owner) else { return false };
+            let mut usable = cluster.endpoints_of(candidate.key).iter().filter(|endpoint| endpoint.usable);
+            if !view.lost.contains_key(owner)
+                && !snapshot.awaits_proxy(owner.as_str(), candidate.key)
+                && usable.any(|endpoint| endpoint.node.as_deref() == Some(owner.as_str()))
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a node lacks an interface for a Service of the group.

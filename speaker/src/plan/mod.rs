@@ -374,7 +374,10 @@ impl NodePlan {
         let mut failed = snapshot.links.failed_checks.iter().flatten();
         let is_stale = snapshot.options.checks.is_move()
             && failed.any(|check| check.cause == ImpairmentCause::API_SERVER_UNREACHABLE);
-        let may_claim = snapshot.is_ready() && !snapshot.links.gossip_address_gone && group.has_quorum();
+        let may_claim = snapshot.is_ready()
+            && !snapshot.links.gossip_address_gone
+            && group.has_quorum()
+            && !group.awaits_proxy(snapshot, vip);
         if owner.is_none() && group.has_quorum() && !successors.is_empty() {
             let disputed = outgoing.is_some() && snapshot.timers.disputed.contains(&vip);
             // Only the API server can show that a live owner has become ineligible.

@@ -12,7 +12,7 @@ use ferrolb_netfilter::numbers::RETURN_PATH_MASK;
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Tables, Translation};
 use ferrolb_netfilter::{ping, return_path};
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, Service};
 use ipnet::IpNet;
 
 use super::NodePlan;
@@ -158,6 +158,12 @@ pub(super) fn kept_connections(options: &Options, cluster: &Cluster) -> Destinat
         }
     }
     Destinations { addresses: addresses.into_iter().collect(), udp_ports }
+}
+
+/// Whether the rings carry the connections to all ports of a Service.
+pub(super) fn are_all_ports_kept(service: &Service) -> bool {
+    let keeps_udp = service.keeps_udp_flows() == Ok(true);
+    service.ports.iter().all(|port| port.protocol == "TCP" || port.protocol == "UDP" && keeps_udp)
 }
 
 pub(super) fn return_path(snapshot: &Snapshot, config: &Config) -> Option<ReturnPath> {

@@ -10,9 +10,11 @@ use ferrolb_source::{Endpoint, Service, TrafficPolicy};
 use super::causes::{Causes, Evidence};
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
+use crate::dry_run::PROBE_CAUSES;
 
 /// The priority of an eligible node; the smallest wins. Among nodes of equal priority rank and load decide.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a criterion of its own")]
 pub(super) struct Priority {
     /// Number of the Service's addresses that are outside the node's subnets, and inside those of another member.
     pub(super) outside: u8,
@@ -27,6 +29,8 @@ pub(super) struct Priority {
     pub(super) preference: Reverse<i32>,
     /// The checks that fail on some member, and have no result on this one.
     pub(super) unchecked: Causes,
+    /// A move to or from the node would reset connections. Set only while the endpoints of some node are terminating.
+    pub(super) resets: bool,
 }
 
 /// The impairments of one weight.
@@ -177,9 +181,15 @@ impl Priority {
             return Some(Demotion::Impaired(cause));
         }
 
-        // Every move lowers that set or leaves a draining node, so there is no circle, and some node yields to no other.
+        // Every move lowers that set or leaves a draining or terminating node, so there is no circle, and some node yields to no other.
         let is_no_worse = others.is_subset(own) && other.impaired().is_subset(self.impaired() | self.unchecked);
-        (is_no_worse && self.draining && !other.draining).then_some(Demotion::Draining)
+        if self.draining != other.draining {
+            return (is_no_worse && self.draining).then_some(Demotion::Draining);
+        }
+
+        // The pods' grace period is for their open connections.
+        let keeps_connections = !self.resets && !other.resets;
+        (is_no_worse && keeps_connections && self.terminating && !other.terminating).then_some(Demotion::Terminating)
     }
 
     /// The priority of a node for an address that two Services share.
@@ -190,6 +200,7 @@ impl Priority {
             hints: self.hints.union(other.hints),
             unchecked: self.unchecked | other.unchecked,
             terminating: self.terminating || other.terminating,
+            resets: self.resets || other.resets,
             preference: self.preference.max(other.preference),
             ..self
         }
@@ -224,11 +235,11 @@ impl Scopes {
         self.0.retain(|(_, scope)| !scope.is_port());
     }
 
-    /// The scopes that count for a Service. A node without routes to other pods still serves its own, which the others may not reach either.
+    /// The scopes that count for a Service. A node that reaches no other pods still serves its own, which the others may not reach either.
     /// So no hint counts if such a node has most of the endpoints.
     pub(super) fn of_service(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> Self {
         let mut scopes = self.containing(&service.ingress);
-        let is_of_routes = |check: &Check| check.0 == ImpairmentCause::NO_POD_ROUTES;
+        let is_of_routes = |check: &Check| check.0 == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(&check.0);
         if service.traffic_policy == TrafficPolicy::Local || !scopes.0.iter().any(is_of_routes) {
             return scopes;
         }

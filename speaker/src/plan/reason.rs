@@ -122,6 +122,10 @@ pub enum Reason {
     Drained,
     /// BGP: this node is impaired, and leaves the address to other nodes as a draining node does.
     Impaired(ImpairmentCause, DrainPhase),
+    /// BGP: the endpoints on this node are terminating, with the same effect.
+    Terminating(DrainPhase),
+    /// BGP: other nodes serve until kube-proxy knows this node's first endpoint.
+    WaitingForProxy,
     /// BGP: this node advertises a route that covers the address, without a BGPAdvertisement.
     Covered(Box<CoveringRoute>),
     /// BGP: the address is in a service range, but no peer receives a route to it from this node.
@@ -154,6 +158,7 @@ impl Reason {
                 | Self::StandingIn
                 | Self::Draining
                 | Self::Impaired(_, DrainPhase::GracefulShutdown)
+                | Self::Terminating(DrainPhase::GracefulShutdown)
                 | Self::Covered(_)
         )
     }
@@ -206,8 +211,13 @@ impl Reason {
             Self::NoEligibleNode => "noEligibleNode",
             Self::Eligible => "eligible",
             Self::StandingIn => "standingIn",
-            Self::Draining | Self::Impaired(_, DrainPhase::GracefulShutdown) => "draining",
-            Self::Drained | Self::Impaired(_, DrainPhase::Withdrawn) => "drained",
+            Self::Draining
+            | Self::Impaired(_, DrainPhase::GracefulShutdown)
+            | Self::Terminating(DrainPhase::GracefulShutdown) => "draining",
+            Self::Drained | Self::Impaired(_, DrainPhase::Withdrawn) | Self::Terminating(DrainPhase::Withdrawn) => {
+                "drained"
+            }
+            Self::WaitingForProxy => "waitingForProxy",
             Self::NotOnThisNode => "notOwner",
         };
         (code, String::new())
@@ -284,6 +294,13 @@ impl fmt::Display for Reason {
             Self::Impaired(cause, DrainPhase::Withdrawn) => {
                 write!(f, "this node has withdrawn the address, which other nodes announce, because {cause}")
             }
+            Self::Terminating(DrainPhase::GracefulShutdown) => f.write_str(
+                "the endpoints on this node are terminating: announced with GRACEFUL_SHUTDOWN until routers use other nodes",
+            ),
+            Self::Terminating(DrainPhase::Withdrawn) => {
+                f.write_str("the endpoints on this node are terminating, and other nodes announce the address")
+            }
+            Self::WaitingForProxy => f.write_str("kube-proxy does not know the new endpoint on this node yet"),
             Self::Covered(route) => write!(f, "this node advertises {route}, which covers the address"),
             Self::LeftToBird => f.write_str("this node is left to Calico's BIRD, which advertises the address's range"),
             Self::NotCovered => f.write_str(

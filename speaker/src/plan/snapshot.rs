@@ -136,6 +136,9 @@ pub struct LinkState {
     /// Some routes to the pods of other nodes, with which the other members compare theirs.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pod_routes: BTreeSet<IpNet>,
+    /// The Services of [`TimerState::first_endpoints`] that this node's kube-proxy serves already.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub newly_translated: BTreeSet<ObjectKey>,
     /// Whether the link to the other nodes is dead, and the node leaves its traffic to them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_isolated: bool,
@@ -253,6 +256,8 @@ pub struct TimerState {
     pub in_use: BTreeSet<IpAddr>,
     /// The addresses whose last claim is this node's, and that it does not announce.
     pub idle: BTreeSet<IpAddr>,
+    /// The nodes that have just got their first endpoint of a Service with the policy `Local`.
+    pub first_endpoints: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
 
 impl Snapshot {
@@ -323,6 +328,17 @@ impl Snapshot {
         let (Scope::Tcp(address, _) | Scope::Udp(address, _)) = found.scope else { return found.is_confirmed };
         let do_others_pass = self.has_passed(name, (found.cause, Scope::family_of(address)));
         found.is_confirmed && (!do_others_pass || self.passes_somewhere(found.check()))
+    }
+
+    /// Whether a node's kube-proxy may not know yet of the node's first endpoint of a Service.
+    pub(super) fn awaits_proxy(&self, name: &str, service: &ObjectKey) -> bool {
+        let is_new = self.timers.first_endpoints.get(service).is_some_and(|nodes| nodes.contains(name));
+        is_new && !(name == self.me.as_str() && self.links.newly_translated.contains(service))
+    }
+
+    /// Whether a member keeps the connections of an address that moves.
+    pub(super) fn keeps_connections(&self, name: &str) -> bool {
+        self.view.facts.get(name).and_then(|facts| facts.ring.as_ref()).is_some_and(|ring| ring.reaches_all)
     }
 
     /// Whether the Node object marks this node as drained.

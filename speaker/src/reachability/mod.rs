@@ -14,6 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
+use ferrolb_source::Family;
 
 use self::check::Checks;
 pub use self::check::{Probe, ProbeResult};
@@ -45,7 +46,7 @@ pub enum MachineState {
     Unverifiable,
 }
 
-/// The reason to doubt that the pods of another node run. It needs less evidence than [`MachineState::Dead`].
+/// The reason to doubt that the pods of another node serve. It needs less evidence than [`MachineState::Dead`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
     /// Gossip has lost the node, and its first check has not ended.
@@ -56,6 +57,10 @@ pub enum Outage {
     Abandoned,
     /// The node answers again, and its speaker is not back, has only just come back, or waits for Felix. After a reboot its pods may not run yet.
     Booting,
+    /// The node is a member, and its link loses frames.
+    Lossy,
+    /// The node is a member, and passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
+    Sick(Option<Family>),
 }
 
 /// The silence of a dead node.

@@ -86,6 +86,8 @@ pub struct Rings {
     /// Whether the kernel has the rules of an earlier process, which stay until this one knows as much.
     has_inherited: bool,
     history: History,
+    /// See [`RingFacts::reaches_all`].
+    reaches_all: bool,
     /// Time of the last input or deadline.
     now: Instant,
     /// Whether rules and status have to be computed again.
@@ -106,6 +108,7 @@ impl Rings {
             spec: spec.clone(),
             has_inherited,
             history: History::default(),
+            reaches_all: false,
             now,
             is_dirty: true,
             kernel: None,
@@ -224,13 +227,20 @@ impl Rings {
         }
 
         let local = &self.spec.local;
+        let unusable = self.peers.unusable(local);
+        // The first probes of a node that joins must not make all others publish twice.
+        let is_joining = |name| self.peers.by_name.get(name).is_some_and(|peer| !peer.has_complete_facts());
+        self.reaches_all = unusable.len() < self.spec.view.members.len().saturating_sub(1)
+            && unusable.keys().all(|name| self.reaches_all && is_joining(name));
+
         let facts = RingFacts {
+            reaches_all: self.reaches_all,
             addresses: local.addresses.clone(),
             mac: local.mac,
             tunnel_port: local.tunnel_port,
             ranges: RingFacts::ranges_of(&self.holdings.published(&self.spec)),
         };
-        let status = Status { facts, members, unusable: self.peers.unusable(local), held: self.holdings.held() };
+        let status = Status { facts, members, unusable, held: self.holdings.held() };
         self.outputs.push_back(Output::Status(Arc::new(status)));
     }
 

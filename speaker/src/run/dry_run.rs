@@ -10,12 +10,13 @@ use ferrolb_fib::driver::{look_up_route, route_to_veth};
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::{Handle, View};
-use ferrolb_netfilter::driver::DryRunSocket;
+use ferrolb_netfilter::driver::{DryRunSocket, send_echo};
 use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
 use ferrolb_source::{Cluster, Source};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use super::clock::now;
 use super::data_plane::has_network_policies;
@@ -167,9 +168,17 @@ impl Worker {
             let report = Arc::new(self.handles.read(|node| self.rounds.report(now(), node, veth.data_plane, obstacle)));
             published.send_if_modified(|before| before.replace(Arc::clone(&report)) != Some(report));
 
+            let mut echoes = JoinSet::new();
+            for echo in self.handles.read(|node| self.rounds.echoes(now(), node)) {
+                let result = send_echo(echo, INTERVAL);
+                echoes.spawn(async move { (echo, result.await) });
+            }
             if tokio::time::timeout(INTERVAL, knowledge.wait_for(|_| false)).await.is_ok() {
                 return;
             }
+
+            let echoes = echoes.join_all().await.into_iter().collect();
+            self.handles.read(|node| self.rounds.handle_echoes(now(), node.view, &echoes));
         }
     }
 

@@ -19,7 +19,7 @@ use crate::admin::{
 use crate::faults;
 use crate::node::{Node, NodeInterface};
 use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
-use crate::reachability::MachineState;
+use crate::reachability::{MachineState, Outage};
 
 // === impl Speaker ===
 
@@ -144,7 +144,9 @@ impl Speaker {
                 (true, Some(_)) => "may still reach",
                 (false, _) => "cannot avoid",
             };
-            warnings.insert(format!("new connections {verb} the endpoints on {node}, which has failed"));
+            let is_sick = matches!(state.avoidance.endpoints.get(address), Some((_, Outage::Lossy | Outage::Sick(_))));
+            let clause = if is_sick { "is impaired" } else { "has failed" };
+            warnings.insert(format!("new connections {verb} the endpoints on {node}, which {clause}"));
         }
         explanation.warnings.extend(warnings);
     }

@@ -366,7 +366,10 @@ impl Speaker {
     }
 
     fn observe_rings(&mut self) {
-        let facts = self.rings.state.borrow_and_update().as_ref().ok().map(|status| status.facts.clone());
+        let mut facts = self.rings.state.borrow_and_update().as_ref().ok().map(|status| status.facts.clone());
+        if let Some(facts) = &mut facts {
+            facts.reaches_all &= self.rings.certain_state().is_ok();
+        }
         self.node.observe(now(), Observation::Rings(facts));
     }
 

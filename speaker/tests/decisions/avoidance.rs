@@ -5,12 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Identity, LostMember};
+use ferrolb_gossip::{Identity, LostMember, Scope};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{ObjectKey, Service};
 use ferrolb_speaker::Node;
+use ferrolb_speaker::dry_run::Report;
 use ferrolb_speaker::network::LocalNode;
-use ferrolb_speaker::node::Input;
+use ferrolb_speaker::node::{Input, Observation};
 use ferrolb_speaker::plan::{Avoidance, AvoidanceScope};
 use ferrolb_speaker::reachability::Outage::{self, Abandoned, Booting, Silent, Suspected};
 use ferrolb_speaker::reachability::ProbeResult;
@@ -216,6 +217,53 @@ fn each_service_is_judged_by_its_own_slices() {
             assert_eq!((is_avoided, avoidance.ends(&answered(to, number))), (is_dead, is_dead), "{pods:?}: {to}");
         }
     }
+}
+
+#[test]
+fn all_covers_a_service_of_which_the_speaker_has_only_the_slices() {
+    let mut world = with_pods(&[(1, "node-a", true), (3, "node-c", true)]);
+    world.cluster.services.remove(&web());
+    world.node("node-c", |node| node.internal_ips = vec![pod(9)]);
+    let servers = endpoints(&format!("[{{addresses: [{}]}}, {{addresses: [{}]}}]", pod(8), pod(9)));
+    world.cluster.endpoints.insert(ObjectKey::new("default", "kubernetes"), Arc::new(servers));
+
+    for (scope, outage, expected) in [
+        (AvoidanceScope::External, Abandoned, &[][..]),
+        (AvoidanceScope::All, Abandoned, &[3, 9]),
+        (AvoidanceScope::All, Outage::Lossy, &[3, 9]),
+        (AvoidanceScope::All, Outage::Sick(None), &[3]),
+        (AvoidanceScope::All, Outage::Sick(Some(ferrolb_source::Family::V6)), &[]),
+    ] {
+        world.options.avoid_endpoints = scope;
+        let avoidance =
+            Avoidance::new(&world.options, &world.cluster, &[(name("node-c"), outage)].into(), &Avoidance::default());
+        assert_eq!(avoidance.avoided, expected.iter().copied().map(pod).collect());
+        assert_eq!(
+            avoidance.ends(&answered([10, 96, 0, 1].into(), 3)),
+            scope == AvoidanceScope::All && outage == Abandoned
+        );
+    }
+}
+
+#[test]
+fn a_sick_endpoint_is_better_than_a_dead_one() {
+    let world = with_pods(&[(2, "node-b", true), (3, "node-c", true)]);
+    let outages = [(name("node-b"), Outage::Lossy), (name("node-c"), Silent)].into();
+    assert_eq!(
+        Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default()).avoided,
+        [pod(3)].into()
+    );
+}
+
+#[test]
+fn no_sick_node_is_avoided_if_more_than_a_third_would_be() {
+    let mut scene = Scene::new();
+    let report = Report { sick_nodes: [(name("node-c"), [Scope::All].into())].into(), ..Report::default() };
+    scene.node.observe(scene.now, Observation::DryRuns(Arc::new(report)));
+    assert_eq!(scene.run(1), Some(Outage::Lossy));
+
+    scene.lose("node-b");
+    assert_eq!((scene.run(1), scene.node.outages(None)["node-b"]), (None, Silent));
 }
 
 fn answered(address: IpAddr, number: u8) -> Connection {

@@ -117,7 +117,7 @@ fn a_standby_acts_in_the_moment_in_which_most_report_the_node_of_the_leader() {
     world.all_report(&[]);
     assert_eq!(world.standby_decisions("n3"), []);
     let none: [&str; 0] = [];
-    world.pass(COOLDOWN, &none);
+    world.pass(Duration::from_secs(300), &none);
     world.all_report(&["n3"]);
     assert_eq!(world.standby_decisions("n3"), fails("n3"));
 }
@@ -191,20 +191,13 @@ fn a_node_whose_kubelet_renews_its_lease_is_not_failed() {
 }
 
 #[test]
-fn a_node_that_flaps_is_failed_once_in_five_minutes() {
+fn a_short_cut_does_not_hide_a_crash_that_follows() {
     let mut world = World::new(3);
     let none: [&str; 0] = [];
     world.all_report(&["n3"]);
     assert_eq!(world.decisions(), fails("n3"));
-    for _ in 0..2 {
-        world.all_report(&[]);
-        world.pass(Duration::from_secs(60), &none);
-        assert_eq!(world.decisions(), []);
-        world.all_report(&["n3"]);
-        assert_eq!(world.decisions(), refused("n3", Guard::Flapping));
-    }
     world.all_report(&[]);
-    world.pass(COOLDOWN, &none);
+    world.pass(Duration::from_secs(10), &none);
     world.decisions();
     world.all_report(&["n3"]);
     assert_eq!(world.decisions(), fails("n3"));

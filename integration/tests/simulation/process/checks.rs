@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Facts, Input};
+use ferrolb_gossip::{Facts, Input, RingFacts};
 use ferrolb_l2::InterfaceCounters;
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
 use ferrolb_source::Family;
@@ -34,6 +34,7 @@ impl Process {
             ];
             if let Some(thread) = &mut self.dry_runs {
                 thread.lacks_api_server = lacks_api_server;
+                self.checks.push(Observation::Rings(Some(RingFacts { reaches_all: true, ..RingFacts::default() })));
             }
         }
     }

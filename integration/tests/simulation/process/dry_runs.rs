@@ -1,18 +1,21 @@
 //! The thread of the dry runs, on the model of a data plane.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use ferrolb_gossip::View;
+use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
 use ferrolb_speaker::dry_run::targets::Targets;
-use ferrolb_speaker::dry_run::{INTERVAL, Report, Rounds, Surroundings};
+use ferrolb_speaker::dry_run::{Echoes, INTERVAL, Report, Rounds, Surroundings};
 use ferrolb_speaker::network::Obstacle;
 use ferrolb_speaker::plan::Options;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
+use crate::Node;
 use crate::machine::Machine;
 
 pub(crate) struct DryRunThread {
@@ -25,6 +28,9 @@ pub(crate) struct DryRunThread {
     pub(super) lacks_api_server: bool,
     cluster: Arc<Cluster>,
     has_found_proxy: bool,
+    /// The echo requests that are under way, and the results of the others.
+    requests: Vec<Echo>,
+    echoes: Echoes,
 }
 
 impl DryRunThread {
@@ -37,6 +43,17 @@ impl DryRunThread {
             lacks_api_server: false,
             cluster: Arc::default(),
             has_found_proxy: false,
+            requests: Vec::new(),
+            echoes: Echoes::new(),
+        }
+    }
+
+    /// Carries the echo requests of the node `me`.
+    pub(crate) fn exchange_echoes(&mut self, me: Node, machines: &BTreeMap<Node, Machine>) {
+        for echo in self.requests.drain(..) {
+            let host = Node::of_pod(echo.destination).or(Node::at(echo.destination)).unwrap();
+            let result = machines.get(&host).map(|to| machines[&me].data_plane.echo(&to.data_plane, echo));
+            self.echoes.insert(echo, result.unwrap_or(EchoResult::Timeout));
         }
     }
 
@@ -52,6 +69,7 @@ impl DryRunThread {
             return None;
         }
         self.due = now + INTERVAL;
+        self.rounds.handle_echoes(now, view, &std::mem::take(&mut self.echoes));
 
         let plane = &machine.data_plane;
         let node =
@@ -74,6 +92,7 @@ impl DryRunThread {
 
         let data_plane = if self.has_found_proxy { Ok(()) } else { Err(Obstacle::UnknownDataPlane) };
         let report = Some(Arc::new(self.rounds.report(now, node, data_plane, None)));
+        self.requests = self.rounds.echoes(now, node);
         if report == self.report {
             return None;
         }

@@ -3,6 +3,7 @@
 //!
 //! * no more connections are lost, and none that works is reset;
 //! * no client that a filter refuses gets through;
+//! * no pod that answers is avoided, unless its node is impaired and a policy drops pings;
 //! * a node loses an address only for a condition of its own;
 //! * a condition that all nodes have moves no Service that works, unless its clients gain;
 //! * hints leave at least half of the paths.
@@ -16,6 +17,8 @@ mod twin;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
+use ferrolb_source::TrafficPolicy;
+
 use self::scenario::{Condition, Scenario, Step, TENANT};
 use self::twin::Twin;
 use crate::data_plane::CLIENT;
@@ -25,7 +28,10 @@ use crate::{Node, from_environment, on_all_cores};
 
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 101));
 /// The conditions that give a hint whenever they begin.
-const HINTS: [Condition; 5] = [
+const HINTS: [Condition; 8] = [
+    Condition::Lossy,
+    Condition::ClosedOverlay,
+    Condition::SmallMtu,
     Condition::NoDefaultRoute,
     Condition::SilentGateway,
     Condition::PodsBehindRouter,
@@ -82,7 +88,11 @@ impl Twins {
     }
 
     fn judge_routes(&self, service: &LoadBalancer, routes: &Paths) -> Result<(), String> {
-        let left_for_hints = routes.off.difference(&routes.on).filter(|node| !self.has_proof(**node)).count();
+        let left_for_hints = routes
+            .off
+            .difference(&routes.on)
+            .filter(|node| !self.has_proof(**node) && !self.terminates(service, **node))
+            .count();
         if left_for_hints * 2 > routes.off.len() {
             return Err("hints leave less than half of the paths".into());
         }
@@ -98,9 +108,16 @@ impl Twins {
         if let Some(endpoint) = paths.on.iter().find_map(|node| self.on.needless_reset(service, *node)) {
             return Err(format!("working connections to {endpoint} are reset"));
         }
+        for endpoint in paths.on.iter().flat_map(|node| self.on.needlessly_avoided(service, *node)) {
+            if !Node::of_pod(endpoint)
+                .is_some_and(|it| self.has_hint(it) && self.scenario.has(it, Condition::PodsDropPings))
+            {
+                return Err(format!("{endpoint} answers, and is avoided"));
+            }
+        }
 
         // A move for a reason reaches the nodes with other filters, as any failover does.
-        let has_reason = |node: &Node| self.has_proof(*node) || self.has_hint(*node);
+        let has_reason = |node: &Node| self.has_proof(*node) || self.has_hint(*node) || self.terminates(service, *node);
         let is_refused = without > 0.0 && self.off.served(service, STRANGER, &paths.off) < ROUNDING;
         if is_refused && !paths.off.iter().any(has_reason) && self.on.served(service, STRANGER, &paths.on) > 0.0 {
             return Err("a refused client gets through".into());
@@ -135,17 +152,21 @@ impl Twins {
 
         // An address stays with a pod that may be out of the other nodes' reach.
         let mut sharing = self.scenario.kubernetes.services.values().filter(|it| it.addresses == service.addresses);
-        if condition == Condition::NoPodRoutes && sharing.any(|it| it.endpoints == [node].into()) {
+        let is_of_overlay = matches!(condition, Condition::ClosedOverlay | Condition::SmallMtu);
+        if (condition == Condition::NoPodRoutes || is_of_overlay) && sharing.any(|it| it.endpoints == [node].into()) {
             return Ok(());
         }
 
-        if matches!(condition, Condition::Crashed | Condition::StuckProxy) {
+        if matches!(
+            condition,
+            Condition::Crashed | Condition::StuckProxy | Condition::ForwardingOff | Condition::ClosedFirewall
+        ) || is_of_overlay && self.scenario.kubernetes.nodes().len() > 2
+        {
             if served + ROUNDING < 1.0 {
                 return Err(format!("only {served:.2} of the connections are served"));
             }
         } else if paths.on.contains(&node)
-            && (self.has_proof(node)
-                || matches!(condition, Condition::ClosedFirewall | Condition::NoPodRoutes | Condition::NoApiServer))
+            && (self.has_proof(node) || matches!(condition, Condition::NoPodRoutes | Condition::NoApiServer))
         {
             return Err(format!("{node} keeps the address"));
         }
@@ -156,6 +177,10 @@ impl Twins {
     fn has_hint_at_boot(&self) -> bool {
         let mut at_boot = self.scenario.steps.iter().take_while(|step| !matches!(step, Step::Start(_)));
         at_boot.any(|step| matches!(step, Step::Begin(condition, _) if HINTS.contains(condition)))
+    }
+
+    fn terminates(&self, service: &LoadBalancer, node: Node) -> bool {
+        service.policy == TrafficPolicy::Local && self.scenario.has(node, Condition::Terminating)
     }
 
     fn has_proof(&self, node: Node) -> bool {

@@ -47,8 +47,25 @@ pub(super) enum Condition {
     NoApiServer,
     /// Its endpoints stay ready.
     Crashed,
+
+    ClosedOverlay,
+    SmallMtu,
+    Lossy,
+    NoIcmpErrors,
+    PodsDropPings,
+    /// Its pods of the Service with the policy `Local` are terminating.
+    Terminating,
 }
 
+/// Every fifth seed has one of these conditions.
+const OF_PODS: [Condition; 6] = [
+    Condition::Lossy,
+    Condition::ClosedOverlay,
+    Condition::SmallMtu,
+    Condition::NoIcmpErrors,
+    Condition::PodsDropPings,
+    Condition::Terminating,
+];
 const ODDITIES: [Condition; 8] = [
     Condition::HostPolicy,
     Condition::FirewallBySource,
@@ -96,9 +113,12 @@ impl Scenario {
         let mut scenario = Self { kubernetes, steps: nodes.iter().copied().map(Step::Start).collect() };
         scenario.steps.push(Step::Wait(Duration::from_secs(6)));
 
-        for _ in 0..rng.random_range(1..=2) {
+        let conditions = rng.random_range(1..=2);
+        let of_pods = seed.is_multiple_of(5).then(|| rng.random_range(0..conditions));
+        for number in 0..conditions {
             let is_oddity = rng.random();
-            let condition = *if is_oddity { ODDITIES } else { DEFECTS }.choose(rng).unwrap();
+            let others = if is_oddity { &ODDITIES } else { &DEFECTS };
+            let condition = *if of_pods == Some(number) { &OF_PODS[..] } else { others }.choose(rng).unwrap();
             let is_from_boot = is_oddity && rng.random_ratio(1, 3);
             let count = *[1, nodes.len() / 2 + 1, nodes.len()].choose(rng).unwrap();
 
@@ -137,18 +157,22 @@ impl Scenario {
     }
 
     pub(super) fn has_defect(&self, node: Node) -> bool {
-        DEFECTS.iter().any(|defect| self.has(node, *defect))
+        DEFECTS
+            .iter()
+            .chain(&[Condition::ClosedOverlay, Condition::SmallMtu, Condition::Lossy])
+            .any(|defect| self.has(node, *defect))
     }
 
     pub(super) fn are_nodes_alike(&self) -> bool {
-        let is_like_the_first =
-            |node| ODDITIES.iter().chain(&DEFECTS).all(|it| self.has(node, *it) == self.has(Node(0), *it));
+        let is_like_the_first = |node| {
+            ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).all(|it| self.has(node, *it) == self.has(Node(0), *it))
+        };
         self.kubernetes.nodes().iter().copied().all(is_like_the_first)
     }
 
     pub(super) fn has_two_conditions(&self) -> bool {
         let is_drawn = |condition: &&Condition| self.kubernetes.nodes().iter().any(|node| self.has(*node, **condition));
-        ODDITIES.iter().chain(&DEFECTS).filter(is_drawn).count() > 1
+        ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).filter(is_drawn).count() > 1
     }
 
     /// Whether a condition has begun after the first start of the node's speaker.
@@ -199,6 +223,19 @@ impl Condition {
                 simulation.set_defect(node, Some(Defect::ApiServerUnreachable));
             }
             Self::Crashed => simulation.crash(node),
+            Self::ClosedOverlay => plane.loses_small = true,
+            Self::SmallMtu => plane.loses_large = true,
+            Self::Lossy => drop(simulation.network.loss_at.insert(node, 0.3)),
+            Self::NoIcmpErrors => plane.drops_errors = true,
+            Self::PodsDropPings => plane.pods_drop_pings = true,
+            Self::Terminating => {
+                for service in
+                    simulation.kubernetes.services.values_mut().filter(|it| it.policy == TrafficPolicy::Local)
+                {
+                    service.terminating.insert(node);
+                }
+                simulation.publish();
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::service::LoadBalancer;
 use crate::{Change, Node, Simulation};
 
 /// Time in which a defect is found and confirmed, a hold-down or a drain ends, and connections to dead pods are reset.
-const SETTLES_IN: Duration = Duration::from_secs(22);
+const SETTLES_IN: Duration = Duration::from_secs(28);
 
 pub(super) struct Twin {
     pub(super) simulation: Simulation,
@@ -97,6 +97,15 @@ impl Twin {
         None
     }
 
+    /// The endpoints that answer through a node, which avoids them all the same.
+    pub(super) fn needlessly_avoided(&self, service: &LoadBalancer, node: Node) -> Vec<IpAddr> {
+        let packet = packet(service);
+        let standing = self.choices(node, packet);
+        let mut all = self.simulation.machines[&node].data_plane.choices(self.simulation.now(), packet);
+        all.retain(|endpoint| !standing.contains(endpoint) && self.answers(service, node, packet, *endpoint));
+        all
+    }
+
     /// kube-proxy's choices that the speaker lets stand.
     fn choices(&self, node: Node, packet: Packet) -> Vec<IpAddr> {
         let all = self.simulation.machines[&node].data_plane.choices(self.simulation.now(), packet);
@@ -117,9 +126,15 @@ impl Twin {
         }
 
         let host = Node::of_pod(endpoint).or(Node::at(endpoint)).unwrap();
+        if [node, host].iter().any(|end| self.simulation.network.loss_at.contains_key(end)) {
+            return false;
+        }
         match machines.get(&host) {
             // The first node has masqueraded the packet, and filters admit nodes as they admit the client.
-            Some(machine) => machine.data_plane.delivers(Packet { source: CLIENT, ..packet }, endpoint),
+            Some(machine) => {
+                machine.data_plane.delivers(Packet { source: CLIENT, ..packet }, endpoint)
+                    && !machines[&node].data_plane.loses(&machine.data_plane, endpoint, true)
+            }
             None => !kubernetes.nodes().contains(&host),
         }
     }

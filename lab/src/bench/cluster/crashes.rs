@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::STEADY;
 use super::installation::{Installation, Product, install_ferrolb};
 use crate::bench::Outages;
-use crate::cluster::NAMESPACE;
 use crate::error::Error;
 use crate::lab::Probe;
 use crate::probe::{ProbeOptions, ProbeReport};
@@ -19,7 +18,6 @@ const WITH_FAIL_ENDPOINTS: Duration = Duration::from_millis(1500);
 const QUIET: Duration = Duration::from_secs(3);
 /// The longest run of the probe.
 const LONGEST: Duration = Duration::from_secs(100);
-const CONTROLLERS: &str = "deployment/ferrolb-controller";
 
 /// Crashes the owner `count` times. `moves` gets the times in which no connection succeeded. Returns whether the bound was kept.
 pub(super) fn by_default(
@@ -82,9 +80,6 @@ pub(super) fn with_fail_endpoints(
         report.step(&format!("{name}: {count} crashes"))?;
         let mut periods = Vec::new();
         for _ in 0..count {
-            // A controller fails a node only once in five minutes.
-            cluster.kubectl(&["rollout", "restart", CONTROLLERS, "--namespace", NAMESPACE])?;
-            cluster.kubectl(&["rollout", "status", CONTROLLERS, "--namespace", NAMESPACE, "--timeout=2m"])?;
             cluster.wait_for_members()?;
             let owner = installation.owner()?;
             cluster.move_leader_off(if has_leader { "control" } else { &owner })?;

@@ -177,7 +177,7 @@ impl<'a> Installation<'a> {
             .map(drop)
     }
 
-    fn wait_for_rollout(&self) -> Result<(), Error> {
+    pub(super) fn wait_for_rollout(&self) -> Result<(), Error> {
         self.rollout(&["status", "--timeout=3m"])
     }
 

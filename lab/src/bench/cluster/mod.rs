@@ -107,28 +107,40 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
     let releases = options.released.as_deref().map(releases::find).transpose()?.unwrap_or_default();
     let products: &[Product] =
         if options.metallb { &[Product::Ferrolb, Product::MetalLb] } else { &[Product::Ferrolb] };
-    let cluster = Cluster::up(&Options {
+    let setup = Options {
         nodes: options.nodes,
         proxy: options.proxy,
         image: options.image.clone(),
         metallb: options.metallb,
         routers: if options.parts.contains(&ClusterPart::Failures) { vec![Router::Frr] } else { Vec::new() },
         ..Options::default()
-    })?;
+    };
+    let cluster = Cluster::up(&setup)?;
     // MetalLB and some releases distribute no routes to pods, so no load balancer does here.
     cluster.network_plugin(true)?;
 
+    let mut costs = Costs::default();
     let mut kept = true;
     if options.parts.contains(&ClusterPart::Addresses) {
         kept &= addresses::measure(&mut report, &cluster, &releases, options.samples)?;
     }
     if options.parts.iter().any(|part| !matches!(part, ClusterPart::Addresses | ClusterPart::Memory)) {
-        kept &= with_traffic(&mut report, &cluster, products, options)?;
+        kept &= with_traffic(&mut report, &cluster, products, options, &mut costs)?;
     }
     if options.parts.contains(&ClusterPart::Memory) {
         memory::measure(&mut report, &cluster, products, options.services)?;
     }
     cluster.down()?;
+
+    if options.parts.contains(&ClusterPart::Failures) && options.failure_options.needs_flannel() {
+        let cluster = Cluster::up(&Options { flannel: true, ..setup })?;
+        for product in products {
+            costs.measure(&mut report, &Installation::new(&cluster, *product)?, &options.failure_options, true)?;
+            product.uninstall(&cluster)?;
+        }
+        cluster.down()?;
+    }
+    costs.print()?;
     Ok(kept)
 }
 
@@ -138,8 +150,8 @@ fn with_traffic(
     cluster: &Cluster,
     products: &[Product],
     options: &ClusterBench,
+    costs: &mut Costs,
 ) -> Result<bool, Error> {
-    let mut costs = Costs::default();
     let mut outages = Outages::new();
     let mut failures = Outages::new();
     let mut moves = Outages::new();
@@ -151,7 +163,7 @@ fn with_traffic(
         let is_ferrolb = *product == Product::Ferrolb;
 
         if options.parts.contains(&ClusterPart::Failures) {
-            costs.measure(report, &installation, &options.failure_options)?;
+            costs.measure(report, &installation, &options.failure_options, false)?;
         }
         if options.parts.contains(&ClusterPart::Connections) {
             connections::measure(report, &installation, &mut broken)?;
@@ -176,7 +188,6 @@ fn with_traffic(
         product.uninstall(cluster)?;
     }
 
-    costs.print()?;
     outages.print("crashes")?;
     moves.print("moves")?;
     failures.print("dead-pods")?;

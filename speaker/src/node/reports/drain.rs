@@ -1,16 +1,25 @@
 //! Node events for the progress of a draining node that withdraws its Services from BGP.
 
+use std::collections::BTreeSet;
+
 use ferrolb_api::EventReason;
 use ferrolb_config::ObjectRef;
 use ferrolb_source::{Event, EventType};
 
 use super::{COMPONENT, Reports};
-use crate::plan::{BgpPlan, DrainPhase};
+use crate::plan::{DrainPhase, NodePlan, Reason};
 
 // === impl Reports ===
 
 impl Reports {
-    pub(super) fn drain(&mut self, plan: &BgpPlan) {
+    pub(super) fn drain(&mut self, NodePlan { bgp: plan, verdicts, .. }: &NodePlan) {
+        // A rolling update is no event of the node.
+        let terminating: BTreeSet<_> =
+            verdicts.iter().filter(|it| matches!(it.reason, Reason::Terminating(_))).map(|it| &it.service).collect();
+        if self.draining.is_none() && terminating.len() == plan.draining.len() {
+            return;
+        }
+
         // The phase of the node is that of its slowest Service.
         let phase = plan.draining.values().min().copied();
         if phase == self.draining {

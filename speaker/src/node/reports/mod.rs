@@ -343,7 +343,7 @@ impl Reports {
         let new = |(key, status)| (key, Entry { desired: Some(Arc::new(status)), ..Entry::default() });
         self.services.append(&mut statuses.into_iter().map(new).collect());
         self.route_conflicts(&plan.bgp.conflicts);
-        self.drain(&plan.bgp);
+        self.drain(plan);
     }
 
     /// Reports every difference between the desired and the written state.

@@ -93,6 +93,7 @@ mod tests {
             warnings: Vec::new(),
             unannounced: std::collections::BTreeMap::new(),
             owner: None,
+            only_node: None,
             epoch: 0,
             summary: "as planned".to_owned(),
             nodes: Vec::new(),

@@ -29,7 +29,12 @@ pub(super) fn cell(failure: Failure, node: &str, lines: &[&str]) -> &'static str
     let names_node = lines.iter().any(|line| line.contains(node) && NODE_LOST.iter().any(|word| line.contains(word)));
     let names_cause = match failure {
         Failure::Upgrade | Failure::Reboot => return "-",
-        Failure::Crash | Failure::PulledCable | Failure::CrashWithoutApiServer | Failure::CrashWithBfd => names_node,
+        Failure::Crash
+        | Failure::PulledCable
+        | Failure::CrashWithoutApiServer
+        | Failure::CrashWithBfd
+        | Failure::CrashBehindIngress
+        | Failure::Silence => names_node,
         Failure::Defect(defect) => {
             has(defect.fault_code()) || OF_METALLB.iter().any(|(named, words)| *named == defect && has(words))
         }

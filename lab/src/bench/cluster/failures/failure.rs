@@ -11,6 +11,8 @@ use crate::protocol::Carrier;
 
 /// Time for which a node is off during a reboot.
 const POWERED_OFF: Duration = Duration::from_secs(20);
+/// Duration of [`Failure::Silence`].
+const SILENT_FOR: Duration = Duration::from_secs(3);
 
 /// A fault of a node, or planned maintenance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +20,8 @@ pub(super) enum Failure {
     Crash,
     PulledCable,
     CrashWithoutApiServer,
+    CrashBehindIngress,
+    Silence,
     Upgrade,
     Reboot,
     Defect(Defect),
@@ -25,10 +29,11 @@ pub(super) enum Failure {
 }
 
 /// The failures with their labels. With one network, [`Defect::PodLink`] is a pulled cable, and [`Defect::ForeignHost`] is a crash.
-pub(super) const ROWS: [(Failure, &str); 17] = [
+pub(super) const ROWS: [(Failure, &str); 20] = [
     (Failure::Crash, "Crash"),
     (Failure::PulledCable, "Pulled cable"),
     (Failure::CrashWithoutApiServer, "Crash without the API server"),
+    (Failure::Silence, "The owner is silent for 3 s"),
     (Failure::Upgrade, "Upgrade"),
     (Failure::Reboot, "Drain and reboot"),
     (Failure::Defect(Defect::Deaf), "Link receives nothing"),
@@ -42,21 +47,33 @@ pub(super) const ROWS: [(Failure, &str); 17] = [
     (Failure::Defect(Defect::ForwardDrop), "Firewall drops forwarding"),
     (Failure::Defect(Defect::PodRoutes), "Routes to pods are gone"),
     (Failure::Defect(Defect::Forwarding), "IP forwarding is off"),
-    // The last row, because BFD stays enabled.
+    (Failure::Defect(Defect::Overlay), "The overlay's port is closed"),
+    // The last row of each cluster, because its settings stay.
+    (Failure::CrashBehindIngress, "Crash, behind an ingress"),
     (Failure::CrashWithBfd, "Crash with BFD (not default)"),
 ];
 
 impl Failure {
-    /// Whether this is maintenance, which ends by itself and has no cause to name.
-    pub(super) fn is_planned(self) -> bool {
-        matches!(self, Self::Upgrade | Self::Reboot)
+    /// Whether this is maintenance or a short fault.
+    pub(super) fn ends_by_itself(self) -> bool {
+        matches!(self, Self::Upgrade | Self::Reboot | Self::Silence)
+    }
+
+    /// Whether the row runs on the cluster with Flannel.
+    pub(super) fn needs_flannel(self) -> bool {
+        matches!(self, Self::CrashBehindIngress | Self::Defect(Defect::Overlay))
     }
 
     /// Begins a fault, or carries out maintenance to its end. The caller freezes the API server.
     pub(super) fn inject(self, installation: &Installation<'_>, node: &str) -> Result<(), Error> {
         let lab = installation.cluster.lab();
         match self {
-            Self::Crash | Self::CrashWithoutApiServer | Self::CrashWithBfd => lab.kill(node),
+            Self::Crash | Self::CrashWithoutApiServer | Self::CrashWithBfd | Self::CrashBehindIngress => lab.kill(node),
+            Self::Silence => {
+                lab.cut(node)?;
+                clock::pause(SILENT_FOR);
+                lab.uncut(node)
+            }
             Self::PulledCable => lab.carrier(node, Carrier::Down),
             Self::Upgrade => installation.replace_pods(),
             Self::Reboot => reboot(installation, node),

@@ -33,14 +33,17 @@ const QUIET: Duration = Duration::from_secs(3);
 const LONGEST: Duration = Duration::from_secs(150);
 /// Size of a request that needs an MTU above 1400. It fits one segment, because a veth passes GSO packets of any size.
 const LARGE_REQUEST: u16 = 1420;
+const SMALL_REQUEST: u16 = 64;
+/// The Services in layer 2 and with BGP.
+const SERVICES: [&str; 2] = [SERVICE, "routed"];
 /// Pods serve for this long after their deletion, as with a `preStop` hook. Otherwise the pod would cause failures of its own.
 const GRACE_PERIOD: &str = r#"{"spec": {"template": {"spec": {"terminationGracePeriodSeconds": 3}}}}"#;
 
 /// The flags of the part `failures`.
 #[derive(Debug, clap::Args)]
 pub(super) struct FailureOptions {
-    /// Rows of the part failures; default: all.
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(ROWS.map(|(_, label)| label)))]
+    /// Rows of the part failures, separated by semicolons; default: all.
+    #[arg(long, value_delimiter = ';', value_parser = PossibleValuesParser::new(ROWS.map(|(_, label)| label)))]
     rows: Vec<String>,
     /// Duration of each fault in the part failures.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(5..=120))]
@@ -48,6 +51,19 @@ pub(super) struct FailureOptions {
     /// Folder that gets the speakers' logs of each row of the part failures.
     #[arg(long, value_name = "FOLDER")]
     logs: Option<PathBuf>,
+}
+
+impl FailureOptions {
+    /// The selected rows for a cluster with or without Flannel.
+    fn rows(&self, has_flannel: bool) -> impl Iterator<Item = (Failure, &'static str)> {
+        let selected =
+            ROWS.into_iter().filter(|(_, label)| self.rows.is_empty() || self.rows.iter().any(|row| row == label));
+        selected.filter(move |(failure, _)| failure.needs_flannel() == has_flannel)
+    }
+
+    pub(super) fn needs_flannel(&self) -> bool {
+        self.rows(true).next().is_some()
+    }
 }
 
 /// The cells of the table by row and product: layer 2, BGP, and whether the cause was named.
@@ -61,6 +77,7 @@ impl Costs {
         report: &mut Report,
         installation: &Installation<'_>,
         options: &FailureOptions,
+        has_flannel: bool,
     ) -> Result<(), Error> {
         let cluster = installation.cluster;
         let manifests = routed::manifests(installation);
@@ -70,9 +87,19 @@ impl Costs {
         installation.serve_from(&installation.nodes)?;
         routed::wait_for_paths(installation)?;
 
-        for (failure, label) in ROWS {
-            if !options.rows.is_empty() && !options.rows.iter().any(|row| row == label) {
-                continue;
+        for (failure, label) in options.rows(has_flannel) {
+            if failure == Failure::CrashBehindIngress {
+                cluster.add_ingress(&SERVICES, installation.product == Product::Ferrolb)?;
+                // The node that crashes must have one.
+                cluster.kubectl(&[
+                    "scale",
+                    "deployment",
+                    "traefik",
+                    &format!("--replicas={}", installation.nodes.len()),
+                ])?;
+                cluster.wait_for_ingress()?;
+                installation.wait_for_rollout()?;
+                routed::wait_for_paths(installation)?;
             }
             if failure == Failure::CrashWithBfd {
                 // MetalLB has BFD only with FRR, which the lab's images lack.
@@ -87,6 +114,9 @@ impl Costs {
             let cells = measure_row(report, installation, failure, &title, options)?;
             report.say(&cells.join(" | "))?;
             self.0.insert((label, installation.product), cells);
+            if failure == Failure::CrashBehindIngress {
+                cluster.remove_ingress(&SERVICES)?;
+            }
         }
         cluster.kubectl_with(&["delete", "--filename=-"], &manifests).map(drop)
     }
@@ -126,7 +156,7 @@ fn measure_row(
     let began = Timestamp::now();
     let observe = || -> Result<[ProbeReport; 2], Error> {
         failure.inject(installation, &node)?;
-        if failure.is_planned() {
+        if failure.ends_by_itself() {
             routed::wait_for_paths(installation)?;
             clock::pause(QUIET * 3);
         } else {
@@ -165,7 +195,11 @@ fn measure_row(
 
 /// Probes of both addresses that have run for [`QUIET`] without a failed connection.
 fn start_probes(installation: &Installation<'_>, failure: Failure) -> Option<[Probe; 2]> {
-    let request_bytes = (failure == Failure::Defect(Defect::Mtu)).then_some(LARGE_REQUEST);
+    let request_bytes = if failure == Failure::CrashBehindIngress {
+        Some(SMALL_REQUEST)
+    } else {
+        (failure == Failure::Defect(Defect::Mtu)).then_some(LARGE_REQUEST)
+    };
     let start = |address: IpAddr| {
         let options =
             ProbeOptions { duration: LONGEST, every: PACE, request_bytes, ..ProbeOptions::new((address, 80)) };

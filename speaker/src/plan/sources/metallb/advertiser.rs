@@ -1,8 +1,9 @@
 //! The Services that this node advertises by BGPAdvertisements, and reasons for the others.
 //!
 //! There is no election: every eligible node advertises, and routers spread traffic over all of them (ECMP). So membership and gossip
-//! matter in only two cases: a draining or impaired node withdraws the routes that better nodes advertise too, and with
-//! `fallbackToAllNodes` a node advertises as a fallback for nodes whose routes reach no router.
+//! matter in only three cases: a node that drains, is impaired or has only terminating pods withdraws the routes that better nodes
+//! advertise too; a node waits for its kube-proxy while others serve; and with `fallbackToAllNodes` a node advertises as a fallback for
+//! nodes whose routes reach no router.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,13 +12,14 @@ use ferrolb_config::{BgpAdvertisement, Config};
 use ferrolb_gossip::ImpairmentCause;
 use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
 
-use super::conditions::{conflict, usable};
+use super::conditions::{conflict, is_terminating, usable};
 use super::other_nodes::OtherNodes;
 use crate::control_plane::CONFLICTING_HOST;
+use crate::plan::packet_rules::are_all_ports_kept;
 use crate::plan::priority::{Priority, Scopes, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
 use crate::plan::subnets::ServiceSubnets;
-use crate::plan::{Demotion, DrainPhase, Reason, Snapshot, UndefinedCommunity, awaits_felix};
+use crate::plan::{Demotion, DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity, awaits_felix};
 
 /// Evaluates one Service after the other, and adds their origins to a router.
 #[derive(Debug)]
@@ -28,8 +30,8 @@ pub(super) struct Advertiser<'a, 'r> {
     /// Reason why this node advertises no Service at all.
     excluded: Option<Reason>,
     scopes: Scopes,
-    /// Cache of [`replacements`], by the scopes of a Service.
-    replacements: BTreeMap<Scopes, Option<(Priority, OtherNodes<'a>)>>,
+    /// Cache of [`replacements`], by its last arguments.
+    replacements: BTreeMap<(Scopes, bool), Option<(Priority, OtherNodes<'a>)>>,
     /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
     fallback_for: Option<OtherNodes<'a>>,
     /// The advertisements on this node, by pool. Pools that are advertised from other nodes only have none.
@@ -89,6 +91,11 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         if blocker.is_some() && !is_fallback {
             return blocker;
         }
+        if self.snapshot.awaits_proxy(self.snapshot.me.as_str(), key)
+            && OtherNodes::new(self.snapshot, self.config).serve(&pool.name, key, service)
+        {
+            return Some(Reason::WaitingForProxy);
+        }
 
         // An isolated node cannot know whether another one advertises the Service, so it never withdraws.
         let isolated = (Demotion::Impaired(ImpairmentCause::LINK_DEAD), DrainPhase::GracefulShutdown);
@@ -99,6 +106,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         }
         Some(match drain {
             Some((Demotion::Impaired(cause), phase)) => Reason::Impaired(cause, phase),
+            Some((Demotion::Terminating, phase)) => Reason::Terminating(phase),
             Some((_, DrainPhase::GracefulShutdown)) => Reason::Draining,
             Some((_, DrainPhase::Withdrawn)) => Reason::Drained,
             None if is_fallback => Reason::StandingIn,
@@ -130,10 +138,18 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         key: &ObjectKey,
         service: &Service,
     ) -> Option<(Demotion, DrainPhase)> {
-        let scopes = self.scopes.of_service(self.snapshot, service, self.snapshot.cluster.endpoints_of(key));
-        let cached = self.replacements.entry(scopes);
-        let (own, others) =
-            cached.or_insert_with_key(|scopes| replacements(self.snapshot, self.config, scopes)).as_mut()?;
+        let snapshot = self.snapshot;
+        let endpoints = snapshot.cluster.endpoints_of(key);
+        let terminating = service.traffic_policy == TrafficPolicy::Local
+            && snapshot.options.strategy == Strategy::Balanced
+            && is_terminating(endpoints, snapshot.me.as_str()) == Some(true)
+            && snapshot.keeps_connections(snapshot.me.as_str())
+            && are_all_ports_kept(service);
+
+        let cached = self.replacements.entry((self.scopes.of_service(snapshot, service, endpoints), terminating));
+        let (own, others) = cached
+            .or_insert_with_key(|(scopes, _)| replacements(snapshot, self.config, scopes, terminating))
+            .as_mut()?;
 
         let mut carried = AddressFamilies::default();
         for neighbor in self.router.neighbors().filter(|neighbor| neighbor.exports.has_any(advertisements)) {
@@ -147,7 +163,8 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         let due = self.snapshot.timers.withdrawn.contains(key);
         let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
         self.draining.insert(key.clone(), phase);
-        Some((demotion, phase))
+        // The pods of a draining node may end before a drain would.
+        Some((if terminating && demotion == Demotion::Draining { Demotion::Terminating } else { demotion }, phase))
     }
 
     /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.
@@ -220,10 +237,16 @@ impl<'a, 'r> Advertiser<'a, 'r> {
 }
 
 /// The priority of this node for the Services in some scopes, and the other nodes; `None`: no node can be better.
-fn replacements<'a>(snapshot: &'a Snapshot, config: &'a Config, scopes: &Scopes) -> Option<(Priority, OtherNodes<'a>)> {
+fn replacements<'a>(
+    snapshot: &'a Snapshot,
+    config: &'a Config,
+    scopes: &Scopes,
+    terminating: bool,
+) -> Option<(Priority, OtherNodes<'a>)> {
     let mut own = priority(snapshot, &snapshot.me, &ServiceSubnets::default(), scopes).ok()?;
     // After an uncordon, the routes do not wait for this node's own fact to come back from gossip.
     own.draining &= snapshot.is_drained();
+    own.terminating = terminating;
 
     own.yields_to(Priority::default())?;
     Some((own, OtherNodes::in_scopes(snapshot, config, scopes)))

@@ -23,3 +23,8 @@ pub(super) fn conflict(config: &Config, pool: &str, advertisements: &Advertiseme
 pub(super) fn usable(endpoints: &[Endpoint]) -> impl Iterator<Item = &Endpoint> {
     endpoints.iter().filter(|endpoint| endpoint.usable && endpoint.family.is_some())
 }
+
+/// Whether all endpoints on a node are terminating; `None`: the node has none.
+pub(super) fn is_terminating(endpoints: &[Endpoint], node: &str) -> Option<bool> {
+    usable(endpoints).filter(|endpoint| endpoint.node.as_deref() == Some(node)).map(|it| it.terminating).min()
+}

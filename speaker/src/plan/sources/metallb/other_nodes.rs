@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use ferrolb_config::{Config, Peer};
 use ferrolb_gossip::NodeName;
+use ferrolb_netfilter::ring::MAX_MEMBERS;
 use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
-use super::conditions::{conflict, usable};
+use super::conditions::{conflict, is_terminating};
 use crate::plan::priority::{Failures, Priority, Scopes, common_hints, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
 use crate::plan::subnets::ServiceSubnets;
@@ -52,6 +53,13 @@ impl<'a> OtherNodes<'a> {
         eligible.iter().fold(AddressFamilies::default(), |all, (_, families, _)| all.union(*families))
     }
 
+    /// Whether one of these nodes has served a Service in all its families for some time.
+    pub(super) fn serve(&mut self, pool: &'a str, key: &ObjectKey, service: &Service) -> bool {
+        self.eligible(pool, key, service).iter().any(|(node, families, _)| {
+            families.is_superset(AddressFamilies::of(&service.ingress)) && !self.snapshot.awaits_proxy(node, key)
+        })
+    }
+
     /// The reason why a node with the priority `own` leaves a Service to these nodes, and the families in which the better ones advertise it.
     pub(super) fn replace(
         &mut self,
@@ -62,7 +70,11 @@ impl<'a> OtherNodes<'a> {
     ) -> Option<(Demotion, AddressFamilies)> {
         let eligible = self.eligible(pool, key, service);
         let common = common_hints(&eligible.iter().map(|(.., priority)| *priority).chain([own]));
-        let own = own.without(common);
+        // Routers may send a connection to any of the nodes.
+        let resets = own.terminating
+            && (eligible.len() >= MAX_MEMBERS
+                || eligible.iter().any(|(node, ..)| !self.snapshot.keeps_connections(node)));
+        let own = Priority { resets, ..own.without(common) };
         // The hints of other nodes undo no drain.
         let has_begun = own.draining && self.snapshot.timers.draining.contains(key);
 
@@ -86,9 +98,7 @@ impl<'a> OtherNodes<'a> {
         let endpoints = self.snapshot.cluster.endpoints_of(key);
         let mut eligible = Vec::new();
         for &(node, families, priority) in advertising.iter() {
-            let mut local = usable(endpoints).filter(|endpoint| endpoint.node.as_deref() == Some(node)).peekable();
-            if local.peek().is_some() {
-                let terminating = local.all(|endpoint| endpoint.terminating);
+            if let Some(terminating) = is_terminating(endpoints, node) {
                 eligible.push((node, families, Priority { terminating, ..priority }));
             }
         }

@@ -259,7 +259,7 @@ speaker:
   extraContainers: []
 
 nodeFailure:
-  # The connections that avoid a dead node's pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
+  # The connections that avoid a dead or sick node's pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
   avoidEndpoints: null
   # Reset these connections when their pod's node has been dead for this long. 0: never.
   resetAfterSeconds: 10

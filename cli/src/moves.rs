@@ -58,7 +58,10 @@ fn add_earlier(answers: &mut Answers<Value>, earlier: &[Move]) {
 pub(crate) fn gap(moved: &Move) -> String {
     match (moved.gap_seconds, moved.cause) {
         (Some(seconds), _) => format!("{seconds:.2} s"),
-        (None, MoveCause::Drain | MoveCause::Update | MoveCause::Preference | MoveCause::Balance) => "none".to_owned(),
+        (
+            None,
+            MoveCause::Drain | MoveCause::Update | MoveCause::Preference | MoveCause::Balance | MoveCause::Terminating,
+        ) => "none".to_owned(),
         (None, _) => "unknown".to_owned(),
     }
 }

@@ -13,6 +13,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/status]
     verbs: [patch]
+  # A pod without a replacement stays ready.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list]

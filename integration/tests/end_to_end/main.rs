@@ -53,8 +53,8 @@ mod record;
 mod restraint;
 #[cfg(test)]
 mod routes;
-mod sick_nodes;
 #[cfg(test)]
+mod sick_nodes;
 mod status;
 #[cfg(test)]
 mod uplinks;

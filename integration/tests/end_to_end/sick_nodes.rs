@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ferrolb_lab::{Defect, Family, Lab, Options, ProbeOptions, Traffic, missing_rewriting};
+use ferrolb_lab::{Defect, Family, Lab, Options, ProbeOptions, RouteMode, Traffic, missing_rewriting};
 
 use crate::common::{WEB, beside, can_run, lab_with, nodes, settled_owner, shell, target, wait_until_avoided};
 
@@ -15,7 +15,12 @@ const COUNT: &str = "nft 'table inet seen {
 
 /// A lab in which every check has passed, with the Service's addresses and their owner.
 fn scene() -> Option<(Lab, Vec<IpAddr>, String)> {
-    let options = Options { family: Family::Dual, profile: Some("safe".to_owned()), ..Options::default() };
+    let options = Options {
+        family: Family::Dual,
+        routes: Some(RouteMode::HostGw),
+        profile: Some("safe".to_owned()),
+        ..Options::default()
+    };
     let (lab, address) = can_run(missing_rewriting()).then(|| lab_with(options))??;
     lab.wait_for_members().unwrap();
     for node in nodes(&lab) {
@@ -102,7 +107,7 @@ fn a_firewall_that_drops_only_dry_runs_and_the_answers_to_probes_takes_no_pod_ou
 
 #[test]
 fn harmless_defects_take_no_pod_out() {
-    for defect in [Some(Defect::LateProxy), Some(Defect::Vlan), Some(Defect::PodRoutes), None] {
+    for defect in [Some(Defect::LateProxy), Some(Defect::Vlan), None] {
         let Some((lab, addresses, owner)) = scene() else { return };
         let other = beside(&lab, &owner).remove(0);
         if let Some(defect) = defect {

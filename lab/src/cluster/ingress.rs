@@ -19,7 +19,9 @@ impl Cluster {
     pub fn add_ingress(&self, services: &[&str], has_ferrolb: bool) -> Result<(), Error> {
         let programs = apiserver::traefik()?.ok_or(Missing::Cluster)?;
         let folder = tempfile::tempdir_in(&programs).map_err(system("make a temporary folder"))?;
-        write_image(folder.path(), "image.tar", "traefik:test", &[("traefik", &programs.join("traefik"))], None)?;
+        // The second program brings the dynamic linker, which Traefik needs although `ldd` lists nothing.
+        let files = [("traefik", &*programs.join("traefik")), ("true", "/bin/true".as_ref())];
+        write_image(folder.path(), "image.tar", "traefik:test", &files, None)?;
         self.load_image(&folder.path().join("image.tar"))?;
         self.apply(MANIFESTS)?;
 

@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
 use socket2::{Domain, Socket, Type};
 use tokio::net::UdpSocket;
@@ -39,8 +40,11 @@ fn send(echo: Echo, token: [u8; 4]) -> io::Result<UdpSocket> {
     } else if echo.expires {
         socket.set_unicast_hops_v6(1)?;
     }
-    socket.send_to(&echo.message(token, mtu as usize), &address.into())?;
-    UdpSocket::from_std(socket.into())
+    match socket.send_to(&echo.message(token, mtu as usize), &address.into()) {
+        // In IPv6, a packet that the device drops causes ENOBUFS. It is lost like any other.
+        Err(error) if Errno::from_io_error(&error) != Some(Errno::NOBUFS) => Err(error),
+        Ok(_) | Err(_) => UdpSocket::from_std(socket.into()),
+    }
 }
 
 async fn receive(socket: &UdpSocket, token: [u8; 4]) -> EchoResult {

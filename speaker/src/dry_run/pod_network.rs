@@ -185,8 +185,12 @@ impl Witness {
     }
 
     fn is_source_of(&self, result: Option<EchoResult>) -> bool {
-        let Some(EchoResult::TimeExceeded(source)) = result else { return false };
-        self.sources.iter().any(|prefix| prefix.contains(&source))
+        match result {
+            Some(EchoResult::TimeExceeded(source)) => self.sources.iter().any(|prefix| prefix.contains(&source)),
+            // The destination is an address of the node itself.
+            Some(EchoResult::Reply) => true,
+            Some(EchoResult::Timeout | EchoResult::SendError) | None => false,
+        }
     }
 }
 

@@ -138,7 +138,7 @@ impl Rounds {
             return Vec::new();
         }
 
-        let mut requests = self.sick_nodes.begin(now, node);
+        let mut requests = self.sick_nodes.begin(now, node, &self.routes);
         for &family in &self.announced {
             requests.extend(self.probes.entry(family).or_default().begin(now, family, node, &self.routes));
         }

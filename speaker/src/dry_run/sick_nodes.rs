@@ -12,7 +12,7 @@ use ferrolb_netfilter::echo::{Echo, EchoResult};
 
 use super::pod_network::{Echoes, INTERVAL};
 use super::targets::pods_of;
-use super::{FILTER_INTERVAL, Report, Surroundings};
+use super::{FILTER_INTERVAL, Report, Routes, Surroundings};
 
 /// The checks whose failure in a whole family may cut off a node's pods.
 const CAUSES: [ImpairmentCause; 5] = [
@@ -70,12 +70,17 @@ impl SickNodes {
     }
 
     /// The pings that are due.
-    pub(super) fn begin(&mut self, now: Instant, node: Surroundings<'_>) -> Vec<Echo> {
+    pub(super) fn begin(&mut self, now: Instant, node: Surroundings<'_>, routes: &Routes) -> Vec<Echo> {
         let mut requests = Vec::new();
         let due = self.0.iter_mut().filter(|((_, check), suspect)| *check != LOSSY && suspect.is_due(now));
         for ((name, (_, family)), suspect) in due.take(CONCURRENT) {
             if suspect.pings == 0 {
-                suspect.pods = pods_of(node.cluster, name.as_str(), |pod| family.contains(pod));
+                // Where routers know the pods, only the slices say which are the node's.
+                let prefixes = routes.to_pods(*family).remove(name.as_str());
+                suspect.pods = pods_of(node.cluster, name.as_str(), |pod| match &prefixes {
+                    Some(prefixes) => prefixes.iter().any(|prefix| prefix.contains(&pod)),
+                    None => family.contains(pod),
+                });
             }
             suspect.pings += 1;
             suspect.due = Some(now + if suspect.pings < PINGS { INTERVAL } else { FILTER_INTERVAL });

@@ -98,6 +98,10 @@ fn nothing_is_avoided(lab: &Lab, addresses: &[IpAddr], owner: &str) {
 fn a_firewall_that_drops_only_dry_runs_and_the_answers_to_probes_takes_no_pod_out() {
     let Some((lab, addresses, owner)) = scene() else { return };
     let other = beside(&lab, &owner).remove(0);
+    // Nor can the node ping the pods of the others.
+    for node in beside(&lab, &other) {
+        shell(&lab, &node, "nft 'add rule inet seen runs meta l4proto { icmp, icmpv6 } drop'");
+    }
     shell(&lab, &other, &COUNT.replace("counter", "drop"));
     lab.wait_for_fault(&[&other], "dryRunFailed").unwrap();
 

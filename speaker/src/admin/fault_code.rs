@@ -295,6 +295,7 @@ fault_codes! {
     /// Remedy: Bring the node and its speaker back, or mend its fault. The remark ends by itself.
     EndpointsAvoided: Remark, 0;
     /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](node-failure.md#where-a-speaker-stands-back).
+    /// Also reported if too many nodes are [sick](node-failure.md#sick-nodes).
     ///
     /// Remedy: Apply the remedy of that case, or use `nodeFailure.failEndpoints`.
     AvoidanceLimited: Remark, 10;

@@ -9,14 +9,15 @@
 //! |---|---|
 //! | a ping to the pod | only the probe is filtered: no result |
 //! | a small probe | the MTU is too small |
-//! | only a ping to the node | the pod network is broken, if probes are known to work in this cluster |
+//! | only a ping to the node | the pod network is broken, if probes are known to work in this cluster, and none reaches this node |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{ImpairmentCause, NodeName, Scope, View};
+use ferrolb_gossip::{Check, ImpairmentCause, NodeName, Scope};
 use ferrolb_netfilter::echo::{Echo, EchoResult};
+use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
 use super::report::{Report, passes_elsewhere};
@@ -49,6 +50,8 @@ pub(super) struct PodProbe {
     witnesses: Vec<Witness>,
     /// The destinations that were answered at the last pass.
     answered: BTreeSet<IpAddr>,
+    /// Their nodes, which learn from this that the pod network reaches them.
+    reached: Vec<Check>,
     /// Rounds since the last pass.
     misses: usize,
     /// Those that point to a defect, and the rounds since the last of these.
@@ -93,15 +96,17 @@ impl PodProbe {
     }
 
     /// Handles the results of a round. With `may_be_stale`, the pods may be gone.
-    pub(super) fn handle(&mut self, family: Scope, view: &View, echoes: &Echoes, may_be_stale: bool) {
+    pub(super) fn handle(&mut self, family: Scope, node: Surroundings<'_>, echoes: &Echoes, may_be_stale: bool) {
+        let Surroundings { cluster, view, .. } = node;
         let witnesses = std::mem::take(&mut self.witnesses);
         let Some(due) = self.due.filter(|_| !witnesses.is_empty()) else { return };
 
         let answering = witnesses.iter().filter(|witness| witness.is_source_of(witness.results(echoes)[0]));
-        let answered: BTreeSet<IpAddr> = answering.map(|witness| witness.destination).collect();
+        let answered: BTreeSet<IpAddr> = answering.clone().map(|witness| witness.destination).collect();
         if !answered.is_empty() {
             let due = Some(due + REST_INTERVAL.saturating_sub(INTERVAL));
-            *self = Self { due, answered, turn: self.turn, ..Self::default() };
+            let reached = answering.filter_map(|witness| reaches(cluster, &witness.name, family)).collect();
+            *self = Self { due, answered, reached, turn: self.turn, ..Self::default() };
             return;
         }
 
@@ -109,8 +114,14 @@ impl PodProbe {
         self.turn = self.turn.wrapping_add(1);
         let is_known_to_work =
             !self.answered.is_empty() || passes_elsewhere(view, (ImpairmentCause::POD_NETWORK, family));
+        // By the last miss, the other members have probed again.
+        let is_reached = self.misses >= BAD_AFTER
+            && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
+        let is_silence_explained = may_be_stale || is_reached;
+
         let defect = self.diagnose(&witnesses, echoes, is_known_to_work);
-        if let Some(defect) = defect.filter(|(cause, _)| !may_be_stale || *cause == ImpairmentCause::SMALL_MTU) {
+        if let Some(defect) = defect.filter(|(cause, _)| !is_silence_explained || *cause == ImpairmentCause::SMALL_MTU)
+        {
             self.defect = Some(defect);
             self.failures = self.failures.saturating_add(1);
             self.inconclusive = 0;
@@ -158,6 +169,7 @@ impl PodProbe {
     pub(super) fn report(&self, family: Scope, report: &mut Report) {
         if !self.answered.is_empty() && self.misses < UNKNOWN_AFTER {
             report.passes.extend(CAUSES.map(|cause| (cause, family)));
+            report.passes.extend(&self.reached);
         }
         report.is_probe_unanswered |= self.has_silent_pod && self.inconclusive >= BAD_AFTER;
 
@@ -192,6 +204,12 @@ impl Witness {
             Some(EchoResult::Timeout | EchoResult::SendError) | None => false,
         }
     }
+}
+
+/// The pass of a probe to one node.
+fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
+    let address = cluster.nodes.get(name.as_str())?.addresses().find(|address| family.contains(*address))?;
+    Some((ImpairmentCause::POD_NETWORK, Scope::Prefix(address.into())))
 }
 
 /// The members that follow this node by name, and whose pods have a route. Those that fail the probe themselves come last.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::MatchedRoute;
-use ferrolb_gossip::Identity;
+use ferrolb_gossip::{Identity, View};
 use ferrolb_source::{Cluster, Endpoint, ObjectKey};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -63,7 +63,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
     for network in phases.iter().flat_map(|(network, seconds)| std::iter::repeat_n(*network, *seconds)) {
         let echoes: Echoes =
             probe.begin(now, family, node, &routes).into_iter().map(|it| (it, network.result(it))).collect();
-        probe.handle(family, &view, &echoes, false);
+        probe.handle(family, node, &echoes, false);
         requests += echoes.len();
         now += INTERVAL;
     }

@@ -146,10 +146,10 @@ impl Rounds {
     }
 
     /// Handles the results of those requests.
-    pub fn handle_echoes(&mut self, now: Instant, view: &View, echoes: &Echoes) {
+    pub fn handle_echoes(&mut self, now: Instant, node: Surroundings<'_>, echoes: &Echoes) {
         self.sick_nodes.handle(echoes);
         for (&family, probe) in &mut self.probes {
-            probe.handle(family, view, echoes, Some(now) < self.stale_until);
+            probe.handle(family, node, echoes, Some(now) < self.stale_until);
         }
     }
 

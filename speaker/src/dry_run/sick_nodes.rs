@@ -56,8 +56,13 @@ impl SickNodes {
             for found in facts.impairments.iter().flatten().filter(|found| is_suspicious(found, own)) {
                 let key = (name.clone(), found.check());
                 let mut suspect = before.remove(&key).unwrap_or_default();
-                let mut passes = own.passes.iter().flatten();
+                // The pods may have answered between two failures.
+                if found.is_confirmed && !suspect.is_confirmed && !suspect.is_silent {
+                    suspect.due = None;
+                }
                 suspect.is_confirmed = found.is_confirmed;
+
+                let mut passes = own.passes.iter().flatten();
                 suspect.is_to_blame |= found.is_confirmed
                     && passes.any(|check| [found.check(), (found.cause, Scope::All)].contains(check));
 

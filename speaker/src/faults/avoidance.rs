@@ -43,6 +43,16 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
         ));
     }
 
+    let options = &node.snapshot().options;
+    if options.checks.is_move() && !options.avoid_endpoints.is_none() {
+        let outages = node.outages(None);
+        let sick = node.checks().dry_runs.iter().flat_map(|report| report.sick_nodes.keys());
+        for name in sick.filter(|name| !outages.contains_key(*name)) {
+            let message = "its endpoints are not avoided, since more than a third of the nodes are sick or dead";
+            faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", name, message));
+        }
+    }
+
     let mut reasons: Vec<String> = state.obstacle.iter().map(ToString::to_string).collect();
     for family in &state.lost {
         reasons.push(format!(

@@ -29,6 +29,8 @@ pub(super) struct Eligibility {
     /// Reason why nothing is announced in this partition of the cluster.
     pub(super) no_quorum: Option<Reason>,
     pub(super) subnets: ServiceSubnets,
+    /// See [`Scopes::ignores_hints`]. It holds for the Services that share the address too.
+    pub(super) ignores_hints: bool,
 }
 
 /// Priorities of nodes, or what prevents them from announcing.
@@ -139,6 +141,7 @@ struct CacheKey<'a> {
     is_kept: Option<bool>,
     subnets: ServiceSubnets,
     scopes: Scopes,
+    ignores_hints: bool,
 }
 
 // === impl EligibilityCache ===
@@ -174,7 +177,9 @@ impl<'a> EligibilityCache<'a> {
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
         let scopes = self.scopes.of_service(self.snapshot, service, endpoints);
-        let key = CacheKey { advertisements: about_nodes.collect(), policy, local, is_kept, subnets, scopes };
+        let ignores_hints = self.scopes.ignores_hints(self.snapshot, service, endpoints);
+        let key =
+            CacheKey { advertisements: about_nodes.collect(), policy, local, is_kept, subnets, scopes, ignores_hints };
         self.eligibility(&advertisements, key)
     }
 
@@ -218,6 +223,7 @@ impl<'a> EligibilityCache<'a> {
             nodes: NodeVerdicts { members: Arc::clone(members), selected, local: BTreeMap::new() },
             no_quorum: no_quorum(snapshot, advertisements, key.policy),
             subnets: key.subnets.clone(),
+            ignores_hints: key.ignores_hints,
         }
     }
 

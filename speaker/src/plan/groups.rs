@@ -8,6 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::eligibility::EligibleNodes;
+use super::priority::Failures;
 use super::{Candidate, Reason, Snapshot};
 
 /// Services with common addresses, in order; rarely more than one.
@@ -79,11 +80,15 @@ impl Group<'_> {
         let lists = self.0.iter().map(|candidate| &candidate.eligibility.eligible);
         let mut lists = lists.filter(|list| !list.is_empty());
         let Some(first) = lists.next() else { return Arc::default() };
+        let ignores_hints = self.0.iter().any(|candidate| candidate.eligibility.ignores_hints);
         let mut common = Arc::clone(first);
         for list in lists.filter(|list| !Arc::ptr_eq(first, list)) {
             Arc::make_mut(&mut common).retain(|node, priority| {
                 let Some(other) = list.get(node) else { return false };
                 *priority = priority.worst(*other);
+                if ignores_hints {
+                    priority.hints = Failures::default();
+                }
                 true
             });
         }

@@ -235,26 +235,37 @@ impl Scopes {
         self.0.retain(|(_, scope)| !scope.is_port());
     }
 
-    /// The scopes that count for a Service. A node that reaches no other pods still serves its own, which the others may not reach either.
-    /// So no hint counts if such a node has most of the endpoints.
+    /// The scopes that count for a Service.
     pub(super) fn of_service(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> Self {
         let mut scopes = self.containing(&service.ingress);
-        let is_of_routes = |check: &Check| check.0 == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(&check.0);
-        if service.traffic_policy == TrafficPolicy::Local || !scopes.0.iter().any(is_of_routes) {
-            return scopes;
-        }
-
-        // Only the median can be a majority.
-        let mut nodes: Vec<Option<&str>> =
-            endpoints.iter().filter(|it| it.usable).map(|it| it.node.as_deref()).collect();
-        nodes.sort_unstable();
-        if let Some(&Some(median)) = nodes.get(nodes.len() / 2)
-            && nodes.iter().filter(|node| **node == Some(median)).count() * 2 > nodes.len()
-            && snapshot.impairments(&median.into()).iter().any(|found| is_of_routes(&found.check()))
-        {
+        if self.ignores_hints(snapshot, service, endpoints) {
             scopes.0.retain(|(cause, _)| Evidence::of(*cause) == Evidence::Proof);
         }
         scopes
+    }
+
+    /// Whether most endpoints of a Service are on a node that reaches no other pods. That node still serves its own, which the others may
+    /// not reach either.
+    pub(super) fn ignores_hints(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> bool {
+        let is_of_pods = |(cause, scope): &Check| {
+            (*cause == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(cause))
+                && service.ingress.iter().any(|address| scope.contains(*address))
+        };
+        if service.traffic_policy == TrafficPolicy::Local || !self.0.iter().any(is_of_pods) {
+            return false;
+        }
+
+        // kube-proxy uses terminating endpoints only where none is ready.
+        let usable = endpoints.iter().filter(|it| it.usable);
+        let terminating = usable.clone().all(|it| it.terminating);
+        let mut nodes: Vec<Option<&str>> =
+            usable.filter(|it| it.terminating == terminating).map(|it| it.node.as_deref()).collect();
+
+        // Only the median can be a majority.
+        nodes.sort_unstable();
+        let Some(&Some(median)) = nodes.get(nodes.len() / 2) else { return false };
+        nodes.iter().filter(|node| **node == Some(median)).count() * 2 > nodes.len()
+            && snapshot.impairments(&median.into()).iter().any(|found| is_of_pods(&found.check()))
     }
 
     /// The scopes that contain one of the addresses.

@@ -178,7 +178,7 @@ impl Worker {
             }
 
             let echoes = echoes.join_all().await.into_iter().collect();
-            self.handles.read(|node| self.rounds.handle_echoes(now(), node.view, &echoes));
+            self.handles.read(|node| self.rounds.handle_echoes(now(), node, &echoes));
         }
     }
 

@@ -144,9 +144,13 @@ impl Speaker {
                 (true, Some(_)) => "may still reach",
                 (false, _) => "cannot avoid",
             };
-            let is_sick = matches!(state.avoidance.endpoints.get(address), Some((_, Outage::Lossy | Outage::Sick(_))));
-            let clause = if is_sick { "is impaired" } else { "has failed" };
-            warnings.insert(format!("new connections {verb} the endpoints on {node}, which {clause}"));
+            let (family, clause) = match state.avoidance.endpoints.get(address) {
+                Some((_, Outage::Sick(Some(_)))) => (if address.is_ipv4() { "IPv4 " } else { "IPv6 " }, " a check"),
+                Some((_, Outage::Sick(None) | Outage::Lossy)) => ("", " a check"),
+                _ => ("", ""),
+            };
+            warnings
+                .insert(format!("new connections {verb} the {family}endpoints on {node}, which has failed{clause}"));
         }
         explanation.warnings.extend(warnings);
     }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{BgpFamilies, Facts, RingFacts};
+use ferrolb_gossip::{BgpFamilies, Facts, Impairment, ImpairmentCause, RingFacts, Scope};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::Input;
 use ferrolb_speaker::plan::{LinkState, explain};
 
 use crate::bgp::{TOR, over_bgp};
-use crate::world::{World, endpoints, name, start, vip, web};
+use crate::world::{VIP, World, endpoints, name, start, vip, web};
 
 /// The Service has these ports and a pod on node-a, which owns the address.
 fn local(mut world: World, ports: &str, reaches_all: bool) -> World {
@@ -107,6 +107,25 @@ fn traffic_stays_with_terminating_pods_if_a_move_would_break_their_connections()
     for (ports, reaches_all) in [("{port: 80}", false), ("{port: 80}, {port: 443, protocol: UDP}", true)] {
         assert_eq!(until(after(local(World::new(), ports, reaches_all), "node-b", ["ab", "Ab"]), attracts), None);
         assert_eq!(until(after(local(routed(), ports, reaches_all), "node-a", ["ab", "Ab"]), has_withdrawn), None);
+    }
+}
+
+#[test]
+fn an_address_stays_with_the_only_ready_pod_if_other_nodes_do_not_reach_it_also_when_it_is_shared() {
+    let mut world = local(World::new(), "", true);
+    world.edit("");
+    let found = Impairment { cause: ImpairmentCause::POD_NETWORK, scope: Scope::All, is_confirmed: true };
+    world.links.passes = [found.check()].into();
+    for (node, facts) in &mut world.view.facts {
+        Arc::make_mut(facts).impairments = Some((node.as_str() == "node-a").then_some(found).into_iter().collect());
+    }
+
+    for _ in 0..2 {
+        for (pods, moves) in [("ab", true), ("a", false), ("aBC", false)] {
+            set_pods(&mut world, pods);
+            assert_eq!(world.plan("node-b").claims == [vip()], moves, "{pods}");
+        }
+        world.serve("other", VIP);
     }
 }
 

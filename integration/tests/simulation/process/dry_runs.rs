@@ -69,11 +69,11 @@ impl DryRunThread {
             return None;
         }
         self.due = now + INTERVAL;
-        self.rounds.handle_echoes(now, view, &std::mem::take(&mut self.echoes));
 
         let plane = &machine.data_plane;
         let node =
             Surroundings { cluster, links: machine.kernel.links(), view, look_up: &|address| plane.route(address) };
+        self.rounds.handle_echoes(now, node, &std::mem::take(&mut self.echoes));
         if !Arc::ptr_eq(&self.cluster, cluster) || plane.has_rules && !self.has_found_proxy {
             self.cluster = Arc::clone(cluster);
             self.has_found_proxy |= plane.has_rules;

@@ -10,6 +10,7 @@ mod report;
 mod rounds;
 mod routes;
 mod sick_nodes;
+mod surroundings;
 pub mod targets;
 #[cfg(test)]
 mod tests;
@@ -28,8 +29,9 @@ pub(crate) use self::pod_network::CAUSES as PROBE_CAUSES;
 pub use self::pod_network::Echoes;
 use self::report::MAX_PORTS;
 pub use self::report::{FailedRun, Failure, Report};
-pub use self::rounds::{Rounds, Surroundings};
+pub use self::rounds::Rounds;
 pub use self::routes::Routes;
+pub use self::surroundings::Surroundings;
 use self::targets::{Target, Targets};
 
 /// Interval of the rounds.

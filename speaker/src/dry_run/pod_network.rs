@@ -57,7 +57,7 @@ pub(super) struct PodProbe {
     /// Those that point to a defect, and the rounds since the last of these.
     failures: usize,
     inconclusive: usize,
-    /// The last defect, with the nodes whose pods were not reached.
+    /// The last defect, with the nodes whose pods were not reached in those rounds.
     defect: Option<(ImpairmentCause, BTreeSet<NodeName>)>,
     /// Whether a node has answered in the last round, and its pod has not.
     has_silent_pod: bool,
@@ -120,9 +120,12 @@ impl PodProbe {
         let is_silence_explained = may_be_stale || is_reached;
 
         let defect = self.diagnose(&witnesses, echoes, is_known_to_work);
-        if let Some(defect) = defect.filter(|(cause, _)| !is_silence_explained || *cause == ImpairmentCause::SMALL_MTU)
+        if let Some((cause, mut nodes)) =
+            defect.filter(|(cause, _)| !is_silence_explained || *cause == ImpairmentCause::SMALL_MTU)
         {
-            self.defect = Some(defect);
+            // A wrong destination leaves a witness out of one round.
+            nodes.extend(self.defect.take().into_iter().flat_map(|(_, nodes)| nodes));
+            self.defect = Some((cause, nodes));
             self.failures = self.failures.saturating_add(1);
             self.inconclusive = 0;
             return;
@@ -131,6 +134,7 @@ impl PodProbe {
         self.inconclusive = self.inconclusive.saturating_add(1);
         if self.inconclusive >= BAD_AFTER {
             self.failures = 0;
+            self.defect = None;
             // Longer with each round, since a firewall may log what it drops.
             let rounds = u32::try_from(self.inconclusive - BAD_AFTER).unwrap_or(u32::MAX);
             self.due = Some(due + INTERVAL.saturating_mul(2_u32.saturating_pow(rounds)).min(FILTER_INTERVAL));

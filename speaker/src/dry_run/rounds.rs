@@ -4,19 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::links::Links;
 use ferrolb_gossip::{ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Trace};
 use ferrolb_netfilter::echo::Echo;
 use ferrolb_netfilter::table::Family;
-use ferrolb_source::{Cluster, TrafficPolicy};
+use ferrolb_source::TrafficPolicy;
 use ipnet::IpNet;
 
 use super::pod_network::{Echoes, PodProbe};
-use super::routes::LookUp;
 use super::sick_nodes::SickNodes;
 use super::targets::{self, Targets};
-use super::{BATCHES, Circumstances, DryRuns, Report, Routes};
+use super::{BATCHES, Circumstances, DryRuns, Report, Routes, Surroundings};
 use crate::network::Obstacle;
 use crate::plan::Options;
 
@@ -24,20 +22,6 @@ use crate::plan::Options;
 const WATCHES_WITHIN: Duration = Duration::from_secs(3);
 /// Unseen rounds after which the node counts as not checked. A table or device that another program removes is back sooner.
 const BLIND_AFTER: u32 = 4;
-
-/// What a round reads of its node.
-#[derive(Clone, Copy)]
-#[expect(missing_debug_implementations, reason = "it holds a function")]
-pub struct Surroundings<'a> {
-    /// The objects.
-    pub cluster: &'a Cluster,
-    /// The links.
-    pub links: &'a Links,
-    /// The members, with their results.
-    pub view: &'a View,
-    /// The kernel's choice of a route.
-    pub look_up: LookUp<'a>,
-}
 
 /// The state machine.
 #[derive(Debug, Default)]

@@ -39,8 +39,8 @@ const HINTS: [Condition; 8] = [
     Condition::NoApiServer,
 ];
 /// All nodes fail a hint, and some have no result (57, 186). A tenant's Services fail on some nodes (71). Some firewalls have never passed
-/// a dry run (396). The one node with routes to pods has a silent gateway (1089).
-const TELLING_SEEDS: [u64; 5] = [57, 71, 186, 396, 1089];
+/// a dry run (396). The one node with routes to pods has a silent gateway (1089). A tenant misleads the probe (525).
+const TELLING_SEEDS: [u64; 6] = [57, 71, 186, 396, 525, 1089];
 const ROUNDING: f64 = 1e-9;
 
 /// Both runs of a seed.
@@ -126,7 +126,8 @@ impl Twins {
             return Err(format!("{node} has lost the address without a reason"));
         }
         let is_needless = without > 0.0 && with < without + ROUNDING && !paths.off.is_subset(&paths.on);
-        if is_needless && self.scenario.are_nodes_alike() {
+        // An address leaves the first pod that terminates at once.
+        if is_needless && self.scenario.are_nodes_alike() && !self.terminates(service, Node(0)) {
             return Err("the address has moved for a condition that all nodes have".into());
         }
         self.judge_benefit(service, paths, with)

@@ -156,11 +156,12 @@ impl Scenario {
         self.steps.contains(&Step::Begin(condition, node))
     }
 
+    /// Whether a node has a defect. A broken overlay on all other nodes cuts this one off too.
     pub(super) fn has_defect(&self, node: Node) -> bool {
-        DEFECTS
-            .iter()
-            .chain(&[Condition::ClosedOverlay, Condition::SmallMtu, Condition::Lossy])
-            .any(|defect| self.has(node, *defect))
+        let lacks_overlay = |node| self.has(node, Condition::ClosedOverlay) || self.has(node, Condition::SmallMtu);
+        DEFECTS.iter().chain(&[Condition::Lossy]).any(|defect| self.has(node, *defect))
+            || lacks_overlay(node)
+            || self.kubernetes.nodes().iter().all(|other| *other == node || lacks_overlay(*other))
     }
 
     pub(super) fn are_nodes_alike(&self) -> bool {

@@ -20,7 +20,7 @@ use crate::statement::Field::{
     self, ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark, OriginalDestination,
     OriginalDestinationPort, OriginalSource, Protocol, Source, Ttl,
 };
-use crate::statement::Operator::{AtMost, Equal, NotEqual};
+use crate::statement::Operator::{Above, AtMost, Equal, NotEqual};
 use crate::statement::Statement::{self, Compare, CompareBits, Counter, In, NotIn, SetBits, SetFrom};
 use crate::statement::{ACCEPT, CONFIRMED, DNAT, DROP, TCP, UDP, goto, has_bit, interface, is, is_no_syn, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table, Tables};
@@ -42,6 +42,8 @@ pub const REPEATS: u8 = 64;
 const FIRST_TTL: u8 = 128;
 /// Repeats in a second, in each address family. Above that, kube-proxy's choice stands.
 const RATE_LIMIT: u32 = 100_000;
+/// The largest UDP length that fits IPv6's minimum MTU.
+const SMALL_DATAGRAM: u16 = 1_240;
 /// The next hops of the copies. They are never resolved, since the devices use no ARP.
 const IPV4_GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 77, 4));
 const IPV6_GATEWAY: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
@@ -177,6 +179,7 @@ impl Rules {
         // The drop frees the unconfirmed entry, and the crossing makes the copy trackable again.
         let gateway = family.select(IPV4_GATEWAY, IPV6_GATEWAY);
         let duplicate = repeater.duplication.to(gateway, Some((&repeater.output, repeater.index)));
+        table.rule(SENT_CHAIN, [&is_large_datagram()[..], &[duplicate.clone(), DROP]].concat());
         table.rule(SENT_CHAIN, [Counter, duplicate, DROP]);
     }
 
@@ -190,6 +193,7 @@ impl Rules {
             }
         }
         table.rule(ARRIVED_CHAIN, [&is_dry_run(&repeater.input)[..], &[ACCEPT]].concat());
+        table.rule(ARRIVED_CHAIN, [&is_large_datagram()[..], &[ACCEPT]].concat());
         table.rule(ARRIVED_CHAIN, [Counter]);
 
         // The original has passed the check on its real interface. IPv6 has no `rp_filter` with which the device could be exempted.
@@ -210,6 +214,13 @@ impl Rules {
             restore_notes(table, "return-path", *mask, marks.iter().copied());
         }
     }
+}
+
+/// Matches the packets that are not counted, since their loss says nothing about a firewall. Linux does not fragment a copy that it
+/// forwards: `nf_dup_ipv4` sets DF, and `skb_scrub_packet` clears `ignore_df`.
+fn is_large_datagram() -> [Statement; 2] {
+    let length = Field::Transport { offset: 4, len: 2 };
+    [is(Protocol, [UDP]), Compare(length, Above, SMALL_DATAGRAM.to_be_bytes().into())]
 }
 
 fn address_set(family: Family, kind: SetKind, addresses: &BTreeSet<IpAddr>) -> Set {

@@ -2,13 +2,15 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ferrolb_lab::cluster::{Cluster, Options, web};
-use ferrolb_lab::{Defect, Probe, ProbeOptions, ProbeReport, Router, apiserver};
+use ferrolb_lab::{Defect, Probe, ProbeOptions, ProbeReport, Router, Traffic, apiserver};
 
 use crate::common::{Stage, WEB, can_run, heavy_load, say};
+use crate::failover::failures;
+use crate::pods::in_pod;
 use crate::routes::shell;
 
 const VALUES: &str = "
@@ -22,6 +24,23 @@ const ROUTED: &str =
     "{apiVersion: v1, kind: Service, metadata: {name: routed, annotations: {metallb.io/address-pool: routed}},
   spec: {type: LoadBalancer, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}";
 const SERVICES: [&str; 2] = ["web", "routed"];
+const SYSTEM_SERVICES: &str = "
+apiVersion: v1
+kind: Service
+metadata: {name: dns}
+spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080, protocol: UDP}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: servers}
+spec: {ports: [{port: 80}]}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: servers, labels: {kubernetes.io/service-name: servers}}
+addressType: IPv4
+ports: [{port: 8080}]
+";
 
 fn requests(stage: &Stage, address: IpAddr, seconds: u64) -> Probe {
     let options = ProbeOptions {
@@ -44,7 +63,7 @@ fn during(stage: &Stage, what: &str, change: impl FnOnce()) -> [ProbeReport; 2] 
     stage.cluster.wait_for(&format!("all requests succeed before {what}"), succeed).unwrap();
     let probes = addresses.map(|address| requests(stage, address, 240));
     for probe in &probes {
-        probe.wait_until_steady(Duration::from_secs(1)).unwrap();
+        probe.wait_until_none_fails(Duration::from_secs(1)).unwrap();
     }
     change();
     stage.cluster.wait_for(&format!("all requests succeed after {what}"), succeed).unwrap();
@@ -83,6 +102,25 @@ fn rolling_update(stage: &Stage, policy: &str) {
     }
 }
 
+/// Creates Services like the cluster's DNS and like `kubernetes.default`, whose slice names no nodes. Returns their ClusterIPs.
+fn add_system_services(stage: &Stage) -> [SocketAddr; 2] {
+    let cluster = &stage.cluster;
+    let servers = web("servers", "", "").replace("containers:", "hostNetwork: true\n      containers:");
+    cluster.apply(servers.split_once("---").unwrap().0).unwrap();
+    cluster.kubectl(&["rollout", "status", "daemonset", "servers", "--timeout=2m"]).unwrap();
+
+    let mut endpoints = Vec::new();
+    for node in stage.nodes() {
+        endpoints.push(format!("{{addresses: {:?}}}", cluster.lab().layout().node(&node).unwrap().addresses));
+    }
+    cluster.apply(&format!("{SYSTEM_SERVICES}endpoints: [{}]", endpoints.join(", "))).unwrap();
+
+    ["dns", "servers"].map(|name| {
+        let address = cluster.kubectl(&["get", "service", name, "--output=jsonpath={.spec.clusterIP}"]).unwrap();
+        SocketAddr::new(address.parse().unwrap(), 80)
+    })
+}
+
 #[test]
 fn requests_are_served_through_rolling_updates_a_closed_port_and_a_crash() {
     if !can_run() || apiserver::flannel().unwrap().is_none() || apiserver::traefik().unwrap().is_none() {
@@ -96,6 +134,7 @@ fn requests_are_served_through_rolling_updates_a_closed_port_and_a_crash() {
     cluster.apply(&format!("{}---\n{ROUTED}", web("web", "", ""))).unwrap();
     stage.web_on(&stage.nodes());
     cluster.add_ingress(&SERVICES, true).unwrap();
+    let [dns, servers] = add_system_services(stage);
     stage.speakers_are_whole();
 
     for policy in ["Cluster", "Local", "Local"] {
@@ -119,4 +158,13 @@ fn requests_are_served_through_rolling_updates_a_closed_port_and_a_crash() {
     let owner = stage.owner(stage.address(WEB));
     shell(stage, "control", "pkill -STOP --ns $$ --nslist net kube-controller");
     during(stage, "a crash", || cluster.lab().kill(&owner).unwrap());
+
+    for node in stage.others(&owner) {
+        let [nsenter, namespace] = in_pod(stage, &node);
+        // The datagrams are fragmented, so their copies get lost. Even many such losses must not pass for a firewall's.
+        for (targets, traffic) in [(&[dns; 8][..], Traffic::Datagrams), (&[servers], Traffic::Idle)] {
+            let pod = cluster.lab().flows_from(&node, &[&nsenter, &namespace]).unwrap();
+            assert_eq!(failures(pod, targets, traffic), 0, "{traffic:?} from {node}");
+        }
+    }
 }

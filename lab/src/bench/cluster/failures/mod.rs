@@ -48,6 +48,9 @@ pub(super) struct FailureOptions {
     /// Duration of each fault in the part failures.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(5..=120))]
     cut_off: u64,
+    /// Use BFD in all rows of the part failures.
+    #[arg(long, conflicts_with = "metallb")]
+    bfd: bool,
     /// Folder that gets the speakers' logs of each row of the part failures.
     #[arg(long, value_name = "FOLDER")]
     logs: Option<PathBuf>,
@@ -101,7 +104,7 @@ impl Costs {
                 installation.wait_for_rollout()?;
                 routed::wait_for_paths(installation)?;
             }
-            if failure == Failure::CrashWithBfd {
+            if options.bfd || failure == Failure::CrashWithBfd {
                 // MetalLB has BFD only with FRR, which the lab's images lack.
                 if installation.product == Product::MetalLb {
                     continue;

@@ -63,7 +63,7 @@ fn during(stage: &Stage, what: &str, change: impl FnOnce()) -> [ProbeReport; 2] 
     stage.cluster.wait_for(&format!("all requests succeed before {what}"), succeed).unwrap();
     let probes = addresses.map(|address| requests(stage, address, 240));
     for probe in &probes {
-        probe.wait_until_none_fails(Duration::from_secs(1)).unwrap();
+        probe.wait_until_steady(Duration::from_secs(1)).unwrap();
     }
     change();
     stage.cluster.wait_for(&format!("all requests succeed after {what}"), succeed).unwrap();

@@ -160,6 +160,24 @@ fn a_node_with_a_slaac_address_uses_the_address_that_the_router_knows_also_for_b
     wait_for_status(&lab, "raise holdTime above 180s");
 }
 
+#[test]
+fn a_wrong_as_number_is_named_with_its_field() {
+    let values = VALUES
+        .replace("four, myASN: 64512", "four, localASN: 64999, myASN: 64512")
+        .replace("64601, peerAddress: 'fd00", "64998, peerAddress: 'fd00");
+    let options = Options {
+        nodes: 1,
+        family: Family::Dual,
+        routers: vec![Router::Frr],
+        values: Some(values),
+        ..Options::default()
+    };
+    let Some(lab) = up(options) else { return };
+
+    wait_for_status(&lab, "the peer does not expect AS 64999: correct localASN");
+    wait_for_status(&lab, "the peer is not in AS 64998: correct peerASN");
+}
+
 // --- Clients in the nodes' subnet ---
 
 /// A lab with the manual's hold time, a stateful router, and Linux's defaults for redirects.

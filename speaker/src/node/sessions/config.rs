@@ -6,7 +6,8 @@ use std::time::Duration;
 use ferrolb_api::v1alpha1::{BGPRole, ConnectionMode};
 use ferrolb_bgp::driver::{Password as Key, PeerConfig, Remote, Transport, Ttl};
 use ferrolb_bgp::rib::{PeerName, Policy, PrefixLimit};
-use ferrolb_bgp::session::{Config, FamilyConfig, GracefulRestart, LongLived, Mode, RemoteAs, Retry};
+use ferrolb_bgp::session::{Config, DownReason, FamilyConfig, GracefulRestart, LongLived, Mode, RemoteAs, Retry};
+use ferrolb_bgp::wire::notification::{code, open};
 use ferrolb_bgp::wire::{AddPathMode, PerFamily, Role};
 use ferrolb_config::{Password, Peer, PeerEndpoint, RemoteAsn};
 use ferrolb_fib::links::Links;
@@ -75,6 +76,30 @@ fn is_on_link(links: &Links, address: IpAddr) -> bool {
 pub(super) fn needs_multi_hop(peer: &PeerConfig, links: &Links) -> bool {
     let Remote::Address(remote) = peer.transport.remote else { return false };
     peer.transport.ttl == Ttl::Adjacent && !is_on_link(links, remote) && !is_link_local(remote)
+}
+
+/// The setting to correct after one side has refused the other's OPEN.
+pub(super) fn remedy_for_refused_open(session: &Config, reason: &DownReason) -> Option<String> {
+    let (DownReason::Sent(notification) | DownReason::Received(notification)) = reason else { return None };
+
+    match (reason, notification.code, notification.subcode) {
+        (DownReason::Received(_), code::OPEN, open::HOLD_TIME) => {
+            let offered = session.hold_time.as_secs();
+            Some(format!("raise holdTime above {offered}s, or lower the router's minimum hold time"))
+        }
+        (DownReason::Received(_), code::OPEN, open::PEER_AS) => {
+            let field = match session.local_asn {
+                Some(_) => "localASN (Calico: localASNumber)",
+                None => "myASN (Calico: the node's asNumber)",
+            };
+            Some(format!("the peer does not expect AS {}: correct {field}", session.own_asn()))
+        }
+        (DownReason::Sent(_), code::OPEN, open::PEER_AS) => Some(match session.remote_as {
+            RemoteAs::Exactly(asn) => format!("the peer is not in AS {asn}: correct peerASN (Calico: asNumber)"),
+            RemoteAs::Internal | RemoteAs::External => "correct dynamicASN".to_owned(),
+        }),
+        _ => None,
+    }
 }
 
 /// The planned policy of a peer, with its prefix limit.

@@ -18,7 +18,6 @@ use ferrolb_bfd::driver::{ObservedState as BfdStatus, Parameters, Peer as BfdPee
 use ferrolb_bgp::driver::{self as bgp, Bfd, Interface, PeerConfig, PeerStatus, Removal, Status};
 use ferrolb_bgp::rib::{Interfaces, PeerName, RouteSet};
 use ferrolb_bgp::session::{BfdFailure, DownReason, State, Stop};
-use ferrolb_bgp::wire::notification::{code, open};
 use ferrolb_config::{Bfd as BfdOption, Peer, PeerEndpoint};
 use ferrolb_fib::links::{Link, Links};
 use ferrolb_fib::plan::Owner;
@@ -481,12 +480,7 @@ impl Sessions {
                 the TTL expires at the first hop";
             clauses.push(cause.to_owned());
         }
-        if let DownReason::Received(notification) = reason
-            && (notification.code, notification.subcode) == (code::OPEN, open::HOLD_TIME)
-        {
-            let offered = peer.session.hold_time.as_secs();
-            clauses.push(format!("raise holdTime above {offered}s, or lower the router's minimum hold time"));
-        }
+        clauses.extend(config::remedy_for_refused_open(&peer.session, reason));
 
         let sources: Vec<String> = status.sources.candidates.iter().map(IpAddr::to_string).collect();
         if self.is_router(&peer.name) && status.session.session.is_none() && !sources.is_empty() {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::MatchedRoute;
-use ferrolb_gossip::{ImpairmentCause, Scope, View};
+use ferrolb_gossip::{Facts, ImpairmentCause, Scope, View};
 use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
@@ -29,6 +29,8 @@ pub struct Routes {
     /// In order, each with its route.
     samples: Vec<(Sample, Route)>,
     pod_cidrs: BTreeSet<IpNet>,
+    /// The first address of each Node.
+    node_addresses: BTreeMap<String, IpAddr>,
     rounds: usize,
 }
 
@@ -58,8 +60,12 @@ impl Routes {
     /// Follows the Nodes and endpoints.
     pub fn set_cluster(&mut self, me: &str, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
         self.pod_cidrs = cluster.nodes.values().flat_map(|node| &node.pod_cidrs).copied().collect();
+        self.node_addresses.clear();
         let mut blocks = BTreeMap::new();
         for (name, node) in &cluster.nodes {
+            if let Some(address) = node.addresses().next() {
+                self.node_addresses.insert(name.clone(), address);
+            }
             for network in &node.pod_cidrs {
                 blocks.extend(network.hosts().nth(1).map(|address| ((false, name.as_str(), *network), address)));
             }
@@ -155,11 +161,24 @@ impl Routes {
         let is_missed = samples.any(|(sample, route)| {
             let is_of_only_peer =
                 view.members.len() == 2 && view.facts.get(&*sample.node).is_some_and(|it| !it.draining);
-            of_others.iter().any(|prefix| prefix.contains(&sample.address))
+            other_facts(view).any(|facts| self.shows_route(facts, sample, view.me.name.as_str()))
                 || is_of_only_peer && sample.is_endpoint && *route == Route::Missing
         });
         let results = if is_missed { &mut report.failures } else { &mut report.passes };
         results.insert(check);
+    }
+
+    /// Whether a member has a route to a sample that this node needs too. A route within another subnet shows nothing, since this node's
+    /// router may know the pods.
+    fn shows_route(&self, facts: &Facts, sample: &Sample, me: &str) -> bool {
+        if !facts.pod_routes.iter().any(|prefix| prefix.contains(&sample.address)) {
+            return false;
+        }
+
+        let (Some(own), Some(other)) = (self.node_addresses.get(me), self.node_addresses.get(&*sample.node)) else {
+            return true;
+        };
+        !facts.subnets.iter().flatten().any(|subnet| subnet.contains(other) && !subnet.contains(own))
     }
 }
 

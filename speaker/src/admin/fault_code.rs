@@ -186,7 +186,7 @@ fault_codes! {
     ///
     /// Remedy: Run `ferrolb explain` for each node's reason. Add an advertisement for the pool, widen its selectors, or bring a session
     /// up.
-    NotAnnounced: Fault, 10, First(AnnounceFailed);
+    NotAnnounced: Fault, 3, First(AnnounceFailed);
     /// Another host answers for an address, so ferrolb does not announce the address.
     ///
     /// Remedy: Find the host by the MAC address in the message, and give it or the Service another address. Keep pools out of DHCP

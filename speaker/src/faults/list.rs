@@ -16,6 +16,8 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 const RELAPSE_INTERVAL: Duration = Duration::from_secs(60);
 /// Time that the controller has for a new Service. Until then, its lack of an address is no fault.
 const ASSIGNED_WITHIN: Duration = Duration::from_secs(3);
+/// Further time that an address may be unannounced while a speaker is missing, since that may only restart.
+const RESTARTED_WITHIN: Duration = Duration::from_secs(7);
 /// Log lines, and events for Nodes, of one code in one update. One cause may concern all Services or Nodes.
 const MAX_OF_CODE: usize = 10;
 /// Events in one update. The others follow in the next ones, and leave room for statuses in the writer's queue.
@@ -48,7 +50,7 @@ impl FaultList {
 
     /// Replaces the faults, logs the changes, and returns the events that are due.
     pub fn update(&mut self, now: Time, faults: Vec<Fault>, snapshot: &Snapshot) -> Vec<Event> {
-        let ended = self.replace(now, faults);
+        let ended = self.replace(now, faults, snapshot);
         let logged = ended.iter().filter(|(fault, entry)| fault.code.is_fault() && entry.is_logged);
         for (fault, more) in limited(logged.map(|(fault, _)| fault)) {
             tracing::info!(fault = %fault.code, object = fault.object, more, "a fault has ended");
@@ -75,7 +77,7 @@ impl FaultList {
     }
 
     /// Replaces the faults, and returns those that have ended.
-    fn replace(&mut self, now: Time, faults: Vec<Fault>) -> BTreeMap<Fault, Entry> {
+    fn replace(&mut self, now: Time, faults: Vec<Fault>, snapshot: &Snapshot) -> BTreeMap<Fault, Entry> {
         let mut previous = std::mem::take(&mut self.present);
         let mut new = Vec::new();
         for fault in faults {
@@ -86,8 +88,12 @@ impl FaultList {
             }
         }
 
+        let is_speaker_missing = snapshot.view.members.len() < snapshot.cluster.nodes.len();
         for fault in new {
-            let at = now + fault.code.definition().delay;
+            let mut at = now + fault.code.definition().delay;
+            if fault.code == FaultCode::NotAnnounced && is_speaker_missing {
+                at = at + RESTARTED_WITHIN;
+            }
             let show_at = (fault.code == FaultCode::Pending).then_some(now + ASSIGNED_WITHIN);
             // A message may change while its fault lasts, as a session's last error does.
             let entry = match remove_with_any_message(&mut previous, &fault) {

@@ -40,7 +40,7 @@ pub(crate) fn faults_of(node: &Node) -> Vec<Fault> {
     faults::of_node(Time::default(), node, &DriverState::default())
 }
 
-/// The events that a node sends if nothing changes for 3 s.
+/// The events that a node sends if nothing changes for 10 s.
 pub(crate) fn events(node: &Node) -> Vec<Event> {
     let mut list = FaultList::default();
     [0, 10].map(|seconds| list.update(at(seconds), faults_of(node), node.snapshot())).concat()
@@ -256,9 +256,23 @@ fn of_many_faults_every_service_gets_its_event_and_the_own_node_ten() {
     let all: Vec<Fault> = (0..250).map(service).chain((0..250).map(node)).collect();
     let mut list = FaultList::default();
     assert_eq!(
-        [0, 2, 10, 11, 12, 13, 1810].map(|now| list.update(at(now), all.clone(), &snapshot).len()),
+        [0, 2, 3, 4, 5, 6, 1803].map(|now| list.update(at(now), all.clone(), &snapshot).len()),
         [0, 0, 100, 100, 60, 0, 100]
     );
+}
+
+#[test]
+fn an_unannounced_address_gets_its_event_later_while_a_speaker_may_be_restarting() {
+    let fault = Fault::new(FaultCode::NotAnnounced, "Service", "a/b", "");
+    let events = |world: &World| {
+        let mut list = FaultList::default();
+        [0, 3, 9, 10].map(|now| list.update(at(now), vec![fault.clone()], &world.snapshot("node-a")).len())
+    };
+    let mut world = World::new();
+    assert_eq!(events(&world), [0, 1, 0, 0]);
+
+    world.view.members.remove("node-c");
+    assert_eq!(events(&world), [0, 0, 0, 1]);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(crate) fn failures(mut flows: Flows, targets: &[SocketAddr], traffic: Traffi
 }
 
 #[test]
-fn the_addresses_of_a_crashed_node_move_and_stay_where_they_are_when_it_boots_again() {
+fn the_addresses_of_a_crashed_node_move_and_its_return_loses_no_connection() {
     let Some(stage) = stage() else { return };
     crash_and_boot(&stage);
 }
@@ -54,7 +54,17 @@ pub(crate) fn crash_and_boot(stage: &Stage) {
     // A machine that boots can stall others on the same processors; a node that is declared down has lost its addresses
     // rightly.
     let last = stage.owner(address);
-    assert!(last == second || stage.identity(&second) != identity, "a return moves nothing: {second}, then {last}");
+    if last == second || stage.identity(&second) != identity {
+        return;
+    }
+
+    // The address has had its owner for less than 3 minutes, so it is rebalanced if that node owns more than its share.
+    let cause = stage.cluster.wait_for("the move is in the journal", |cluster| {
+        let moves = cluster.speakers(&["moves", "--node", &last]).ok()?.remove(&last)?;
+        let newest = moves.as_array()?.iter().rfind(|it| it["address"] == address.to_string())?;
+        Some(newest["cause"].clone())
+    });
+    assert_eq!(cause.unwrap(), "balance", "the return of {first} moved the address from {second} to {last}");
 }
 
 #[test]

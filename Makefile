@@ -246,12 +246,13 @@ chart: kubernetes ## Check and package the chart: target/chart/ferrolb-VERSION.t
 	  $$helm package charts/ferrolb --destination target/chart
 
 ARCH = $(shell uname -m)
+IMAGE_NAME =
 TOOLCHAIN = release/toolchain.sh '$(ARCH)'
 # The builder itself is compiled for this machine, and then runs with the toolchain of ARCH.
 image: ## Build static binaries and the container image, without a container engine: target/image (ARCH=arm64; TWICE=1: also check that it is reproducible)
 	@$(TOOLCHAIN) echo "building (the first time takes about a quarter of an hour) ..."
 	$(CARGO) build --locked --quiet -p ferrolb-integration --bin image
-	@$(TOOLCHAIN) $(DEBUG)/image $(if $(TWICE),--twice)
+	@$(TOOLCHAIN) $(DEBUG)/image $(if $(TWICE),--twice) $(IMAGE_NAME:%=--name %)
 
 release: setup release-tools ## Build and sign all artefacts for this architecture: target/release-artefacts (REGISTRY=HOST/OWNER: also push the image and chart; SIGNING_KEY=FILE)
 	release/build.sh

@@ -12,22 +12,22 @@ registry=${REGISTRY:-}
 image=${registry:+${registry,,}/}ferrolb:$version
 name=ferrolb-$version-linux-$architecture
 artefacts=target/release-artefacts
-# The same source gives the same files.
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
-export SOURCE_DATE_EPOCH
 
 rm -rf "$artefacts"
 mkdir -p "$artefacts"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-release/toolchain.sh "$(uname -m)" echo "release: building $image for $architecture (the first time takes about ten minutes) ..."
-# `ferrolb control-plane` prints this image.
-written=$(FERROLB_IMAGE=$image cargo run --locked --quiet -p ferrolb-integration --bin image -- --name "$image")
-echo "$written"
+# `ferrolb control-plane` prints this image. Without a registry, the programs are those of `make image`, and are not built again.
+[ -z "$registry" ] || export FERROLB_IMAGE=$image
+make --silent --no-print-directory image ARCH="$(uname -m)" IMAGE_NAME="$image" | tee "$work/built"
 programs=target/image/build/$(uname -m)-unknown-linux-gnu/release
-cp "${written%%$'\n'*}" "$artefacts/ferrolb-image-$version-linux-$architecture.tar"
+cp "$(grep '\.tar$' "$work/built")" "$artefacts/ferrolb-image-$version-linux-$architecture.tar"
 cp target/image/sbom.cdx.json "$artefacts/$name.cdx.json"
+
+# The same source gives the same files. Set before the build, this would make cargo compile anew after each commit.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+export SOURCE_DATE_EPOCH
 
 # The programs with completions for shells.
 folder=$work/$name

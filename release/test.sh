@@ -170,7 +170,7 @@ image=127.0.0.1:5000/owner/ferrolb:$version
 # The manual's installation, only rendered: there is no cluster.
 helm() { "$helm" template "${@:2}" --version "$version" --plain-http; }
 commands=$(block "docs/develop/releases.md" "make release REGISTRY" | sed '1d; s#HOST/OWNER#127.0.0.1:5000/owner#')
-eval "$commands" >"$work/rendered"
+(cd "$work" && touch values.yaml && eval "$commands") >"$work/rendered"
 grep -q "image: \"\?$image\"\?\$" "$work/rendered" || fail "the chart in the registry installs another image"
 skopeo inspect --tls-verify=false "docker://$image" >/dev/null
 verify=(--key "$work/artefacts/signing-key.pub" --insecure-ignore-tlog --allow-http-registry)

@@ -173,6 +173,8 @@ fn a_wrong_as_number_is_named_with_its_field() {
         ..Options::default()
     };
     let Some(lab) = up(options) else { return };
+    wait_for_frr(&lab);
+    lab.wait_for_members().unwrap();
 
     wait_for_status(&lab, "the peer does not expect AS 64999: correct localASN");
     wait_for_status(&lab, "the peer is not in AS 64998: correct peerASN");

@@ -64,6 +64,22 @@ fn the_outage_of_a_closed_overlay_ends() {
 }
 
 #[test]
+fn a_service_whose_only_pod_is_sick_does_not_look_healthy() {
+    let Some((lab, addresses, owner)) = scene() else { return };
+    let sick = beside(&lab, &owner).remove(0);
+    lab.impair(&sick, Defect::Overlay).unwrap();
+    wait_until_avoided(&lab, &owner, &sick);
+    is_served_by(&lab, &addresses, &beside(&lab, &sick));
+    assert!(!lab.ferrolb(&owner, &["status"]).unwrap().contains("may fail"));
+
+    lab.endpoints_on(&[&sick]).unwrap();
+    let harm = format!("clients may fail at {owner}: all living pods of the Service are on {sick}, which is impaired");
+    for command in [&["status"][..], &["explain", "web"]] {
+        lab.wait_for(&harm, |lab| lab.ferrolb(&owner, command).ok()?.find(&harm)).unwrap();
+    }
+}
+
+#[test]
 fn the_outages_of_other_defects_end() {
     for defect in [Defect::ForwardDrop, Defect::Forwarding, Defect::Mtu, Defect::Lossy] {
         outage_ends(defect);

@@ -107,7 +107,7 @@ pub struct AddressStatus {
     /// Epoch of the claim, if the node announces the address in layer 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
-    /// A check that the node fails for the address, if it announces the address all the same.
+    /// A check that the node fails for the address, or that the nodes of all its pods fail, if it announces the address all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairment: Option<String>,
 }

@@ -1,8 +1,9 @@
 //! The faults of other nodes, and of the Services that have all their pods there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
-use ferrolb_source::Endpoint;
+use ferrolb_source::{Endpoint, ObjectKey};
 
 use super::driver_state::DriverState;
 use crate::admin::{Fault, FaultCode, listed};
@@ -59,6 +60,34 @@ fn no_gossip(node: &Node, name: &str, down: &BTreeSet<&str>) -> &'static str {
     } else {
         "no gossip arrives from it: the node is down, has no speaker or another gossip key, or its gossip port is blocked"
     }
+}
+
+/// The addresses whose living pods are all on other nodes that are sick, by Service, each with a sentence.
+pub(crate) fn with_only_sick_pods(node: &Node) -> BTreeMap<(ObjectKey, IpAddr), String> {
+    let mut found = BTreeMap::new();
+    let Some(report) = node.checks().dry_runs.as_ref().filter(|report| !report.sick_nodes.is_empty()) else {
+        return found;
+    };
+
+    let cluster = &node.snapshot().cluster;
+    let down: BTreeSet<&str> = node.down_nodes().map(|(name, _)| name.as_str()).collect();
+    for (key, service) in cluster.services.iter() {
+        for &address in &service.ingress {
+            let is_sick = |name: &str| report.sick_nodes.get(name).into_iter().flatten().any(|it| it.contains(address));
+            let mut living = BTreeSet::new();
+            for endpoint in cluster.endpoints_of(key).iter().filter(|endpoint| endpoint.usable) {
+                living.insert(endpoint.node.as_deref().unwrap_or_default());
+            }
+
+            let living: Vec<&str> = living.difference(&down).copied().collect();
+            if !living.is_empty() && living.iter().all(|name| is_sick(name)) {
+                let verb = if living.len() == 1 { "is" } else { "are" };
+                let place = format!("on {}, which {verb} impaired", listed(&living));
+                found.insert((key.clone(), address), format!("all living pods of the Service are {place}"));
+            }
+        }
+    }
+    found
 }
 
 /// The message for a Service that has endpoints on nodes that are down, and no usable one elsewhere.

@@ -27,8 +27,8 @@ impl Speaker {
 
         let layer2 = self.node.links().layer2();
         let sent = layer2.vips.values().filter(|vip| vip.first_frame.is_some()).count();
-        let counts =
-            (self.last.plans, self.node.journal().revision(), sent, layer2.in_use.len(), self.impairments().len());
+        let harmed = (self.impairments().len(), faults::with_only_sick_pods(&self.node).len());
+        let counts = (self.last.plans, self.node.journal().revision(), sent, layer2.in_use.len(), harmed);
         // The reading of the clock tells one process from the next.
         let revision = format!("{} {counts:?} {all}", self.last.clock.time);
 
@@ -81,6 +81,7 @@ impl Speaker {
             .collect();
         let clock = self.last.clock;
         let impairments = self.impairments();
+        let with_sick_pods = faults::with_only_sick_pods(&self.node);
 
         move || {
             let mut addresses = Vec::new();
@@ -92,7 +93,11 @@ impl Speaker {
                 let own = index.and_then(|index| plan.l2.get(index)).filter(|_| is_announced_in_layer2(verdict));
                 let conflict = own.and_then(|own| in_use.get(&own.vip));
                 let reason = conflict.unwrap_or(&verdict.reason);
-                let impairment = impairments.iter().find(|it| verdict.announce && it.scope.contains(verdict.address));
+                let impairment = match impairments.iter().find(|it| it.scope.contains(verdict.address)) {
+                    _ if !verdict.announce => None,
+                    Some(own) => Some(own.cause.to_string()),
+                    None => with_sick_pods.get(&(verdict.service.clone(), verdict.address)).cloned(),
+                };
                 addresses.push(AddressStatus {
                     service: verdict.service.to_string(),
                     address: verdict.address,
@@ -102,7 +107,7 @@ impl Speaker {
                     owner: verdict.owner.as_ref().map(ToString::to_string),
                     since: own.and_then(|own| layer2.vips.get(&own.vip)?.first_frame).map(|at| clock.at(at)),
                     epoch: own.and_then(|own| view.claims.get(&own.claim)).map(|held| held.claim.epoch),
-                    impairment: impairment.map(|it| it.cause.to_string()),
+                    impairment,
                 });
             }
             addresses

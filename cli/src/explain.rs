@@ -1,5 +1,6 @@
 //! `ferrolb explain`: where a Service is announced, by which nodes, and why (not).
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use ferrolb_config::addresses::parse_ip;
@@ -11,6 +12,7 @@ use serde_json::json;
 use crate::api_server::block_on;
 use crate::connections;
 use crate::external_ips;
+use crate::faults::Relevance;
 use crate::output::{Failure, Printer, table};
 use crate::pending::PendingReasons;
 use crate::speakers::{Answers, Invocation, SpeakerArgs, Speakers, find};
@@ -75,10 +77,12 @@ fn add_pending_reason(speakers: Speakers<'_>, answers: &mut Answers) {
 
 /// The explanation of the node that knows best.
 pub(crate) fn best<'a>(all: &[(&'a str, &'a Explanation)]) -> Option<(&'a str, &'a Explanation)> {
-    let owner = all.iter().find(|(node, explanation)| explanation.owner.as_deref() == Some(node));
-    // A speaker without a configuration knows no pool, and nothing else of use.
-    let configured = all.iter().find(|(_, explanation)| explanation.pool.is_some());
-    owner.or(configured).or(all.first()).copied()
+    all.iter().copied().min_by_key(|(node, explanation)| {
+        let is_owner = explanation.owner.as_deref() == Some(node);
+        let over_bgp = explanation.bgp.as_ref().map(|bgp| Relevance::of(bgp.announce, &bgp.code));
+        // A speaker without a configuration knows no pool, and nothing else of use.
+        Reverse((is_owner, explanation.pool.is_some(), over_bgp))
+    })
 }
 
 /// Formats the owner's explanation and the nodes that disagree with it; for BGP, the peers of every node.
@@ -266,6 +270,24 @@ mod tests {
 
         let text = view(&cluster([("a", Ok(half)), ("b", Ok(explanation(None, "announced over BGP")))]), &[], printer);
         assert!(!text.contains("Warning"), "{text}");
+    }
+
+    #[test]
+    fn the_reason_for_an_unannounced_address_is_that_of_the_node_that_got_furthest() {
+        let says = |announce: bool, code: &str| {
+            let mut explanation = explanation(None, "not announced");
+            explanation["unannounced"] = json!({"192.0.2.1": code});
+            explanation["bgp"] = json!({
+                "node": "", "announce": announce, "code": code, "reason": "", "summary": "", "advertisements": [], "peers": [],
+            });
+            Ok(explanation)
+        };
+        for (announce, code) in [(true, "eligible"), (false, "notSelected")] {
+            let control = says(false, "nodeLabeledExcludeBalancers");
+            let answers = cluster([("a", control), ("b", says(false, "notSelected")), ("c", says(announce, code))]);
+            let text = rows(&view(&answers, &[], Printer::new(Format::Table)));
+            assert_eq!(text[1], format!("Warning: no node announces 192.0.2.1: {code}"));
+        }
     }
 
     #[test]

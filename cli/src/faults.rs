@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ferrolb_source::Protocol;
 use ferrolb_speaker::admin::{ConfigurationProblem, DownNodes, Fault, FaultCode, Status};
+use ferrolb_speaker::plan::Reason;
 use serde::Serialize;
 
 use crate::speakers::{Answer, Answers};
@@ -20,6 +22,29 @@ pub(crate) struct ClusterFault {
 impl From<Fault> for ClusterFault {
     fn from(fault: Fault) -> Self {
         Self { fault, nodes: BTreeSet::new() }
+    }
+}
+
+/// The weight of a node's reason for an address that no node announces, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Relevance {
+    /// The node is not meant to announce anything, like most control plane nodes.
+    Excluded,
+    Ineligible,
+    /// The node tries to announce the address.
+    Eligible,
+}
+
+impl Relevance {
+    /// The weight of a verdict whose reason begins with its code.
+    pub(crate) fn of(announce: bool, reason: &str) -> Self {
+        if announce {
+            Self::Eligible
+        } else if reason.starts_with(Reason::NodeLabeledExcludeBalancers.code()) {
+            Self::Excluded
+        } else {
+            Self::Ineligible
+        }
     }
 }
 
@@ -48,7 +73,8 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
     for (mut fault, mut nodes) in reporters {
         // To a node that is cut off, the pods of all others seem down.
         let is_of_minority = fault.code == FaultCode::EndpointsDown && nodes.len() * 2 < answered;
-        if fault.code == FaultCode::NotAnnounced || is_of_minority || outvoted.contains(&fault) {
+        let is_refuted = is_of_minority || outvoted.contains(&fault) || is_used_by_speaker(answers, &fault, &nodes);
+        if fault.code == FaultCode::NotAnnounced || is_refuted {
             continue;
         }
         if fault.code == FaultCode::NoSpeaker && is_whole {
@@ -126,24 +152,34 @@ fn unannounced_everywhere(
     answers: &Answers<Status>,
     reporters: &BTreeMap<Fault, BTreeSet<String>>,
 ) -> Vec<ClusterFault> {
-    let mut eligible = BTreeSet::new();
-    for (node, status) in answers.iter() {
-        let verdicts = status.services.iter().filter(|verdict| verdict.announce);
-        eligible.extend(verdicts.map(|verdict| (node, Some(verdict.address))));
+    let mut relevance = BTreeMap::new();
+    for (node, verdict) in answers.rows(|status| &status.services) {
+        let highest = relevance.entry((node, Some(verdict.address))).or_insert(Relevance::Excluded);
+        *highest = Relevance::of(verdict.announce, &verdict.reason).max(*highest);
     }
 
-    // The reason may differ from node to node. A node that tries to announce the address knows better than an excluded one.
+    // The reason may differ from node to node.
     let mut by_address = BTreeMap::new();
     for (fault, nodes) in reporters.iter().filter(|(fault, _)| fault.code == FaultCode::NotAnnounced) {
-        let (kept, count) = by_address.entry((&fault.object, fault.address)).or_insert((fault, 0));
-        if nodes.iter().any(|node| eligible.contains(&(node.as_str(), fault.address))) {
-            *kept = fault;
+        let weight = nodes.iter().filter_map(|node| relevance.get(&(node.as_str(), fault.address))).max();
+        let (kept, highest, count) = by_address.entry((&fault.object, fault.address)).or_insert((fault, weight, 0));
+        if weight > *highest {
+            (*kept, *highest) = (fault, weight);
         }
         *count += nodes.len();
     }
 
     let ready = answers.iter().filter(|(_, status)| status.ready && status.faults.is_some()).count();
-    by_address.into_values().filter(|(_, count)| *count >= ready).map(|(fault, _)| fault.clone().into()).collect()
+    by_address.into_values().filter(|(.., count)| *count >= ready).map(|(fault, ..)| fault.clone().into()).collect()
+}
+
+/// Whether a speaker announces the address that the reporters of a fault find in use. They are cut off from its gossip, which is the fault.
+fn is_used_by_speaker(answers: &Answers<Status>, fault: &Fault, reporters: &BTreeSet<String>) -> bool {
+    fault.code == FaultCode::AddressInUse
+        && answers.rows(|status| &status.services).any(|(node, verdict)| {
+            let is_announced = verdict.announce && verdict.protocol == Protocol::Layer2;
+            is_announced && fault.address == Some(verdict.address) && !reporters.contains(node)
+        })
 }
 
 /// The gossip faults whose reporters are all blamed for the same by more nodes. A node with a bad cable sees every other node fail.
@@ -273,11 +309,30 @@ mod tests {
         let status = |announce: bool, why: &str| {
             let fault =
                 json!({"code": "notAnnounced", "object": "Service a/b", "address": "192.0.2.1", "message": why});
-            let verdict = json!({"service": "a/b", "address": "192.0.2.1", "protocol": "bgp", "announce": announce, "reason": ""});
+            let verdict = json!({"service": "a/b", "address": "192.0.2.1", "protocol": "bgp", "announce": announce, "reason": why});
             Ok(json!({"ready": true, "faults": [fault], "services": [verdict]}))
         };
         let answers = cluster([("a", status(false, "excluded")), ("b", status(true, "no session"))]);
         assert_eq!(lines(&answers), ["notAnnounced Service a/b no session"]);
+
+        let labelled = status(false, "nodeLabeledExcludeBalancers: the label");
+        let answers = cluster([("a", labelled), ("b", status(false, "notSelected: the selector"))]);
+        assert_eq!(lines(&answers), ["notAnnounced Service a/b notSelected: the selector"]);
+    }
+
+    #[test]
+    fn an_address_that_another_speaker_announces_is_not_in_use_by_another_host() {
+        let fault =
+            json!({"code": "addressInUse", "object": "Service a/b", "address": "192.0.2.1", "message": "in use"});
+        let status = |announce: bool, faults: &[Value]| {
+            let verdict = json!({"service": "a/b", "address": "192.0.2.1", "protocol": "layer2", "announce": announce, "reason": ""});
+            Ok(json!({"ready": true, "faults": faults, "services": [verdict]}))
+        };
+        let with =
+            |other| merge(&cluster([("a", status(false, std::slice::from_ref(&fault))), ("b", other)]), true).len();
+        assert_eq!(with(status(true, &[])), 0);
+        assert_eq!(with(status(false, &[])), 1);
+        assert_eq!(with(status(true, std::slice::from_ref(&fault))), 1, "the API server's address");
     }
 
     #[test]

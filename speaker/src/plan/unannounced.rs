@@ -194,9 +194,11 @@ fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String
     }
 
     match plan.bgp.services.get(&verdict.service) {
-        Some(advertised) if advertised.peers.is_empty() => {
-            format!("no BGPPeer of metallb.io on {} matches its BGPAdvertisement and carries {family}", snapshot.me)
-        }
+        Some(advertised) if advertised.peers.is_empty() => format!(
+            "{} has no peer for it; a valid BGPPeer of metallb.io must select the node, carry {family}, and be among the peers of the \
+             BGPAdvertisement",
+            snapshot.me
+        ),
         Some(_) => no_session(verdict.address),
         None if verdict.reason == Reason::NoLocalEndpoints => {
             format!("no node with an endpoint has an established BGP session that carries {family} for it")

@@ -165,7 +165,9 @@ fn summary_view(answers: &Answers<Bgp>, printer: Printer) -> String {
         waits.extend(bgp.waits.iter().map(|wait| format!("{}: {wait}\n", bgp.node)));
     }
     if table.is_none() && waits.is_empty() {
-        return format!("No BGP peer is configured for {nowhere}.\n");
+        return format!(
+            "No BGP peer is configured for {nowhere}. If you expect one, `status` names errors in the configuration.\n"
+        );
     }
     table.unwrap_or_default()
         + &waits.concat()

@@ -20,6 +20,9 @@ const NAME_LABEL: &str = "app.kubernetes.io/name";
 const PRODUCT: &str = "ferrolb";
 /// The container of a speaker's pod.
 pub(crate) const CONTAINER: &str = "speaker";
+/// The end of the error if the API server does not answer.
+const WITHOUT_API_SERVER: &str =
+    "; check the API server with `kubectl cluster-info`. Running speakers go on announcing without it";
 
 /// A speaker's pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +81,10 @@ pub(crate) async fn find(
 
 /// Lists pods. Without a namespace: in all namespaces if that is allowed, else in those where speakers usually are.
 async fn list(client: &Client, namespace: Option<&str>, selector: &str) -> Result<Vec<Pod>, Failure> {
-    let failed = |error: kube::Error| Failure::Failed(failed_to("list pods", &error));
+    let failed = |error: kube::Error| {
+        let remedy = if matches!(error, kube::Error::Service(_)) { WITHOUT_API_SERVER } else { "" };
+        Failure::Failed(failed_to("list pods", &error) + remedy)
+    };
     if let Some(namespace) = namespace {
         return pages(&Api::namespaced(client.clone(), namespace), selector).await.map_err(failed);
     }

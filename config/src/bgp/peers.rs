@@ -211,6 +211,9 @@ pub enum Bfd {
     Missing(String),
 }
 
+/// The effect of a missing Secret or BFDProfile, which a running session hides.
+const WITHOUT_SESSION: &str = "until then, a speaker that starts or restarts has no session with this peer";
+
 /// Objects that peers refer to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct References<'a> {
@@ -509,7 +512,7 @@ impl Reader<'_> {
         };
         secret_password(name, secrets).unwrap_or_else(|error| {
             let Resource { origin, name: peer, .. } = self.resource;
-            let problem = origin.problem("passwordSecret.name", name, error.to_string());
+            let problem = origin.problem("passwordSecret.name", name, format!("{error}; {WITHOUT_SESSION}"));
             self.problems.push(problem.missing_requirement(error.error_summary(&origin.object, peer)));
             Password::Missing(name.to_owned())
         })
@@ -523,7 +526,7 @@ impl Reader<'_> {
         if !references.bfd_names.contains(name) {
             let peer = &self.resource.name;
             let summary = format!("peer {peer} referencing non existing bfd profile {name}");
-            let message = format!("{summary}; create the BFDProfile or remove the reference");
+            let message = format!("{summary}; create the BFDProfile or remove the reference; {WITHOUT_SESSION}");
             self.problems.push(self.resource.origin.problem("bfdProfile", name, message).missing_requirement(summary));
         }
         Bfd::Missing(name.to_owned())

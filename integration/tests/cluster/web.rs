@@ -33,13 +33,17 @@ fn the_page_follows_a_replaced_speaker_and_a_bundle_shows_its_move() {
     let Some(stage) = stage() else { return };
     let address = stage.address(WEB);
     let owner = stage.owner(address);
+    // After an earlier test has replaced speakers, the address could be rebalanced before its speaker is deleted.
+    let others = stage.others(&owner).join(" ");
 
     let script = format!(
         "{FUNCTIONS}
+        kubectl cordon {others}
         serve
-        shows 'service?name={WEB}' 'announced from '
+        shows 'service?name={WEB}' 'announced from {owner}; it stays'
         kubectl delete pod --namespace {NAMESPACE} --selector app.kubernetes.io/component=speaker --field-selector spec.nodeName={owner}
         shows 'search?q={address}' '<td>update</td>'
+        kubectl uncordon {others}
         kubectl rollout status --namespace {NAMESPACE} daemonset/ferrolb-speaker
         shows 'node?name={owner}' '</span>ready</span>'
         kubectl ferrolb support-bundle --file $folder/bundle.tar.gz

@@ -85,7 +85,7 @@ sed -i "s|PROXY_IMAGE|$(image_of kube-proxy)|" "$root/kind/manifests/default-cni
 : >"$root/etc/machine-id"
 
 systemctl=(chroot "$root" systemctl --quiet)
-"${systemctl[@]}" enable containerd.service images.service kubelet.service
+"${systemctl[@]}" enable containerd.service kubelet.service
 # These would act on the machine's kernel, clock, disks and consoles.
 "${systemctl[@]}" mask systemd-{sysctl,binfmt,modules-load,logind,pstore,random-seed,remount-fs}.service systemd-journald-audit.socket \
   proc-sys-fs-binfmt_misc.automount sys-kernel-{config,debug,tracing}.mount getty.target {fstrim,apt-daily,apt-daily-upgrade}.timer

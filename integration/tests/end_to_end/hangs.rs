@@ -10,7 +10,7 @@ use nix::sys::ptrace;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::common::{beside, client_is_served, lab_with, run, settled_owner};
+use crate::common::{self, beside, client_is_served, lab_with, nodes, run, settled_owner, shell, up};
 use crate::process::{end_of, says, speaker};
 
 /// Port of /healthz on each node.
@@ -89,9 +89,8 @@ fn thread_stopper() {
     ) {}
 }
 
-/// Stops the thread `name` of a node's speaker; `None`: its main thread. It goes on when the returned process is killed.
-fn stop_thread(lab: &Lab, node: &str, name: Option<&str>) -> Child {
-    let (_, pid) = speaker(lab, node);
+/// Stops the thread `name` of a process; `None`: its main thread. It goes on when the returned process is killed.
+fn stop_thread(lab: &Lab, node: &str, pid: u32, name: Option<&str>) -> Child {
     let thread = name.map_or(pid.to_string(), |name| {
         let find = format!("grep -lx {name} /proc/{pid}/task/*/comm | cut -d/ -f5");
         run(lab, node, &["sh", "-c", &find]).1.trim().to_owned()
@@ -112,32 +111,70 @@ fn health(lab: &Lab, node: &str) -> String {
     run(lab, node, &["curl", "--silent", "--max-time", "2", &format!("http://127.0.0.1:{HEALTH_PORT}/healthz")]).1
 }
 
-#[test]
-fn a_speaker_of_which_a_part_hangs_is_replaced_and_goes_on_or_ends() {
+fn lab_with_health_port() -> Option<(Lab, IpAddr)> {
     let speaker_flags = vec![format!("--health-probe-port={HEALTH_PORT}")];
-    let Some((lab, vip)) = lab_with(Options { speaker_flags, ..Options::default() }) else { return };
-    let main = (None, "main loop");
-    for ((thread, name), ends) in
-        [((Some("gossip"), "gossip"), false), ((Some("l2"), "ARP and NDP"), false), (main, false), (main, true)]
-    {
+    lab_with(Options { speaker_flags, ..Options::default() })
+}
+
+#[test]
+fn a_speaker_of_which_a_part_hangs_is_replaced_and_goes_on() {
+    let Some((lab, vip)) = lab_with_health_port() else { return };
+    for (thread, name) in [("gossip", "gossip"), ("l2", "ARP and NDP")] {
         let owner = settled_owner(&lab, vip);
         assert_eq!(health(&lab, &owner), "ok\n");
-        let mut stopper = stop_thread(&lab, &owner, thread);
+
+        let mut stopper = stop_thread(&lab, &owner, speaker(&lab, &owner).1, Some(thread));
         one_answers(&lab, &[vip], &beside(&lab, &owner));
         lab.wait_for("health says so", |lab| (health(lab, &owner) == format!("hangs: {name}\n")).then_some(()))
             .unwrap();
-        if ends {
-            let status = end_of(&lab, &speaker(&lab, &owner).0);
-            assert_eq!(
-                (&*status, says(&lab, &owner, "an event loop hangs: ending the process")),
-                ("exit status: 1", 1)
-            );
-        } else {
-            stopper.kill().unwrap();
-            lab.wait_for("it goes on", |lab| (health(lab, &owner) == "ok\n").then_some(())).unwrap();
-        }
+
+        stopper.kill().unwrap();
+        lab.wait_for("it goes on", |lab| (health(lab, &owner) == "ok\n").then_some(())).unwrap();
         stopper.wait().unwrap();
     }
     settled_owner(&lab, vip);
     client_is_served(&lab, vip);
+}
+
+#[test]
+fn a_speaker_whose_main_loop_hangs_keeps_its_addresses_until_it_ends() {
+    let Some((lab, vip)) = lab_with_health_port() else { return };
+    lab.wait_for_members().unwrap();
+    let owner = settled_owner(&lab, vip);
+    let (process, pid) = speaker(&lab, &owner);
+    let mut stopper = stop_thread(&lab, &owner, pid, None);
+
+    // The health comes second: it shows that the process still lived when the client asked.
+    let answerers = lab.wait_for("health says so", |lab| {
+        let answerers = lab.answerers("client", &[vip]).unwrap();
+        (health(lab, &owner) == "hangs: main loop\n").then_some(answerers)
+    });
+    assert_eq!(answerers.unwrap(), [(vip, BTreeSet::from([owner.clone()]))].into());
+
+    assert_eq!(end_of(&lab, &process), "exit status: 1");
+    assert_eq!(says(&lab, &owner, "an event loop hangs: ending the process"), 1);
+    stopper.wait().unwrap();
+    client_is_served(&lab, vip);
+}
+
+#[test]
+fn the_api_servers_address_leaves_a_speaker_whose_main_loop_hangs() {
+    let Some(lab) = up(Options { nodes: 2, no_daemons: true, ..Options::default() }) else { return };
+    let vip = [10, 10, 52, 5].into();
+    let speaker = format!("{} --source control-plane={vip} --gossip-key-file /run/lab/gossip.key", common::speaker());
+    for node in nodes(&lab) {
+        let flags = format!("--node-name {node} --admin-socket /run/lab/{node}.sock --health-probe-port {HEALTH_PORT}");
+        shell(&lab, &node, &format!("setsid {speaker} {flags} >/dev/null 2>&1 & echo $! >/run/lab/{node}.pid"));
+    }
+    lab.wait_for_members().unwrap();
+    let owner = lab.wait_for("the address is announced", |lab| lab.owner(vip).unwrap()).unwrap();
+    let pid = shell(&lab, &owner, &format!("cat /run/lab/{owner}.pid")).trim().parse().unwrap();
+
+    let mut stopper = stop_thread(&lab, &owner, pid, None);
+    one_answers(&lab, &[vip], &beside(&lab, &owner));
+
+    // The address has not moved because the process ended.
+    stopper.kill().unwrap();
+    lab.wait_for("it goes on", |lab| (health(lab, &owner) == "ok\n").then_some(())).unwrap();
+    stopper.wait().unwrap();
 }

@@ -142,7 +142,7 @@ impl Speaker {
         self.update_checks();
         self.dry_runs.first_result().await;
 
-        let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2);
+        let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2, self.endpoint.is_some());
         self.begin().await?;
         loop {
             turns.fetch_add(1, Ordering::Relaxed);

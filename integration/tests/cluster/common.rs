@@ -179,6 +179,20 @@ impl Stage {
         self.web_on(&self.nodes());
         self.speakers_are_whole();
         assert_eq!(self.addresses(WEB).len(), 2);
+        self.forget_connections();
+    }
+
+    /// Deletes the client's entries in the nodes' conntrack. A connection that an earlier test has broken stays there for days, and
+    /// `wait` counts it.
+    fn forget_connections(&self) {
+        let lab = self.cluster.lab();
+        for node in self.nodes() {
+            for client in &lab.layout().host("client").unwrap().addresses {
+                let output = lab.exec(&node, &["conntrack", "--delete", "--src", &client.to_string()]).unwrap();
+                // The exit status is 1 if there was no entry.
+                assert!(String::from_utf8_lossy(&output.stderr).contains("have been deleted"), "{output:?}");
+            }
+        }
     }
 
     pub(crate) fn nodes(&self) -> Vec<String> {

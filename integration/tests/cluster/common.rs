@@ -188,9 +188,20 @@ impl Stage {
         let lab = self.cluster.lab();
         for node in self.nodes() {
             for client in &lab.layout().host("client").unwrap().addresses {
-                let output = lab.exec(&node, &["conntrack", "--delete", "--src", &client.to_string()]).unwrap();
-                // The exit status is 1 if there was no entry.
-                assert!(String::from_utf8_lossy(&output.stderr).contains("have been deleted"), "{output:?}");
+                let deleted_all = |_: &Cluster| {
+                    let output = lab.exec(&node, &["conntrack", "--delete", "--src", &client.to_string()]).unwrap();
+                    let message = String::from_utf8_lossy(&output.stderr);
+
+                    // conntrack 1.4.7 lists the entries first, and stops at one that has expired since.
+                    if message.contains("such conntrack doesn't exist") {
+                        return None;
+                    }
+
+                    // The exit status is 1 if there was no entry.
+                    assert!(message.contains("have been deleted"), "{output:?}");
+                    Some(())
+                };
+                self.cluster.wait_for("the client's connections are deleted", deleted_all).unwrap();
             }
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
 use serde_json::Value;
 
-use crate::common::{WEB, beside, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
+use crate::common::{WEB, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
 
 /// A dual-stack lab whose speakers keep connections, and a client that holds some.
 struct Scene {
@@ -272,8 +272,7 @@ fn udp_flows(networks: u8) {
     // A backend in its node's network would answer datagrams from the node's address.
     let with_pods = Options { nodes: 2, networks, routes: Some(RouteMode::HostGw), ..Options::default() };
     let Some(mut scene) = Scene::with(with_pods, &[]) else { return };
-    let first = scene.owner_beside("");
-    scene.lab.endpoints_on(&beside(&scene.lab, &first)).unwrap();
+    scene.lab.endpoints_off(&scene.owner_beside("")).unwrap();
     let as_udp = |file| scene.lab.read(file).unwrap().unwrap().replace("TCP", "UDP");
     let service = as_udp("web.yaml");
     scene.lab.apply("web-endpoints.yaml", &as_udp("web-endpoints.yaml")).unwrap();
@@ -286,9 +285,9 @@ fn udp_flows(networks: u8) {
     };
 
     scene.lab.apply("web.yaml", &annotated("please")).unwrap();
-    scene.says(&first, &["status"], "\"please\" is ignored");
+    scene.says("node-1", &["status"], "\"please\" is ignored");
     have_rule(&scene.lab, "nft list table ip6 kube-proxy", "to_udp_");
-    scene.open(&[Traffic::Datagrams]);
+    let first = scene.open(&[Traffic::Datagrams]);
     let second = scene.drain(&first);
     scene.all_are_reset();
 

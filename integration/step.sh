@@ -42,7 +42,15 @@ case "$1" in
   *)
     name=$1; shift
     began=$(date +%s)
-    if "$@" >"$logs/$name.log" 2>&1 </dev/null; then verdict=ok; else verdict=failed; fi
+
+    # A process group of its own. Under setsid, that of make is orphaned: if a member ends after a lab has adopted it, Linux sends SIGHUP
+    # and SIGCONT to the whole group while a test holds a process stopped (kill_orphaned_pgrp in kernel/exit.c).
+    trap 'kill -- "-$!"; exit 1' HUP INT TERM
+    set -m
+    "$@" >"$logs/$name.log" 2>&1 </dev/null &
+    set +m
+    if wait $!; then verdict=ok; else verdict=failed; fi
+
     took=$(($(date +%s) - began))
     echo "$name $took $verdict" >"$logs/$name.time"
     [ "$verdict" = ok ] || { echo "=== $name"; failures "$logs/$name.log"; }

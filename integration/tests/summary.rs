@@ -124,6 +124,20 @@ fn a_skipped_lint_is_counted_and_takes_nothing_from_the_tests() {
     assert!(succeeded && text.ends_with("  part: actionlint\n1 passed, 0 failed, 1 skipped\n"), "{text}");
 }
 
+/// Runs a script as a part in a new session, as a service would, and returns all that it writes to descriptor 3 before its end.
+fn as_part(script: &str) -> String {
+    let logs = tempfile::tempdir().unwrap();
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"setsid --wait "$0" part sh -c "$1" 3>&1 >/dev/null"#, SCRIPT, script]);
+    String::from_utf8(command.env("TEST_LOGS", logs.path()).output().unwrap().stdout).unwrap()
+}
+
+#[test]
+fn a_part_leads_its_own_process_group_and_ends_with_the_run() {
+    assert_eq!(as_part("[ $(ps -o pgid= -p $$) -eq $$ ] && echo leader >&3"), "leader\n");
+    assert_eq!(as_part("(kill $PPID; sleep 60; echo survivor >&3) & wait"), "");
+}
+
 /// Runs a script as a test program under cargo's runner, and returns its exit code and output.
 fn with_time_limit(seconds: &str, script: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();

@@ -1,6 +1,5 @@
 """BIRD's process. It ends with the container, by SIGKILL, and so sends no NOTIFICATION."""
 
-import signal
 import subprocess
 import threading
 from pathlib import Path
@@ -22,17 +21,21 @@ class Bird:
 
     def reconcile(self, state: State) -> None:
         configuration = bird_config.render(state)
-        is_changed = configuration != self._configuration
-        if is_changed:
-            self._configuration = configuration
-            draft = CONFIGURATION.with_suffix(".new")
-            draft.write_text(configuration)
-            draft.replace(CONFIGURATION)
+        is_running = self._process is not None and self._process.poll() is None
+        if is_running and configuration == self._configuration:
+            return
 
-        if self._process is None or self._process.poll() is not None:
+        self._configuration = configuration
+        draft = CONFIGURATION.with_suffix(".new")
+        draft.write_text(configuration)
+        draft.replace(CONFIGURATION)
+
+        # Not SIGHUP: BIRD 1.6 forgets one that arrives while it handles the one before (io_loop in sysdep/unix/io.c).
+        if not is_running:
             self._process = subprocess.Popen(COMMAND)
-        elif is_changed:
-            self._process.send_signal(signal.SIGHUP)
+        elif subprocess.run(["birdcl", "configure"], check=False).returncode != 0:
+            # BIRD has not opened its socket yet. The next turn tries again.
+            self._configuration = ""
 
 
 def _mark_tunnel_routes_onlink() -> None:

@@ -20,6 +20,8 @@ const FERROLB: &str = "\
 image: {pullPolicy: Never}
 frrk8s: {enabled: false}
 ";
+/// The advertisements here and in [`ROUTED`] leave out the control node, whose label is not enough: a speaker of MetalLB 0.16.1 that
+/// reads a Service before its Node goes on announcing it (`isNodeAvailableChanged` in `speaker/main.go`).
 const RESOURCES: &str = "\
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
@@ -29,7 +31,9 @@ spec: {addresses: [10.10.52.0/24, 'fd00:10:10::52:0/112']}
 apiVersion: metallb.io/v1beta1
 kind: L2Advertisement
 metadata: {name: lan, namespace: metallb-system}
-spec: {ipAddressPools: [lan]}
+spec:
+  ipAddressPools: [lan]
+  nodeSelectors: [{matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]}]
 ";
 /// A Service that requests an address by the legacy annotation.
 const FIXED: &str = "default/fixed";
@@ -196,6 +200,9 @@ spec: {addresses: [10.20.0.0/24]}
 apiVersion: metallb.io/v1beta1
 kind: BGPAdvertisement
 metadata: {name: routed, namespace: metallb-system}
+spec:
+  ipAddressPools: [routed]
+  nodeSelectors: [{matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]}]
 ---
 apiVersion: metallb.io/v1beta2
 kind: BGPPeer
@@ -304,13 +311,9 @@ fn a_router_that_refuses_the_new_sessions_stops_every_step_and_the_way_back_is_o
         let metadata = format!("metadata: {{name: {name}, namespace: {NAMESPACE}}}");
         format!("{{apiVersion: metallb.io/v1beta2, kind: BGPPeer, {metadata}, spec: {{myASN: 64512, {spec}}}}}")
     };
-    let routed = ROUTED.replace(
-        "---\napiVersion: metallb.io/v1beta2",
-        "spec: {ipAddressPools: [routed]}\n---\napiVersion: metallb.io/v1beta2",
-    );
     // MetalLB has no session with this one either.
     let absent = peer("absent", "peerASN: 64600, peerAddress: 10.10.0.1");
-    cluster.install_metallb(&[RESOURCES, &routed, &absent].join("\n---\n")).unwrap();
+    cluster.install_metallb(&[RESOURCES, ROUTED, &absent].join("\n---\n")).unwrap();
     cluster.apply(&web("web", "metallb.io/address-pool: routed", "")).unwrap();
     cluster.apply(&web("fixed", ASKS, "")).unwrap();
     cluster.serve_from(&["web", "fixed"], &stage.nodes()).unwrap();

@@ -153,6 +153,9 @@ impl Fault {
     pub(super) fn bound(&self) -> Duration {
         if matches!(self, Self::Impair(_, Defect::Lossy)) {
             Duration::from_secs(20)
+        } else if matches!(self, Self::Impair(_, Defect::Mtu | Defect::Overlay)) {
+            // Up to 12 s by design: 3 s until the next probe of the pod network, five misses, and 4 s to confirm them.
+            Duration::from_secs(15)
         } else if matches!(self, Self::Impair(..)) {
             Duration::from_secs(10)
         } else if self.is_planned() {

@@ -1,5 +1,6 @@
-//! Leftovers of earlier connections in the conntrack of nodes. A connection whose address moved away stays Established at its first
-//! owner for days. A new one from the same source port would go to its endpoint, which may be long gone.
+//! Leftovers of earlier connections in the conntrack of nodes. A connection whose address moved away stays at its first owner: for
+//! days if it was established, and for minutes if it was opening or closing. A new one from the same source port would go to its
+//! endpoint, which may be long gone.
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::Command;
@@ -9,7 +10,10 @@ use super::ports::Reservation;
 use crate::error::{Error, system};
 use crate::namespaces::netns;
 
-/// Original direction of an Established connection.
+/// The only states in which a SYN replaces an entry (`tcp_conntracks` in Linux's `nf_conntrack_proto_tcp.c`).
+const ENDED: [&str; 2] = ["TIME_WAIT", "CLOSE"];
+
+/// Original direction of a connection that has not ended.
 #[derive(Debug, PartialEq, Eq)]
 struct Flow {
     source: SocketAddr,
@@ -28,7 +32,7 @@ pub(crate) fn forget(ports: &Reservation, options: &ProbeOptions) -> Result<(), 
     let open: Vec<SocketAddr> = open.split_whitespace().filter_map(|word| word.parse().ok()).collect();
     for node in &options.nodes {
         for family in ["ipv4", "ipv6"] {
-            let list = ["-L", "-f", family, "-p", "tcp", "--state", "ESTABLISHED"];
+            let list = ["-L", "-f", family, "-p", "tcp"];
             for Flow { source, destination } in run(&node.name, "conntrack", &list)?.lines().filter_map(flow) {
                 let is_target = destination == options.target || options.keep.contains(&destination);
                 if is_target && ports.contains(source.port()) && !open.contains(&source) {
@@ -53,6 +57,10 @@ fn run<S: AsRef<std::ffi::OsStr>>(host: &str, program: &str, arguments: &[S]) ->
 
 /// A line of `conntrack -L`; its first addresses and ports are those of the original direction.
 fn flow(line: &str) -> Option<Flow> {
+    if line.split_whitespace().any(|word| ENDED.contains(&word)) {
+        return None;
+    }
+
     let value = |key: &str| line.split_whitespace().find_map(|word| word.strip_prefix(key));
     let address = |key: &str| value(key)?.parse::<IpAddr>().ok();
     let port = |key: &str| value(key)?.parse::<u16>().ok();

@@ -51,9 +51,11 @@ fn source_ports_that_are_used_again_meet_no_leftover_of_their_former_connections
     point_client_at(&lab, VIP, "node-1");
     lab.wait_for("it answers", |lab| ask(lab).ok()).unwrap();
     let client = lab.layout().hosts().iter().find(|host| host.name == "client").unwrap().addresses[0].to_string();
-    for port in ["1024", "1030"] {
-        let flow = ["-s", &client, "-d", VIP, "--sport", port, "--dport", "80", "--dst-nat", "10.10.9.9"];
-        let state = ["--state", "ESTABLISHED", "--timeout", "1000"];
+    let states = ["ESTABLISHED", "ESTABLISHED", "SYN_SENT", "SYN_RECV", "FIN_WAIT", "CLOSE_WAIT", "LAST_ACK"];
+    for (port, state) in (1024..).zip(states) {
+        let port = port.to_string();
+        let flow = ["-s", &client, "-d", VIP, "--sport", &port, "--dport", "80", "--dst-nat", "10.10.9.9"];
+        let state = ["--state", state, "--timeout", "1000"];
         run(&lab, "node-1", &[&["conntrack", "-I", "-p", "tcp"], &flow[..], &state].concat()).unwrap();
     }
     run(&lab, "client", &["sh", "-c", "printf 64512 > /run/lab/client-ports"]).unwrap();

@@ -5,7 +5,7 @@ set -euo pipefail
 folder=$(realpath --canonicalize-missing "$1")
 cd "$(dirname "$0")/.."
 
-declare -A commits=([0.1.0]=164420c7 [0.2.0]=7a26078c [0.3.0]=df534a16 [0.4.0]=2506eec4)
+declare -A commits=([0.1.0]=164420c7 [0.2.0]=7a26078c [0.3.0]=df534a16 [0.4.0]=2506eec4 [0.5.0]=e3846c7a)
 versions=("${@:2}")
 [[ $# -gt 1 ]] || versions=("${!commits[@]}")
 target=$(uname -m)-unknown-linux-gnu

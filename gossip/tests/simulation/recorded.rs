@@ -1,8 +1,8 @@
 //! Recorded datagrams of other versions, stored under `tests/data`: a rolling update mixes versions, and each must
 //! decode the other.
 //!
-//! `WIRE=3 cargo test -p ferrolb-gossip --test simulation record -- --ignored` stores the datagrams of the present
-//! build as `tests/data/wire-3.txt`; do that before the wire format grows, never again afterwards.
+//! `WIRE=5 cargo test -p ferrolb-gossip --test simulation record -- --ignored` stores the datagrams of the present
+//! build as `tests/data/wire-5.txt`; do that before the wire format grows, never again afterwards.
 
 #![expect(
     clippy::unwrap_used,
@@ -16,7 +16,10 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ferrolb_gossip::{Config, Gossip, Input, Key, Output, Profile};
+use ferrolb_gossip::{
+    BgpFamilies, Config, Facts, Gossip, Impairment, ImpairmentCause, Input, Key, MeshState, Output, Profile, RingFacts,
+    Scope,
+};
 
 use crate::network::{CLUSTER, EPOCH_MS, KEY, Node, Sim, ms, secs, vip};
 
@@ -29,6 +32,35 @@ fn hex(bytes: &[u8]) -> String {
         write!(text, "{byte:02x}").unwrap();
         text
     })
+}
+
+/// Each fact that release 0.5.0 publishes. `wire-4.txt` is the recording of that release.
+fn facts_of_0_5() -> Facts {
+    let address = IpAddr::from([10, 0, 0, 1]);
+    let impairment = |cause| Impairment { cause, scope: Scope::Tcp(vip(1), 80), is_confirmed: true };
+    Facts {
+        interfaces: [("eth0".to_owned(), [2, 0, 0, 0, 0, 1])].into(),
+        draining: true,
+        established: [("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: false })].into(),
+        mesh: MeshState::Down,
+        ring: Some(RingFacts {
+            addresses: vec![address],
+            mac: Some([2, 0, 0, 0, 0, 1]),
+            tunnel_port: Some(7948),
+            ranges: vec![(vip(1), vip(2))],
+            reaches_all: true,
+        }),
+        subnets: Some(["10.0.0.0/24".parse().unwrap()].into()),
+        impairments: Some([ImpairmentCause::API_SERVER_NOT_READY, ImpairmentCause::FILTERED].map(impairment).into()),
+        passes: Some([(ImpairmentCause::FORWARDING_OFF, Scope::All)].into()),
+        pod_routes: ["10.244.2.0/24".parse().unwrap()].into(),
+        awaits_felix: true,
+        unchecked: [ImpairmentCause::LINK_LOSSY].into(),
+        addresses: [address].into(),
+        in_use: [vip(5)].into(),
+        control_plane: [vip(6)].into(),
+        version: "0.5.0".to_owned(),
+    }
 }
 
 /// A cluster in which each kind of message is sent: start, facts, claims, a conflict, a suspicion, a member that is
@@ -44,7 +76,7 @@ fn all_messages() -> (Sim, Vec<(Duration, IpAddr)>) {
     sim.run_for(ms(300));
     sim.split([3]);
     sim.run_for(ms(900));
-    sim.publish(Node(1), "after");
+    sim.input(Node(1), Input::Publish(facts_of_0_5()));
     sim.publish(Node(3), "alone");
     sim.claim(Node(3), &[vip(1)]);
     claimed.push((sim.now - sim.start, vip(3)));
@@ -154,11 +186,17 @@ fn replay(version: u32) -> (Vec<String>, Vec<String>, Gossip) {
 
 #[test]
 fn recorded_datagrams_of_other_versions_give_the_same_view() {
-    for version in [1, 2, 3] {
+    for version in [1, 2, 3, 4] {
         let (recorded, found, gossip) = replay(version);
         assert_eq!(found, recorded, "wire {version}");
         let counters = gossip.counters();
         assert_eq!((counters.malformed, counters.foreign_key, counters.forged, counters.unknown_kind), (0, 0, 0, 0));
         assert_eq!(gossip.view().facts.is_empty(), version == 1, "the first version has none");
     }
+}
+
+#[test]
+fn each_fact_of_the_last_release_is_read_as_it_was_published() {
+    let (_, _, gossip) = replay(4);
+    assert_eq!(*gossip.view().facts[&Node(1).name()], facts_of_0_5());
 }

@@ -13,7 +13,7 @@ use crate::reference::current;
 use crate::schema::{resolved, schema};
 
 /// Versions whose `values.yaml` is in the folder `released`, the oldest first.
-const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+const RELEASES: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 /// Features that the values `everything` leave off.
 const FEATURES: &str =
     "routeDistribution.enabled=true,openshift.enabled=true,nodeFailure.failEndpoints=true,speaker.nodeSummaries=true";

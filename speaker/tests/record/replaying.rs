@@ -55,7 +55,7 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
 #[test]
 fn records_of_a_release_lead_to_the_same_decisions() {
     for (name, other_deadlines) in
-        [("layer2", 4), ("bgp", 0), ("0.2.0-layer2", 0), ("0.2.0-routes", 0), ("0.3.0", 0), ("0.4.0", 0)]
+        [("layer2", 4), ("bgp", 0), ("0.2.0-layer2", 0), ("0.2.0-routes", 0), ("0.3.0", 0), ("0.4.0", 0), ("0.5.0", 0)]
     {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record/released").join(name);
         let replayed = replayed(&folder);

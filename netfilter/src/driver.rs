@@ -2,6 +2,7 @@
 
 mod ack_socket;
 mod chains;
+mod comparison;
 mod conntrack;
 mod dry_run_socket;
 mod echo_socket;

@@ -10,11 +10,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::change::{Change, REMOVAL, difference, renewal};
-use crate::table::{Family, SetKind, Tables};
+use crate::table::{Family, SetKind, Table, Tables};
 
 const FAMILIES: [Family; 3] = [Family::Ipv4, Family::Ipv6, Family::Arp];
-/// Least time between two repairs, so that a program that keeps deleting a table takes no processor.
-pub const REPAIR_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after a refusal.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Longest interval in which a lease is renewed. A short one is renewed three times in its duration.
@@ -28,15 +26,9 @@ pub trait Kernel {
 
     /// The number of rules in a table; 0 if it does not exist.
     fn rule_count(&mut self, family: Family, name: &str) -> io::Result<usize>;
-}
 
-/// A change that another program has made.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Notification {
-    /// A table with this name has changed.
-    Table(String),
-    /// Notifications were lost.
-    Overrun,
+    /// Whether a table is as it was written. Elements that rules add, or that expire by design, do not count.
+    fn has_table(&mut self, family: Family, name: &str, table: &Table) -> io::Result<bool>;
 }
 
 /// The time for which a table stays.
@@ -76,8 +68,6 @@ struct Entry {
     is_intact: bool,
     write_at: Option<Instant>,
     renew_at: Option<Instant>,
-    /// Earliest time of the next repair.
-    repair_from: Instant,
     error: Option<io::Error>,
 }
 
@@ -100,27 +90,20 @@ impl Reconciler {
             is_intact: false,
             write_at: Some(now),
             renew_at: None,
-            repair_from: now,
             error: None,
         };
         self.entries.insert(entry.desired.name.clone(), entry);
     }
 
-    /// Handles a notification. Returns the names whose tables were intact, and are now to be repaired.
-    pub fn notified(&mut self, now: Instant, notification: &Notification, kernel: &mut impl Kernel) -> Vec<&str> {
+    /// Compares the tables with the kernel's, after a transaction of another program. Returns the names that are now to be repaired.
+    pub fn verify(&mut self, now: Instant, kernel: &mut impl Kernel) -> Vec<&str> {
         let mut damaged = Vec::new();
         // A removal is not repeated: another installation may want that table.
         for (name, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.is_intact && !entry.accepted.is_empty())
         {
-            entry.is_intact = match notification {
-                Notification::Table(changed) => changed != name,
-                // Large transactions of kube-proxy overflow the socket all the time, so that alone is no reason to write.
-                Notification::Overrun => entry.has_all_rules(kernel),
-            };
+            entry.is_intact = entry.is_in(kernel);
             if !entry.is_intact {
-                let at = entry.repair_from.max(now);
-                entry.write_at = Some(entry.write_at.map_or(at, |before| before.min(at)));
-                entry.repair_from = at + REPAIR_PAUSE;
+                entry.write_at = Some(now);
                 damaged.push(name.as_str());
             }
         }
@@ -240,10 +223,11 @@ impl Entry {
         if transaction.is_empty() { Ok(()) } else { kernel.commit(&self.desired.name, &transaction) }
     }
 
-    fn has_all_rules(&self, kernel: &mut impl Kernel) -> bool {
-        self.accepted.iter().all(|(family, table)| {
-            let written = table.chains.values().map(|chain| chain.rules.len()).sum();
-            kernel.rule_count(*family, &self.desired.name).ok() == Some(written)
+    fn is_in(&self, kernel: &mut impl Kernel) -> bool {
+        let name = &self.desired.name;
+        FAMILIES.into_iter().all(|family| match self.accepted.get(&family) {
+            Some(table) => kernel.has_table(family, name, table).unwrap_or(false),
+            None => kernel.rule_count(family, name).unwrap_or(0) == 0,
         })
     }
 }

@@ -51,8 +51,8 @@ pub(crate) enum Fault {
     Endpoints(Node, bool),
     /// A check of the node fails, or passes again.
     Check(Node, Option<Defect>),
-    /// `nft flush ruleset`; `true`: the notifications are lost.
-    FlushTables(Node, bool),
+    /// `nft flush ruleset`.
+    FlushTables(Node),
     /// The kernel refuses all changes of tables (`true`), or accepts them again.
     RefuseTables(Node, bool),
     /// All speakers lose so many probes to each node before one passes.
@@ -145,7 +145,7 @@ impl fmt::Display for Fault {
             Self::Key(node, _) => write!(f, "{node} gets another key"),
             Self::Check(node, Some(defect)) => write!(f, "{node} has the defect {defect:?}"),
             Self::Check(node, None) => write!(f, "{node} passes its checks again"),
-            Self::FlushTables(node, _) => write!(f, "the tables of {node} are flushed"),
+            Self::FlushTables(node) => write!(f, "the tables of {node} are flushed"),
             Self::RefuseTables(node, true) => write!(f, "{node} refuses tables"),
             Self::RefuseTables(node, false) => write!(f, "{node} accepts tables again"),
             Self::LoseProbes(losses) => write!(f, "{losses} probes in a row are lost"),

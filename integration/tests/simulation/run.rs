@@ -234,7 +234,7 @@ impl Run {
         let Some(node) = victim(&mut self.simulation, &working) else { return };
         let rng = self.simulation.rng();
         let faults = [
-            (0.4, Fault::FlushTables(node, rng.random())),
+            (0.4, Fault::FlushTables(node)),
             (0.3, Fault::RefuseTables(node, true)),
             (0.4, Fault::LoseProbes(rng.random_range(0..=2))),
         ];
@@ -350,7 +350,7 @@ impl Run {
             }),
             Fault::Drain(node, drained) => self.mark(*node, *drained, |kubernetes| kubernetes.drain(*node, *drained)),
             Fault::RouterLost(node) => self.lose_router(*node),
-            Fault::FlushTables(node, is_lost) => self.simulation.disturb_tables(*node, |tables| tables.flush(*is_lost)),
+            Fault::FlushTables(node) => self.simulation.disturb_tables(*node, crate::tables::MemoryTables::flush),
             Fault::RefuseTables(node, refuses) => self.refuse_tables(*node, *refuses),
             Fault::LoseProbes(losses) => self.simulation.lose_probes(*losses),
             Fault::Check(node, defect) => self.simulation.set_defect(*node, *defect),

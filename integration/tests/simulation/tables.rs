@@ -38,12 +38,12 @@ impl TableThread {
     /// Follows the node and the kernel. Returns a broken rule.
     pub(crate) fn run(&mut self, now: Instant, node: &Node, kernel: &mut MemoryTables) -> Option<String> {
         self.follow(now, node);
-        if !kernel.notifications.is_empty() || self.was_refusing != kernel.refuses {
+        if kernel.is_changed || self.was_refusing != kernel.refuses {
             self.was_refusing = kernel.refuses;
             self.check_at = Some(now + RETRY_AFTER);
         }
-        for notification in std::mem::take(&mut kernel.notifications) {
-            self.reconciler.notified(now, &notification, kernel);
+        if std::mem::take(&mut kernel.is_changed) {
+            self.reconciler.verify(now, kernel);
         }
 
         kernel.advance(now);

@@ -30,7 +30,7 @@ const ATTEMPTS: usize = 10;
 /// The kernel lacks nftables, or the process `CAP_NET_ADMIN`.
 pub fn has_chain(table: &str, chain: &str) -> io::Result<bool> {
     let attributes = vec![ChainAttribute::Table(table.to_owned()), ChainAttribute::Name(chain.to_owned())];
-    Netlink::open()?.has(Family::Ipv4, NfTablesMessage::GetChain(ChainMessage { attributes }))
+    Ok(Netlink::open()?.get(Family::Ipv4, NfTablesMessage::GetChain(ChainMessage { attributes }))?.is_some())
 }
 
 /// Whether an IPv4 table of iptables-legacy has a user-defined chain.

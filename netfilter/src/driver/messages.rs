@@ -22,10 +22,9 @@ const NF_ARP_OUT: u32 = 1;
 /// Appends the messages of a change of a table.
 pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Change<'_>) {
     let mut push = |message: NfTablesMessage, flags| batch.push(family, message, flags);
-    let name = || TableMessage { attributes: vec![TableAttribute::Name(table.to_owned())] };
     match change {
-        Change::AddTable => push(NfTablesMessage::NewTable(name()), NLM_F_CREATE),
-        Change::DeleteTable => push(NfTablesMessage::DeleteTable(name()), 0),
+        Change::AddTable => push(NfTablesMessage::NewTable(self::table(table)), NLM_F_CREATE),
+        Change::DeleteTable => push(NfTablesMessage::DeleteTable(self::table(table)), 0),
         Change::AddChain(name, hook) => {
             push(NfTablesMessage::NewChain(chain(family, table, name, *hook)), NLM_F_CREATE);
         }
@@ -34,7 +33,7 @@ pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Ch
         Change::AddRule(chain, statements) => {
             let list = statements.iter().flat_map(|statement| expressions::of(family, statement));
             let mut rule = rules(table, Some(chain));
-            rule.attributes.push(RuleAttribute::Expressions(list.map(Into::into).collect()));
+            rule.attributes.extend([RuleAttribute::Expressions(list.map(Into::into).collect()), rule_mark()]);
             push(NfTablesMessage::NewRule(rule), NLM_F_CREATE | NLM_F_APPEND);
         }
         Change::AddSet(name, definition) => {
@@ -56,6 +55,16 @@ pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Ch
     }
 }
 
+pub(super) fn table(name: &str) -> TableMessage {
+    TableMessage { attributes: vec![TableAttribute::Name(name.to_owned())] }
+}
+
+/// The user data of each rule: type, length and value. `nft` skips a type that it does not know, so no rule that it writes has this one,
+/// not even from a saved ruleset.
+pub(super) fn rule_mark() -> RuleAttribute {
+    RuleAttribute::UserData(vec![0xfe, 2, b'l', b'b'])
+}
+
 /// The selection of all rules of a table, or of one chain.
 pub(super) fn rules(table: &str, chain: Option<&str>) -> RuleMessage {
     let mut attributes = vec![RuleAttribute::Table(table.to_owned())];
@@ -63,7 +72,7 @@ pub(super) fn rules(table: &str, chain: Option<&str>) -> RuleMessage {
     RuleMessage { attributes }
 }
 
-fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook, i32)>) -> ChainMessage {
+pub(super) fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook, i32)>) -> ChainMessage {
     let mut attributes = vec![ChainAttribute::Table(table.to_owned()), ChainAttribute::Name(name.to_owned())];
     if let Some((hook, priority)) = hook {
         let (kind, number) = match hook {

@@ -21,8 +21,6 @@ const NFTABLES: u16 = 10;
 #[derive(Debug)]
 pub(super) struct Netlink {
     pub(super) socket: Socket,
-    /// The address of the socket, which the kernel puts into the notifications that its requests cause.
-    pub(super) port: u32,
 }
 
 /// The messages of one transaction of nftables.
@@ -34,10 +32,10 @@ pub(super) struct Batch(Vec<u8>);
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
         let mut socket = Socket::new(NETLINK_NETFILTER)?;
-        let port = socket.bind_auto()?.port_number();
+        socket.bind_auto()?;
         socket.set_non_blocking(true)?;
         socket.set_cap_ack(true)?;
-        Ok(Self { socket, port })
+        Ok(Self { socket })
     }
 
     /// Commits a transaction: the kernel applies all of it or nothing.
@@ -78,21 +76,28 @@ impl Netlink {
         Ok(objects)
     }
 
-    /// Whether the object of nftables that a request names exists.
-    pub(super) fn has(&self, family: Family, request: NfTablesMessage) -> io::Result<bool> {
+    /// The object of nftables that a request names; `None`: it does not exist.
+    pub(super) fn get(&self, family: Family, request: NfTablesMessage) -> io::Result<Option<NfTablesMessage>> {
         match self.request(family, request) {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Ok(Some(NetfilterMessageInner::NfTables(object))) => Ok(Some(object)),
+            Ok(_) => Err(ErrorKind::InvalidData.into()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Sends a request, and discards its answer. The error is `WouldBlock` if there is none.
-    pub(super) fn request(&self, family: Family, request: impl Into<NetfilterMessageInner>) -> io::Result<()> {
+    /// Sends a request, and returns its answer if that can be decoded. The error is `WouldBlock` if there is none.
+    pub(super) fn request(
+        &self,
+        family: Family,
+        request: impl Into<NetfilterMessageInner>,
+    ) -> io::Result<Option<NetfilterMessageInner>> {
         let mut octets = Vec::new();
         encode(&mut octets, NetfilterMessage::new(header(family.into(), 0), request), 0);
         self.socket.send(&octets, 0)?;
-        self.receive(drop).map(drop)
+        let mut answer = None;
+        self.receive(|object| answer = Some(object))?;
+        Ok(answer)
     }
 
     /// Requests a dump. [`receive`](Self::receive) reads it.
@@ -167,14 +172,14 @@ pub(super) fn is_overflow(error: &io::Error) -> bool {
     error.raw_os_error() == Some(nix::errno::Errno::ENOBUFS as i32)
 }
 
-pub(super) fn datagram(socket: &Socket) -> io::Result<Vec<u8>> {
+fn datagram(socket: &Socket) -> io::Result<Vec<u8>> {
     let mut datagram = Vec::with_capacity(DATAGRAM);
     socket.recv(&mut datagram, 0)?;
     Ok(datagram)
 }
 
 /// The messages of a datagram.
-pub(super) fn messages(mut datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
+fn messages(mut datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = NetlinkBuffer::new_checked(datagram).ok()?.length() as usize;
         let message = datagram.get(..length)?;

@@ -1,27 +1,27 @@
 //! The [`Kernel`] of Linux.
+//!
+//! Changes of other programs are found by polling the generation of the ruleset. While any socket listens to the notifications of
+//! nftables, Linux keeps 4 KiB for each rule and element until a transaction ends: gigabytes for one sync of kube-proxy.
 
-use std::ffi::CStr;
 use std::io::{self, ErrorKind};
-use std::os::fd::AsFd as _;
+use std::time::Duration;
 
-use netlink_packet_core::{NetlinkBuffer, Nla as _};
+use netlink_packet_core::Nla as _;
 use netlink_packet_netfilter::nftables::{
-    ExpressionAttribute, Expressions, ListAttribute, NfTablesMessage, RuleAttribute, RuleMessage,
+    ExpressionAttribute, Expressions, GenAttribute, GenMessage, ListAttribute, NfTablesMessage, RuleAttribute,
+    RuleMessage,
 };
-use netlink_sys::Socket;
-use tokio::io::Interest;
-use tokio::net::UdpSocket;
+use tokio::time::{Interval, MissedTickBehavior};
 
-use super::messages;
-use super::netlink::{self, Batch, Netlink};
+use super::netlink::{Batch, Netlink};
+use super::{comparison, messages};
 use crate::change::Change;
-use crate::reconciler::{Kernel, Notification};
-use crate::table::Family;
+use crate::reconciler::Kernel;
+use crate::table::{Family, Table};
 
-const NFNLGRP_NFTABLES: u32 = 7;
 const NFTA_COUNTER_PACKETS: u16 = 2;
-/// Position of the first attribute's value: after `struct nfgenmsg` and `struct nlattr`.
-const FIRST_VALUE: usize = 8;
+/// Interval at which the generation is read. It also limits the rate of repairs.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// The nftables of the network namespace of the calling thread. Sockets are opened when they are needed.
 #[derive(Debug, Default)]
@@ -33,11 +33,9 @@ pub struct Nftables {
 #[derive(Debug)]
 struct Writer {
     netlink: Netlink,
-    notifications: Socket,
-    /// The same socket, as a type that tokio can wait for.
-    readiness: UdpSocket,
-    /// Whether notifications were lost since the socket was last empty.
-    has_overflowed: bool,
+    polls: Interval,
+    /// The generation that the ruleset has if no other program has changed it since the last poll.
+    generation: u32,
 }
 
 // === impl Nftables ===
@@ -64,24 +62,17 @@ impl Nftables {
         Ok(sum)
     }
 
-    /// Waits for changes of other programs; for ever before the first transaction. May be cancelled.
-    pub async fn notifications(&mut self) -> Vec<Notification> {
-        while let Some(writer) = &mut self.writer
-            && writer.readiness.readable().await.is_ok()
-        {
-            match writer.readiness.try_io(Interest::READABLE, || netlink::datagram(&writer.notifications)) {
-                Ok(datagram) => {
-                    let mut names: Vec<_> =
-                        netlink::messages(&datagram).filter_map(|message| writer.changed_table(message)).collect();
-                    names.dedup();
-                    return names.into_iter().map(|name| Notification::Table(name.to_owned())).collect();
-                }
-                Err(error) if error.kind() != ErrorKind::WouldBlock => writer.has_overflowed = true,
-                Err(_) if std::mem::take(&mut writer.has_overflowed) => return vec![Notification::Overrun],
-                Err(_) => {}
+    /// Waits until another program has changed any table; for ever before the first transaction. May be cancelled.
+    pub async fn changed(&mut self) {
+        let Some(writer) = &mut self.writer else { return std::future::pending().await };
+        loop {
+            writer.polls.tick().await;
+            if let Ok(generation) = generation(&writer.netlink)
+                && std::mem::replace(&mut writer.generation, generation) != generation
+            {
+                return;
             }
         }
-        std::future::pending().await
     }
 
     fn rules(&self, family: Family, name: &str, chain: Option<&str>) -> io::Result<Vec<RuleMessage>> {
@@ -112,11 +103,23 @@ impl Kernel for Nftables {
         for (family, change) in changes {
             messages::append(&mut batch, *family, name, change);
         }
-        writer.netlink.commit(batch)
+        let before = generation(&writer.netlink)?;
+        writer.netlink.commit(batch)?;
+        // A transaction that changes nothing does not count.
+        if generation(&writer.netlink).is_ok_and(|after| after != before) {
+            writer.generation = writer.generation.wrapping_add(1);
+        }
+        Ok(())
     }
 
     fn rule_count(&mut self, family: Family, name: &str) -> io::Result<usize> {
         Ok(self.rules(family, name, None)?.len())
+    }
+
+    fn has_table(&mut self, family: Family, name: &str, table: &Table) -> io::Result<bool> {
+        let Some(Writer { netlink, .. }) = &self.writer else { return Ok(false) };
+        // A dump can miss elements while the kernel resizes a set.
+        Ok(comparison::has_table(netlink, family, name, table)? || comparison::has_table(netlink, family, name, table)?)
     }
 }
 
@@ -124,21 +127,24 @@ impl Kernel for Nftables {
 
 impl Writer {
     fn open() -> io::Result<Self> {
-        let notifications = Netlink::open()?.socket;
-        notifications.add_membership(NFNLGRP_NFTABLES)?;
-        let readiness = UdpSocket::from_std(notifications.as_fd().try_clone_to_owned()?.into())?;
-        Ok(Self { netlink: Netlink::open()?, notifications, readiness, has_overflowed: false })
+        let netlink = Netlink::open()?;
+        let mut polls = tokio::time::interval(POLL_INTERVAL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Ok(Self { generation: generation(&netlink)?, netlink, polls })
     }
+}
 
-    /// The table of a notification, which its first attribute names; `None`: this writer has caused it.
-    fn changed_table<'a>(&self, message: &'a [u8]) -> Option<&'a str> {
-        let message = NetlinkBuffer::new(message);
-        if message.port_number() == self.netlink.port {
-            return None;
+/// The number that each transaction in the network namespace increases by one.
+fn generation(netlink: &Netlink) -> io::Result<u32> {
+    let request = NfTablesMessage::GetGen(GenMessage { attributes: Vec::new() });
+    if let Some(NfTablesMessage::NewGen(answer)) = netlink.get(Family::Ipv4, request)? {
+        for attribute in answer.attributes {
+            if let GenAttribute::Id(generation) = attribute {
+                return Ok(generation);
+            }
         }
-        let name = message.payload().get(FIRST_VALUE..)?;
-        CStr::from_bytes_until_nul(name).ok()?.to_str().ok()
     }
+    Err(ErrorKind::InvalidData.into())
 }
 
 /// The packets of an expression that is a counter.

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use ferrolb_netfilter::ping;
-use ferrolb_netfilter::reconciler::{Desired, Lifetime, REPAIR_PAUSE, RETRY_AFTER, Reconciler};
+use ferrolb_netfilter::reconciler::{Desired, Lifetime, RETRY_AFTER, Reconciler};
 use ferrolb_netfilter::table::{Chain, Tables, Translation};
 use memory::MemoryTables;
 use proptest::prelude::*;
@@ -21,7 +21,7 @@ enum Event {
     /// Tables for these hosts; `true`: the kernel refuses them.
     Desire(BTreeSet<u8>, bool),
     Forget,
-    Flush(bool),
+    Flush,
     Refuse(bool),
     Wait(u64),
     Kill,
@@ -44,8 +44,8 @@ impl Host {
     }
 
     fn run(&mut self, time: Duration) {
-        for notification in std::mem::take(&mut self.kernel.notifications) {
-            self.reconciler.notified(self.now, &notification, &mut self.kernel);
+        if std::mem::take(&mut self.kernel.is_changed) {
+            self.reconciler.verify(self.now, &mut self.kernel);
         }
         self.now += time;
         while let Some(at) = self.reconciler.next_deadline().filter(|at| *at <= self.now) {
@@ -77,14 +77,14 @@ fn scenario(events: Vec<Event>) {
                 desired = Some((tables(hosts.clone(), *is_refused), *is_refused && !hosts.is_empty()));
             }
             Event::Forget => desired = None,
-            Event::Flush(is_lost) => host.kernel.flush(*is_lost),
+            Event::Flush => host.kernel.flush(),
             Event::Refuse(refuses) => host.kernel.refuses = *refuses,
             Event::Wait(milliseconds) => host.run(Duration::from_millis(*milliseconds)),
             Event::Kill => host.reconciler = Reconciler::default(),
         }
         host.set(Lifetime::Node, desired.clone().map(|(tables, _)| tables));
 
-        let may_go = matches!(event, Event::Flush(_)) || desired.as_ref().is_some_and(|(tables, _)| tables.is_empty());
+        let may_go = matches!(event, Event::Flush) || desired.as_ref().is_some_and(|(tables, _)| tables.is_empty());
         assert!(!had_tables || may_go || !host.kernel.get(NAME).is_empty(), "nothing has asked for the removal");
     }
 
@@ -103,7 +103,7 @@ fn after_events_of_any_kind_the_kernel_has_the_tables_or_an_error_says_why_not()
     let event = prop_oneof![
         4 => (hosts, prop::bool::weighted(0.2)).prop_map(|(hosts, is_refused)| Event::Desire(hosts, is_refused)),
         1 => Just(Event::Forget),
-        2 => any::<bool>().prop_map(Event::Flush),
+        2 => Just(Event::Flush),
         2 => any::<bool>().prop_map(Event::Refuse),
         3 => prop::sample::select(&[50, 1500, 31_000, 95_000]).prop_map(Event::Wait),
         1 => Just(Event::Kill),
@@ -134,8 +134,8 @@ fn while_an_update_is_refused_the_last_good_table_is_renewed_and_repaired() {
     host.run(ping::LEASE * 2);
     assert_eq!(host.kernel.get(NAME), tables([1], false));
 
-    host.kernel.flush(false);
-    host.run(REPAIR_PAUSE);
+    host.kernel.flush();
+    host.run(Duration::ZERO);
     assert_eq!((host.kernel.get(NAME), host.reconciler.errors().count()), (tables([1], false), 1));
 }
 

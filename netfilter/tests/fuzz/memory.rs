@@ -5,14 +5,15 @@ use std::io::{self, ErrorKind};
 use std::time::Instant;
 
 use ferrolb_netfilter::change::Change;
-use ferrolb_netfilter::reconciler::{Kernel, Notification};
+use ferrolb_netfilter::reconciler::Kernel;
 use ferrolb_netfilter::table::{Chain, Family, Set, SetKind, Table, Tables};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemoryTables {
     /// The tables by name.
     pub(crate) tables: BTreeMap<String, Tables>,
-    pub(crate) notifications: Vec<Notification>,
+    /// Another program has committed a transaction.
+    pub(crate) is_changed: bool,
     /// Every transaction is refused.
     pub(crate) refuses: bool,
     /// The ends of the leases, by table and set.
@@ -32,14 +33,9 @@ impl MemoryTables {
     }
 
     /// `nft flush ruleset`.
-    pub(crate) fn flush(&mut self, loses_notifications: bool) {
-        for name in std::mem::take(&mut self.tables).into_keys() {
-            self.notifications.push(if loses_notifications {
-                Notification::Overrun
-            } else {
-                Notification::Table(name)
-            });
-        }
+    pub(crate) fn flush(&mut self) {
+        self.tables.clear();
+        self.is_changed = true;
     }
 
     pub(crate) fn get(&self, name: &str) -> Tables {
@@ -73,6 +69,10 @@ impl Kernel for MemoryTables {
     fn rule_count(&mut self, family: Family, name: &str) -> io::Result<usize> {
         let table = self.tables.get(name).and_then(|tables| tables.get(&family));
         Ok(table.map_or(0, |table| table.chains.values().map(|chain| chain.rules.len()).sum()))
+    }
+
+    fn has_table(&mut self, family: Family, name: &str, table: &Table) -> io::Result<bool> {
+        Ok(self.tables.get(name).and_then(|tables| tables.get(&family)) == Some(table))
     }
 }
 

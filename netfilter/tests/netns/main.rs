@@ -135,18 +135,28 @@ async fn a_refused_transaction_changes_no_table() {
 }
 
 #[tokio::test]
-async fn changes_of_another_program_are_noticed_and_undone_also_when_notifications_are_lost() {
+async fn each_change_of_another_program_is_undone_and_no_socket_listens_for_them() {
     let Some(mut nftables) = enter() else { return };
     nftables.write(tables(&rules())).unwrap();
     let before = listed("ip t");
 
-    let flood =
-        "{ echo 'table ip other { chain c {'; seq --format 'tcp dport %g drop' 9000; echo '}; }'; } | nft --file -";
-    for change in ["nft flush ruleset", "nft flush map ip t rings", &format!("{flood}; nft flush chain ip t stray")] {
-        // Takes the notifications of the last change, and those of the writer itself.
-        while tokio::time::timeout(Duration::from_millis(50), nftables.changed()).await.is_ok() {
-            nftables.write(tables(&rules())).unwrap();
-        }
+    sh("nft add table ip other; nft add chain ip other c");
+    assert!(nftables.is_intact());
+    // Protocol 12 is netfilter, and the fourth column has the groups.
+    sh("awk '$2 == 12 && $4 !~ /^0+$/ { exit 1 }' /proc/thread-self/net/netlink");
+
+    let first_rule = "$(nft --handle list chain ip t stray | sed -n 's/.* handle //p' | sed -n 2p)";
+    let base_chain = "$(nft list table ip t | awk '$1 == \"chain\" { name = $2 } / hook / { print name; exit }')";
+    for change in [
+        "nft flush ruleset",
+        "nft flush map ip t rings",
+        "nft add element ip t rings '{ 203.0.113.77 : drop }'",
+        "nft flush chain ip t stray",
+        &format!("nft replace rule ip t stray handle {first_rule} drop"),
+        &format!("nft add chain ip t {base_chain} '{{ policy drop; }}'"),
+        "nft add chain ip t more",
+        "nft add table ip t '{ flags dormant; }'",
+    ] {
         sh(change);
         tokio::time::timeout(DEADLINE, nftables.changed()).await.expect(change);
         nftables.write(tables(&rules())).unwrap();

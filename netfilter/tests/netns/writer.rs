@@ -26,6 +26,7 @@ impl Writer {
         let desired = Desired { name: self.name.to_owned(), lifetime: Lifetime::Node, tables: Some(tables.into()) };
         self.reconciler.set(self.now, desired);
         self.reconciler.step(self.now, &mut self.kernel);
+        assert!(self.is_intact(), "the table differs from what was just written");
         self.reconciler.errors().next().map_or(Ok(()), |(_, error)| Err(error.kind()))
     }
 
@@ -33,13 +34,16 @@ impl Writer {
         self.kernel.packets(&Family::ALL, self.name, chain)
     }
 
+    pub(crate) fn is_intact(&mut self) -> bool {
+        self.reconciler.verify(self.now, &mut self.kernel).is_empty()
+    }
+
     /// Waits until the reconciler finds the table damaged.
     pub(crate) async fn changed(&mut self) {
         loop {
-            for notification in self.kernel.notifications().await {
-                if !self.reconciler.notified(self.now, &notification, &mut self.kernel).is_empty() {
-                    return;
-                }
+            self.kernel.changed().await;
+            if !self.is_intact() {
+                return;
             }
         }
     }

@@ -162,10 +162,8 @@ impl Worker {
                         reconciler.set(now(), desired);
                     }
                 }
-                notifications = kernel.notifications() => for notification in notifications {
-                    for table in reconciler.notified(now(), &notification, &mut kernel) {
-                        tracing::warn!("another program has changed the table {table}; restoring it");
-                    }
+                () = kernel.changed() => for table in reconciler.verify(now(), &mut kernel) {
+                    tracing::warn!("another program has changed the table {table}; restoring it");
                 },
                 () = sleep_until(deadline), if deadline.is_some() => {}
             }

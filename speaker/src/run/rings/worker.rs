@@ -12,7 +12,6 @@ use ferrolb_fib::links::Links;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::driver::Conntrack;
 use ferrolb_netfilter::probe::Answer;
-use ferrolb_netfilter::reconciler::REPAIR_PAUSE;
 use ferrolb_netfilter::ring::NextHop;
 use ferrolb_source::{Cluster, Location};
 use tokio::sync::{mpsc, watch};
@@ -29,6 +28,8 @@ use crate::run::host::has_net_admin;
 
 /// Interval in which data plane and tunnel are checked and the counters are read; also the pause after an obstacle.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time until a deleted device is made again, so that a program that keeps deleting it takes no processor.
+const REPAIR_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state of the rings, or the reason why there are none.
 pub(in crate::run) type State = Result<Arc<Status>, Obstacle>;

@@ -147,3 +147,25 @@ fn a_crash_is_reported(family: Family, rule: &str) {
         |lab: &Lab| ferrolb(lab, "node-1", &["explain", WEB]).ok().filter(|text| text.contains("is down since"));
     lab.wait_for("the crash is reported", is_reported).unwrap();
 }
+
+#[test]
+fn a_switch_that_answers_from_its_cache_keeps_no_address_for_a_dead_owner() {
+    for family in [Family::Ipv4, Family::Ipv6] {
+        let Some((lab, vip)) = lab_with(Options { family, ..Options::default() }) else { return };
+        let first = settled_owner(&lab, vip);
+        let mac = lab.mac_of(&first).unwrap();
+        shell(
+            &lab,
+            "switch",
+            &format!(
+                "ip neighbour replace {vip} lladdr {mac} dev br0 nud stale
+                 bridge fdb replace {mac} dev {first} master static
+                 bridge link set dev {first} neigh_suppress on"
+            ),
+        );
+
+        lab.cut(&first).unwrap();
+        let is_replaced = |lab: &Lab| lab.owner(vip).ok()?.filter(|owner| *owner != first);
+        lab.wait_for("another node answers", is_replaced).unwrap();
+    }
+}

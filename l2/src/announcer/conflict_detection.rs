@@ -11,6 +11,9 @@
 //!                                └──────────── another host ───────────┘
 //! ```
 //!
+//! A host counts only once it has also answered a probe that was sent to its hardware address. A switch with ARP suppression
+//! answers broadcasts from its cache, in the name of a host that may be dead, but passes unicast probes on (RFC 9161 §3.3).
+//!
 //! A lost node is one that gossip has declared down. While there are lost nodes, an address that another node had is
 //! probed too, and announced after 5 ms unless a lost node answers. Such a node is running, and only its gossip does
 //! not arrive: it keeps the address, which is probed again like any address in use.
@@ -116,6 +119,22 @@ const REPROBE_STEPS: &[(Duration, Step)] = &[
     (MS.saturating_mul(1_200), Step::Clear),
 ];
 
+/// Steps after the first frame of a host. The probes go to that host alone.
+const CONFIRMATION_STEPS: &[(Duration, Step)] = &[
+    (Duration::ZERO, Step::Probe),
+    (MS.saturating_mul(20), Step::Probe),
+    (MS.saturating_mul(50), Step::Probe),
+    (MS.saturating_mul(100), Step::Clear),
+    (MS.saturating_mul(125), Step::Probe),
+    (MS.saturating_mul(275), Step::Probe),
+    (MS.saturating_mul(575), Step::Probe),
+    (MS.saturating_mul(1_175), Step::Probe),
+    (MS.saturating_mul(1_375), Step::Clear),
+];
+
+/// Maximum number of hosts that are probed for one address.
+const MAX_UNCONFIRMED: usize = 4;
+
 /// Time for gossip to resolve the conflict when a lost node that uses the address becomes a member again. Until then
 /// that node answers.
 const RESOLUTION_TIME: Duration = Duration::from_millis(200);
@@ -152,6 +171,8 @@ struct Entry {
     /// Host that uses the address.
     owner: Option<MacAddr>,
     conflicting: ConflictingHosts,
+    /// The hosts that have seemed to use the address during these steps, and get the probes. If empty, probes go to all hosts.
+    unconfirmed: Vec<MacAddr>,
 }
 
 /// Addresses of one interface that are probed, are in use, or were found free and are not announced yet.
@@ -168,6 +189,33 @@ pub(super) struct ConflictDetection {
 // === impl Entry ===
 
 impl Entry {
+    fn probing(
+        due: Instant,
+        steps: &'static [(Duration, Step)],
+        reasserted: u32,
+        conflicting: ConflictingHosts,
+    ) -> Self {
+        Self { due, steps: Some(steps), reasserted, silent: false, owner: None, conflicting, unconfirmed: Vec::new() }
+    }
+
+    fn of_lost_node(due: Instant, owner: MacAddr, reasserted: u32, conflicting: ConflictingHosts) -> Self {
+        Self { due, steps: None, reasserted, silent: true, owner: Some(owner), conflicting, unconfirmed: Vec::new() }
+    }
+
+    /// Notes a frame of a host. Returns whether it counts; if not, the host is probed.
+    fn confirm(&mut self, now: Instant, host: MacAddr) -> bool {
+        if self.steps.is_none() || self.unconfirmed.contains(&host) {
+            self.unconfirmed.clear();
+            return true;
+        }
+        if self.unconfirmed.len() < MAX_UNCONFIRMED {
+            self.unconfirmed.push(host);
+            self.steps = Some(if self.owner.is_some() { REPROBE_STEPS } else { CONFIRMATION_STEPS });
+            self.due = now;
+        }
+        false
+    }
+
     fn timer(&self) -> Option<(Step, Instant)> {
         let step = self.steps.map_or(Some(Step::Probe), |steps| steps.first().map(|(_, step)| *step));
         step.map(|step| (step, self.due))
@@ -227,7 +275,7 @@ impl ConflictDetection {
             };
             let owner = self.addresses.get(vip).and_then(|entry| entry.owner);
             let silent = owner.is_none() || conflicting != ConflictingHosts::Any || !self.announce_in_use;
-            self.addresses.insert(vip, Entry { due: now, steps: Some(steps), reasserted, silent, owner, conflicting });
+            self.addresses.insert(vip, Entry { silent, owner, ..Entry::probing(now, steps, reasserted, conflicting) });
             changed = true;
         }
         changed
@@ -236,8 +284,7 @@ impl ConflictDetection {
     /// Probes an announced address before it is refreshed, unless it is probed already: a lost node may have it.
     pub(super) fn before_refresh(&mut self, now: Instant, vip: IpAddr, reasserted: u32) {
         if !self.addresses.contains(vip) {
-            let (steps, conflicting) = (Some(REFRESH_STEPS), ConflictingHosts::Lost);
-            self.addresses.insert(vip, Entry { due: now, steps, reasserted, silent: false, owner: None, conflicting });
+            self.addresses.insert(vip, Entry::probing(now, REFRESH_STEPS, reasserted, ConflictingHosts::Lost));
         }
     }
 
@@ -267,6 +314,11 @@ impl ConflictDetection {
         self.addresses.get(vip).is_some_and(|entry| entry.steps.is_some())
     }
 
+    /// The hosts to which a probe for `vip` goes; none: it goes to all.
+    pub(super) fn unconfirmed(&self, vip: IpAddr) -> &[MacAddr] {
+        self.addresses.get(vip).map_or(&[], |entry| &entry.unconfirmed)
+    }
+
     /// Addresses that other hosts use, with the hosts.
     pub(super) fn in_use(&self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
         self.addresses.iter().filter_map(|(vip, entry)| entry.owner.map(|owner| (vip, owner)))
@@ -287,11 +339,10 @@ impl ConflictDetection {
         });
         for vip in &by_members {
             self.addresses.change(*vip, |entry| {
-                let (reasserted, conflicting) = (entry.reasserted, ConflictingHosts::Any);
                 let was_lost = entry.conflicting != ConflictingHosts::Any;
                 let due = if was_lost { now + RESOLUTION_TIME } else { now };
-                let steps = Some(FRESH_STEPS);
-                *entry = Entry { due, steps, reasserted, silent: true, owner: None, conflicting };
+                *entry =
+                    Entry { silent: true, ..Entry::probing(due, FRESH_STEPS, entry.reasserted, ConflictingHosts::Any) };
             });
         }
         for vip in &left {
@@ -314,6 +365,9 @@ impl ConflictDetection {
         }
         let due = now + self.reprobe_interval(rng);
         let changed = self.addresses.change(vip, |entry| {
+            if !entry.confirm(now, mac) {
+                return false;
+            }
             let changed = entry.steps.is_some() || entry.owner != Some(mac);
             entry.owner = Some(mac);
             entry.conflicting = ConflictingHosts::Any;
@@ -346,20 +400,21 @@ impl ConflictDetection {
         match self.addresses.get(vip).map(|entry| (entry.conflicting, entry.steps.is_some())) {
             None => {
                 let first = DUPLICATE_STEPS.first().map_or(Duration::ZERO, |(first, _)| *first);
-                let (steps, conflicting) = (Some(DUPLICATE_STEPS), ConflictingHosts::Older);
-                let entry = Entry { due: now + first, steps, reasserted, silent: false, owner: None, conflicting };
-                self.addresses.insert(vip, entry);
+                self.addresses
+                    .insert(vip, Entry::probing(now + first, DUPLICATE_STEPS, reasserted, ConflictingHosts::Older));
                 true
             }
             Some((conflicting, true)) if answer && (conflicting != ConflictingHosts::Older || older) => {
+                if self.addresses.change(vip, |entry| entry.confirm(now, mac)) != Some(true) {
+                    return false;
+                }
                 let due = now + self.reprobe_interval(rng);
                 self.free.remove(&vip);
                 let conflicting = match conflicting {
                     ConflictingHosts::Any | ConflictingHosts::Lost => ConflictingHosts::Lost,
                     ConflictingHosts::Older => ConflictingHosts::Older,
                 };
-                let owner = Some(mac);
-                self.addresses.insert(vip, Entry { due, steps: None, reasserted, silent: true, owner, conflicting });
+                self.addresses.insert(vip, Entry::of_lost_node(due, mac, reasserted, conflicting));
                 true
             }
             Some((ConflictingHosts::Any, _)) => self.conflict(now, vip, mac, rng),
@@ -370,9 +425,8 @@ impl ConflictDetection {
     /// Leaves `vip` to the lost node `mac`, for as long as that answers.
     pub(super) fn yield_to(&mut self, now: Instant, (vip, reasserted): (IpAddr, u32), mac: MacAddr, rng: &mut StdRng) {
         let due = now + self.reprobe_interval(rng);
-        let conflicting = ConflictingHosts::Lost;
         self.free.remove(&vip);
-        self.addresses.insert(vip, Entry { due, steps: None, reasserted, silent: true, owner: Some(mac), conflicting });
+        self.addresses.insert(vip, Entry::of_lost_node(due, mac, reasserted, ConflictingHosts::Lost));
     }
 
     /// Ends the wait for the lost node `mac`, which yields `vip`. Returns whether this node has waited.

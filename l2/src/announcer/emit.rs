@@ -7,6 +7,8 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Instant;
 
+use pnet_base::MacAddr;
+
 use super::Announcer;
 use super::conflict_detection::Step;
 use super::interface_state::InterfaceState;
@@ -14,7 +16,8 @@ use super::io::{Output, Purpose, Transmit, Yielding};
 use super::schedule::Stage;
 use crate::interface::{Gateway, Interface};
 use crate::link_check::LinkCheck;
-use crate::wire::{arp, ndp};
+use crate::wire::arp::{self, ArpFrame};
+use crate::wire::ndp::{self, NdpFrame};
 
 impl Announcer {
     /// Sends what is due, as far as the rate limits allow.
@@ -38,6 +41,11 @@ impl Announcer {
             }
             while let Some((vip, step)) = detection.next(now, limits) {
                 match step {
+                    Step::Probe if !detection.unconfirmed(vip).is_empty() => {
+                        for &host in detection.unconfirmed(vip) {
+                            send(vip, Purpose::Probe, unicast_probe(interface, vip, host));
+                        }
+                    }
                     Step::Probe => {
                         let lost = vips.get(&vip).is_some_and(|desired| !desired.fresh);
                         send(vip, Purpose::Probe, probe(interface, vip, lost));
@@ -114,6 +122,18 @@ fn probe(interface: &Interface, vip: IpAddr, lost: bool) -> Vec<u8> {
             Some(source) => ndp::solicitation(interface.mac, source, vip).encode(),
             None => ndp::probe(interface.mac, vip).encode(),
         },
+    }
+}
+
+/// A probe that only one host receives. In IPv6 it has the form of a check of reachability (RFC 4861 §7.3.3), which needs a source address.
+fn unicast_probe(interface: &Interface, vip: IpAddr, destination: MacAddr) -> Vec<u8> {
+    let mac = interface.mac;
+    match (vip, interface.link_local) {
+        (IpAddr::V4(vip), _) => ArpFrame { destination, ..arp::probe(mac, vip) }.encode(),
+        (IpAddr::V6(vip), Some(source)) => {
+            NdpFrame { destination, destination_ip: vip, ..ndp::solicitation(mac, source, vip) }.encode()
+        }
+        (IpAddr::V6(vip), None) => NdpFrame { destination, ..ndp::probe(mac, vip) }.encode(),
     }
 }
 

@@ -18,8 +18,21 @@ fn claiming(config: Config, vips: impl IntoIterator<Item = IpAddr>) -> Fixture {
     fixture
 }
 
-/// The host `mac` uses `vip`.
+/// The host `mac` uses `vip`, and confirms that if it is asked.
 fn conflict(fixture: &mut Fixture, mac: MacAddr, vip: IpAddr) {
+    stray_frame(fixture, mac, vip);
+    fixture.run_until(fixture.elapsed());
+    if fixture.sent.pop_if(|event| is_probe_of(event, mac)).is_some() {
+        stray_frame(fixture, mac, vip);
+    }
+}
+
+fn is_probe_of(event: &Event, host: MacAddr) -> bool {
+    event.purpose == Purpose::Probe && event.frame.is_unicast_to(host)
+}
+
+/// One frame in which the host `mac` uses `vip`.
+fn stray_frame(fixture: &mut Fixture, mac: MacAddr, vip: IpAddr) {
     match vip {
         IpAddr::V4(_) => fixture.frame(ETH0, &claim(mac, vip, vip)),
         IpAddr::V6(vip) => {
@@ -318,8 +331,16 @@ fn lost(node: MacAddr) -> Peers {
     Peers { lost: BTreeSet::from([node]), ..Peers::default() }
 }
 
-/// `OTHER` answers a probe for `vip`.
+/// `OTHER` answers a probe for `vip`, and the one that it then gets by unicast.
 fn answer(fixture: &mut Fixture, vip: IpAddr) {
+    answer_once(fixture, vip);
+    fixture.run_until(fixture.elapsed());
+    if fixture.sent.pop_if(|event| is_probe_of(event, OTHER)).is_some() {
+        answer_once(fixture, vip);
+    }
+}
+
+fn answer_once(fixture: &mut Fixture, vip: IpAddr) {
     match vip {
         IpAddr::V4(_) => fixture.frame(ETH0, &ArpFrame { destination: mac(ETH0), ..claim(OTHER, vip, vip) }),
         IpAddr::V6(vip) => {
@@ -451,5 +472,62 @@ fn a_refresh_waits_for_the_answer_of_a_node_that_may_have_the_address_again() {
         fixture.run_until(fixture.elapsed() + 30 * MS);
         assert_eq!(fixture.times(vip(1), Purpose::Announce).len() - before, usize::from(!answers));
         assert_eq!(fixture.announcer.announces(ETH0, vip(1)), !answers);
+    }
+}
+
+/// Lets time pass, while a switch answers each probe in the name of `OTHER`, unless the probe is unicast.
+fn run_behind_cache(fixture: &mut Fixture, vip: IpAddr, time: Duration) {
+    let end = fixture.elapsed() + time;
+    let mut seen = 0;
+    while fixture.elapsed() < end {
+        let new = fixture.sent[seen..].to_vec();
+        seen = fixture.sent.len();
+        for _ in new.iter().filter(|event| event.purpose == Purpose::Probe && !is_probe_of(event, OTHER)) {
+            answer_once(fixture, vip);
+        }
+        fixture.run_until(fixture.elapsed() + MS);
+    }
+}
+
+#[test]
+fn the_cache_of_a_switch_holds_no_address_back() {
+    for vip in [vip(1), vip6(1)] {
+        for mut fixture in [taking_over(vip), claiming(Config::default(), [vip])] {
+            run_behind_cache(&mut fixture, vip, 20_000 * MS);
+            assert_eq!(fixture.times(vip, Purpose::Announce), BURST.map(|at| at + 100));
+            assert_eq!(fixture.announcer.in_use(), []);
+        }
+    }
+}
+
+#[test]
+fn the_cache_of_a_switch_does_not_keep_an_address_for_a_host_that_has_died_since() {
+    for vip in [vip(1), vip6(1)] {
+        for mut fixture in [taking_over(vip), claiming(Config::default(), [vip])] {
+            answer(&mut fixture, vip);
+            assert_eq!(fixture.announcer.in_use(), [in_use(vip)]);
+            fixture.take();
+            run_behind_cache(&mut fixture, vip, 1_710 * MS);
+            assert!(fixture.announcer.announces(ETH0, vip));
+        }
+    }
+}
+
+#[test]
+fn one_stray_frame_stops_no_announcement_and_hides_no_host() {
+    for vip in [vip(1), vip6(1)] {
+        let mut fixture = claiming(Config::default(), [vip]);
+        fixture.run_until(10 * MS);
+        stray_frame(&mut fixture, OTHER, vip);
+        fixture.run_until(20_000 * MS);
+        assert_eq!(fixture.times(vip, Purpose::Announce), BURST.map(|at| at + 1));
+
+        let mut fixture = claiming(Config::default(), [vip]);
+        stray_frame(&mut fixture, CLIENT_MAC, vip);
+        stray_frame(&mut fixture, OTHER, vip);
+        fixture.run_until(MS);
+        assert!(fixture.sent.iter().any(|event| is_probe_of(event, OTHER)));
+        stray_frame(&mut fixture, OTHER, vip);
+        assert_eq!(fixture.announcer.in_use(), [in_use(vip)]);
     }
 }

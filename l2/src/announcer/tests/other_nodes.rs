@@ -27,8 +27,10 @@ fn a_node_that_has_met_no_other_waits_for_the_slow_answer_of_a_speaker() {
     let mut fixture = Fixture::announcing([]);
     fixture.handle(Input::Checks(Checks { has_unknown_nodes: true, ..Checks::default() }));
     fixture.announce([vip(1), vip(2)]);
-    fixture.run_until(MS * 150);
-    fixture.frame(ETH0, &arp::reply(&arp::probe(mac(ETH0), address), NODE));
+    for at in [150, 240] {
+        fixture.run_until(MS * at);
+        fixture.frame(ETH0, &arp::reply(&arp::probe(mac(ETH0), address), NODE));
+    }
 
     fixture.run_until(MS * 1_000);
     assert_eq!(fixture.all_times(Purpose::Announce).into_keys().collect::<Vec<_>>(), [vip(2)]);

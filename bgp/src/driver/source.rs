@@ -1,11 +1,15 @@
 //! The source address of a session that has none configured.
 //!
 //! A router knows a node by one address. That may be the kernel's choice, or the node's permanent address where the kernel prefers one
-//! from SLAAC. So attempts take turns between the two, and the address of the last session stays while the router is away.
+//! from SLAAC. So attempts take turns between the two. After a session, its address gets most attempts while the router is silent. The
+//! other address still gets some, since a router that has changed its neighbour may drop or reset the old one before any handshake.
 
 use std::net::IpAddr;
 
 use super::interface::{Interface, is_link_local};
+
+/// One in so many attempts tries the address that the last session did not have.
+const OTHER_EVERY: u8 = 4;
 
 /// The source addresses of the attempts to connect to a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -17,6 +21,8 @@ pub struct Sources {
     of_last_attempt: Option<IpAddr>,
     /// Whether the last attempt reached the peer, and has not become a session.
     is_refused: bool,
+    /// The number of attempts since the last session, modulo [`OTHER_EVERY`].
+    attempts: u8,
 }
 
 impl Sources {
@@ -31,8 +37,9 @@ impl Sources {
     /// Chooses the address of an attempt; `None`: the first candidate.
     pub(super) fn choose(&mut self) -> Option<IpAddr> {
         let is_refused = std::mem::take(&mut self.is_refused);
+        self.attempts = (self.attempts + 1) % OTHER_EVERY;
         let chosen = match self.of_last_session {
-            Some(address) if !is_refused && self.candidates.contains(&address) => Some(address),
+            Some(address) if !is_refused && self.attempts != 0 && self.candidates.contains(&address) => Some(address),
             Some(_) | None => self.candidates.iter().copied().find(|address| Some(*address) != self.of_last_attempt),
         };
         self.of_last_attempt = chosen.or(self.of_last_attempt);
@@ -47,6 +54,7 @@ impl Sources {
     pub(super) const fn established(&mut self, local: IpAddr) {
         self.of_last_session = Some(local);
         self.is_refused = false;
+        self.attempts = 0;
     }
 }
 
@@ -57,9 +65,10 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// In each round the router is away for some attempts, and then knows one of the two addresses.
+        /// In each round the router is away for some attempts, and then knows one of the two addresses. It refuses the
+        /// other after the handshake, or drops it.
         #[test]
-        fn fuzz_a_router_gets_its_address_at_once_and_a_changed_one_at_the_second_attempt(rounds: Vec<(u8, bool)>) {
+        fn fuzz_a_router_gets_its_address_within_two_attempts_and_a_changed_one_within_four(rounds: Vec<(u8, bool, bool)>) {
             let [slaac, permanent]: [IpAddr; 2] = ["2001:db8::ff:fe00:1", "2001:db8::11"].map(|text| text.parse().unwrap());
             let interface = Interface { name: "eth0".into(), index: 2, up: true, carrier: true, addresses: vec![slaac, permanent] };
             let mut sources = Sources { candidates: vec![slaac], ..Sources::default() };
@@ -67,15 +76,19 @@ mod tests {
             prop_assert_eq!(sources.choose(), None, "the kernel's choice comes first");
 
             let mut known_before = None;
-            for (unanswered, knows_permanent) in rounds {
+            for (unanswered, knows_permanent, drops) in rounds {
                 for _ in 0..unanswered {
                     sources.choose();
                 }
                 let known = knows_permanent.then_some(permanent);
-                if sources.choose() != known {
-                    sources.connected();
-                    prop_assert_ne!(known_before, Some(known));
-                    prop_assert_eq!(sources.choose(), known);
+                let limit = if drops && known_before != Some(known) { OTHER_EVERY } else { 2 };
+                let mut attempts = 1;
+                while sources.choose() != known {
+                    attempts += 1;
+                    prop_assert!(attempts <= limit);
+                    if !drops {
+                        sources.connected();
+                    }
                 }
                 sources.connected();
                 sources.established(known.unwrap_or(slaac));

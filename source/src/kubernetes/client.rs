@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::Version;
-use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder, MaybeHttpsStream};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -16,6 +16,7 @@ use thiserror::Error;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
 use super::contact::{self, LastContact, Monitored};
+use super::proxy::{self, Connector};
 
 /// Timeout of connecting to the API server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,7 +58,7 @@ pub enum AccessError {
     )]
     Nowhere(#[source] Box<kube::config::InferConfigError>),
     /// The configuration is incomplete.
-    #[error("no client for the API server")]
+    #[error("no client for the API server: {0}")]
     Client(#[source] Box<kube::Error>),
 }
 
@@ -82,7 +83,7 @@ pub async fn monitored_client(
 ) -> Result<(Client, Option<LastContact>), AccessError> {
     let mut config = config(kubeconfig, None).await?;
     config.read_timeout = Some(COMPONENT_READ_TIMEOUT);
-    let contact = is_checked.then(|| LastContact::new(config.clone()));
+    let contact = is_checked.then(|| LastContact::new(config.clone(), |config| build(config, Version::HTTP_11, None)));
     let client =
         build(config, Version::HTTP_2, contact.clone()).map_err(|error| AccessError::Client(Box::new(error)))?;
     // Open the connection now: concurrent first requests would each open their own. An unreachable API server is retried later.
@@ -103,13 +104,16 @@ pub async fn client_in_context(kubeconfig: Option<&Path>, context: Option<&str>)
 pub(super) async fn config(kubeconfig: Option<&Path>, context: Option<&str>) -> Result<Config, AccessError> {
     let options = KubeConfigOptions { context: context.map(str::to_owned), ..KubeConfigOptions::default() };
     let mut config = match (kubeconfig, context) {
-        (Some(path), _) => from_file(path, &options)
+        (Some(path), _) => from_kubeconfig(read(path), &options)
             .await
             .map_err(|source| AccessError::Kubeconfig { path: path.to_owned(), source: Box::new(source) })?,
-        (None, Some(context)) => Config::from_kubeconfig(&options)
+        (None, Some(context)) => from_kubeconfig(Kubeconfig::read(), &options)
             .await
             .map_err(|source| AccessError::Context { context: context.to_owned(), source: Box::new(source) })?,
-        (None, None) => Config::infer().await.map_err(|error| AccessError::Nowhere(Box::new(error)))?,
+        (None, None) => match from_kubeconfig(Kubeconfig::read(), &options).await {
+            Ok(config) => config,
+            Err(_) => Config::infer().await.map_err(|error| AccessError::Nowhere(Box::new(error)))?,
+        },
     };
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(COMMAND_READ_TIMEOUT);
@@ -133,20 +137,22 @@ pub(super) fn skip_verification(config: &mut Config) {
 
 /// A client like kube's default one, but without Nagle's algorithm, and with HTTP/2 if that is the `highest` version.
 fn build(config: Config, highest: Version, contact: Option<LastContact>) -> Result<Client, kube::Error> {
-    if config.proxy_url.is_some() {
-        return Client::try_from(config);
-    }
+    let tls_config = config.rustls_client_config()?;
+    let transport = match &config.proxy_url {
+        Some(url) => proxy::connector(url, tcp_connector(), tls_config.clone()).map_err(kube::Error::Service)?,
+        None => Connector::new(tcp_connector().map_response(MaybeHttpsStream::Http).map_err(BoxError::from)),
+    };
 
-    let tls = HttpsConnectorBuilder::new().with_tls_config(config.rustls_client_config()?).https_or_http();
+    let tls = HttpsConnectorBuilder::new().with_tls_config(tls_config).https_or_http();
     let name = config.tls_server_name.clone().and_then(|name| name.try_into().ok());
     let tls = match name {
         Some(name) => tls.with_server_name_resolver(FixedServerNameResolver::new(name)),
         None => tls,
     };
     let https = if highest == Version::HTTP_2 {
-        tls.enable_all_versions().wrap_connector(tcp_connector())
+        tls.enable_all_versions().wrap_connector(transport)
     } else {
-        tls.enable_http1().wrap_connector(tcp_connector())
+        tls.enable_http1().wrap_connector(transport)
     };
     let mut connector = TimeoutConnector::new(https);
     connector.set_connect_timeout(config.connect_timeout);
@@ -181,15 +187,32 @@ pub(super) fn tcp_connector() -> HttpConnector {
     tcp
 }
 
-async fn from_file(path: &Path, options: &KubeConfigOptions) -> Result<Config, KubeconfigError> {
+/// The configuration of a context. Its cluster's `proxy-url` comes before the environment.
+async fn from_kubeconfig(
+    kubeconfig: Result<Kubeconfig, KubeconfigError>,
+    options: &KubeConfigOptions,
+) -> Result<Config, KubeconfigError> {
+    let kubeconfig = kubeconfig?;
+    let name = options.context.as_ref().or(kubeconfig.current_context.as_ref());
+    let context = kubeconfig.contexts.iter().find(|it| Some(&it.name) == name).and_then(|it| it.context.as_ref());
+    let cluster = kubeconfig.clusters.iter().find(|it| context.is_some_and(|context| context.cluster == it.name));
+    let has_proxy = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.as_ref()).is_some_and(|url| !url.is_empty());
+
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, options).await?;
+    if !has_proxy {
+        config.proxy_url = proxy::of_environment(&config.cluster_url, |name| std::env::var(name).ok());
+    }
+    Ok(config)
+}
+
+fn read(path: &Path) -> Result<Kubeconfig, KubeconfigError> {
     // The messages of the parser below show lines of the file, which may hold a token.
     let unreadable = |error| KubeconfigError::ReadConfig(error, path.to_owned());
     let text = ferrolb_text::read(path).map_err(unreadable)?;
     if let Some(error) = ferrolb_text::yaml::documents(&text).find_map(Result::err) {
         return Err(unreadable(io::Error::new(io::ErrorKind::InvalidData, error)));
     }
-    let kubeconfig = Kubeconfig::read_from(path)?;
-    Config::from_custom_kubeconfig(kubeconfig, options).await
+    Kubeconfig::read_from(path)
 }
 
 /// Namespace of this pod; `None`: outside a pod.

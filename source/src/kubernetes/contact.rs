@@ -36,6 +36,8 @@ const NEW_CONNECTIONS: usize = 4;
 #[derive(Debug, Clone)]
 pub struct LastContact {
     config: Arc<Config>,
+    /// Makes a client with a connection of its own.
+    new_client: fn(Config) -> kube::Result<Client>,
     /// The time at which the client has last received anything.
     received: Arc<Mutex<Instant>>,
     /// Closes the connections that the client has now.
@@ -46,8 +48,13 @@ pub struct LastContact {
 pub(super) struct Monitored<T>(T, Option<(LastContact, Pin<Box<WaitForCancellationFutureOwned>>)>);
 
 impl LastContact {
-    pub(super) fn new(config: Config) -> Self {
-        Self { config: Arc::new(config), received: Arc::new(Mutex::new(Instant::now())), close: Arc::default() }
+    pub(super) fn new(config: Config, new_client: fn(Config) -> kube::Result<Client>) -> Self {
+        Self {
+            config: Arc::new(config),
+            new_client,
+            received: Arc::new(Mutex::new(Instant::now())),
+            close: Arc::default(),
+        }
     }
 
     /// Publishes why the source cannot follow the endpoints, or `None`, until the future is dropped.
@@ -82,7 +89,7 @@ impl LastContact {
 
     /// Closes the silent connections if a new one works.
     async fn reconnect(&self) {
-        let clients = (0..NEW_CONNECTIONS).filter_map(|_| Client::try_from(Config::clone(&self.config)).ok());
+        let clients = (0..NEW_CONNECTIONS).filter_map(|_| (self.new_client)(Config::clone(&self.config)).ok());
         let attempts: FuturesUnordered<_> = clients.map(answers).collect();
         if attempts.any(std::future::ready).await && self.silence() >= SILENCE {
             tracing::info!("the connection to the API server is silent, and a new one works; reconnecting");

@@ -14,6 +14,7 @@ mod node_summaries;
 mod node_watch;
 mod own_statuses;
 mod partial_service;
+mod proxy;
 mod publisher;
 pub mod readyz;
 mod reflector;

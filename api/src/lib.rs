@@ -37,3 +37,10 @@ pub const DEFAULT_NAMESPACE: &str = "ferrolb-system";
 pub const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
 /// Label of nodes that announce nothing, unless `--ignore-exclude-lb` is set.
 pub const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+
+/// The name of the controller, as the source of its events and as the field manager of its writes.
+pub const CONTROLLER: &str = "ferrolb-controller";
+
+/// The time after which a program that has overwritten the status of a Service counts as gone. While it goes on, the controller repeats
+/// the event `StatusOverwritten` twice in that time.
+pub const OVERWRITES_LAST: std::time::Duration = std::time::Duration::from_secs(600);

@@ -1,14 +1,20 @@
 //! The checks that no speaker can make, because they need more of the API server than a speaker reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use ferrolb_source::{Age, ClusterIps, Service};
 use ferrolb_speaker::admin::{DownNodes, Fault, FaultCode, Status};
+use k8s_openapi::api::core::v1 as core;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use serde::{Deserialize, Serialize};
 
+use crate::api_server::{block_on, failed_to, list_all};
 use crate::faults::{self, ClusterFault};
+use crate::output::Failure;
 use crate::pending::PendingReasons;
 use crate::speakers::SpeakerArgs;
-use crate::{controllers, external_ips, migrate, network_policies};
+use crate::{controllers, external_ips, migrate, network_policies, overwrites};
 
 /// The results of the checks.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -24,11 +30,20 @@ pub(crate) struct Checks {
 }
 
 impl Checks {
-    /// Checks `externalIPs`, and the controllers in a namespace. A check that fails is a fault too, or the cluster would look healthy.
+    /// Checks the Services, and the controllers in a namespace. A check that fails is a fault too, or the cluster would look healthy.
     pub(crate) fn of_api_server(args: &SpeakerArgs, namespace: &str, down: &DownNodes) -> Self {
-        let mut faults = external_ips::faults(args).unwrap_or_else(|failure| {
-            vec![Fault::new(FaultCode::NotChecked, "Field", "spec.externalIPs", failure.to_string())]
-        });
+        let mut faults = Vec::new();
+        match services(args) {
+            Ok(services) => {
+                faults.extend(external_ips::diverted(&services));
+                faults.extend(overwrites::faults(args, &services).unwrap_or_else(|failure| {
+                    vec![Fault::new(FaultCode::NotChecked, "Field", "status.loadBalancer", failure.to_string())]
+                }));
+            }
+            Err(failure) => {
+                faults.push(Fault::new(FaultCode::NotChecked, "Field", "spec.externalIPs", failure.to_string()));
+            }
+        }
 
         // Speakers with other labels than the chart's say nothing about the labels of the controllers.
         if args.selector.is_none() {
@@ -79,6 +94,21 @@ impl Checks {
             fault.message.insert_str(0, "MetalLB's nodes may announce it; among ferrolb's, ");
         }
     }
+}
+
+/// The Services of every type, by `namespace/name`.
+pub(crate) fn services(args: &SpeakerArgs) -> Result<BTreeMap<String, Service>, Failure> {
+    let listed = block_on(async {
+        let api: Api<core::Service> = Api::all(args.api_server.client().await?);
+        list_all(&api, ListParams::default()).await.map_err(|error| Failure::Failed(failed_to("list services", &error)))
+    })?;
+
+    let mut services = BTreeMap::new();
+    for service in listed {
+        let name = format!("{}/{}", service.namespace().unwrap_or_default(), service.name_any());
+        services.insert(name, Service::project(&service, Age::default(), ClusterIps::AsWritten));
+    }
+    Ok(services)
 }
 
 #[cfg(test)]

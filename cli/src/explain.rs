@@ -11,11 +11,11 @@ use serde_json::json;
 
 use crate::api_server::block_on;
 use crate::connections;
-use crate::external_ips;
 use crate::faults::Relevance;
 use crate::output::{Failure, Printer, table};
 use crate::pending::PendingReasons;
 use crate::speakers::{Answers, Invocation, SpeakerArgs, Speakers, find};
+use crate::{checks, external_ips};
 
 /// Prints where a Service is announced and why, as every speaker sees it. `service` is `NAMESPACE/NAME`, a name, or an address.
 ///
@@ -45,7 +45,7 @@ fn diversions(speakers: Speakers<'_>, answers: &Answers<ServiceStatus>) -> Vec<S
     let (Speakers::Cluster(args, _), Some((_, status))) = (speakers, answers.iter().next()) else {
         return Vec::new();
     };
-    let mut faults = external_ips::faults(args).unwrap_or_default();
+    let mut faults = external_ips::diverted(&checks::services(args).unwrap_or_default());
     faults.retain(|fault| fault.name_of("Service") == Some(&status.explanation.service));
     faults.into_iter().map(|fault| fault.message).collect()
 }

@@ -5,35 +5,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ferrolb_api::annotations::{self, ALLOCATED_FROM_POOL, ALLOW_SHARED_IP};
-use ferrolb_source::{Age, ClusterIps, Service};
+use ferrolb_source::Service;
 use ferrolb_speaker::admin::{Fault, FaultCode};
-use k8s_openapi::api::core::v1 as core;
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
-
-use crate::api_server::{block_on, failed_to, list_all};
-use crate::output::Failure;
-use crate::speakers::SpeakerArgs;
 
 /// A fault for each address whose traffic kube-proxy may send to another Service.
-///
-/// # Errors
-/// The Services cannot be listed.
-pub(crate) fn faults(args: &SpeakerArgs) -> Result<Vec<Fault>, Failure> {
-    let listed = block_on(async {
-        let api: Api<core::Service> = Api::all(args.api_server.client().await?);
-        list_all(&api, ListParams::default()).await.map_err(|error| Failure::Failed(failed_to("list services", &error)))
-    })?;
-
-    let mut services = BTreeMap::new();
-    for service in listed {
-        let name = format!("{}/{}", service.namespace().unwrap_or_default(), service.name_any());
-        services.insert(name, Service::project(&service, Age::default(), ClusterIps::AsWritten));
-    }
-    Ok(diverted(&services))
-}
-
-fn diverted(services: &BTreeMap<String, Service>) -> Vec<Fault> {
+pub(crate) fn diverted(services: &BTreeMap<String, Service>) -> Vec<Fault> {
     let mut listing: BTreeMap<IpAddr, Vec<(&String, &Service)>> = BTreeMap::new();
     for (name, service) in services {
         for address in &service.external_ips {
@@ -68,6 +44,7 @@ fn share(holder: &Service, other: &Service) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use ferrolb_source::{Age, ClusterIps};
     use serde_json::json;
 
     use super::*;

@@ -37,6 +37,7 @@ mod network_policies;
 mod node_state;
 pub mod offline;
 mod output;
+mod overwrites;
 mod pending;
 pub mod plan;
 pub mod pools;

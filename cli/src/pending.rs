@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use ferrolb_api::EventReason;
+use ferrolb_api::{CONTROLLER, EventReason};
 use ferrolb_config::ObjectRef;
 use ferrolb_speaker::admin::{Request, Status};
 use k8s_openapi::api::core::v1::Event;
@@ -18,8 +18,6 @@ use crate::api_server::{block_on, failed_to, list_all};
 use crate::output::Failure;
 use crate::speakers::{SpeakerArgs, Speakers};
 
-/// The component that publishes the events.
-const CONTROLLER: &str = "ferrolb-controller";
 /// Reasons of warnings that accompany the cause.
 const NOT_THE_CAUSE: [&str; 2] = [EventReason::UnknownAnnotation.as_str(), EventReason::DeprecatedAnnotation.as_str()];
 

@@ -32,4 +32,4 @@ pub use allocator::Allocator;
 pub use assignments::Assignments;
 
 /// `source` of events, and the field manager of written statuses.
-pub(crate) const COMPONENT: &str = "ferrolb-controller";
+pub(crate) const COMPONENT: &str = ferrolb_api::CONTROLLER;

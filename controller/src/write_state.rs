@@ -19,7 +19,7 @@ pub(crate) enum WriteState {
     Retry,
     /// Waiting for the backoff that all failed writes share.
     Failed,
-    /// Backing off until this time: the API server refused the status.
+    /// Backing off until this time: the API server refused the status, or another program keeps overwriting it.
     Refused(Instant),
     /// Being written.
     InFlight {

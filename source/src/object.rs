@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::slice;
 use std::sync::Arc;
 
-use ferrolb_api::{SmallMap, annotations};
+use ferrolb_api::{CONTROLLER, SmallMap, annotations};
 use ferrolb_config::Labels;
 use ferrolb_config::addresses::parse_ip;
 use ipnet::IpNet;
@@ -231,6 +231,12 @@ pub struct Service {
     /// Whether `spec.sessionAffinity` is `ClientIP`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_session_affinity: bool,
+    /// `metadata.finalizers` of a Service that is being deleted, with commas between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_finalizers: Option<Box<str>>,
+    /// The field manager that wrote the status last, unless that is ferrolb's controller.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status_manager: Option<Box<str>>,
 }
 
 impl Service {
@@ -317,8 +323,22 @@ impl Service {
             ingress_has_more: service.status.as_ref().is_some_and(has_more),
             has_session_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
             has_source_ranges: spec.load_balancer_source_ranges.as_ref().is_some_and(|ranges| !ranges.is_empty()),
+            awaited_finalizers: awaited_finalizers(&service.metadata),
+            status_manager: status_manager(&service.metadata),
         }
     }
+}
+
+fn awaited_finalizers(metadata: &ObjectMeta) -> Option<Box<str>> {
+    metadata.deletion_timestamp.as_ref()?;
+    Some(metadata.finalizers.as_deref().unwrap_or_default().join(", ").into())
+}
+
+/// The times of `managedFields` have whole seconds. Of two writes in one second, that of the other program counts.
+fn status_manager(metadata: &ObjectMeta) -> Option<Box<str>> {
+    let of_status = metadata.managed_fields.iter().flatten().filter(|it| it.subresource.as_deref() == Some("status"));
+    let last = of_status.max_by_key(|entry| (&entry.time, entry.manager.as_deref() != Some(CONTROLLER)))?;
+    last.manager.as_deref().filter(|manager| *manager != CONTROLLER).map(Box::from)
 }
 
 /// Whether kube-proxy watches a Service or an EndpointSlice (`ProxyServer.Run` in `cmd/kube-proxy/app/server.go`).

@@ -8,7 +8,7 @@ use ferrolb_source::{ObjectKey, Port, Service, TrafficPolicy};
 use foldhash::HashMap;
 use smallvec::SmallVec;
 
-use super::error::some_of;
+use super::error::{NAMED, some_of};
 use super::free::Position;
 use super::reason::SharingConflict;
 use super::{AssignError, Requester};
@@ -91,8 +91,10 @@ impl Users {
         }
         let Some(shared) = self.shared.as_ref().filter(|shared| Some(&shared.sharing) == requester.sharing) else {
             let others = self.holders.iter().filter(|holder| *holder != requester.key).map(ToString::to_string);
+            let count = self.holders.len() - usize::from(self.holders.binary_search(requester.key).is_ok());
+            let others = some_of(others.take(NAMED), count.saturating_sub(NAMED), ",");
             let why = sharing_conflict(requester.sharing, self.sharing());
-            return Err(AssignError::InUse { ip, others: some_of(others, 0, ","), why });
+            return Err(AssignError::InUse { ip, others, why });
         };
         let other = |port: &Port| shared.ports.get(port).filter(|holder| *holder != requester.key);
         match requester.ports.iter().find_map(|port| Some((port, other(port)?))) {

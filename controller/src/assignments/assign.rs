@@ -3,9 +3,8 @@
 //! All Services take one step before any takes the next, so that none gets an address to which another has the better right:
 //!
 //! 1. [`keep`](Assigner::keep) the addresses of the status,
-//! 2. [`restore`](Assigner::restore) those that an edit has taken,
-//! 3. [`serve_request`](Assigner::serve_request),
-//! 4. [`finish`](Assigner::finish): choose the missing addresses, and report.
+//! 2. [`claim`](Assigner::claim) the requested addresses, and then the previous ones,
+//! 3. [`finish`](Assigner::finish): choose the missing addresses, and report.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,6 +20,7 @@ use super::grace::{FormerPool, GRACE_PERIOD, GracePeriods};
 use super::pick::{self, AllocationFailure, list};
 use super::previous::{PreviousAddress, PreviousAddresses};
 use super::request::Request;
+use super::terminating::Terminating;
 use crate::allocator::{Allocator, AssignError, PoolId, Requester};
 
 /// One Service, with all that its addresses depend on.
@@ -37,6 +37,7 @@ pub(super) struct Assigner<'a> {
     /// The status so far, written or not.
     pub(super) status: &'a ServiceStatus,
     pub(super) previous: PreviousAddresses,
+    pub(super) terminating: &'a Terminating,
     pub(super) now: Instant,
     pub(super) timestamp: Timestamp,
 }
@@ -61,45 +62,35 @@ impl Assigner<'_> {
         self.allocator.assign(&self.requester, &kept).is_ok() && kept.len() < self.status.ips.len()
     }
 
-    /// Takes previous addresses back, in their undo period even in place of another address. Returns whether it has taken any.
-    pub(super) fn restore(&mut self) -> bool {
-        let before = Addresses::from_slice(self.addresses());
-        for &family in self.families {
-            let has_other = self.address(family).is_some();
-            let found = self
-                .previous
-                .undoable(self.timestamp)
-                .find(|it| Family::of(it.ip) == family && self.may_get(it.ip) && (!has_other || self.is_undone(it)));
-            if let Some(&PreviousAddress { ip, .. }) = found {
-                self.take(ip);
-            }
+    /// The previous addresses that the Service would take back, best first. Only their undo period lets them replace another address.
+    pub(super) fn preferred(&self) -> Addresses {
+        let mut ips: Addresses = self.previous.undoable(self.timestamp).map(|previous| previous.ip).collect();
+        if self.status.is_empty() && self.request.ips.is_empty() {
+            ips.extend(self.families.iter().filter_map(|family| family.among(&self.previous.ips())));
         }
-
-        if self.status.is_empty() && self.addresses().is_empty() {
-            let last = self.families.iter().find_map(|family| family.among(&self.previous.ips()));
-            if let Some(ip) = last.filter(|ip| self.may_get(*ip)) {
-                self.take(ip);
-            }
-        }
-        *before != *self.addresses()
+        ips
     }
 
-    /// Whether a previous address is available because the edit that took it was undone. It is not if the other Services have left a
-    /// shared address, or if the address was set aside in another pool later than a split would.
-    fn is_undone(&self, previous: &PreviousAddress) -> bool {
-        let Some(pool) = self.allocator.pool_of(previous.ip) else { return false };
-        let is_abandoned = previous.shared && self.allocator.holders(previous.ip).is_empty();
-        !is_abandoned
-            && (self.is_open(pool) || *self.allocator.name(pool) == previous.pool || previous.is_recent(self.timestamp))
-    }
-
-    /// Takes the requested addresses that are available.
-    pub(super) fn serve_request(&mut self) {
-        for ip in self.request.ips.clone() {
-            if self.may_get(ip) {
-                self.take(ip);
+    /// Takes a requested or previous address, if it is available. Returns the address that the Service has left for it.
+    pub(super) fn claim(&mut self, ip: IpAddr) -> Option<IpAddr> {
+        let current = self.address(Family::of(ip));
+        if let Some(current) = current {
+            let has_moved = !self.status.ips.contains(&current);
+            // A Service joins the others on a shared address again, but does not inherit that address from them.
+            let was_shared = self.previous.undoable(self.timestamp).any(|it| it.ip == ip && it.shared);
+            if current == ip || has_moved || (was_shared && self.allocator.holders(ip).is_empty()) {
+                return None;
             }
         }
+
+        let pool = self.allocator.pool_of(ip)?;
+        let is_eligible =
+            self.request.ips.contains(&ip) || self.is_open(pool) || self.pool(Family::of(ip).other()) == Some(pool);
+        if !is_eligible || !self.may_get(ip) {
+            return None;
+        }
+        self.take(ip);
+        current
     }
 
     /// Chooses the addresses that are still missing, reports what has happened, and returns the new status.
@@ -121,7 +112,9 @@ impl Assigner<'_> {
                     "no pool has {ips} any more; unless a pool gets it, the Service loses it in at most {seconds} s"
                 )
             }),
-            Some(failure) => failure.report(self.allocator, &self.requester, self.invalid.is_some(), outcome),
+            Some(failure) => {
+                failure.report(self.allocator, &self.requester, self.invalid.is_some(), self.terminating, outcome);
+            }
             None => {}
         }
 
@@ -190,8 +183,11 @@ impl Assigner<'_> {
             }
         }
 
-        for ip in self.request.ips.iter().filter(|ip| !self.addresses().contains(ip)) {
-            self.allocator.check_new(&self.requester, *ip)?;
+        for ip in self.request.ips.clone() {
+            if !self.addresses().contains(&ip) {
+                self.allocator.check_new(&self.requester, ip)?;
+                self.take(ip);
+            }
         }
         if self.addresses().is_empty() && in_grace.is_empty() {
             let previous = self.previous.ips();
@@ -201,8 +197,7 @@ impl Assigner<'_> {
         }
 
         let Some(&family) = families.iter().find(|family| self.address(**family).is_none()) else { return Ok(()) };
-        let pool = self.address(family.other()).and_then(|ip| self.allocator.pool_of(ip));
-        Err(AllocationFailure::MissingFamily { family, pool, is_required })
+        Err(AllocationFailure::MissingFamily { family, pool: self.pool(family.other()), is_required })
     }
 
     /// An address from the pool that the Service has had in this family, else from the pool of its other address.
@@ -213,9 +208,8 @@ impl Assigner<'_> {
 
         let mut of_family = self.status.pools().filter(|(ip, _)| Family::of(*ip) == family);
         let former = of_family.find_map(|(_, name)| self.allocator.pool(name)).filter(|pool| self.is_open(*pool));
-        let other = self.address(family.other()).and_then(|ip| self.allocator.pool_of(ip));
 
-        let mut pools: SmallVec<[PoolId; 2]> = former.into_iter().chain(other).collect();
+        let mut pools: SmallVec<[PoolId; 2]> = former.into_iter().chain(self.pool(family.other())).collect();
         pools.retain(|pool| self.allocator.admit(&self.requester, *pool).is_ok());
         pick::first(self.allocator, &self.requester, &pools, &[family], &self.previous.ips())?.pop()
     }
@@ -239,6 +233,9 @@ impl Assigner<'_> {
         }
         for ip in ips {
             self.previous.remove(*ip, self.timestamp);
+        }
+        for family in [Family::V4, Family::V6] {
+            self.previous.trim(family, self.timestamp);
         }
 
         self.previous.end_undo(|PreviousAddress { ip, pool, .. }| {
@@ -284,6 +281,10 @@ impl Assigner<'_> {
 
     fn address(&self, family: Family) -> Option<IpAddr> {
         family.among(self.addresses())
+    }
+
+    fn pool(&self, family: Family) -> Option<PoolId> {
+        self.allocator.pool_of(self.address(family)?)
     }
 
     /// Takes an address that was just checked, in place of the Service's address of that family.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolb_api::OVERWRITES_LAST;
 use ferrolb_source::{Addresses, EventType, ObjectKey, Service, ServiceStatus, Version};
 use smallvec::SmallVec;
 
@@ -17,7 +18,9 @@ pub(super) const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// Maximum number of distinct refusal reasons that are published until a status is written: some contain a time or a port.
 pub(super) const REASONS_MAX: usize = 4;
-/// Number of times that another program may overwrite a status before the controller backs off.
+/// Least time between two repairs of a status that another program overwrites. The Service is down until the repair.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of times that a status may be overwritten without an event: a person may do that.
 const TOLERATED_OVERWRITES: u32 = 3;
 /// Number of failed writes of a status that get no event: an API server may be restarting.
 const TOLERATED_FAILURES: u32 = 4;
@@ -54,10 +57,11 @@ pub(super) struct Entry {
     overwrites: Option<Box<Overwrites>>,
 }
 
-/// Number of times that another program has replaced a status, less than ten minutes apart.
+/// Number of times that another program has replaced a status, less than [`OVERWRITES_LAST`] apart.
 #[derive(Debug)]
 struct Overwrites {
-    last: Instant,
+    /// Time of the repair of the last one.
+    repair: Instant,
     count: u32,
     /// Time of the last event about it.
     published: Option<Instant>,
@@ -105,6 +109,54 @@ impl Entry {
         };
         entry.observe(observed);
         entry
+    }
+
+    /// Records a new state of the Service. Returns whether to publish that another program keeps overwriting its status.
+    pub(super) fn follow(&mut self, service: &Arc<Service>, now: Instant) -> bool {
+        let was_current = matches!(self.observed, ObservedStatus::Desired);
+        let before = std::mem::replace(&mut self.service, Arc::clone(service));
+        let observed = ServiceStatus::from(service.as_ref());
+        self.write = self.write.changed();
+        if service.version.uid != before.version.uid {
+            self.desired.previous.clone_from(&observed.previous);
+            (self.write, self.overwrites) = (WriteState::Due, None);
+        }
+
+        // A write is for one version, so a later version shows whether it took effect. A source without versions may still deliver
+        // the old status after a new one was written.
+        if service.version != before.version {
+            self.unconfirmed.clear();
+        } else if observed == ServiceStatus::from(before.as_ref()) {
+            return false;
+        }
+        self.observe(observed);
+
+        let is_overwritten = was_current && !self.shows(&self.desired) && service.version.uid == before.version.uid;
+        let is_reported = is_overwritten && self.count_overwrite(now);
+        if let Some(overwrites) = self.overwrites.as_ref().filter(|overwrites| now < overwrites.repair)
+            && !matches!(self.write, WriteState::InFlight { .. })
+        {
+            self.write = WriteState::Refused(overwrites.repair);
+        }
+        is_reported
+    }
+
+    /// Counts an overwrite, and sets the time of its repair. Returns whether to publish an event.
+    fn count_overwrite(&mut self, now: Instant) -> bool {
+        let mut overwrites = match self.overwrites.take().filter(|before| now < before.repair + OVERWRITES_LAST) {
+            Some(before) => Overwrites { repair: now.max(before.repair + REPAIR_INTERVAL), ..*before },
+            None => Overwrites { repair: now, count: 0, published: None },
+        };
+        // An operator that removes only the annotations harms no client.
+        let has_other_ingress = self.service.ingress != self.desired.ips || self.service.ingress_has_more;
+        overwrites.count = overwrites.count.saturating_add(has_other_ingress.into());
+        let is_due = overwrites.published.is_none_or(|published| published + OVERWRITES_LAST / 2 <= now);
+        let is_reported = has_other_ingress && overwrites.count > TOLERATED_OVERWRITES && is_due;
+        if is_reported {
+            overwrites.published = Some(now);
+        }
+        self.overwrites = Some(Box::new(overwrites));
+        is_reported
     }
 
     /// Records the status as reported by the source or set by a write.
@@ -199,22 +251,6 @@ impl Entry {
             reasons.push((reason.to_owned(), now));
         }
         is_new
-    }
-
-    /// Counts an overwrite of the status by another program, and backs off if there are too many. Returns whether the backoff
-    /// should be published: it begins now, or its event is old.
-    pub(super) fn overwritten(&mut self, now: Instant) -> bool {
-        let before = self.overwrites.take().filter(|before| now.duration_since(before.last) < 2 * MAX_BACKOFF);
-        let (count, published) = before.map_or((1, None), |before| (before.count + 1, before.published));
-        let overwrites = self.overwrites.insert(Box::new(Overwrites { last: now, count, published }));
-        let Some(pauses) = count.checked_sub(TOLERATED_OVERWRITES + 1) else { return false };
-        let pause = INITIAL_BACKOFF.saturating_mul(1 << pauses.min(20)).min(MAX_BACKOFF);
-        self.write = WriteState::Refused(now + pause);
-        if published.is_some_and(|published| now < published + REMIND_AFTER) {
-            return false;
-        }
-        overwrites.published = Some(now);
-        true
     }
 
     /// Updates the write state from the observed status. Returns the pending state once the status equals the desired one.

@@ -3,6 +3,7 @@
 //! An assignment takes effect when it is made, not when the source reports it: a written status comes back through the watch with a delay.
 
 mod assign;
+mod claims;
 mod entry;
 mod event;
 mod grace;
@@ -12,6 +13,7 @@ mod previous;
 mod request;
 mod services;
 mod statuses;
+mod terminating;
 mod unusable;
 mod warnings;
 
@@ -37,11 +39,11 @@ use previous::PreviousAddresses;
 use request::{Request, sharing_key};
 use services::Difference;
 pub use statuses::{StatusWrite, Statuses};
+use terminating::Terminating;
 use unusable::Nodes;
 
 use crate::allocator::{Allocator, Requester};
 use crate::clock;
-use crate::write_state::WriteState;
 
 /// The assignments of all Services.
 #[derive(Debug, Default)]
@@ -86,6 +88,7 @@ struct Pass {
     other_class: Vec<ServiceRef>,
     /// Whether an address may have become free or easier to share.
     freed: bool,
+    terminating: Terminating,
 }
 
 /// Extent of a change of the configuration.
@@ -127,8 +130,14 @@ impl Assignments {
             self.services.append(&mut removed);
             self.services.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         }
-        let mut pass =
-            Pass { now, timestamp: clock::timestamp(now), dirty: Vec::new(), other_class: Vec::new(), freed: false };
+        let mut pass = Pass {
+            now,
+            timestamp: clock::timestamp(now),
+            dirty: Vec::new(),
+            other_class: Vec::new(),
+            freed: false,
+            terminating: Terminating::default(),
+        };
         for ServiceRef { key, .. } in &removed {
             pass.freed |= self.forget(key);
             pass.freed |= self.allocator.unreserve(key);
@@ -144,9 +153,7 @@ impl Assignments {
         self.withhold_unusable(cluster, change == ConfigChange::Pools, &mut pass);
 
         pass.freed |= self.grace.is_due(now);
-        while pass.freed || !pass.dirty.is_empty() {
-            self.assign_all(&mut pass);
-        }
+        self.assign_all(pass);
         self.grace.expire(now);
     }
 
@@ -210,7 +217,8 @@ impl Assignments {
     fn update_service(&mut self, new: ServiceRef, pass: &mut Pass) {
         let ServiceRef { key, service } = &new;
         let ownership = self.ownership(service);
-        pass.freed |= self.allocator.unreserve(key);
+        // The Services that wait for its address learn that it is being deleted.
+        pass.freed |= self.allocator.unreserve(key) || service.awaited_finalizers.is_some();
         let Some(entry) = self.statuses.get(key) else {
             if ownership == Ownership::Served
                 || (ownership == Ownership::NoLoadBalancer && has_leftovers(service, self.class.as_deref()))
@@ -242,26 +250,9 @@ impl Assignments {
             }
             return;
         }
-        let starts_backoff = self.statuses.change(key, |entry| {
-            let was_current = entry.is_current();
-            if is_replaced {
-                entry.desired.previous.clone_from(&observed.previous);
-            }
-            // Only a changed status counts as observed: the source may still deliver an older state after a newer status was
-            // written. A recreated Service has had no write yet, so its status always counts.
-            if !is_unchanged {
-                entry.observe(observed);
-            }
-            entry.write = if is_replaced { WriteState::Due } else { entry.write.changed() };
-            // A write is for one version, so a later version shows whether it took effect.
-            if service.version != entry.service.version {
-                entry.unconfirmed.clear();
-            }
-            entry.service = Arc::clone(service);
-            was_current && !entry.is_current() && !is_replaced && entry.overwritten(pass.now)
-        });
-        if starts_backoff == Some(true) {
-            self.statuses.report_overwrites(key);
+        let is_reported = self.statuses.change(key, |entry| entry.follow(service, pass.now));
+        if is_reported == Some(true) {
+            self.statuses.report_overwrites(key, service.status_manager.as_deref());
         }
         pass.dirty.push(new);
     }
@@ -300,36 +291,6 @@ impl Assignments {
         }
     }
 
-    /// Reconciles the changed Services, and the waiting ones if an address may have become free. Among equals, the oldest is first.
-    fn assign_all(&mut self, pass: &mut Pass) {
-        let mut services = std::mem::take(&mut pass.dirty);
-        if std::mem::take(&mut pass.freed) {
-            services.extend(self.statuses.waiting().cloned());
-        }
-        services.sort_unstable();
-        services.dedup();
-
-        // One Service may wait for the address that another one leaves.
-        let mut has_moved = true;
-        while std::mem::take(&mut has_moved) {
-            for ServiceRef { key, .. } in &services {
-                has_moved |= self.step(key, pass, |mut assigner| assigner.restore()) == Some(true);
-            }
-        }
-        for ServiceRef { key, .. } in &services {
-            self.step(key, pass, |mut assigner| assigner.serve_request());
-        }
-
-        // Services that depend on one address or pool choose before those that take anything.
-        services.sort_by_cached_key(|ServiceRef { key, service }| {
-            let has_previous = service.annotations.get(PREVIOUS_IPS).is_some();
-            (!has_previous, service.requested_pool().is_none(), self.allocator.addresses(key).is_empty())
-        });
-        for ServiceRef { key, .. } in &services {
-            self.reconcile(key, pass);
-        }
-    }
-
     /// Takes one step of the assignment of a Service.
     fn step<T>(&mut self, key: &Arc<ObjectKey>, pass: &Pass, step: impl FnOnce(Assigner<'_>) -> T) -> Option<T> {
         static NO_LABELS: LazyLock<Labels> = LazyLock::new(Labels::new);
@@ -361,6 +322,7 @@ impl Assignments {
             request: request.unwrap_or_default(),
             status: desired,
             previous: PreviousAddresses::parse(desired.previous.as_deref().filter(|_| !is_copy)),
+            terminating: &pass.terminating,
             now: pass.now,
             timestamp: pass.timestamp,
         }))
@@ -416,13 +378,12 @@ impl Assignments {
         Some(ServiceRef { key: Arc::clone(key), service })
     }
 
-    fn reconcile(&mut self, key: &Arc<ObjectKey>, pass: &mut Pass) {
+    fn reconcile(&mut self, key: &Arc<ObjectKey>, pass: &Pass) {
         let Some(entry) = self.statuses.get(key) else { return };
         let mut outcome = Outcome::new(entry.fingerprints.clone());
         let Some(desired) = self.step(key, pass, |mut assigner| assigner.finish(&mut outcome)) else { return };
         let Some(entry) = self.statuses.get(key) else { return };
 
-        pass.freed |= entry.desired.ips.iter().any(|ip| !desired.ips.contains(ip));
         for ip in desired.ips.iter().filter(|ip| !entry.desired.ips.contains(ip) && !entry.service.ingress.contains(ip))
         {
             self.recent.push_back((pass.now, *ip));

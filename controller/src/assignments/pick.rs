@@ -7,6 +7,7 @@ use ferrolb_source::{Addresses, EventType, Families, Family, FamilyPolicy, Reque
 use smallvec::SmallVec;
 
 use super::event::Outcome;
+use super::terminating::Terminating;
 use crate::allocator::{Allocator, AssignError, PoolId, Requester, Supply};
 
 /// Reason why a Service gets no address. Usage counts and names of other Services are only in the message, so they do not affect equality.
@@ -71,9 +72,22 @@ impl AllocationFailure {
         allocator: &Allocator,
         requester: &Requester<'_>,
         is_invalid: bool,
+        terminating: &Terminating,
         outcome: &mut Outcome,
     ) {
-        let message = || self.message(allocator, requester);
+        let holder = match self {
+            Self::Assign(
+                AssignError::InUse { ip, .. } | AssignError::Port { ip, .. } | AssignError::Reserved { ip, .. },
+            ) => terminating.holder(*ip),
+            Self::PoolFull(pool, families) => terminating.holder_in(&[*pool], families),
+            Self::Exhausted(pools, families) => terminating.holder_in(pools, families),
+            Self::MissingFamily { family, pool, .. } => terminating.holder_in(pool.as_slice(), &[*family]),
+            _ => None,
+        };
+        let message = || match holder {
+            Some(holder) => format!("{holder}; {}", self.message(allocator, requester)),
+            None => self.message(allocator, requester),
+        };
         let ips = allocator.addresses(requester.key);
         match self {
             Self::MissingFamily { is_required: false, .. } => {
@@ -90,7 +104,7 @@ impl AllocationFailure {
                     list(ips)
                 )
             }),
-            _ => outcome.fail(EventReason::AllocationFailed, self, || {
+            _ => outcome.fail(EventReason::AllocationFailed, (self, holder.is_some()), || {
                 format!("Failed to allocate IP for \"{}\": {}", requester.key, message())
             }),
         }

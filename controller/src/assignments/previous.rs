@@ -1,6 +1,6 @@
 //! The addresses that a Service had before. They are stored in its annotation `ferrolb.io/previous-ips`, so they outlast the controller.
 //!
-//! Whoever may write a Service may write that annotation. So a previous address passes the same checks as a requested one.
+//! Whoever may write a Service may write that annotation. So it is only a preference among the addresses that the Service may get.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,8 +8,6 @@ use std::sync::Arc;
 use ferrolb_source::{Addresses, Family};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-
-use super::grace::GRACE_PERIOD;
 
 /// Time in which a Service gives up a new address for the one that it lost. Later, DNS records may have the new one.
 const UNDO_PERIOD: SignedDuration = SignedDuration::from_hours(1);
@@ -32,9 +30,9 @@ pub(super) struct PreviousAddress {
 }
 
 impl PreviousAddress {
-    /// Whether the address was lost less than a grace period ago.
-    pub(super) fn is_recent(&self, now: Timestamp) -> bool {
-        self.undo_until > Some(now + UNDO_PERIOD - GRACE_PERIOD)
+    /// Whether the undo period lasts. The controller writes no end that is further away than that period.
+    fn is_undoable(&self, now: Timestamp) -> bool {
+        self.undo_until.is_some_and(|end| now < end && end.duration_since(now) <= UNDO_PERIOD)
     }
 }
 
@@ -67,39 +65,36 @@ impl PreviousAddresses {
 
     /// The addresses in their undo period, oldest first.
     pub(super) fn undoable(&self, now: Timestamp) -> impl Iterator<Item = &PreviousAddress> {
-        self.0.iter().filter(move |previous| previous.undo_until > Some(now))
+        self.0.iter().filter(move |previous| previous.is_undoable(now))
     }
 
     /// Adds an address that the Service loses now.
     pub(super) fn add(&mut self, ip: IpAddr, pool: &str, shared: bool, now: Timestamp) {
         self.0.retain(|previous| previous.ip != ip);
-
-        let of_family = || self.0.iter().enumerate().filter(|(_, previous)| Family::of(previous.ip) == Family::of(ip));
-        if of_family().count() >= MAX_OF_FAMILY {
-            // In a series of mistakes, the first address is the one that clients know.
-            let expired = of_family().find(|(_, previous)| previous.undo_until <= Some(now));
-            if let Some((index, _)) = expired.or(of_family().next_back()) {
-                self.0.remove(index);
-            }
-        }
-
-        self.0.push(PreviousAddress {
-            ip,
-            pool: pool.to_owned(),
-            undo_until: now.checked_add(UNDO_PERIOD).ok(),
-            shared,
-        });
+        let undo_until = now.checked_add(UNDO_PERIOD).ok();
+        self.0.push(PreviousAddress { ip, pool: pool.to_owned(), undo_until, shared });
     }
 
-    /// Removes an address that the Service has again. If that undoes a mistake, the addresses in between were part of the mistake.
+    /// Removes an address that the Service has. If that undoes a mistake, the later addresses were part of the mistake. So each return
+    /// leaves fewer addresses to return to.
     pub(super) fn remove(&mut self, ip: IpAddr, now: Timestamp) {
-        let Some(index) = self.0.iter().position(|previous| previous.ip == ip) else { return };
-        if self.0.remove(index).undo_until <= Some(now) {
-            return;
+        let later = self.0.iter_mut().skip_while(|previous| previous.ip != ip || !previous.is_undoable(now));
+        for previous in later.filter(|previous| Family::of(previous.ip) == Family::of(ip)) {
+            previous.undo_until = None;
         }
+        self.0.retain(|previous| previous.ip != ip);
+    }
 
-        for later in self.0.iter_mut().skip(index).filter(|later| Family::of(later.ip) == Family::of(ip)) {
-            later.undo_until = None;
+    /// Drops the addresses beyond the limit. The newest stays, and so does the first of a series of mistakes, which clients know.
+    pub(super) fn trim(&mut self, family: Family, now: Timestamp) {
+        loop {
+            let mut entries = self.0.iter().enumerate().filter(|(_, previous)| Family::of(previous.ip) == family);
+            if entries.next_back().is_none() || entries.clone().count() < MAX_OF_FAMILY {
+                return;
+            }
+            let expired = entries.clone().find(|(_, previous)| !previous.is_undoable(now));
+            let Some((index, _)) = expired.or(entries.next_back()) else { return };
+            self.0.remove(index);
         }
     }
 

@@ -79,7 +79,10 @@ impl Statuses {
             if entry.is_writing(version) {
                 entry.write = entry.write.written();
                 entry.unconfirmed.clear();
-                entry.observe(status.clone());
+                // A later version has this write, or already what another program has written since.
+                if entry.service.version == *version {
+                    entry.observe(status.clone());
+                }
             }
         });
     }
@@ -143,12 +146,12 @@ impl Statuses {
     }
 
     /// Queues an event that another program keeps overwriting the status of a Service.
-    pub(super) fn report_overwrites(&mut self, key: &Arc<ObjectKey>) {
-        let ObjectKey { namespace, name } = &**key;
+    pub(super) fn report_overwrites(&mut self, key: &Arc<ObjectKey>, manager: Option<&str>) {
+        let writer = manager.map_or("Another program".to_owned(), |name| format!("The field manager {name:?}"));
         let message = format!(
-            "Another program replaces the status of \"{key}\" again and again, so it is written less often. Give the Service a \
-             loadBalancerClass that one load balancer serves. To find the program, check the field managers: kubectl get service {name} \
-             --namespace {namespace} --output yaml --show-managed-fields"
+            "{writer} keeps replacing the status of \"{key}\", which takes its address away for up to a second each time. Turn \
+             that load balancer off, or make it leave this Service out. On k3s, add `disable: [servicelb]` to the configuration \
+             of every server: ServiceLB ignores loadBalancerClass"
         );
         let event = ServiceEvent {
             event_type: EventType::Warning,
@@ -233,8 +236,8 @@ impl Statuses {
     }
 
     /// Services that wait for an address, or for a second one, oldest first.
-    pub(super) fn waiting(&self) -> impl Iterator<Item = &ServiceRef> {
-        self.waiting.iter()
+    pub(super) fn waiting(&self) -> &BTreeSet<ServiceRef> {
+        &self.waiting
     }
 
     pub(super) fn insert(&mut self, key: &Arc<ObjectKey>, mut entry: Entry) {

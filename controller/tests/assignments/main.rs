@@ -7,6 +7,7 @@ mod classes;
 mod external_ips;
 mod model;
 mod pick;
+mod previous;
 mod promise;
 mod reconcile;
 mod recreated_pool;

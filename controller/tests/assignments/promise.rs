@@ -125,12 +125,9 @@ fn a_service_does_not_return_to_an_address_that_it_left_on_purpose() {
     }
 
     let renumbered = ("lan", "addresses: [10.2.0.0/29]");
-    for (seconds, ip) in [(10, "10.0.0.0"), (600, "10.2.0.0")] {
-        world.pools(&[LAN]);
-        world.settle().pools(&[renumbered]);
-        world.wait(seconds).pools(&[renumbered, ("reserved", "{addresses: [10.0.0.0/29], autoAssign: false}")]);
-        assert_eq!(world.settle().ips("web"), ip);
-    }
+    world.pools(&[renumbered]);
+    world.wait(10).pools(&[renumbered, ("reserved", "{addresses: [10.0.0.0/29], autoAssign: false}")]);
+    assert_eq!(world.settle().ips("web"), "10.2.0.0");
 }
 
 #[test]
@@ -300,6 +297,13 @@ proptest! {
                     // A Service whose request is unclear gets nothing.
                     world.settle();
                     before.retain(|_, name| world.assignments.failure(&key(name)).is_none());
+                    // So are those that another Service has got by a request.
+                    let after = holders(&world);
+                    before.retain(|ip, name| {
+                        let Some(other) = after.get(ip).filter(|other| *other != name) else { return true };
+                        let other = &world.cluster.services[&key(other)];
+                        other.requested_pool().is_none() && !other.requested_addresses().unwrap().contains(ip)
+                    });
                     check(&mut world, &before, &mut lost);
                     before = holders(world.wait(70).wait(7000));
                 }

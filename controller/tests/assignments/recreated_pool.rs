@@ -148,7 +148,14 @@ proptest! {
         world.pools(&pools);
         world.settle();
         let held_after = held(&world);
-        for (name, ips) in held_before.iter().filter(|(name, _)| survivors(&without, name)) {
+        // A request comes before a previous address.
+        let is_requested = |name: &str, ips: &str| {
+            let mut others = world.cluster.services.iter().filter(|(key, _)| *key.name != *name);
+            others.any(|(key, it)| it.requested_addresses().unwrap().iter().any(|ip| {
+                ips.contains(&ip.to_string()) && world.ips(&key.name) == ip.to_string()
+            }))
+        };
+        for (name, ips) in held_before.iter().filter(|(name, ips)| survivors(&without, name) && !is_requested(name, ips)) {
             let now = held_after.get(name).map_or("", String::as_str);
             prop_assert!(now.starts_with(ips.as_str()) || now.ends_with(ips.as_str()), "{name} had {ips}, has {now}");
         }

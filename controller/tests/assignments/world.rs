@@ -105,7 +105,13 @@ impl World {
 
     /// Reconciles without writing any status.
     pub(crate) fn reconcile(&mut self) {
-        self.assignments.update(&self.cluster, &self.config, *self.start.get_or_insert_with(now) + self.elapsed);
+        self.start.get_or_insert_with(now);
+        self.assignments.update(&self.cluster, &self.config, self.now());
+    }
+
+    /// The time of the controller.
+    pub(crate) fn now(&self) -> Instant {
+        self.start.unwrap_or_else(now) + self.elapsed
     }
 
     /// Reconciles and writes every status; the source shows them.
@@ -127,8 +133,18 @@ impl World {
 
     /// Settles, lets time pass, and settles again.
     pub(crate) fn wait(&mut self, seconds: u64) -> &mut Self {
-        self.settle().elapsed += Duration::from_secs(seconds);
+        self.settle().pass(seconds);
         self.settle()
+    }
+
+    /// Lets time pass without an update.
+    pub(crate) fn pass(&mut self, seconds: u64) {
+        self.elapsed += Duration::from_secs(seconds);
+    }
+
+    /// The wall-clock time of the controller.
+    pub(crate) fn timestamp(&self) -> jiff::Timestamp {
+        jiff::Timestamp::now() + self.elapsed
     }
 
     /// Updates until nothing changes any more.

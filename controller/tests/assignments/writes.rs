@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ferrolb_controller::assignments::StatusWrite;
 
-use crate::world::{Changes, V4, World, now};
+use crate::world::{Changes, V4, World, asks, now};
 
 /// Names and addresses.
 fn plain(writes: &[StatusWrite]) -> Vec<(&str, String)> {
@@ -316,31 +316,67 @@ fn a_service_that_is_recreated_while_the_first_one_is_written_gets_its_status_to
 }
 
 #[test]
-fn overwrites_by_a_second_controller_are_reported_and_cause_backoff() {
+fn an_overwritten_status_is_repaired_once_a_second_and_its_writer_is_named() {
     let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
     world.put("web", V4);
-    world.settle();
-    let overwrite = |world: &mut World| {
-        world.change("web", |service| service.ingress = ["203.0.113.9".parse().unwrap()].into_iter().collect());
-        world.reconcile();
+    world.settle().events.clear();
+    let overwrite = |world: &mut World, ip: &str| {
+        world.change("web", |service| {
+            service.ingress = [ip.parse().unwrap()].into_iter().collect();
+            service.status_manager = Some("k3s".into());
+        });
     };
-    world.events.clear();
-    for _ in 0..3 {
-        overwrite(&mut world);
-        world.settle();
-        assert_eq!((world.ips("web").as_str(), world.events.len()), ("10.0.0.0", 0), "it may be a person");
+    for count in 1..=12 {
+        world.pass(3);
+        overwrite(&mut world, "203.0.113.9");
+        assert_eq!((world.settle().ips("web").as_str(), world.events.len()), ("10.0.0.0", usize::from(count > 3)));
     }
-    let mut pauses = Vec::new();
-    for _ in 0..4 {
-        overwrite(&mut world);
-        let due = world.assignments.statuses.next_refused().unwrap();
-        assert_eq!(world.begin_writes(), []);
-        pauses.push(due.duration_since(now()).as_secs_f64().ceil());
-        world.assignments.statuses.retry_refused(due);
-        world.settle();
+    let events = world.events("web");
+    assert!(events[0].0 == "StatusOverwritten" && events[0].1.contains("manager \"k3s\""), "{events:?}");
+
+    // A program that answers each write, even twice, does not make the controller write faster.
+    for _ in 0..20 {
+        for ip in ["203.0.113.9", "203.0.113.10"] {
+            overwrite(&mut world, ip);
+            assert_eq!(world.update().writes, []);
+        }
+        world.pass(1);
+        world.assignments.statuses.retry_refused(world.now());
+        assert_eq!(world.settle().ips("web"), "10.0.0.0");
     }
-    assert_eq!(pauses, [1.0, 2.0, 4.0, 8.0]);
-    assert_eq!(world.reasons("web"), ["StatusOverwritten"]);
+}
+
+#[test]
+fn an_overwrite_is_repaired_although_the_source_has_skipped_the_version_in_between() {
+    for answer_comes_first in [true, false] {
+        let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
+        world.put("web", V4);
+        world.reconcile();
+        let write = world.begin_writes().remove(0);
+        if answer_comes_first {
+            world.assignments.statuses.written(&write);
+        }
+        world.change("web", |service| service.version.resource_version = "later".into());
+        world.reconcile();
+        world.assignments.statuses.written(&write);
+        assert_eq!(world.settle().ips("web"), "10.0.0.0");
+    }
+}
+
+#[test]
+fn an_event_names_the_holder_that_is_being_deleted() {
+    for request in ["metallb.io/loadBalancerIPs: 10.0.0.0", "metallb.io/address-pool: default", ""] {
+        let mut world = World::new(&[("default", "addresses: [10.0.0.0/32]")]);
+        world.put("old", V4);
+        world.settle().put("new", &asks(request, ""));
+        assert!(!world.settle().events("new")[0].1.contains("deleted"));
+        world.change("old", |service| service.awaited_finalizers = Some("example.com/cleanup".into()));
+        let (_, message) = world.settle().events("new").remove(0);
+        assert!(
+            message.contains("default/old is being deleted") && message.contains("example.com/cleanup"),
+            "{message}"
+        );
+    }
 }
 
 #[test]

@@ -178,6 +178,11 @@ fault_codes! {
     /// Remedy: The message has the kernel's error. Grant `NET_RAW` if it is missing, or leave the interface out of the advertisement's
     /// `interfaces`.
     InterfaceFailed: Fault, 3, Each(NodeFault);
+    /// Another program keeps [replacing the status](troubleshooting.md#an-address-keeps-changing) of a Service. The fault ends ten minutes
+    /// after the controller's last event about it.
+    ///
+    /// Remedy: Turn off the load balancer that the message names, or make it leave the Service out. On k3s, disable `servicelb`.
+    StatusOverwritten: Fault, 0;
     /// A Service has had no address for 3 s, or none in a family that it needs. The message is the controller's newest warning event.
     ///
     /// Remedy: Add or extend a pool, or correct the Service, [as the event says](troubleshooting.md#a-service-has-no-address).

@@ -89,7 +89,7 @@ webhooks:
     rules:
       - apiGroups: [metallb.io]
         apiVersions: [v1beta1]
-        operations: [CREATE, DELETE]
+        operations: [CREATE]
         resources: [bfdprofiles]
     sideEffects: None
   - name: l2advertisementvalidationwebhook.metallb.io
@@ -134,7 +134,7 @@ webhooks:
         operations: [CREATE, UPDATE]
         resources: [bgpadvertisementoptions]
     sideEffects: None
-  # Only to warn: pools can be deleted without a controller, too.
+  # A deletion must pass without a controller, or the namespace could not be deleted.
   - name: ipaddresspooldeletion.metallb.io
     admissionReviewVersions: [v1]
     clientConfig:
@@ -149,6 +149,42 @@ webhooks:
         apiVersions: [v1beta1]
         operations: [DELETE]
         resources: [ipaddresspools]
+    sideEffects: None
+  - name: bfdprofiledeletion.metallb.io
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service:
+        name: metallb-webhook-service
+        namespace: ferrolb-system
+        path: /validate-metallb-io-v1beta1-bfdprofile
+    failurePolicy: Ignore
+    timeoutSeconds: 2
+    rules:
+      - apiGroups: [metallb.io]
+        apiVersions: [v1beta1]
+        operations: [DELETE]
+        resources: [bfdprofiles]
+    sideEffects: None
+  - name: values.ferrolb.io
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service:
+        name: metallb-webhook-service
+        namespace: ferrolb-system
+        path: /validate-v1-configmap
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: ferrolb-system
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/component: config
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, UPDATE]
+        resources: [configmaps]
     sideEffects: None
   # Only to warn of an edit that costs a Service its address.
   - name: serviceupdate.ferrolb.io

@@ -4,20 +4,38 @@ nothing to wait for, so one installation brings everything.
 
 Speakers remove routes, pod network and return path only for an explicit `enabled: false`. That alone is no reason for a ConfigMap, since the
 user may have one of this name.
+
+The webhook checks the ConfigMap. Helm would still change the other objects if that were denied, so a hook offers a copy first. As in
+remove-routes.yaml, the hook is rendered only where Helm talks to a cluster. For Argo CD, the ConfigMap has a wave of its own instead.
 */}}
 {{- $routes := .Values.routeDistribution }}
 {{- $turnsOff := or (include "ferrolb.turnsRoutesOff" .) (include "ferrolb.installedValues" . | fromJson).returnPath.enabled }}
 {{- if or (include "ferrolb.hasConfiguration" .) $routes.enabled .Values.returnPath.enabled $turnsOff }}
+{{- $prefixes := list "" }}
+{{- if and .Values.controller.enabled (ne .Values.controller.webhookMode "disabled") (lookup "v1" "ConfigMap" .Release.Namespace "") }}
+{{- $prefixes = list "" "next." }}
+{{- end }}
+{{- range $prefix := $prefixes }}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: config
-  namespace: {{ .Release.Namespace }}
+  name: {{ if $prefix }}next-{{ end }}config
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "ferrolb.labels" . | nindent 4 }}
+    {{- include "ferrolb.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: config
+  annotations:
+    {{- if $prefix }}
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+    helm.sh/hook-weight: "-2"
+    {{- else }}
+    argocd.argoproj.io/sync-wave: "-1"
+    {{- end }}
 data:
-  {{- with .Values.configInline }}
-  config: |
+  {{- with $.Values.configInline }}
+  {{ $prefix }}config: |
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- $direct := dict }}
@@ -27,18 +45,18 @@ data:
   {{- end }}
   {{- end }}
   {{- with $direct }}
-  values: |
+  {{ $prefix }}values: |
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if .Values.returnPath.enabled }}
-  returnPath: |
-    {{- toJson .Values.returnPath | nindent 4 }}
-  {{- else if not (include "ferrolb.keepsReturnPath" .) }}
-  returnPath: |
+  {{- if $.Values.returnPath.enabled }}
+  {{ $prefix }}returnPath: |
+    {{- toJson $.Values.returnPath | nindent 4 }}
+  {{- else if not (include "ferrolb.keepsReturnPath" $) }}
+  {{ $prefix }}returnPath: |
     enabled: false
   {{- end }}
   {{- if kindIs "bool" $routes.enabled }}
-  routeDistribution: |
+  {{ $prefix }}routeDistribution: |
     {{- if not $routes.enabled }}
     enabled: false
     {{- else if kindIs "bool" $routes.podNetwork.enabled }}
@@ -48,4 +66,5 @@ data:
     {{- omit $routes "podNetwork" | toYaml | nindent 4 }}
     {{- end }}
   {{- end }}
+{{- end }}
 {{- end }}

@@ -32,7 +32,7 @@ webhooks:
   (list "metallb.io" "v1beta1" "ipaddresspool" "ipaddresspools" (list "CREATE" "UPDATE"))
   (list "metallb.io" "v1beta1" "bgpadvertisement" "bgpadvertisements" (list "CREATE" "UPDATE"))
   (list "metallb.io" "v1beta1" "community" "communities" (list "CREATE" "UPDATE"))
-  (list "metallb.io" "v1beta1" "bfdprofile" "bfdprofiles" (list "CREATE" "DELETE"))
+  (list "metallb.io" "v1beta1" "bfdprofile" "bfdprofiles" (list "CREATE"))
   (list "metallb.io" "v1beta1" "l2advertisement" "l2advertisements" (list "CREATE" "UPDATE"))
   (list "ferrolb.io" "v1alpha1" "bgppeeroptions" "bgppeeroptions" (list "CREATE" "UPDATE"))
   (list "ferrolb.io" "v1alpha1" "bgpadvertisementoptions" "bgpadvertisementoptions" (list "CREATE" "UPDATE"))
@@ -56,21 +56,45 @@ webhooks:
         resources: [{{ index $check 3 }}]
     sideEffects: None
 {{- end }}
-  # Only to warn: pools can be deleted without a controller, too.
-  - name: ipaddresspooldeletion.metallb.io
+  # A deletion must pass without a controller, or the namespace could not be deleted.
+{{- range $kind := list "ipaddresspool" "bfdprofile" }}
+  - name: {{ $kind }}deletion.metallb.io
     admissionReviewVersions: [v1]
     clientConfig:
       service:
         name: {{ include "ferrolb.webhookService" $ }}
         namespace: {{ $.Release.Namespace }}
-        path: /validate-metallb-io-v1beta1-ipaddresspool
+        path: /validate-metallb-io-v1beta1-{{ $kind }}
     failurePolicy: Ignore
     timeoutSeconds: 2
     rules:
       - apiGroups: [metallb.io]
         apiVersions: [v1beta1]
         operations: [DELETE]
-        resources: [ipaddresspools]
+        resources: [{{ $kind }}s]
+    sideEffects: None
+{{- end }}
+  # The values. They must pass without a controller: an installation has none yet, and an upgrade may be its repair.
+  - name: values.ferrolb.io
+    admissionReviewVersions: [v1]
+    clientConfig:
+      service:
+        name: {{ include "ferrolb.webhookService" $ }}
+        namespace: {{ $.Release.Namespace }}
+        path: /validate-v1-configmap
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: {{ $.Release.Namespace | quote }}
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/component: config
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, UPDATE]
+        resources: [configmaps]
     sideEffects: None
 {{- if semverCompare ">=1.28.0-0" .Capabilities.KubeVersion.Version }}
   # Only to warn of an edit that costs a Service its address.

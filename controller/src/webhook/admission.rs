@@ -4,32 +4,19 @@
 //! A change is denied if it introduces an error, and gets a warning if it refers to a missing object. Existing errors block no
 //! change, so that a configuration can be fixed step by step.
 
-use ferrolb_config::{Class, Kind, ObjectRef, Problem, Resources, UnknownFields, check_deletion, new_problems};
+use ferrolb_config::{Kind, ObjectRef, Problem, Resources, UnknownFields, check_deletion, new_problems};
 use ferrolb_source::Cluster;
-use ferrolb_text::{LONGEST_MESSAGE, excerpt};
 use kube::core::DynamicObject;
 use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview, Operation};
 use serde_json::Value;
 
-use super::lost_addresses;
 use super::review::{Answer, ReviewError, read};
+use super::verdict::{ENTRIES_MAX, Verdict, entries};
+use super::{config_map, lost_addresses};
 
 const KIND: &str = "AdmissionReview";
 const VERSION: &str = "admission.k8s.io/v1";
 const DISABLE_MP: &str = "disable mp is deprecated and has no effect since it's the default behavior now";
-/// Maximum number of entries in all lists of an object. Any client can send a review, and each invalid entry costs a message.
-const ENTRIES_MAX: usize = 4_000;
-/// Maximum number of problems in a response.
-const PROBLEMS_MAX: usize = 50;
-
-/// Result of the admission of a change.
-#[derive(Debug, Default)]
-struct Verdict {
-    /// Reason to deny the change; `None`: it is allowed.
-    denial: Option<String>,
-    /// Warnings for the client.
-    warnings: Vec<String>,
-}
 
 /// Answers an `AdmissionReview` about an object of `kind`. Objects may be created in `namespace` only. `class` is the
 /// `loadBalancerClass` of the Services that use the pools.
@@ -94,6 +81,13 @@ fn decide(
         return Ok(Verdict { denial: None, warnings: warning.into_iter().collect() });
     }
     let is_elsewhere = request.namespace.as_deref().unwrap_or_default() != namespace;
+    if kind == Kind::ConfigMap {
+        return match new.and_then(|new| serde_json::from_value(new).ok()).filter(|_| !is_elsewhere) {
+            Some(_) if cluster.reading => Err(ReviewError::NotYet),
+            Some(map) => Ok(config_map::decide(&map, namespace, class, cluster)),
+            None => Ok(Verdict::default()),
+        };
+    }
     let mut decision = match &request.operation {
         Operation::Connect => return Ok(Verdict::default()),
         Operation::Create if is_elsewhere => {
@@ -168,31 +162,4 @@ fn problems_of(resources: &Resources, object: &ObjectRef, old: Option<&Value>, n
         before.extend(old);
     }
     new_problems(&before, &after)
-}
-
-/// Number of entries of all lists in a value.
-fn entries(value: &Value) -> usize {
-    match value {
-        Value::Array(list) => list.len() + list.iter().map(entries).sum::<usize>(),
-        Value::Object(fields) => fields.values().map(entries).sum(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
-    }
-}
-
-fn sentence(problem: &Problem) -> String {
-    excerpt(&problem.to_string(), LONGEST_MESSAGE).into_owned()
-}
-
-impl From<&[Problem]> for Verdict {
-    fn from(problems: &[Problem]) -> Self {
-        let (errors, warnings): (Vec<&Problem>, Vec<&Problem>) =
-            problems.iter().partition(|problem| problem.class == Class::Invalid);
-        let sentences = |problems: Vec<&Problem>| {
-            let more = problems.len().saturating_sub(PROBLEMS_MAX);
-            let more = (more > 0).then(|| format!("and {more} more like these"));
-            problems.into_iter().take(PROBLEMS_MAX).map(sentence).chain(more).collect::<Vec<_>>()
-        };
-        let denial = (!errors.is_empty()).then(|| sentences(errors).join("\n"));
-        Self { denial, warnings: sentences(warnings) }
-    }
 }

@@ -25,6 +25,8 @@ pub const LARGEST_LIST: u64 = 8 * 1024 * 1024;
 pub const CONVERT: &str = "/convert";
 /// The path for updates of Services, which get warnings and are never denied.
 pub const SERVICE: &str = "/validate-v1-service";
+/// The path for the chart's ConfigMap.
+pub const CONFIG_MAP: &str = "/validate-v1-configmap";
 
 /// The paths in `ValidatingWebhookConfiguration`, each with its kind: `/validate-GROUP-VERSION-KIND`, as in MetalLB and all
 /// kubebuilder projects.
@@ -95,7 +97,8 @@ impl Handle for Webhooks {
     async fn handle(&self, request: Request<Bytes>) -> Response<Full<Bytes>> {
         let path = request.uri().path().to_owned();
         let kind = validation_paths().find(|(validate, _)| *validate == path).map(|(_, kind)| kind);
-        let kind = kind.or((path == SERVICE).then_some(Kind::Service));
+        let kind =
+            kind.or((path == SERVICE).then_some(Kind::Service)).or((path == CONFIG_MAP).then_some(Kind::ConfigMap));
         if kind.is_none() && path != CONVERT {
             return response(StatusCode::NOT_FOUND, "no webhook at this path\n");
         }

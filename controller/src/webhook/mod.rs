@@ -6,11 +6,13 @@
 
 pub mod admission;
 pub mod certificate;
+mod config_map;
 pub mod conversion;
 pub mod handler;
 mod lost_addresses;
 mod review;
 mod server;
+mod verdict;
 
 pub use handler::Webhooks;
 pub use server::{WebhookArgs, WebhookError, WebhookMode, serve_webhooks};

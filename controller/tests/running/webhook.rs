@@ -445,3 +445,31 @@ async fn an_edit_that_costs_a_service_its_address_is_allowed_with_a_warning() {
     }
     webhooks.end().await;
 }
+
+#[tokio::test]
+async fn the_values_and_the_copy_of_their_hook_are_judged_as_resources_are() {
+    let webhooks = start(&[pool("first", &["192.0.2.0/28"])]).await;
+    let ask = async |name: &str, version: &str, values: &str| {
+        let key = if name == "next-config" { "next.values" } else { "values" };
+        let metadata = json!({"name": name, "namespace": NAMESPACE, "labels": {"app.kubernetes.io/version": version}});
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {key: values}});
+        let (allowed, _, warnings) = webhooks.create("/validate-v1-configmap", &map).await;
+        (allowed, warnings.len())
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    let overlapping = "ipAddressPools: [{name: second, addresses: [192.0.2.8/29]}]";
+    let misspelt = "l2Advertisements: [{name: lan, ipAddressPools: [frist]}]";
+    let unknown = "ipAddressPools: [{name: second, addresses: [192.0.2.16/29], ofTomorrow: 1}]";
+    for (name, version, values, expected) in [
+        ("config", version, overlapping, (false, 0)),
+        ("next-config", "9.0.0", overlapping, (false, 0)),
+        ("dashboards", version, overlapping, (true, 0)),
+        ("config", version, misspelt, (true, 1)),
+        ("next-config", version, misspelt, (true, 0)),
+        ("config", version, unknown, (false, 0)),
+        ("config", "9.0.0", unknown, (true, 1)),
+    ] {
+        assert_eq!(ask(name, version, values).await, expected, "{name} of {version}: {values}");
+    }
+    webhooks.end().await;
+}

@@ -221,3 +221,24 @@ fn remove_routes_changes_nothing_in_a_dry_run_or_when_the_user_declines() {
     assert!(text.contains("[y/N]") && text.contains("nothing was changed"), "{text}");
     assert_eq!(configuration(), before);
 }
+
+#[test]
+fn status_names_the_program_that_keeps_overwriting_a_status() {
+    let Some(stage) = stage() else { return };
+    let service =
+        "{apiVersion: v1, kind: Service, metadata: {name: contested}, spec: {type: LoadBalancer, ports: [{port: 80}]}}";
+    stage.cluster.apply(&format!("---\n{service}")).unwrap();
+    let address = stage.address("default/contested");
+
+    let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "10.10.0.11" }] } } }).to_string();
+    let patch =
+        ["patch", "service/contested", "--subresource=status", "--field-manager=k3s", "--type=merge", "--patch"];
+    for _ in 0..5 {
+        stage.cluster.kubectl(&[&patch[..], &[&status]].concat()).unwrap();
+        let is_repaired = |_: &_| (stage.addresses("default/contested") == [address]).then_some(());
+        stage.cluster.wait_for("the status is repaired", is_repaired).unwrap();
+    }
+    status_names(&stage, &[&["statusOverwritten", "default/contested", "\"k3s\"", "servicelb"]]);
+    stage.cluster.kubectl(&["delete", "service", "contested"]).unwrap();
+    status_drops(&stage, &["statusOverwritten"]);
+}

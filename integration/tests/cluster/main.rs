@@ -22,6 +22,7 @@ mod forgotten_values;
 mod ingress;
 mod installation;
 mod interruptions;
+mod invalid_values;
 mod kind;
 mod lifetime;
 mod manual;

@@ -108,7 +108,8 @@ fn after_a_power_cut_pods_reach_pods_although_pools_overlap_and_the_gossip_key_i
     let cluster = &stage.cluster;
     let lab = cluster.lab();
 
-    // No webhook sees the values.
+    // The webhook does not see the values, as when no controller runs. Helm puts it back after the ConfigMap.
+    cluster.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).unwrap();
     let overlapping = format!("{VALUES}ipAddressPools: [{{name: overlapping, addresses: [10.10.52.128/25]}}]\n");
     without_loss(&stage, "pools overlap", &stage.nodes(), || {
         cluster.install(&overlapping, &[]).unwrap();

@@ -186,6 +186,17 @@ impl Cluster {
         successful("helm", arguments, &self.run(&self.helm, arguments, stdin)?)
     }
 
+    /// Runs another build of helm. Its failure is no error.
+    ///
+    /// # Errors
+    /// The program cannot be started.
+    pub fn try_helm(&self, program: &Path, arguments: &[&str], stdin: &str) -> Result<Output, Error> {
+        let mut begin = self.helm.clone();
+        begin.pop();
+        begin.push(program.to_string_lossy().into_owned());
+        self.run(&begin, arguments, stdin)
+    }
+
     /// The output of lines pasted into a shell in the project's folder: kubectl, helm and docker are those of the cluster,
     /// curl runs on the client. The first line that fails ends it.
     ///

@@ -11,7 +11,14 @@ use crate::plan::{assumed_release, competing_pools};
 
 pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
-    faults.extend(node.problems().iter().map(Fault::from));
+    let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map(|node| node.labels.clone()).unwrap_or_default();
+    for problem in node.problems() {
+        let mut fault = Fault::from(problem);
+        if problem.forbids_announcement(&labels) {
+            fault.message += "; until that is corrected, a speaker that starts or restarts announces no Service";
+        }
+        faults.push(fault);
+    }
     if let Some((key, ip)) = node.address_without_pool() {
         let message = format!(
             "the newest configuration waits, because none of its pools has {ip} of {key}; unless you apply such a pool, the \

@@ -255,6 +255,7 @@ impl Config {
             let mut known = before.bgp_advertisements.iter().filter(|known| known.is_complete());
             if let Some(complete) = known.find(|known| known.name == advertisement.name) {
                 *advertisement = complete.clone();
+                self.keeps_advertisement = true;
                 advertisement.pools.retain(|pool| self.pools.contains_key(pool));
             }
         }

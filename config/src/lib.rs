@@ -107,6 +107,8 @@ pub struct Config {
     pub route_distribution: Option<RouteDistribution>,
     /// Whether the values say `routeDistribution.enabled: false`. Only that removes the routes to pods; values that are missing do not.
     pub routes_disabled: bool,
+    /// Whether a BGP advertisement is [kept](Self::keep_complete) as it was before its Community went missing.
+    pub keeps_advertisement: bool,
     /// The gateways of replies; `None`: no values mention them.
     pub return_path: Option<Resource<ReturnPathSpec>>,
     /// Calico's resources, where they are in force.
@@ -214,6 +216,7 @@ pub fn parse(resources: &Resources) -> ParseResult {
         peers,
         bfd_profiles,
         communities,
+        keeps_advertisement: false,
         routes_disabled: resources.routes_disabled && route_distribution.is_none(),
         route_distribution,
         return_path,

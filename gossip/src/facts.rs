@@ -52,6 +52,10 @@ const PASSES: u8 = 14;
 const POD_ROUTES: u8 = 15;
 /// Tag of the wait for Felix: an empty item.
 const AWAITS_FELIX: u8 = 16;
+/// Tag of the boot ID: four bytes.
+const BOOT_ID: u8 = 17;
+/// Tag of a BGP advertisement that would not survive a restart: an empty item.
+const KEEPS_ADVERTISEMENT: u8 = 18;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +114,12 @@ pub struct Facts {
     /// Whether the node withholds the routes to its pods until Calico's Felix has programmed it.
     #[serde(default, rename = "awaitsFelix", skip_serializing_if = "std::ops::Not::not")]
     pub awaits_felix: bool,
+    /// A number that changes when the machine boots, and not when only its speaker restarts; `None`: the node does not say.
+    #[serde(default, rename = "bootId", skip_serializing_if = "Option::is_none")]
+    pub boot_id: Option<u32>,
+    /// Whether the node keeps the last complete state of a BGP advertisement whose Community is missing. A restart loses its routes.
+    #[serde(default, rename = "keepsAdvertisement", skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_advertisement: bool,
     /// The checks for which release 0.4.0 moves no address to the node. That release takes all others for passed.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unchecked: BTreeSet<ImpairmentCause>,
@@ -244,6 +254,12 @@ impl Facts {
         if self.awaits_felix {
             tlv::write(&mut out, AWAITS_FELIX, &[]);
         }
+        if let Some(boot_id) = self.boot_id {
+            tlv::write(&mut out, BOOT_ID, &boot_id.to_be_bytes());
+        }
+        if self.keeps_advertisement {
+            tlv::write(&mut out, KEEPS_ADVERTISEMENT, &[]);
+        }
         if !self.unchecked.is_empty() {
             let causes: Vec<u8> = self.unchecked.iter().map(|cause| cause.0).collect();
             tlv::write(&mut out, UNCHECKED, &causes);
@@ -287,6 +303,8 @@ impl Facts {
                 PASSES => facts.passes = Some(tlv::items(item).filter_map(decode_check).collect()),
                 POD_ROUTES => facts.pod_routes = decode_subnets(item).unwrap_or_default(),
                 AWAITS_FELIX => facts.awaits_felix = true,
+                BOOT_ID => facts.boot_id = item.first_chunk().copied().map(u32::from_be_bytes),
+                KEEPS_ADVERTISEMENT => facts.keeps_advertisement = true,
                 UNCHECKED => facts.unchecked = item.iter().copied().map(ImpairmentCause).collect(),
                 ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
@@ -402,6 +420,8 @@ mod tests {
             passes: Some([(ImpairmentCause::FILTERED, Scope::Udp([10, 0, 0, 4].into(), 53))].into()),
             pod_routes: ["10.244.1.0/24".parse().unwrap()].into(),
             awaits_felix: true,
+            boot_id: Some(7),
+            keeps_advertisement: true,
             unchecked: [ImpairmentCause::LINK_LOSSY].into(),
             addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
             in_use: [[10, 0, 0, 2].into()].into(),
@@ -473,6 +493,8 @@ mod tests {
             passes: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true)).check()).collect()),
             pod_routes: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
             awaits_felix: true,
+            boot_id: Some(7),
+            keeps_advertisement: true,
             unchecked: (0..100).map(ImpairmentCause).collect(),
             control_plane: [ipv6].into(),
             addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),

@@ -432,6 +432,13 @@ impl Reader<'_> {
                     );
                     self.invalid("peerAddress", text, message);
                 }
+                // MetalLB stores such a peer, so it must not keep the rest of a configuration out of force.
+                if matches!(address, Some(PeerEndpoint::Address(IpAddr::V6(ip))) if ip.is_unicast_link_local()) {
+                    let message = "a link-local address cannot be reached without its interface, so there is no session; \
+                                   replace peerAddress with `interface`, or with a global address of the router";
+                    let problem = self.resource.origin.problem("peerAddress", text, message);
+                    self.problems.push(problem.missing_requirement(format!("peer {}: {message}", self.resource.name)));
+                }
                 address
             }
             (None, Some(interface)) => Some(PeerEndpoint::Interface(interface.to_owned())),

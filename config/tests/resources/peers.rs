@@ -50,6 +50,8 @@ fn peers_are_validated_field_by_field() {
             "myASN: 64512, peerASN: 1, peerAddress: router",
             Invalid("spec.peerAddress", "invalid BGPPeer address \"router\""),
         ),
+        ("myASN: 64512, peerASN: 1, peerAddress: 169.254.255.1", Accepted),
+        ("myASN: 64512, peerASN: 1, peerAddress: 'fe80::1'", Missing("spec.peerAddress", "without its interface")),
         ("myASN: 64512, peerASN: 1, peerAddress: 192.0.2.1/32", Invalid("spec.peerAddress", "invalid BGPPeer address")),
     ] {
         check(&peer("p", fields), verdict);

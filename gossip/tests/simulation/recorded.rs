@@ -60,6 +60,7 @@ fn facts_of_0_5() -> Facts {
         in_use: [vip(5)].into(),
         control_plane: [vip(6)].into(),
         version: "0.5.0".to_owned(),
+        ..Facts::default()
     }
 }
 

@@ -221,6 +221,7 @@ impl Simulation {
         };
         let state = ferrolb_speaker::Node::new(node.name(), options, gossip.view())
             .with_address(self.kubernetes.gossip_address(node))
+            .with_boot_id(Some(machine.boot_id))
             .with_uptime(Some(machine.uptime(self.now)));
         let bgp = Bgp::new(seed, machine.had_session);
         let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);

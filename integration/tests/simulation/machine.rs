@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use ferrolb_bgp::wire::Family;
@@ -40,9 +41,13 @@ pub(crate) struct Machine {
     pub(crate) bird: Option<Bird>,
     /// Whether a speaker has had a BGP session since the boot, and has left its marker.
     pub(crate) had_session: bool,
+    pub(crate) boot_id: u32,
     /// A time, and the uptime at that time.
     uptime: (Instant, Duration),
 }
+
+/// The number of boots in all simulations. Speakers only compare two IDs, so their values change no run.
+static BOOTS: AtomicU32 = AtomicU32::new(0);
 
 // === impl Machine ===
 
@@ -75,6 +80,7 @@ impl Machine {
             tables: MemoryTables::default(),
             bird: None,
             had_session: false,
+            boot_id: BOOTS.fetch_add(1, Ordering::Relaxed),
             uptime: (now, uptime),
         }
     }

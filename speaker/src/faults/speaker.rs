@@ -15,7 +15,10 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
         (_, None) if node.links().layer2().stalled => {
             faults.push(waiting(me, "the confirmation of its claims after a stall"));
         }
-        (_, None) => faults.extend(node.awaited_sessions().map(|awaited| waiting(me, &awaited))),
+        (_, None) => {
+            let awaited = node.awaited_reference().or_else(|| node.awaited_sessions());
+            faults.extend(awaited.map(|awaited| waiting(me, &awaited)));
+        }
     }
 
     if let Some(error) = drivers.key_error.as_ref().filter(|_| drivers.has_key) {

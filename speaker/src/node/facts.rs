@@ -23,6 +23,8 @@ impl Node {
             passes: Some(self.snapshot.links.passes.clone()),
             pod_routes: self.snapshot.links.pod_routes.clone(),
             awaits_felix: awaits_felix(&self.snapshot),
+            boot_id: self.boot_id,
+            keeps_advertisement: self.configuration.config().is_some_and(|config| config.keeps_advertisement),
             // Release 0.4.0 would leave all its addresses to the first node that is upgraded.
             unchecked: (ImpairmentCause::FORWARDING_OFF.0..=ImpairmentCause::API_SERVER_UNREACHABLE.0)
                 .map(ImpairmentCause)

@@ -18,6 +18,7 @@ mod mesh;
 mod observation;
 mod other_daemon;
 mod recent_claims;
+mod references;
 mod reports;
 mod sessions;
 mod subnets;
@@ -134,6 +135,7 @@ pub struct Node {
     /// The time of the last decision.
     decided: Option<Time>,
     configuration: InForce,
+    boot_id: Option<u32>,
     phase: Phase,
     /// The last values sent to gossip: whether this node is connected, and its facts.
     connected: Option<bool>,
@@ -186,6 +188,13 @@ impl Node {
     #[must_use]
     pub fn with_uptime(mut self, uptime: Option<Duration>) -> Self {
         self.sessions.set_uptime(uptime);
+        self
+    }
+
+    /// Sets the [boot ID](Facts::boot_id) of the machine; `None`: unknown.
+    #[must_use]
+    pub const fn with_boot_id(mut self, boot_id: Option<u32>) -> Self {
+        self.boot_id = boot_id;
         self
     }
 
@@ -243,6 +252,7 @@ impl Node {
             connected: None,
             facts: None,
             established: BTreeMap::new(),
+            boot_id: None,
             requests: 0,
             stalled: None,
             boot: None,

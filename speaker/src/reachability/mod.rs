@@ -8,6 +8,7 @@
 //!
 //! The node's Lease cannot replace the probes: it is renewed only every 10 s, and until then a failed speaker and a failed node look alike.
 
+mod boots;
 mod check;
 mod members;
 
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::Family;
 
+use self::boots::Boots;
 use self::check::Checks;
 pub use self::check::{Probe, ProbeResult};
 use self::members::Members;
@@ -30,9 +32,6 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node that has left gossip is probed, unless it is [kept](Prober::keep); by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-/// How long a node still counts as booting when its speaker is back. The kubelet starts the speaker beside the other pods, and kube-proxy
-/// may learn only afterwards that their former addresses are gone.
-const BOOT_GRACE: Duration = Duration::from_secs(5);
 
 /// The verdict on another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,8 +80,7 @@ pub struct Unreachable {
 pub struct Prober {
     members: Members,
     former: BTreeMap<NodeName, FormerMember>,
-    /// The nodes that are still [booting](Outage::Booting), each with its address and the end of that state; `None`: it waits for Felix.
-    booting: BTreeMap<NodeName, (IpAddr, Option<Instant>)>,
+    boots: Boots,
     checks: Checks,
 }
 
@@ -109,42 +107,36 @@ impl Prober {
     /// Follows the members of gossip.
     pub fn members(&mut self, now: Instant, view: &View) {
         let others = view.members.iter().filter(|(name, _)| **name != view.me.name);
-        for (name, identity) in others.clone() {
-            if view.facts.get(name).is_some_and(|facts| facts.awaits_felix) {
-                self.booting.insert(name.clone(), (identity.addr.ip(), None));
-            } else if let Some((_, until)) = self.booting.get_mut(name) {
-                until.get_or_insert(now + BOOT_GRACE);
+        // Most views differ only in claims and facts.
+        if !others.clone().map(|(name, identity)| (name, identity.addr)).eq(self.members.addresses()) {
+            self.follow_membership(now, view);
+        }
+        for (name, identity) in others {
+            if let Some(facts) = view.facts.get(name) {
+                self.boots.read(now, name, identity.addr.ip(), facts);
             }
         }
+    }
 
-        // Most views differ only in claims and facts.
-        if others.clone().map(|(name, identity)| (name, identity.addr)).eq(self.members.addresses()) {
-            return;
-        }
-
+    fn follow_membership(&mut self, now: Instant, view: &View) {
         for (name, member) in self.members.remove_missing(view) {
             self.checks.cancel(&name);
-            // A grace that has begun runs on: a booting node is busy, and its speaker may stall.
-            let awaited_felix = matches!(self.booting.get(&name), Some((_, None)));
-            if awaited_felix {
-                self.booting.remove(&name);
-            }
             let suspicion = view.lost.contains_key(&name).then_some(Outage::Suspected);
             let former = FormerMember {
                 answers: member.answers,
                 reported_until: Some(now + FORGET_AFTER),
-                outage: if awaited_felix { Some(Outage::Booting) } else { suspicion },
+                outage: if self.boots.left(&name) { Some(Outage::Booting) } else { suspicion },
                 ..FormerMember::new(now, member.address)
             };
             self.former.insert(name, former);
         }
 
-        for (name, identity) in others {
+        for (name, identity) in &view.members {
             let address = identity.addr;
-            if !self.members.contains(name.as_str()) {
+            if *name != view.me.name && !self.members.contains(name.as_str()) {
                 let former = self.former.remove(name);
-                if former.as_ref().is_some_and(|node| node.outage == Some(Outage::Booting)) {
-                    self.booting.entry(name.clone()).or_insert((address.ip(), Some(now + BOOT_GRACE)));
+                if former.as_ref().is_some_and(|node| node.outage.is_some()) {
+                    self.boots.returned(now, name, address.ip());
                 }
 
                 // The restart of a speaker changes no firewall.
@@ -184,9 +176,7 @@ impl Prober {
     pub fn ring_answered(&mut self, now: Instant, address: IpAddr) {
         for (name, node) in self.former.iter_mut().filter(|(_, node)| node.address.ip() == address) {
             self.checks.cancel(name);
-            node.state = MachineState::WithoutSpeaker;
-            // The node still has its rules, so it has not booted.
-            node.outage = None;
+            node.answered();
             node.dead_for = None;
             node.next_check = Some(now + SHORT_INTERVAL);
         }
@@ -194,8 +184,10 @@ impl Prober {
 
     /// The next probe to send. The result of each must be passed to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
-        self.booting.retain(|_, (_, until)| until.is_none_or(|until| now < until));
-        self.former.retain(|_, node| now < node.forget_at);
+        self.boots.expire(now);
+        for (name, _) in self.former.extract_if(.., |_, node| node.forget_at <= now) {
+            self.boots.forget(&name);
+        }
         for node in self.former.values_mut() {
             node.reported_until.take_if(|until| *until <= now);
         }
@@ -228,7 +220,7 @@ impl Prober {
         let has_room = self.checks.has_room();
         let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
         let ends = self.former.values().map(|node| node.reported_until.unwrap_or(node.forget_at));
-        let booted = self.booting.values().filter_map(|(_, until)| *until);
+        let booted = self.boots.next_deadline();
         due.chain(ends).chain(booted).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
     }
 
@@ -249,8 +241,8 @@ impl Prober {
     /// The outages, each with its node and the address that is probed. A node is abandoned when it has been dead for `limit`.
     pub fn outages(&self, limit: Option<Duration>) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
         let booting =
-            self.booting.iter().filter(|(name, _)| self.former.get(*name).is_none_or(|node| node.outage.is_none()));
-        let booting = booting.map(|(name, (address, _))| (name, *address, Outage::Booting));
+            self.boots.booting().filter(|(name, _)| self.former.get(*name).is_none_or(|node| node.outage.is_none()));
+        let booting = booting.map(|(name, address)| (name, address, Outage::Booting));
         let former = self.former.iter().filter_map(move |(name, node)| {
             let is_abandoned = node.dead_for.zip(limit).is_some_and(|((time, _), limit)| time >= limit);
             let outage = if is_abandoned { Outage::Abandoned } else { node.outage? };
@@ -285,13 +277,21 @@ impl FormerMember {
         if let MachineState::Dead(silence) = self.state { Some(silence) } else { None }
     }
 
+    /// A node that was silent may have booted. Only its speaker can say.
+    fn answered(&mut self) {
+        self.state = MachineState::WithoutSpeaker;
+        self.outage = match self.outage {
+            None | Some(Outage::Suspected) => None,
+            Some(_) => Some(Outage::Booting),
+        };
+    }
+
     fn checked(&mut self, now: Instant, result: ProbeResult) {
         let dead_before = self.dead_for.take();
         let mut interval = GONE_INTERVAL;
         match result {
             ProbeResult::Answered => {
-                self.state = MachineState::WithoutSpeaker;
-                self.outage = self.outage.filter(|outage| *outage != Outage::Suspected).and(Some(Outage::Booting));
+                self.answered();
                 if self.outage.is_none() && self.reported_until.is_none() {
                     self.forget_at = now;
                 }

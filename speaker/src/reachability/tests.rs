@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use ferrolb_gossip::{Identity, LostMember};
+use ferrolb_gossip::{Facts, Identity, LostMember};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::ProbeResult::{Answered, Failed, OneWay, Silent};
+use super::boots::BOOT_GRACE;
 use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -54,7 +55,17 @@ impl Scene {
 
     fn leave(&mut self, node: u16) {
         self.view.members.remove(&identity(node).name);
+        self.view.facts.remove(&identity(node).name);
         self.prober.members(self.now, &self.view);
+    }
+
+    fn publish(&mut self, node: u16, boot_id: u32) {
+        self.view.facts.insert(identity(node).name, Facts { boot_id: Some(boot_id), ..Facts::default() }.into());
+        self.prober.members(self.now, &self.view);
+    }
+
+    fn is_booting(&self) -> bool {
+        self.prober.outages(None).map(|(.., outage)| outage).eq([Outage::Booting])
     }
 
     fn run(&mut self, time: Duration, result: ProbeResult) -> Vec<Probe> {
@@ -308,6 +319,50 @@ fn a_stall_of_its_new_speaker_does_not_end_the_boot_of_a_node() {
         assert_eq!(outages(&scene), [Outage::Booting]);
         scene.run(BOOT_GRACE, Answered);
         assert_eq!(outages(&scene), []);
+    }
+}
+
+#[test]
+fn the_boot_id_alone_decides_on_the_grace_whatever_answers_first() {
+    type Return = fn(&mut Scene);
+    let returns: [Return; 3] = [
+        |_| {},
+        |scene| scene.prober.ring_answered(scene.now, identity(1).addr.ip()),
+        |scene| drop(scene.run(SECOND * 6, Answered)),
+    ];
+    for (before, after) in [(Some(1), 1), (Some(1), 2), (None, 2)] {
+        for first_sign in returns {
+            let mut scene = Scene::new(2);
+            before.into_iter().for_each(|id| scene.publish(1, id));
+            scene.run(SECOND, Answered);
+            scene.leave(1);
+            scene.run(SECOND * 3, Silent);
+            first_sign(&mut scene);
+            assert_eq!(scene.prober.outages(None).count(), 1);
+            scene.join(identity(1));
+            assert!(scene.is_booting(), "its facts have not arrived");
+
+            for pause in [Duration::ZERO, BOOT_GRACE - VERDICT] {
+                scene.run(pause, Answered);
+                scene.publish(1, after);
+                assert_eq!(scene.is_booting(), before != Some(after));
+            }
+            scene.run(VERDICT, Answered);
+            assert!(!scene.is_booting());
+        }
+    }
+}
+
+#[test]
+fn a_boot_counts_although_no_probe_has_missed_the_node() {
+    for after in [1, 2] {
+        let mut scene = Scene::new(2);
+        scene.publish(1, 1);
+        scene.leave(1);
+        scene.run(SECOND, Answered);
+        scene.join(identity(1));
+        scene.publish(1, after);
+        assert_eq!(scene.is_booting(), after == 2);
     }
 }
 

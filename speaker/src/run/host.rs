@@ -1,8 +1,11 @@
 //! What the drivers share.
 
 use std::io;
+use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
+use nix::sys::socket::getsockopt;
+use nix::{getsockopt_impl, libc, sockopt_impl};
 use rustix::thread::{CapabilitySet, capabilities};
 
 use crate::faults::Sysctls;
@@ -24,6 +27,23 @@ pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) ->
 /// The time since the host has booted.
 pub(super) fn uptime() -> Option<Duration> {
     crate::node::uptime(&std::fs::read_to_string("/proc/uptime").ok()?)
+}
+
+sockopt_impl!(
+    /// The number of a socket's network namespace, which no other gets until the next boot. Linux has it since 5.14.
+    NetnsCookie,
+    GetOnly,
+    libc::SOL_SOCKET,
+    libc::SO_NETNS_COOKIE,
+    u64
+);
+
+/// A digest of the kernel's boot ID and of the network namespace: a node that is a container boots without its kernel.
+pub(super) fn boot_id() -> Option<u32> {
+    let mut id = std::fs::read("/proc/sys/kernel/random/boot_id").ok()?;
+    let socket = UnixDatagram::unbound().ok()?;
+    id.extend(getsockopt(&socket, NetnsCookie).unwrap_or(0).to_be_bytes());
+    Some(crc32fast::hash(&id))
 }
 
 /// Seed of the random jitter, different on each node.

@@ -218,7 +218,7 @@ fn new_node(args: &SpeakerArgs, gossip: &gossip::Handle) -> Node {
     let view = Arc::clone(&gossip.view.borrow());
 
     let node = Node::new(NodeName::from(args.node_name.as_str()), args.options(), view).with_uptime(host::uptime());
-    let node = node.with_return_gateways(ferrolb_fib::driver::read_return_gateways());
+    let node = node.with_boot_id(host::boot_id()).with_return_gateways(ferrolb_fib::driver::read_return_gateways());
     let node = if args.fail_endpoints { node.with_health_reports() } else { node };
     if matches!(args.source.parse(), Ok(Location::Kubernetes)) { node.with_shared_statuses() } else { node }
 }

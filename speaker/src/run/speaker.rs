@@ -317,7 +317,7 @@ impl Speaker {
         }
         let compat = awaited_compat(self.node.snapshot(), self.args.compat.is_some());
         let awaited = self.node.waits_for().or(compat).or_else(|| self.awaited_felix());
-        awaited.map(str::to_owned).or_else(|| self.node.awaited_sessions())
+        awaited.map(str::to_owned).or_else(|| self.node.awaited_reference()).or_else(|| self.node.awaited_sessions())
     }
 
     /// Fails if the node was renumbered. A speaker cannot change its gossip address: if it is isolated there and other members look for it

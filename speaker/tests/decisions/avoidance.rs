@@ -62,7 +62,9 @@ fn with_pods(pods: &[(u8, &str, bool)]) -> World {
 
 impl Scene {
     fn new() -> Self {
-        let world = with_pods(&[(1, "node-a", true), (2, "node-b", true), (3, "node-c", true)]);
+        let mut world = with_pods(&[(1, "node-a", true), (2, "node-b", true), (3, "node-c", true)]);
+        let facts = Arc::new(ferrolb_gossip::Facts { boot_id: Some(1), ..Default::default() });
+        world.view.facts.extend(NODES.map(|node| (name(node), Arc::clone(&facts))));
         let now = start();
         let mut scene = Self { node: world.machine("node-a", now).0, world, now, silent: Vec::new() };
         scene.world.send_view(&mut scene.node, now);
@@ -124,6 +126,10 @@ fn an_answer_ends_a_suspicion_at_once_and_a_death_soon_after_the_speaker_is_back
             scene.silent.clear();
             assert_eq!(scene.run(2), outage);
             if rejoins {
+                if outage.is_some() {
+                    let facts = ferrolb_gossip::Facts { boot_id: Some(2), ..Default::default() };
+                    scene.world.view.facts.insert(name("node-c"), Arc::new(facts));
+                }
                 scene.rejoin("node-c");
                 assert_eq!(
                     [0, 4].map(|seconds| scene.run(seconds)),

@@ -26,6 +26,7 @@ mod other_daemon;
 mod partition;
 mod pod_routes;
 mod properties;
+mod references;
 mod rolling_update;
 mod router_ids;
 mod sessions;

@@ -14,7 +14,7 @@ SKIPPING = echo "what needs these packages will be skipped"
 .PHONY: help released setup demo cluster-demo kind check ci test test-cluster test-long conformance test-kernel test-arm64 simulation fuzz kubernetes bench chart docs image release release-test release-tools fmt soak lint lint-scripts lint-python lint-workflows tools check-macos site lint-site
 
 help: ## List the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install missing dependencies (without root, unpack them into target/tools)
 	@lab/setup.sh

@@ -120,7 +120,7 @@ fn crash(report: &mut Report, cluster: &Cluster, vip: IpAddr, first: &str) -> Re
         cluster.wait_for_members()
     })?;
     let stayed = owner(cluster, vip)?;
-    let seen = format!("{stayed} keeps it, {} of {} connections lost", probed.failures, probed.attempts);
+    let seen = format!("{stayed} keeps it, {}", probed.losses());
     report.check(
         "a return moves nothing and loses no new connection",
         seen,
@@ -173,12 +173,12 @@ fn upgrade(report: &mut Report, cluster: &Cluster, vip: IpAddr, values: &str) ->
     )?;
     let new = ["--set", "speaker.logLevel=debug", "--set", "controller.logLevel=debug"];
     let probed = under_load(report, cluster, vip, |cluster| cluster.install(values, &new).map(drop))?;
-    let seen = format!("{} of {} connections lost", probed.failures, probed.attempts);
+    let seen = probed.losses();
     report.check("an upgrade loses no new connection", seen, probed.failures == 0)?;
     report.say("$ helm rollback ferrolb --namespace ferrolb-system --wait")?;
     let back = ["rollback", "ferrolb", "--namespace", "ferrolb-system", "--wait", "--timeout", "3m"];
     let probed = under_load(report, cluster, vip, |cluster| cluster.helm(&back, "").map(drop))?;
-    let seen = format!("{} of {} connections lost", probed.failures, probed.attempts);
+    let seen = probed.losses();
     report.check("a rollback loses no new connection", seen, probed.failures == 0)?;
     let kept = address(cluster)?;
     report.check("the address is still the same", kept.to_string(), kept == vip).map(drop)

@@ -90,7 +90,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
         lab.wait_for_members()
     })?;
     let stayed = lab.wait_for_owner(vip)?;
-    let seen = format!("{stayed} keeps it, {} of {} connections lost", probed.failures, probed.attempts);
+    let seen = format!("{stayed} keeps it, {}", probed.losses());
     report.check(
         "a return moves nothing and loses no new connection",
         seen,
@@ -106,7 +106,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
         Ok(())
     })?;
     let third = lab.wait_for_owner(vip)?;
-    let seen = format!("{second} -> {third}, {} of {} connections lost", probed.failures, probed.attempts);
+    let seen = format!("{second} -> {third}, {}", probed.losses());
     report.say(&format!("the speaker ended with {ended}"))?;
     report.check("a planned move loses no new connection", seen, probed.failures == 0 && third != second)?;
 
@@ -135,7 +135,7 @@ fn crash(report: &mut Report, lab: &Lab, vip: IpAddr, node: &str) -> Result<(), 
     report.say("A probe opens a new connection every 2 ms.")?;
     let probed = probe_during(report, lab, vip, |lab| lab.kill(node))?;
     let outage = probed.failing_for().max(probed.longest_gap());
-    let seen = format!("{} ({} of {} connections lost)", millis(outage), probed.failures, probed.attempts);
+    let seen = format!("{} ({})", millis(outage), probed.losses());
     report.check("the client is served again within a second", seen, outage < LONGEST_GAP).map(drop)
 }
 

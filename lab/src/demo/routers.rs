@@ -58,12 +58,7 @@ pub(super) fn demo(report: &mut Report, lab: &Lab, missing: &[Missing]) -> Resul
     let probed = probe_during(report, lab, vip, |lab| lab.kill(CRASHES))?;
     let gap = probed.longest_gap();
     wait_for_routes(lab, vip, &rest)?;
-    let seen = format!(
-        "longest gap {}, {} of {} connections lost; BFD at 50 ms x 3",
-        millis(gap),
-        probed.failures,
-        probed.attempts
-    );
+    let seen = format!("longest gap {}, {}; BFD at 50 ms x 3", millis(gap), probed.losses());
     report.check("the routers leave it at once", seen, gap < LONGEST_GAP)?;
     lab.heal(CRASHES)?;
     wait_for_routes(lab, vip, &all)?;

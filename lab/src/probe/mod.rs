@@ -218,6 +218,18 @@ impl ProbeOptions {
 }
 
 impl ProbeReport {
+    /// The number of lost connections, with how and when they failed.
+    pub(crate) fn losses(&self) -> String {
+        let count = format!("{} of {} connections lost", self.failures, self.attempts);
+        let Some(Gap { from, to, .. }) = self.failing else { return count };
+        let kinds: Vec<String> = self.failures_by_kind.iter().map(|(kind, count)| format!("{kind}: {count}")).collect();
+        let [first, last, pause] = [from, to, self.longest_pause].map(|time| time.as_millis());
+        format!(
+            "{count}; {}; from {first} to {last} ms of the probe, whose longest stall was {pause} ms",
+            kinds.join(", ")
+        )
+    }
+
     /// The gap's length; the whole run when nothing ever succeeded.
     pub fn longest_gap(&self) -> Duration {
         self.gap.map_or(self.ran_for, |gap| gap.duration)

@@ -147,7 +147,7 @@ impl Announcer {
 
     /// Sends what is due. An early call is harmless.
     pub fn handle_deadline(&mut self, now: Instant) {
-        self.expire_reservations(now);
+        self.check_reservations(now);
         self.run_checks(now);
         self.emit(now);
     }
@@ -158,7 +158,7 @@ impl Announcer {
             let InterfaceState { schedule, detection, defences, limits, .. } = state;
             [schedule.next_deadline(limits), detection.next_deadline(limits), defences.next_deadline()]
         };
-        let reservations = self.reservations.values().map(|reservation| reservation.until);
+        let reservations = self.reservations.values().map(Reservation::next_deadline);
         self.interfaces.values().flat_map(of).flatten().chain(reservations).chain(self.checks_deadline()).min()
     }
 
@@ -201,7 +201,7 @@ impl Announcer {
             let in_use = |(vip, mac)| AddressInUse { vip, mac, interface: state.interface.name.clone() };
             state.detection.in_use().map(in_use).collect::<Vec<_>>()
         };
-        let reserved = self.reservations.values().map(|reservation| reservation.in_use.clone());
+        let reserved = self.reservations.values().filter(|it| it.is_confirmed).map(|it| it.in_use.clone());
         let reserved = reserved.filter(|other| self.vips.contains_key(&other.vip));
         self.interfaces.values().flat_map(of).chain(reserved).collect()
     }

@@ -20,6 +20,9 @@ impl Assignments {
         if pass.freed || services.iter().any(|changed| changed.service.annotations.get(PREVIOUS_IPS).is_some()) {
             services.extend(self.statuses.waiting().iter().cloned());
         }
+        if services.is_empty() {
+            return;
+        }
         services.sort_unstable();
         services.dedup();
         pass.terminating = Terminating::of(&self.services, &self.allocator);

@@ -126,7 +126,7 @@ fn probe(interface: &Interface, vip: IpAddr, lost: bool) -> Vec<u8> {
 }
 
 /// A probe that only one host receives. In IPv6 it has the form of a check of reachability (RFC 4861 §7.3.3), which needs a source address.
-fn unicast_probe(interface: &Interface, vip: IpAddr, destination: MacAddr) -> Vec<u8> {
+pub(super) fn unicast_probe(interface: &Interface, vip: IpAddr, destination: MacAddr) -> Vec<u8> {
     let mac = interface.mac;
     match (vip, interface.link_local) {
         (IpAddr::V4(vip), _) => ArpFrame { destination, ..arp::probe(mac, vip) }.encode(),

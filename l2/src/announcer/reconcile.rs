@@ -40,7 +40,8 @@ impl Announcer {
                 *revision += u64::from(open_or_close(index, state, family, needed, outputs));
             }
             let here = vips.iter().filter(|(_, vip)| !*silent && vip.interfaces.contains(&state.interface.name));
-            let here = here.filter(|(vip, _)| !reservations.contains_key(vip));
+            let here =
+                here.filter(|(vip, _)| reservations.get(vip).is_none_or(|reservation| !reservation.is_confirmed));
             let here = here.filter(|(vip, desired)| {
                 desired.interfaces != Interfaces::All || is_first_on_segment(state, &open, **vip)
             });

@@ -19,7 +19,7 @@ fn frames(address: IpAddr) -> [Vec<u8>; 2] {
 
 proptest! {
     #[test]
-    fn fuzz_a_marked_frame_silences_owner_and_successor_until_it_expires(host: u16, is_ipv4: bool, kind in 0..2_usize, is_owner: bool) {
+    fn fuzz_marked_frames_silence_owner_and_successor_while_they_go_on(host: u16, is_ipv4: bool, kind in 0..2_usize, is_owner: bool) {
         let address = if is_ipv4 { vip(host.into()) } else { vip6(host) };
         let plain = &frames(address)[kind];
         let mut bytes = plain.clone();
@@ -29,15 +29,25 @@ proptest! {
 
         let mut fixture = Fixture::announcing(is_owner.then_some(address));
         fixture.handle(Input::Watch(Arc::new([address].into())));
-        fixture.take();
         fixture.handle(Input::Frame { index: ETH0, bytes: &bytes });
-        fixture.announce([address]);
-        fixture.run_until(RESERVED_FOR.saturating_sub(MS));
-        prop_assert_eq!(fixture.take(), []);
+        fixture.run_until(RESERVED_FOR);
+        prop_assert_eq!(fixture.announcer.announces(ETH0, address), is_owner, "one frame changes nothing");
+        prop_assert!(fixture.announcer.control_plane_addresses().is_empty());
+
+        fixture.handle(Input::Frame { index: ETH0, bytes: &bytes });
+        fixture.take();
+        for _ in 0..5 {
+            fixture.handle(Input::Frame { index: ETH0, bytes: &bytes });
+            fixture.announce([address]);
+            fixture.run_until(fixture.elapsed() + RESERVED_FOR.saturating_sub(MS));
+            let sent = fixture.take();
+            prop_assert!(!sent.is_empty());
+            prop_assert!(sent.iter().all(|it| it.purpose == Purpose::Probe && it.frame.is_unicast_to(CLIENT_MAC)));
+        }
         prop_assert_eq!(fixture.announcer.in_use().len(), 1);
         prop_assert_eq!(fixture.announcer.control_plane_addresses(), [address]);
 
-        fixture.run_until(RESERVED_FOR);
+        fixture.run_until(fixture.elapsed() + MS);
         prop_assert!(fixture.announcer.announces(ETH0, address) && fixture.announcer.in_use().is_empty());
     }
 }

@@ -185,9 +185,13 @@ impl Prober {
     /// The next probe to send. The result of each must be passed to [`result`](Self::result).
     pub fn poll(&mut self, now: Instant) -> Option<Probe> {
         self.boots.expire(now);
-        for (name, _) in self.former.extract_if(.., |_, node| node.forget_at <= now) {
-            self.boots.forget(&name);
-        }
+        self.former.retain(|name, node| {
+            let expired = node.forget_at <= now;
+            if expired {
+                self.boots.forget(name);
+            }
+            !expired
+        });
         for node in self.former.values_mut() {
             node.reported_until.take_if(|until| *until <= now);
         }

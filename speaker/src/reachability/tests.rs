@@ -333,7 +333,9 @@ fn the_boot_id_alone_decides_on_the_grace_whatever_answers_first() {
     for (before, after) in [(Some(1), 1), (Some(1), 2), (None, 2)] {
         for first_sign in returns {
             let mut scene = Scene::new(2);
-            before.into_iter().for_each(|id| scene.publish(1, id));
+            if let Some(id) = before {
+                scene.publish(1, id);
+            }
             scene.run(SECOND, Answered);
             scene.leave(1);
             scene.run(SECOND * 3, Silent);
@@ -342,7 +344,7 @@ fn the_boot_id_alone_decides_on_the_grace_whatever_answers_first() {
             scene.join(identity(1));
             assert!(scene.is_booting(), "its facts have not arrived");
 
-            for pause in [Duration::ZERO, BOOT_GRACE - VERDICT] {
+            for pause in [Duration::ZERO, BOOT_GRACE.saturating_sub(VERDICT)] {
                 scene.run(pause, Answered);
                 scene.publish(1, after);
                 assert_eq!(scene.is_booting(), before != Some(after));

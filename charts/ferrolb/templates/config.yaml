@@ -7,6 +7,7 @@ user may have one of this name.
 
 The webhook checks the ConfigMap. Helm would still change the other objects if that were denied, so a hook offers a copy first. As in
 remove-routes.yaml, the hook is rendered only where Helm talks to a cluster. For Argo CD, the ConfigMap has a wave of its own instead.
+A rollback has no hook: if one fails, Helm 3 leaves the release `pending-rollback`, and refuses all upgrades.
 */}}
 {{- $routes := .Values.routeDistribution }}
 {{- $turnsOff := or (include "ferrolb.turnsRoutesOff" .) (include "ferrolb.installedValues" . | fromJson).returnPath.enabled }}
@@ -27,7 +28,7 @@ metadata:
     app.kubernetes.io/component: config
   annotations:
     {{- if $prefix }}
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-2"
     {{- else }}

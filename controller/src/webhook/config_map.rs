@@ -3,7 +3,7 @@
 //! Helm goes on with the other objects of an upgrade when one is denied. So a hook of the chart first creates a copy, which is judged in
 //! place of the ConfigMap. Its keys have a prefix, so that nothing reads it as a configuration.
 
-use ferrolb_config::{CONFIG_MAP, ConfigMapData, Kind, ObjectRef, new_problems};
+use ferrolb_config::{CONFIG_MAP, Class, ConfigMapData, Kind, ObjectRef, new_problems, parse};
 use ferrolb_source::Cluster;
 use ferrolb_text::yaml;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -56,13 +56,16 @@ fn check(
         Err(_) if is_of_other_version => {
             return unchecked("the running controller has another version, and cannot read them");
         }
-        Err(mut problems) => {
-            problems.retain(|problem| !cluster.problems.contains(problem));
-            return Verdict::from(problems.as_slice());
-        }
+        Err(problems) => return Verdict::from(problems.as_slice()),
     }
 
-    let mut verdict = Verdict::from(new_problems(&cluster.resources, &after).as_slice());
+    // An error that the values already have counts too: the upgrade restarts speakers, and a new speaker has no last good state.
+    let mut problems = parse(&after).problems;
+    problems.retain(|problem| problem.class == Class::Invalid && problem.object == object);
+    if problems.is_empty() {
+        problems = new_problems(&cluster.resources, &after);
+    }
+    let mut verdict = Verdict::from(problems.as_slice());
     if verdict.denial.is_none() {
         verdict.warnings.extend(lost_addresses::of_pools(cluster, class, &cluster.resources, &after));
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::support::{NAMESPACE, ask, object, pool, review};
-use ferrolb_config::{UnknownFields, read};
+use ferrolb_config::{ConfigMapData, ObjectRef, UnknownFields, read};
 use ferrolb_controller::metrics::Metrics;
 use ferrolb_controller::webhook::Webhooks;
 use ferrolb_controller::webhook::certificate::{SecretData, ServiceName, ca};
@@ -471,5 +471,14 @@ async fn the_values_and_the_copy_of_their_hook_are_judged_as_resources_are() {
     ] {
         assert_eq!(ask(name, version, values).await, expected, "{name} of {version}: {values}");
     }
+
+    // They have got in while no controller ran. An upgrade that repeats them would restart the speakers.
+    let twice = "ipAddressPools: [{name: a, addresses: [192.0.2.16/28]}, {name: b, addresses: [192.0.2.24/29]}]";
+    let stored = ConfigMapData::of("config", |key| (key == "values").then_some(twice));
+    let mut cluster = state(&[]);
+    cluster.resources.extend(stored.read(&ObjectRef::new("ConfigMap", NAMESPACE, "config")).unwrap());
+    webhooks.cluster.send_replace(Arc::new(cluster));
+    assert_eq!(ask("next-config", version, twice).await, (false, 0));
+    assert_eq!(ask("next-config", version, overlapping).await, (true, 0));
     webhooks.end().await;
 }

@@ -54,6 +54,14 @@ fn overlapping_pools_change_nothing_and_a_namespace_with_a_bfd_profile_is_delete
 
         let (succeeds, output) = upgrade(cluster, &helm, "l2Advertisements: [{name: lan, ipAddressPools: [defualt]}]");
         assert!(succeeds && output.matches("ipAddressPools[0] = defualt").count() == 1, "{output}");
+
+        // The previous revision is the refused one. Helm would stay at `pending-rollback` after a failed hook.
+        let before = installed(cluster);
+        let rollback = cluster.try_helm(&helm, &["rollback", "ferrolb", "--namespace", NAMESPACE], "").unwrap();
+        assert!(!rollback.status.success());
+        assert_eq!(installed(cluster)[0], before[0]);
+        let (succeeds, output) = upgrade(cluster, &helm, "");
+        assert!(succeeds, "{output}");
     }
     assert_eq!(stage.addresses(WEB), addresses);
 }

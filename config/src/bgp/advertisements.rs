@@ -260,7 +260,7 @@ impl Reader<'_> {
                     let known = self.context.aliases.known();
                     let message = format!(
                         "invalid format of community {text:?} and no Community object defines that name ({known}); \
-                         write N:N or large:N:N:N, or define it"
+                         write N:N or large:N:N:N, or define it; until then, a speaker that starts or restarts lacks these routes"
                     );
                     let summary =
                         format!("invalid community format: {text}\ninvalid community {text:?} in BGP advertisement");

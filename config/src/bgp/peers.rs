@@ -136,7 +136,16 @@ impl Peer {
     /// Whether the peer's Secret and BFD profile exist. Until then there should be no session: it would lack the configured
     /// password or failure detection.
     pub fn is_complete(&self) -> bool {
-        !matches!(self.bfd, Bfd::Missing(_)) && !matches!(self.password, Password::Missing(_))
+        self.missing_object().is_none()
+    }
+
+    /// The kind and the name of an object that the peer waits for.
+    pub fn missing_object(&self) -> Option<(&'static str, &str)> {
+        match (&self.password, &self.bfd) {
+            (Password::Missing(name), _) => Some(("Secret", name)),
+            (_, Bfd::Missing(name)) => Some(("BFDProfile", name)),
+            _ => None,
+        }
     }
 }
 
@@ -423,26 +432,38 @@ impl Reader<'_> {
                 self.invalid("interface", interface, message);
                 None
             }
-            (Some(text), None) => {
-                let address = parse_ip(text).map(PeerEndpoint::Address);
-                if address.is_none() {
-                    let message = format!(
-                        "invalid BGPPeer address {text:?}: write an address such as 192.0.2.1 or 2001:db8::1, without \
-                         port and prefix length"
-                    );
-                    self.invalid("peerAddress", text, message);
-                }
-                // MetalLB stores such a peer, so it must not keep the rest of a configuration out of force.
-                if matches!(address, Some(PeerEndpoint::Address(IpAddr::V6(ip))) if ip.is_unicast_link_local()) {
-                    let message = "a link-local address cannot be reached without its interface, so there is no session; \
-                                   replace peerAddress with `interface`, or with a global address of the router";
-                    let problem = self.resource.origin.problem("peerAddress", text, message);
-                    self.problems.push(problem.missing_requirement(format!("peer {}: {message}", self.resource.name)));
-                }
-                address
-            }
+            (Some(text), None) => self.peer_address(text).map(PeerEndpoint::Address),
             (None, Some(interface)) => Some(PeerEndpoint::Interface(interface.to_owned())),
         }
+    }
+
+    fn peer_address(&mut self, text: &str) -> Option<IpAddr> {
+        const UNNUMBERED: &str = "replace peerAddress with `interface`, or with a global address of the router";
+
+        let Some(address) = parse_ip(text) else {
+            let remedy = if text.contains('%') {
+                UNNUMBERED
+            } else {
+                "write an address such as 192.0.2.1 or 2001:db8::1, without port and prefix length"
+            };
+            self.invalid("peerAddress", text, format!("invalid BGPPeer address {text:?}: {remedy}"));
+            return None;
+        };
+        let message = match address {
+            IpAddr::V6(ip) if ip.is_unicast_link_local() => {
+                format!(
+                    "a link-local address cannot be reached without its interface, so there is no session; {UNNUMBERED}"
+                )
+            }
+            ip if ip.is_unspecified() || ip.is_multicast() => {
+                "this is no address of a router, so there is no session; write the router's unicast address".to_owned()
+            }
+            _ => return Some(address),
+        };
+        // MetalLB stores such a peer, so it must not keep the rest of a configuration out of force.
+        let summary = format!("peer {}: {message}", self.resource.name);
+        self.problems.push(self.resource.origin.problem("peerAddress", text, message).missing_requirement(summary));
+        Some(address)
     }
 
     fn port(&mut self) -> u16 {

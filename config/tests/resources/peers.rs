@@ -52,6 +52,9 @@ fn peers_are_validated_field_by_field() {
         ),
         ("myASN: 64512, peerASN: 1, peerAddress: 169.254.255.1", Accepted),
         ("myASN: 64512, peerASN: 1, peerAddress: 'fe80::1'", Missing("spec.peerAddress", "without its interface")),
+        ("myASN: 64512, peerASN: 1, peerAddress: 'fe80::1%eth0'", Invalid("spec.peerAddress", "with `interface`")),
+        ("myASN: 64512, peerASN: 1, peerAddress: 0.0.0.0", Missing("spec.peerAddress", "no address of a router")),
+        ("myASN: 64512, peerASN: 1, peerAddress: 'ff02::1'", Missing("spec.peerAddress", "no address of a router")),
         ("myASN: 64512, peerASN: 1, peerAddress: 192.0.2.1/32", Invalid("spec.peerAddress", "invalid BGPPeer address")),
     ] {
         check(&peer("p", fields), verdict);

@@ -121,7 +121,7 @@ fault_codes! {
     NoLeader: Fault, 0;
     /// A speaker is not ready. The message and `/readyz` say what the speaker is waiting for.
     ///
-    /// Remedy: Restore what the message names, such as the API server, the gossip key or Calico's Felix.
+    /// Remedy: Restore what the message names, such as the API server, a Secret, a BFDProfile or Calico's Felix.
     Waiting: Fault, 10;
     /// A speaker has failed to read from the API server within the last minute. If packets are silently dropped, the fault appears
     /// after about 20 s.

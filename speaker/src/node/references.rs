@@ -18,10 +18,11 @@ impl Node {
 
         let mut peers = config.peers.values().filter(|peer| !peer.is_complete());
         if let Some(peer) = peers.clone().find(|peer| peer.covers_node(&labels))
+            && let Some((kind, name)) = peer.missing_object()
             && peers
                 .any(|peer| others.clone().any(|facts| facts.is_none_or(|it| it.established.contains_key(&peer.name))))
         {
-            return Some(format!("the Secret or BFDProfile of BGPPeer {}, without which it has no session", peer.name));
+            return Some(format!("the {kind} {name:?} of BGPPeer {}, without which it has no session", peer.name));
         }
 
         let advertisement = config.bgp_advertisements.iter().find(|it| !it.is_complete() && it.covers_node(&labels))?;

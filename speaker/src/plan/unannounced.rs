@@ -153,6 +153,7 @@ fn protocol_reasons(
     let mut reasons = Vec::new();
     for verdict in verdicts {
         if verdict.protocol == Protocol::Bgp {
+            reasons.extend(incomplete_peer(snapshot));
             reasons.push(bgp_reason(snapshot, plan, verdict));
             continue;
         }
@@ -181,6 +182,16 @@ fn endpoint_reason(snapshot: &Snapshot, eligibility: &Eligibility, key: &ObjectK
     let node = usable.filter_map(|endpoint| endpoint.node.as_deref()).min()?;
     let reason = eligibility.nowhere.clone().or_else(|| eligibility.blocker(&node.into()))?;
     Some(format!("externalTrafficPolicy is Local, and no node with an endpoint may announce; {node}: {reason}"))
+}
+
+/// A clause about the first peer that waits for a Secret or BFDProfile.
+fn incomplete_peer(snapshot: &Snapshot) -> Option<String> {
+    for peer in snapshot.config.as_ref()?.peers.values() {
+        if let Some((kind, name)) = peer.missing_object() {
+            return Some(format!("BGPPeer {} waits for the {kind} {name:?}", peer.name));
+        }
+    }
+    None
 }
 
 fn bgp_reason(snapshot: &Snapshot, plan: &NodePlan, verdict: &Verdict) -> String {

@@ -6,6 +6,7 @@ use ferrolb_gossip::{self as gossip, BgpFamilies, Facts};
 use ferrolb_speaker::node::{Input, Output};
 use serde_json::{Value, json};
 
+use crate::verdicts::event;
 use crate::world::{World, name, start, take_outputs};
 
 fn values(peer: &Value, communities: &[&str]) -> Value {
@@ -20,12 +21,32 @@ fn values(peer: &Value, communities: &[&str]) -> Value {
     })
 }
 
-/// What a new speaker of node-a waits for, if the other members have these facts.
-fn awaited(values: &Value, others: &Facts) -> Option<String> {
+/// A cluster in which the members other than node-a have these facts.
+fn world(values: &Value, others: &Facts) -> World {
     let mut world = World::new();
     world.values(values);
     world.view.facts.extend(["node-b", "node-c"].map(|node| (name(node), Arc::new(others.clone()))));
-    world.machine("node-a", start()).0.awaited_reference()
+    world
+}
+
+/// What a new speaker of node-a waits for.
+fn awaited(values: &Value, others: &Facts) -> Option<String> {
+    world(values, others).machine("node-a", start()).0.awaited_reference()
+}
+
+#[test]
+fn a_new_speaker_reports_an_address_only_if_the_others_lack_its_route_too() {
+    let established = [("tor".to_owned(), BgpFamilies { ipv4: true, ipv6: false })].into();
+    let running = Facts { established, keeps_advertisement: true, ..Facts::default() };
+    for (values, cause) in [
+        (values(&json!({ "passwordSecret": { "name": "absent" } }), &[]), "Secret \"absent\""),
+        (values(&json!({ "bfdProfile": "absent" }), &[]), "BFDProfile \"absent\""),
+        (values(&json!({}), &["absent"]), "Community"),
+    ] {
+        assert_eq!(event(&world(&values, &running)), None);
+        let reason = event(&world(&values, &Facts::default())).unwrap();
+        assert!(reason.contains(cause), "{reason}");
+    }
 }
 
 #[test]

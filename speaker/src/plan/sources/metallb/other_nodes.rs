@@ -118,8 +118,7 @@ impl<'a> OtherNodes<'a> {
 
     fn advertising(&mut self, pool: &'a str, service: &Service) -> Advertising<'a> {
         let all = self.config.bgp_advertisements.iter().enumerate();
-        let matching =
-            all.filter(|(_, ad)| ad.is_complete() && ad.pools.contains(pool) && ad.matches_service(&service.labels));
+        let matching = all.filter(|(_, ad)| ad.pools.contains(pool) && ad.matches_service(&service.labels));
         let key = (pool, matching.map(|(index, _)| index).collect());
         if let Some(cached) = self.cache.get(&key) {
             return Arc::clone(cached);
@@ -142,15 +141,19 @@ impl<'a> OtherNodes<'a> {
         advertisements: &Advertisements,
     ) -> Option<AddressFamilies> {
         let all = &self.config.bgp_advertisements;
-        let covers = |ad: &&usize| all.get(**ad).is_some_and(|ad| ad.covers_node(&node.labels));
+        // A speaker that was running when an object went missing keeps its sessions and routes.
+        let facts = self.snapshot.view.facts.get(name);
+        let keeps = facts.is_some_and(|facts| facts.keeps_advertisement);
+        let covers =
+            |ad: &&usize| all.get(**ad).is_some_and(|ad| ad.covers_node(&node.labels) && (keeps || ad.is_complete()));
         let on_node: Advertisements = advertisements.iter().filter(covers).copied().collect();
         if conflict(self.config, pool, &on_node).is_some() {
             return None;
         }
         let receives =
             |peer: &&Arc<Peer>| on_node.iter().any(|ad| all.get(*ad).is_some_and(|ad| ad.peers.contains(&peer.name)));
-        let peers = self.config.peers.values().filter(|peer| peer.covers_node(&node.labels) && peer.is_complete());
-        let facts = self.snapshot.view.facts.get(name);
+        let peers = self.config.peers.values();
+        let peers = peers.filter(|peer| peer.covers_node(&node.labels) && (facts.is_some() || peer.is_complete()));
         let families = |peer: &Arc<Peer>| {
             let reported = facts.map(|facts| facts.established.get(&peer.name).copied().unwrap_or_default());
             // A node of an earlier version reports nothing.

@@ -84,9 +84,12 @@ impl AllocationFailure {
             Self::MissingFamily { family, pool, .. } => terminating.holder_in(pool.as_slice(), &[*family]),
             _ => None,
         };
-        let message = || match holder {
-            Some(holder) => format!("{holder}; {}", self.message(allocator, requester)),
-            None => self.message(allocator, requester),
+        let message = || match (holder, self) {
+            (Some(holder), Self::Assign(AssignError::InUse { ip, .. })) if allocator.holders(*ip).len() == 1 => {
+                holder.to_owned()
+            }
+            (Some(holder), _) => format!("{holder}; {}", self.message(allocator, requester)),
+            (None, _) => self.message(allocator, requester),
         };
         let ips = allocator.addresses(requester.key);
         match self {

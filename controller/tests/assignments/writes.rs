@@ -376,6 +376,7 @@ fn an_event_names_the_holder_that_is_being_deleted() {
             message.contains("default/old is being deleted") && message.contains("example.com/cleanup"),
             "{message}"
         );
+        assert!(!message.contains("allow-shared-ip"), "{message}");
     }
 }
 

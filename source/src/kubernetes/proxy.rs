@@ -46,7 +46,7 @@ fn matches(entry: &str, host: &str, port: u16) -> bool {
     }
     if let Ok(ip) = host.parse::<IpAddr>() {
         return entry.parse::<IpNet>().is_ok_and(|network| network.contains(&ip))
-            || [entry, pattern].iter().any(|text| text.parse() == Ok(ip));
+            || [entry, pattern].iter().any(|text| text.parse().is_ok_and(|it: IpAddr| it.to_canonical() == ip));
     }
     match pattern.strip_prefix("*.").or(pattern.strip_prefix('.')) {
         Some(domain) => host.ends_with(&format!(".{domain}")),
@@ -99,7 +99,7 @@ mod tests {
         for (server, covering, others) in [
             (
                 "https://192.0.2.10:6443",
-                &["192.0.2.10", "192.0.2.10:6443", "a, 192.0.2.0/28 ,", "192.0.2.1/24", "a,*"][..],
+                &["192.0.2.10", "192.0.2.10:6443", "a, 192.0.2.0/28 ,", "192.0.2.1/24", "a,*", "::ffff:192.0.2.10"][..],
                 &["", ",", "192.0.2.1", "192.0.2.10:443", ".10", "192.0.2.*", "192.0.2.16/28", "proxy"][..],
             ),
             ("https://[fd00::1]:6443", &["fd00::1", "[FD00:0::1]:6443", "fd00::/64"], &["[fd00::1]:443", "fd00::2"]),

@@ -169,3 +169,21 @@ fn a_switch_that_answers_from_its_cache_keeps_no_address_for_a_dead_owner() {
         lab.wait_for("another node answers", is_replaced).unwrap();
     }
 }
+
+#[test]
+fn an_address_that_no_service_had_for_a_moment_is_probed_again() {
+    let Some((lab, vip)) = lab() else { return };
+    settled_owner(&lab, vip);
+    let manifest = lab.read("web.yaml").unwrap().unwrap();
+    lab.remove("web.yaml").unwrap();
+    for node in nodes(&lab) {
+        let is_gone = |lab: &Lab| ferrolb(lab, &node, &["explain", WEB]).err();
+        lab.wait_for("the speaker has forgotten the Service", is_gone).unwrap();
+    }
+    lab.wait_for("no node answers", |lab| lab.owner(vip).unwrap().is_none().then_some(())).unwrap();
+
+    shell(&lab, "switch", &format!("ip address add {vip}/32 dev br0; ip route replace default dev br0"));
+    lab.apply("web.yaml", &manifest).unwrap();
+    let is_reported = |lab: &Lab| lab.read("status/events.jsonl").unwrap().filter(|text| text.contains("AddressInUse"));
+    lab.wait_for("the other host is reported", is_reported).unwrap();
+}

@@ -315,13 +315,25 @@ impl Timers {
         }
     }
 
-    /// Remembers the addresses that other hosts use, until another owner has found them free.
+    /// Remembers the addresses that other hosts use or may have taken, until another owner has found them free.
     fn follow_conflicts(&mut self, snapshot: &Snapshot, plan: &NodePlan) {
-        self.in_use.retain(|address| {
-            let mut verdicts = plan.verdicts.iter().filter(|verdict| verdict.address == *address).peekable();
-            verdicts.peek().is_some()
-                && verdicts.all(|verdict| verdict.owner.as_ref().is_none_or(|owner| *owner == snapshot.me))
-        });
+        // A released claim outlasts its Service by minutes, and makes the next claim look like a move between nodes.
+        let mut without_service = BTreeSet::new();
+        if snapshot.is_ready() {
+            let released = snapshot.view.claims.values().filter(|held| held.claim.released);
+            without_service.extend(released.map(|held| held.claim.vip));
+        }
+        let mut unverified = std::mem::take(&mut self.in_use);
+        for Verdict { address, owner, .. } in &plan.verdicts {
+            without_service.remove(address);
+            if owner.as_ref().is_some_and(|owner| *owner != snapshot.me) {
+                unverified.remove(address);
+                self.in_use.remove(address);
+            } else if unverified.contains(address) {
+                self.in_use.insert(*address);
+            }
+        }
+        self.in_use.append(&mut without_service);
         self.in_use.extend(snapshot.view.facts.values().flat_map(|facts| &facts.in_use));
     }
 

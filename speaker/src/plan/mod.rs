@@ -471,7 +471,7 @@ fn announcement(
         claim,
         interfaces,
         reasserted,
-        fresh: fresh || snapshot.timers.in_use.contains(&address),
+        fresh: fresh || [address, claim].iter().any(|it| snapshot.timers.in_use.contains(it)),
         handing_over: false,
         services: [candidate.key.clone()].into(),
     }

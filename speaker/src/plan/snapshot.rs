@@ -252,7 +252,7 @@ pub struct TimerState {
     pub expected_members: usize,
     /// The impairments of this node.
     pub impairments: BTreeSet<Impairment>,
-    /// The addresses that another host used when their last owner probed.
+    /// The addresses that another host used when their last owner probed, or that no Service has had since.
     pub in_use: BTreeSet<IpAddr>,
     /// The addresses whose last claim is this node's, and that it does not announce.
     pub idle: BTreeSet<IpAddr>,

@@ -458,7 +458,7 @@ impl Reader<'_> {
             ip if ip.is_unspecified() || ip.is_multicast() => {
                 "this is no address of a router, so there is no session; write the router's unicast address".to_owned()
             }
-            _ => return Some(address),
+            IpAddr::V4(_) | IpAddr::V6(_) => return Some(address),
         };
         // MetalLB stores such a peer, so it must not keep the rest of a configuration out of force.
         let summary = format!("peer {}: {message}", self.resource.name);

@@ -173,6 +173,8 @@ fn a_switch_that_answers_from_its_cache_keeps_no_address_for_a_dead_owner() {
 #[test]
 fn an_address_that_no_service_had_for_a_moment_is_probed_again() {
     let Some((lab, vip)) = lab() else { return };
+    // Then another node than the last owner gets the address.
+    lab.restart(&settled_owner(&lab, vip)).unwrap();
     settled_owner(&lab, vip);
     let manifest = lab.read("web.yaml").unwrap().unwrap();
     lab.remove("web.yaml").unwrap();

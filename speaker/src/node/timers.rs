@@ -326,7 +326,9 @@ impl Timers {
         let mut unverified = std::mem::take(&mut self.in_use);
         for Verdict { address, owner, .. } in &plan.verdicts {
             without_service.remove(address);
-            if owner.as_ref().is_some_and(|owner| *owner != snapshot.me) {
+            // The verdict names the last owner until another has claimed the address.
+            let is_released = snapshot.view.claims.get(address).is_some_and(|held| held.claim.released);
+            if !is_released && owner.as_ref().is_some_and(|owner| *owner != snapshot.me) {
                 unverified.remove(address);
                 self.in_use.remove(address);
             } else if unverified.contains(address) {

@@ -142,8 +142,10 @@ async fn routes_are_turned_off_in_so_many_words_and_a_config_map_of_the_user_is_
         // No pod runs here, so a Job would never end.
         administered(&cluster, &helm, &[&line[..], &["--reset-values", "--no-hooks"], more].concat()).unwrap()
     };
-    let has_hook =
-        || administered(&cluster, &helm, &["get", "hooks", "ferrolb", "-n", "lb"]).unwrap().contains("pre-upgrade");
+    let has_hook = || {
+        let hooks = administered(&cluster, &helm, &["get", "hooks", "ferrolb", "-n", "lb"]).unwrap();
+        hooks.split("\n---").any(|hook| hook.contains("kind: Job") && hook.contains("pre-upgrade"))
+    };
     let routes = async || Some(get(&cluster, "configmap", "config").await?["data"]["routeDistribution"].clone());
     let turn_off = "--set=routeDistribution.enabled=false";
     let off = Some(Value::from("enabled: false\n"));

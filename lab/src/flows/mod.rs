@@ -59,7 +59,8 @@ pub struct Flow {
 /// A line for `lab flows-here`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    Open(Vec<(SocketAddr, Traffic)>),
+    /// The target, the traffic and the source port of each new flow.
+    Open(Vec<(SocketAddr, Traffic, u16)>),
     Close(Vec<u32>),
     /// Wait at most this long until every flow has got new answers or has ended.
     Check(Duration),
@@ -91,8 +92,8 @@ pub(crate) fn here() -> Result<u8, Error> {
         let request = line.and_then(|line| Ok(serde_json::from_str(&line)?)).map_err(system("read a request"))?;
         match request {
             Request::Open(flows) => {
-                for ((target, traffic), id) in flows.into_iter().zip(&mut ids) {
-                    clients.insert(id, Client::start(id, target, traffic));
+                for ((target, traffic, port), id) in flows.into_iter().zip(&mut ids) {
+                    clients.insert(id, Client::start(id, target, traffic, port));
                 }
             }
             Request::Close(closed) => clients.retain(|id, _| !closed.contains(id)),

@@ -1,12 +1,12 @@
 //! The thread of one flow.
 
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use socket2::{SockRef, TcpKeepalive};
+use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 use super::{Flow, Traffic};
 use crate::backend::{CHUNK, CLIENT_HEADER, DOWNLOAD, ECHO};
@@ -29,15 +29,16 @@ struct State {
 }
 
 impl Client {
-    pub(super) fn start(id: u32, target: SocketAddr, traffic: Traffic) -> Self {
+    /// `port` is the source port of a long-lived TCP connection.
+    pub(super) fn start(id: u32, target: SocketAddr, traffic: Traffic, port: u16) -> Self {
         let flow = Flow { id, target, traffic, backend: None, exchanges: 0, is_stalled: false, error: None };
         let state = Arc::new(Mutex::new(State { flow, awaited: 0 }));
         let client = Self(Arc::clone(&state));
         std::thread::spawn(move || {
             let result = match traffic {
-                Traffic::Idle | Traffic::Busy => client.echo(target, traffic, 1),
-                Traffic::Bulk | Traffic::Flood => client.echo(target, traffic, Traffic::BLOCK.into()),
-                Traffic::Download => client.download(target),
+                Traffic::Idle | Traffic::Busy => client.echo(target, port, traffic, 1),
+                Traffic::Bulk | Traffic::Flood => client.echo(target, port, traffic, Traffic::BLOCK.into()),
+                Traffic::Download => client.download(target, port),
                 Traffic::Datagrams => client.datagrams(target),
                 Traffic::Requests => client.requests(target),
                 Traffic::Scan => client.scan(target),
@@ -66,8 +67,8 @@ impl Client {
         self.0.lock().flow.exchanges += 1;
     }
 
-    fn connect(&self, target: SocketAddr, request: &[u8]) -> io::Result<BufReader<TcpStream>> {
-        let mut stream = TcpStream::connect(target)?;
+    /// Sends the request, and reads who has answered.
+    fn ask(&self, mut stream: TcpStream, request: &[u8]) -> io::Result<BufReader<TcpStream>> {
         stream.set_nodelay(true)?;
         stream.write_all(request)?;
 
@@ -77,8 +78,8 @@ impl Client {
         Ok(stream)
     }
 
-    fn echo(&self, target: SocketAddr, traffic: Traffic, len: usize) -> io::Result<()> {
-        let mut stream = self.connect(target, ECHO)?;
+    fn echo(&self, target: SocketAddr, port: u16, traffic: Traffic, len: usize) -> io::Result<()> {
+        let mut stream = self.ask(connect(target, port)?, ECHO)?;
         if traffic != Traffic::Idle {
             // After a crash between a request's acknowledgement and its answer, the client sends nothing else that a node could reset.
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
@@ -99,8 +100,8 @@ impl Client {
         Ok(())
     }
 
-    fn download(&self, target: SocketAddr) -> io::Result<()> {
-        let mut stream = self.connect(target, DOWNLOAD)?;
+    fn download(&self, target: SocketAddr, port: u16) -> io::Result<()> {
+        let mut stream = self.ask(connect(target, port)?, DOWNLOAD)?;
         while self.is_open() {
             stream.read_exact(&mut [0; CHUNK])?;
             self.count();
@@ -110,7 +111,7 @@ impl Client {
 
     fn requests(&self, target: SocketAddr) -> io::Result<()> {
         while self.is_open() {
-            let stream = self.connect(target, ECHO)?;
+            let stream = self.ask(TcpStream::connect(target)?, ECHO)?;
             // A reset frees the source port at once.
             SockRef::from(stream.get_ref()).set_linger(Some(Duration::ZERO))?;
             self.count();
@@ -148,6 +149,20 @@ impl Client {
         }
         Ok(())
     }
+}
+
+/// Connects from a source port.
+fn connect(target: SocketAddr, port: u16) -> io::Result<TcpStream> {
+    let source: SocketAddr = match target {
+        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, port).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, port).into(),
+    };
+    let socket = Socket::new(Domain::for_address(target), Type::STREAM, None)?;
+    // The connection that last had this port may still be closing.
+    socket.set_reuse_address(true)?;
+    socket.bind(&source.into())?;
+    socket.connect(&target.into())?;
+    Ok(socket.into())
 }
 
 /// Reads a response. Returns the backend's node, and the client's address as the backend sees it.

@@ -10,6 +10,7 @@ use crate::binaries;
 use crate::error::{Error, system};
 use crate::flows::{Flow, Request, Traffic};
 use crate::layout::Host;
+use crate::probe::ports;
 
 /// Time for a flow to get answers. TCP doubles its timeout with each loss.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,7 +53,7 @@ impl Flows {
     /// # Errors
     /// When the process has ended.
     pub fn open(&mut self, targets: &[SocketAddr], kinds: &[Traffic]) -> Result<(), Error> {
-        let flows = targets.iter().flat_map(|target| kinds.iter().map(|kind| (*target, *kind)));
+        let flows = targets.iter().flat_map(|target| kinds.iter().map(|kind| (*target, *kind, ports::next_of_flows())));
         self.ask(&Request::Open(flows.collect())).map(drop)
     }
 

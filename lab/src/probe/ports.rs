@@ -2,17 +2,23 @@
 //!
 //! A lab hands its ports out in sequence, and one run never uses a port twice. After the last port the sequence wraps around,
 //! and the nodes' conntrack entries of earlier connections are deleted ([`leftovers`](super::leftovers)).
+//!
+//! TCP [flows](crate::flows) have a sequence of their own, above that of the probes. A port of the kernel's choice could be that
+//! of a probe's failed attempt, which conntrack still translates to a dead endpoint.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::error::{Error, system};
 
 /// The lowest port: below are the well-known ones.
 const FIRST: u16 = 1024;
-/// Number of usable ports.
-const COUNT: u32 = 65_536 - 1024;
+/// The lowest port of flows, above those of probes and above Linux's `ip_local_port_range`.
+const FIRST_OF_FLOWS: u16 = 62_000;
+/// Number of ports for probes.
+const COUNT: u32 = (FIRST_OF_FLOWS - FIRST) as u32;
 /// Maximum number of ports for one run; some are left for ports that other programs hold.
 pub(super) const MOST_PER_RUN: u32 = 60_000;
 
@@ -45,7 +51,7 @@ impl Reservation {
         Ok(taken)
     }
 
-    /// The first port of this run; after 65535 comes 1024.
+    /// The first port of this run; after the last port comes 1024.
     pub(crate) fn first(&self) -> u16 {
         nth(self.begin)
     }
@@ -58,7 +64,7 @@ impl Reservation {
     /// Whether this run may use a port.
     pub(super) fn contains(&self, port: u16) -> bool {
         let (first, port) = (u32::from(self.first()), u32::from(port));
-        port >= u32::from(FIRST) && (port + COUNT - first) % COUNT < self.count
+        (u32::from(FIRST)..u32::from(FIRST_OF_FLOWS)).contains(&port) && (port + COUNT - first) % COUNT < self.count
     }
 
     /// Gives the ports back that this run did not need, unless another run has taken some since.
@@ -92,7 +98,13 @@ fn nth(n: u32) -> u16 {
 
 /// The port after `port`.
 pub(super) fn after(port: u16) -> u16 {
-    port.checked_add(1).unwrap_or(FIRST)
+    if port < FIRST_OF_FLOWS - 1 { port + 1 } else { FIRST }
+}
+
+/// The source port of the next flow that this process opens, in any lab.
+pub(crate) fn next_of_flows() -> u16 {
+    static OPENED: AtomicU16 = AtomicU16::new(0);
+    FIRST_OF_FLOWS + OPENED.fetch_add(1, Ordering::Relaxed) % (u16::MAX - FIRST_OF_FLOWS)
 }
 
 #[cfg(test)]
@@ -102,9 +114,9 @@ mod tests {
     #[test]
     fn ports_go_round_without_the_well_known_ones() {
         assert_eq!(nth(0), 1024);
-        assert_eq!(nth(COUNT - 1), 65_535);
+        assert_eq!(nth(COUNT - 1), 61_999);
         assert_eq!(nth(COUNT), 1024);
-        assert_eq!(after(65_535), 1024);
+        assert_eq!(after(61_999), 1024);
         assert_eq!(after(1024), 1025);
     }
 
@@ -132,7 +144,10 @@ mod tests {
         let first = Reservation::take(&ledger, 60_000).unwrap();
         let second = Reservation::take(&ledger, 5_000).unwrap();
         assert!(!first.are_used_again() && second.are_used_again());
-        assert_eq!([65_535, 1024, 1511, 1512].map(|port| second.contains(port)), [true, true, true, false]);
+        assert_eq!(
+            [61_999, 62_000, 1024, 5047, 5048].map(|port| second.contains(port)),
+            [true, false, true, true, false]
+        );
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ferrolb_lab::{Connections, Lab, Probe, ProbeOptions};
+use ferrolb_lab::{Connections, Lab, Probe, ProbeOptions, Traffic};
 
 use crate::common::{VIP, ask, assign, lab, point_client_at, run};
 
@@ -58,11 +58,37 @@ fn source_ports_that_are_used_again_meet_no_leftover_of_their_former_connections
         let state = ["--state", state, "--timeout", "1000"];
         run(&lab, "node-1", &[&["conntrack", "-I", "-p", "tcp"], &flow[..], &state].concat()).unwrap();
     }
-    run(&lab, "client", &["sh", "-c", "printf 64512 > /run/lab/client-ports"]).unwrap();
+    run(&lab, "client", &["sh", "-c", "printf 60976 > /run/lab/client-ports"]).unwrap();
     let target: std::net::SocketAddr = format!("{VIP}:80").parse().unwrap();
     let options = ProbeOptions { duration: Duration::from_millis(200), ..ProbeOptions::new(target) };
     let report = lab.probe(&options).unwrap().wait().unwrap();
     assert_eq!((report.failures, report.kept), (0, 1), "{report:?}");
+}
+
+/// Each attempt that got no answer stays in conntrack for two minutes, and still leads to the dead endpoint.
+#[test]
+fn flows_meet_no_leftover_of_the_failed_attempts_of_a_probe() {
+    let Some(lab) = lab(2) else { return };
+    assign(&lab, VIP);
+    lab.endpoints_on(&["node-2"]).unwrap();
+    point_client_at(&lab, VIP, "node-1");
+    lab.wait_for("it answers", |lab| ask(lab).ok()).unwrap();
+
+    lab.kill("node-2").unwrap();
+    let target: std::net::SocketAddr = format!("{VIP}:80").parse().unwrap();
+    let options = ProbeOptions { duration: Duration::from_secs(1), ..ProbeOptions::new(target) };
+    let report = lab.probe(&options).unwrap().wait().unwrap();
+    assert!(report.successes == 0 && report.failures > 0, "{report:?}");
+
+    lab.endpoints_on(&["node-1"]).unwrap();
+    lab.wait_for("it answers again", |lab| ask(lab).ok()).unwrap();
+    // After 32,000 attempts, the ports of a lab's probes reach the range from which the kernel chooses.
+    run(&lab, "client", &["sysctl", "net.ipv4.ip_local_port_range=1024 1033"]).unwrap();
+
+    let mut flows = lab.flows().unwrap();
+    flows.open(&[target], &[Traffic::Idle; 5]).unwrap();
+    let opened = flows.check().unwrap();
+    assert_eq!(opened.iter().filter(|flow| flow.works()).count(), 5, "{opened:?}");
 }
 
 /// No machine keeps up with this interval, just as a busy one does not with the usual one.

@@ -62,6 +62,8 @@ routeDistribution:
     # The container runtime's CNI directories on the nodes. Defaults: /etc/cni/net.d and /opt/cni/bin.
     cniConfDir: null
     cniBinDir: null
+    # Accept that nothing enforces NetworkPolicies. Otherwise, such policies are the fault policyNotEnforced.
+    acceptUnenforcedPolicies: false
   # Set to calico to replace Calico's BIRD. Calico's resources then replace the settings above, except enabled. See docs/calico.md.
   compat: null
   # With compat, replace BIRD only on nodes with the label ferrolb.io/bgp-daemon=ferrolb.

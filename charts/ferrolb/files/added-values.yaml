@@ -21,6 +21,7 @@ routeDistribution.enabled: null
 routeDistribution.labelledNodesOnly: null
 routeDistribution.mode: "mesh"
 routeDistribution.passwordSecret: ""
+routeDistribution.podNetwork.acceptUnenforcedPolicies: false
 routeDistribution.podNetwork.cniBinDir: null
 routeDistribution.podNetwork.cniConfDir: null
 routeDistribution.podNetwork.enabled: null

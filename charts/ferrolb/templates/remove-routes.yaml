@@ -132,7 +132,7 @@ spec:
           {{- with include "ferrolb.pullPolicy" $own }}
           imagePullPolicy: {{ . }}
           {{- end }}
-          command: [/usr/local/bin/ferrolb, remove-routes, --keep-going, --namespace={{ .Release.Namespace }}]
+          command: [/usr/local/bin/ferrolb, remove-routes, --yes, --keep-going, --namespace={{ .Release.Namespace }}]
           {{- with $controller }}
           args: [--scale-down={{ . }}]
           {{- end }}

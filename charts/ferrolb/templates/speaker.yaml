@@ -12,10 +12,13 @@ metadata:
   labels:
     {{- include "ferrolb.labels" . | nindent 4 }}
     app.kubernetes.io/component: speaker
-  {{- if or $routes.enabled $values.keepConnections (include "ferrolb.keepsReturnPath" .) }}
+  {{- if or $routes.enabled $routes.podNetwork.acceptUnenforcedPolicies $values.keepConnections (include "ferrolb.keepsReturnPath" .) }}
   annotations:
     {{- if $routes.enabled }}
     ferrolb.io/route-distribution: {{ default $routes.mode $routes.compat | quote }}
+    {{- end }}
+    {{- if $routes.podNetwork.acceptUnenforcedPolicies }}
+    ferrolb.io/unenforced-policies: accepted
     {{- end }}
     {{- if $values.keepConnections }}
     # While this is there, a speaker that stops leaves its packet rules for the next one.

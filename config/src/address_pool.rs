@@ -27,6 +27,28 @@ pub(crate) fn replaced(resources: &Resources) -> Vec<ObjectRef> {
     older.into_iter().filter(|object| is_replaced(resources, object)).cloned().collect()
 }
 
+/// The ConfigMaps and `AddressPool` objects whose legacy configuration is in force beside the resources of another object.
+pub fn legacy_beside_resources(resources: &Resources) -> BTreeSet<&ObjectRef> {
+    let origins = resources.pools.iter().map(|it| &it.origin);
+    let origins = origins.chain(resources.l2_advertisements.iter().map(|it| &it.origin));
+    let origins = origins.chain(resources.bgp_advertisements.iter().map(|it| &it.origin));
+    let origins = origins.chain(resources.bgp_peers.iter().map(|it| &it.origin));
+
+    let mut legacy = BTreeSet::new();
+    let mut current = BTreeSet::new();
+    for origin in origins {
+        if !origin.is_legacy() {
+            current.insert(&origin.object);
+        } else if matches!(origin.object.known_kind(), Some(Kind::ConfigMap | Kind::AddressPool)) {
+            legacy.insert(&origin.object);
+        }
+    }
+    legacy.retain(|object| {
+        current.iter().any(|other| other != object) && !(is_older_form(object) && is_replaced(resources, object))
+    });
+    legacy
+}
+
 /// Whether the newer pools of `resources` have every address of the pools of `older`.
 pub fn covers(resources: &Resources, older: &Resources) -> bool {
     replacing(resources, older.pools.iter()).is_some()

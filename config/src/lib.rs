@@ -61,7 +61,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use address_pool::{covers, is_older_form};
+pub use address_pool::{covers, is_older_form, legacy_beside_resources};
 pub use addresses::AddressRange;
 pub use bgp::{
     Administrator, AdvertisementOptions, Bfd, BfdProfile, BgpAdvertisement, Community, CommunityError, Conflict,

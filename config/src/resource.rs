@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::kinds::Kind;
 use crate::problem::{ObjectRef, Problem};
 use crate::selectors::Labels;
 
@@ -61,6 +62,11 @@ impl Origin {
     /// A resource without a name at `path` of legacy configuration; its name is generated when all others are known.
     pub(crate) fn generated(object: ObjectRef, path: impl Into<String>) -> Self {
         Self { object, form: Form::Legacy { path: path.into(), naming: Naming::Generated } }
+    }
+
+    /// Whether the resource was written in a form of MetalLB before 0.13.
+    pub(crate) fn is_legacy(&self) -> bool {
+        matches!(self.form, Form::Legacy { .. }) || self.object.known_kind() == Some(Kind::AddressPool)
     }
 
     pub(crate) fn is_generated(&self) -> bool {

@@ -338,6 +338,10 @@ fault_codes! {
     ///
     /// Remedy: `ferrolb bgp fib` lists the routes with the reasons. Filter them on the router that sends them.
     RouteRejected: Remark, 3;
+    /// A ConfigMap or an `AddressPool` with [legacy configuration](metallb.md#legacy-configuration) is in force beside current resources.
+    ///
+    /// Remedy: If it is a leftover, delete it. Otherwise, turn it into resources with `ferrolb convert`.
+    LegacyConfiguration: Remark, 30;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).
     ///
     /// Remedy: Run a supported version of Calico, or upgrade ferrolb to a version that supports yours.

@@ -1,8 +1,8 @@
 //! The faults of the configuration, and of Services that have no address or a wrong annotation.
 
 use ferrolb_api::annotations::KEEP_UDP_FLOWS;
-use ferrolb_config::Config;
 use ferrolb_config::legacy::resource_name;
+use ferrolb_config::{Config, legacy_beside_resources};
 use ferrolb_source::{Family, FamilyPolicy, Service};
 
 use crate::admin::{Fault, FaultCode};
@@ -25,6 +25,12 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
              controller takes the address within a minute"
         );
         faults.push(Fault::new(FaultCode::Configuration, "Namespace", &snapshot.cluster.namespace, message));
+    }
+
+    for object in legacy_beside_resources(&snapshot.cluster.resources) {
+        let name = format!("{}/{}", object.namespace, object.name);
+        let message = "its legacy configuration is in force beside the resources; delete it if it is a leftover";
+        faults.push(Fault::new(FaultCode::LegacyConfiguration, &object.kind, name, message));
     }
 
     faults.extend(competing_pools(snapshot).iter().map(Fault::from));

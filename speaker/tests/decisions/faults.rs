@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_api::EventReason;
+use ferrolb_config::{ConfigMapData, ObjectRef, Resources};
 use ferrolb_fib::links::{Change, Link, Links};
 use ferrolb_gossip::{BgpFamilies, Facts};
 use ferrolb_source::{Event, ObjectKey};
@@ -364,4 +365,25 @@ fn a_request_that_is_not_served_is_shown() {
             "{value}"
         );
     }
+}
+
+#[test]
+fn a_legacy_config_map_is_named_while_it_is_in_force_beside_resources() {
+    let named = |name: &str, range: &str, has_resources: bool| {
+        let mut world = World::new();
+        world.values(&json!({ "ipAddressPools": [{ "name": "new", "addresses": ["10.0.0.0/24"] }], "l2Advertisements": [{ "name": "all" }] }));
+        let text = format!("address-pools: [{{name: old, protocol: layer2, addresses: [{range}]}}]");
+        let data = ConfigMapData { config: Some(&text), ..ConfigMapData::default() };
+        let mut resources = data.read(&ObjectRef::new("ConfigMap", "lb", name)).unwrap();
+        if has_resources {
+            resources.extend(Resources::clone(&world.cluster.resources));
+        }
+        world.cluster.resources = resources.into();
+        let faults = faults_of(&world.machine("node-a", start()).0);
+        faults.into_iter().find(|fault| fault.code == FaultCode::LegacyConfiguration).map(|fault| fault.object)
+    };
+    assert_eq!(named("config", "10.7.0.0/24", true).unwrap(), "ConfigMap lb/config");
+    assert_eq!(named("config-backup", "10.7.0.0/24", true).unwrap(), "ConfigMap lb/config-backup");
+    assert_eq!(named("config-backup", "10.0.0.0/24", true), None, "the resources have replaced it");
+    assert_eq!(named("config", "10.7.0.0/24", false), None, "it is the only configuration");
 }

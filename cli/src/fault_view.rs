@@ -3,21 +3,68 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use ferrolb_speaker::admin::{Fault, FaultCode};
+use ferrolb_speaker::admin::{Fault, FaultCode, Status};
 use ferrolb_speaker::node::CONNECTS_FROM;
 
 use crate::faults::ClusterFault;
-use crate::output::{Printer, table};
+use crate::output::{Printer, counted, table};
 
 /// Maximum number of rows for one kind of fault, so that ten thousand Services do not hide the other faults.
 pub(crate) const MAX_ROWS: usize = 10;
 /// Maximum number of nodes that a row names.
 const MAX_NODES: usize = 3;
 
+/// The nodes for which a list of faults is complete.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Coverage {
+    Cluster,
+    /// The nodes that were asked, and the other members of gossip. Without gossip, a speaker knows of no others.
+    Nodes {
+        asked: BTreeSet<String>,
+        others: BTreeSet<String>,
+    },
+}
+
+impl Coverage {
+    /// The coverage of some nodes, of which those with a status have answered.
+    pub(crate) fn of_nodes<'a>(
+        asked: impl Iterator<Item = &'a str>,
+        statuses: impl Iterator<Item = &'a Status>,
+    ) -> Self {
+        let asked: BTreeSet<String> = asked.map(str::to_owned).collect();
+        let members = statuses.flat_map(|status| &status.members).map(|member| &member.name);
+        let others = members.filter(|name| !asked.contains(*name)).cloned().collect();
+        Self::Nodes { asked, others }
+    }
+
+    /// The known nodes that were not asked; `None`: the whole cluster was.
+    pub(crate) const fn not_asked(&self) -> Option<&BTreeSet<String>> {
+        match self {
+            Self::Cluster => None,
+            Self::Nodes { others, .. } => Some(others),
+        }
+    }
+
+    /// The sentence for an empty list of faults.
+    pub(crate) fn no_faults(&self) -> String {
+        match self {
+            Self::Cluster => "No faults.".to_owned(),
+            Self::Nodes { asked, others } if others.is_empty() => format!("No faults on {}.", listed(asked)),
+            Self::Nodes { asked, others } => {
+                format!(
+                    "No faults on {}; {} not asked.",
+                    listed(asked),
+                    counted(others.len(), "node was", "nodes were")
+                )
+            }
+        }
+    }
+}
+
 /// The table of faults.
-pub(crate) fn faults(faults: &[ClusterFault], printer: Printer) -> String {
+pub(crate) fn faults(faults: &[ClusterFault], coverage: &Coverage, printer: Printer) -> String {
     if faults.is_empty() {
-        return printer.mark(true, "No faults.") + "\n";
+        return printer.mark(true, &coverage.no_faults()) + "\n";
     }
     by_code("FAULT", faults, |code| printer.mark(false, code))
 }

@@ -219,7 +219,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::fault_view::{self, MAX_ROWS};
+    use crate::fault_view::{self, Coverage, MAX_ROWS};
     use crate::output::{Format, Printer};
     use crate::speakers::ExecError;
     use crate::speakers::tests::{cluster, rows};
@@ -234,7 +234,8 @@ mod tests {
     }
 
     fn lines(answers: &Answers<Status>) -> Vec<String> {
-        rows(&fault_view::faults(&merge(answers, true), Printer::new(Format::Table))).into_iter().skip(1).collect()
+        let table = fault_view::faults(&merge(answers, true), &Coverage::Cluster, Printer::new(Format::Table));
+        rows(&table).into_iter().skip(1).collect()
     }
 
     #[test]

@@ -7,6 +7,7 @@ use ferrolb_speaker::admin::{AddressStatus, FaultCode, Request, Status};
 use serde_json::{Value, json};
 
 use crate::checks::Checks;
+use crate::fault_view::Coverage;
 use crate::faults::{self, ClusterFault};
 use crate::node_state::NodeState;
 use crate::output::{Failure, Printer, list_cell, table};
@@ -23,18 +24,28 @@ pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(
     let statuses = answers.parse();
     let (faults, checks) = all_faults(speakers, &statuses);
     let remarks = checks.remarks_with(statuses.iter().map(|(_, status)| status));
-    let render = |printer| view(&statuses, &faults, &remarks, printer);
+    let coverage = match speakers {
+        Speakers::Cluster(args, _) if args.selects_all() => Coverage::Cluster,
+        Speakers::Cluster(..) | Speakers::Local(_) => {
+            let asked = statuses.all.iter().map(|answer| answer.speaker.name());
+            Coverage::of_nodes(asked, statuses.iter().map(|(_, status)| status))
+        }
+    };
+    let not_asked = coverage.not_asked().map(|nodes| json!(nodes));
+    let render = |printer| view(&statuses, &faults, &remarks, &coverage, printer);
 
     if answers.cluster {
         let mut lines = answers.lines();
         if let Some(first) = lines.first_mut() {
             first.faults = Some(json!(faults));
             first.remarks = Some(json!(remarks));
+            first.not_asked = not_asked;
         }
         printer.print(&lines, render)?;
     } else if let Some((_, Value::Object(status))) = answers.iter().next() {
         let mut status = status.clone();
         status.insert("faults".to_owned(), json!(faults));
+        status.extend(not_asked.map(|nodes| ("notAsked".to_owned(), nodes)));
         printer.print(&status, render)?;
     }
     statuses.outcome()?;
@@ -62,12 +73,18 @@ fn all_faults(speakers: Speakers<'_>, answers: &Answers<Status>) -> (Vec<Cluster
     (faults, checks)
 }
 
-fn view(answers: &Answers<Status>, faults: &[ClusterFault], remarks: &[ClusterFault], printer: Printer) -> String {
+fn view(
+    answers: &Answers<Status>,
+    faults: &[ClusterFault],
+    remarks: &[ClusterFault],
+    coverage: &Coverage,
+    printer: Printer,
+) -> String {
     let mut parts = vec![
-        fault_view::faults(faults, printer),
+        fault_view::faults(faults, coverage, printer),
         fault_view::remedies(faults),
         fault_view::remarks(remarks),
-        nodes(answers, faults, printer),
+        nodes(answers, faults, coverage, printer),
         services(answers, &[faults, remarks].concat(), printer),
     ];
     parts.retain(|part| !part.is_empty());
@@ -75,7 +92,7 @@ fn view(answers: &Answers<Status>, faults: &[ClusterFault], remarks: &[ClusterFa
 }
 
 /// A table of the nodes. The faults say why one has not answered.
-fn nodes(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer) -> String {
+fn nodes(answers: &Answers<Status>, faults: &[ClusterFault], coverage: &Coverage, printer: Printer) -> String {
     let down = faults::down_nodes(answers);
     let row = |name: &str, status, cells: [&str; 4]| {
         let state = NodeState::of(name, status, faults, &down);
@@ -90,7 +107,8 @@ fn nodes(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer) -
         }
     }
     for (name, status) in answers.iter() {
-        for member in status.members.iter().filter(|_| !answers.cluster) {
+        let is_not_asked = |name| coverage.not_asked().is_some_and(|nodes| nodes.contains::<String>(name));
+        for member in status.members.iter().filter(|member| is_not_asked(&member.name)) {
             rows.insert(&member.name, row(&member.name, None, [&list_cell(&member.version), "-", "-", "not asked"]));
         }
 
@@ -208,8 +226,10 @@ mod tests {
             ("node-3", Err(ExecError::Failed("no answer within 15 s".to_owned()))),
         ]);
         let printer = Printer::new(Format::Table);
-        let rows =
-            rows(&(nodes(&answers, &faults::merge(&answers, true), printer) + &services(&answers, &[], printer)));
+        let rows = rows(
+            &(nodes(&answers, &faults::merge(&answers, true), &Coverage::Cluster, printer)
+                + &services(&answers, &[], printer)),
+        );
         assert_eq!(rows[1..4], ["node-1 ready 0.2.0 2 1", "node-2 ready 0.2.0 2 0", "node-3 unknown - - -"]);
         assert_eq!(rows[5], "default/web 192.0.2.1 node-1");
         assert_eq!(rows.len(), 6, "{rows:?}");

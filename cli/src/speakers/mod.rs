@@ -18,7 +18,7 @@ use ferrolb_speaker::admin::{Direction, DownNodes, Request};
 use futures::StreamExt;
 use futures::future::{Either, select};
 use kube::Client;
-pub(crate) use pods::{COMPONENT, Speaker, controller_pods, find, is_ready, speaker, unavailable};
+pub(crate) use pods::{COMPONENT, Speaker, controller_pods, find, is_ready, is_speaker, speaker, unavailable};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -102,6 +102,9 @@ pub(crate) struct AnswerLine<'a> {
     /// The same for its remarks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) remarks: Option<Value>,
+    /// The other nodes, in the same line, if only some were asked.
+    #[serde(skip_serializing_if = "Option::is_none", rename = "notAsked")]
+    pub(crate) not_asked: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     answer: Option<&'a Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -316,6 +319,7 @@ impl Answers {
             pod: &speaker.pod,
             faults: None,
             remarks: None,
+            not_asked: None,
             answer: result.as_ref().ok(),
             error: result.as_ref().err().map(ExecError::message),
         });

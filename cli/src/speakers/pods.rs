@@ -122,6 +122,11 @@ pub(crate) async fn controller_pods(client: &Client, namespace: &str) -> Result<
     Ok(pods)
 }
 
+/// Whether a pod is one that [`find`] returns without a selector.
+pub(crate) fn is_speaker(pod: &Pod) -> bool {
+    is_ours(pod) && pod.labels().iter().any(|(key, value)| COMPONENT.split_once('=') == Some((key, value)))
+}
+
 pub(crate) fn is_ready(pod: &Pod) -> bool {
     condition(pod, "Ready") == Some(true)
 }

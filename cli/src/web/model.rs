@@ -11,6 +11,7 @@ use ferrolb_speaker::node::MoveCause;
 use jiff::Timestamp;
 
 use super::state::{SpeakerState, State};
+use crate::fault_view::Coverage;
 use crate::faults::{self, ClusterFault};
 use crate::node_state::NodeState;
 use crate::speakers::{Answer, Answers, ExecError, Speaker};
@@ -28,8 +29,7 @@ pub(super) enum Health {
 pub(super) struct Model<'a> {
     /// The time of day; for a bundle, the time of its creation.
     pub(super) time: Timestamp,
-    /// Whether every speaker is asked.
-    pub(super) is_whole: bool,
+    pub(super) coverage: Coverage,
     pub(super) faults: Vec<ClusterFault>,
     pub(super) remarks: Vec<ClusterFault>,
     /// By name.
@@ -126,7 +126,14 @@ impl<'a> Model<'a> {
 
         let mut moves: Vec<&Move> = state.moves.values().collect();
         moves.sort_by_key(|moved| (Reverse(moved.first_frame), moved.address));
-        Self { time, is_whole, faults, remarks, routers: routers(&nodes), nodes, addresses, moves }
+
+        // A directory or a bundle may lack some speakers.
+        let statuses = state.current(now).map(|(_, node)| &node.overview.status);
+        let mut coverage = Coverage::of_nodes(state.nodes.keys().map(String::as_str), statuses);
+        if is_whole && coverage.not_asked().is_none_or(BTreeSet::is_empty) {
+            coverage = Coverage::Cluster;
+        }
+        Self { time, coverage, faults, remarks, routers: routers(&nodes), nodes, addresses, moves }
     }
 
     pub(super) fn node(&self, name: &str) -> Option<&Node<'a>> {

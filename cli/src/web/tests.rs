@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ferrolb_source::Protocol;
-use ferrolb_speaker::admin::{AddressStatus, Details, Fault, FaultCode, Overview, Status};
+use ferrolb_speaker::admin::{AddressStatus, Details, Fault, FaultCode, Member, Overview, Status};
 use jiff::Timestamp;
 use proptest::prelude::*;
 
@@ -88,6 +88,25 @@ fn an_address_stays_on_the_page_when_all_nodes_that_list_it_fail_at_once() {
     state.record(now, "b", false, Ok(Overview { status, details: Some(Details::default()), ..Overview::default() }));
     state.record(now, "a", true, Err(ExecError::Failed("gone".to_owned())));
     assert_eq!(shown(&state, now), (Health::Unknown, "a".to_owned(), vec![FaultCode::NoAnswer]));
+}
+
+#[test]
+fn only_the_answers_of_all_members_show_that_the_cluster_has_no_fault() {
+    let now = now();
+    let headline = |nodes: &[&str], is_whole| {
+        let mut state = state(nodes);
+        for node in nodes {
+            let members = ["a", "b"].map(|name| Member { name: name.to_owned(), ..Member::default() }).into();
+            let status = Status { members, ..Status::default() };
+            state.record(now, node, false, Ok(Overview { status, ..Overview::default() }));
+        }
+        Model::new(&state, is_whole, now, Timestamp::UNIX_EPOCH).coverage.no_faults()
+    };
+    assert_eq!(headline(&["a", "b"], true), "No faults.");
+    assert_eq!(headline(&["a", "b"], false), "No faults on a, b.");
+    for is_whole in [true, false] {
+        assert_eq!(headline(&["a"], is_whole), "No faults on a; 1 node was not asked.");
+    }
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn static_pods_have_no_fault(cluster: &Cluster) {
     for machine in MACHINES.iter().take(3) {
         let status = format!("exec --namespace kube-system ferrolb-control-plane-{machine} -- ferrolb status");
         cluster
-            .wait_for(&format!("{machine} has no fault"), |cluster| kubectl(cluster, &status, "").find("No faults."))
+            .wait_for(&format!("{machine} has no fault"), |cluster| kubectl(cluster, &status, "").find("No faults on"))
             .unwrap();
     }
 }

@@ -35,7 +35,7 @@ fn status_names(lab: &Lab, node: &str, texts: &[&str]) {
 fn a_pending_service_has_its_reason_and_a_dead_node_is_named() {
     let Some((lab, vip)) = lab() else { return };
     settled_owner(&lab, vip);
-    status_names(&lab, "node-1", &["No faults."]);
+    status_names(&lab, "node-1", &["No faults on node-1; 2 nodes were not asked."]);
 
     lab.apply("misspelt.yaml", PENDING).unwrap();
     status_names(&lab, "node-1", &["pending", "Service default/misspelt", "defualt"]);
@@ -118,7 +118,7 @@ fn forwarding_that_is_off_moves_the_address_and_reaches_every_channel_unasked() 
     shell(&lab, &first, management);
     prints(&lab, &first, &["members"], "mgmt0");
     prints(&lab, &first, &["metrics"], "ferrolb_faults{code=\"kernelSetting\"} 0");
-    prints(&lab, &first, &["status", "--check"], "No faults.");
+    prints(&lab, &first, &["status", "--check"], "No faults on");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_plain_host_is_told_the_address_that_it_lacks() {
     status_names(&lab, "node-1", &["kernelSetting", "add 10.10.52.1 there"]);
 
     shell(&lab, "node-1", "ip address add 10.10.52.1/32 dev lo");
-    status_names(&lab, "node-1", &["No faults."]);
+    status_names(&lab, "node-1", &["No faults on"]);
 }
 
 #[test]
@@ -155,11 +155,11 @@ items:
 #[test]
 fn a_gossip_key_that_has_become_invalid_is_a_fault() {
     let Some((lab, _)) = monitored(1) else { return };
-    status_names(&lab, "node-1", &["No faults."]);
+    status_names(&lab, "node-1", &["No faults on"]);
     shell(&lab, "node-1", "cd /run/lab; cp node-1.key saved.key; echo wrong >node-1.key");
     status_names(&lab, "node-1", &["gossipKey", "node-1.key"]);
     shell(&lab, "node-1", "cd /run/lab; cp saved.key node-1.key");
-    status_names(&lab, "node-1", &["No faults."]);
+    status_names(&lab, "node-1", &["No faults on"]);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_pool_with_an_on_link_route_and_a_service_without_endpoints_are_remarks() {
     client_is_served(&lab, vip);
     prints(&lab, &owner, &["status", "--check"], "onLinkPool");
     for node in ["node-1", "node-2"] {
-        prints(&lab, node, &["status", "--check"], "No faults.");
+        prints(&lab, node, &["status", "--check"], "No faults on");
     }
 
     lab.apply("values.yaml", &lab.read("values.yaml").unwrap().unwrap().replace("10.77.52.", "10.10.52.")).unwrap();
@@ -199,7 +199,7 @@ fn a_table_for_ping_that_the_kernel_rejects_is_a_fault_until_it_is_written() {
     status_names(&lab, "node-1", &["kernelSetting", "rejects the nftables table ferrolb-ping"]);
 
     owner.wait().unwrap();
-    status_names(&lab, "node-1", &["No faults."]);
+    status_names(&lab, "node-1", &["No faults on"]);
     lab.wait_for("the speaker has written the table", |lab| table(lab).find("chain")).unwrap();
 }
 

@@ -35,12 +35,12 @@ pub(super) fn view(model: &Model<'_>) -> Markup {
             h1 aria-live="polite" {
                 span .badge .(health.class()) {
                     span aria-hidden="true" { (health.symbol()) " " }
-                    @if model.faults.is_empty() { "No faults." } @else { (counted(model.faults.len(), "fault.", "faults.")) }
+                    @if model.faults.is_empty() { (model.coverage.no_faults()) } @else { (counted(model.faults.len(), "fault.", "faults.")) }
                 }
                 " " (summary(model))
             }
             (first_faults(model))
-            @if !model.is_whole {
+            @if model.coverage.not_asked().is_some() {
                 div { "Not all speakers are asked. Other nodes, their sessions and faults, and moves to them may be missing." }
             }
         }
@@ -53,7 +53,7 @@ pub(super) fn view(model: &Model<'_>) -> Markup {
 /// One table for each kind of fault, so that thousands of one kind hide no other.
 pub(super) fn all_faults(model: &Model<'_>) -> Markup {
     html! {
-        @if model.faults.is_empty() { p { "No faults." } }
+        @if model.faults.is_empty() { p { (model.coverage.no_faults()) } }
         @for first in model.faults.chunk_by(|a, b| a.fault.code == b.fault.code).filter_map(<[_]>::first) {
             (panel(&first.fault.code.to_string(), &fault_table(model, &|each| each.fault.code == first.fault.code)))
         }

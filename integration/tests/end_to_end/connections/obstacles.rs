@@ -129,7 +129,7 @@ fn moved_connections_survive_a_reading_of_conntrack_that_fails() {
     assert_eq!(shell(&scene.lab, &first, "nft list tables").matches("ferrolb-rings").count(), 2);
 
     shell(&scene.lab, &first, &format!("{pid}; prlimit --pid $pid --nofile=1024:"));
-    scene.says(&first, &["status"], "No faults.");
+    scene.says(&first, &["status"], "No faults on");
 }
 
 mod with_kubernetes {
@@ -153,7 +153,8 @@ mod with_kubernetes {
         shell(&lab, "node-1", "nft 'delete table ip kube-proxy; delete table ip6 kube-proxy'");
         lab.start("node-1").unwrap();
         has_rings(false);
-        let is_remark = |status: &String| status.contains("the data plane is unknown") && status.contains("No faults.");
+        let is_remark =
+            |status: &String| status.contains("the data plane is unknown") && status.contains("No faults on");
         lab.wait_for("status says why", |lab| ferrolb(lab, "node-1", &["status"]).ok().filter(is_remark)).unwrap();
 
         shell(&lab, "node-1", "nft 'table ip nat { chain KUBE-SERVICES { counter; }; }'");

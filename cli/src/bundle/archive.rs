@@ -69,6 +69,11 @@ impl Bundle {
         self.add_text(name, text);
     }
 
+    /// The names of the files so far.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.files.keys().map(String::as_str)
+    }
+
     /// Names a part that could not be collected, with the reason.
     pub(super) fn add_missing(&mut self, name: impl Into<String>, reason: impl Into<String>) {
         self.missing.push((name.into(), reason.into()));

@@ -19,6 +19,8 @@ use crate::speakers::{CONCURRENCY, Invocation, Speaker, SpeakerArgs, command, ex
 
 /// Maximum number of Services to explain: each takes a command in a pod.
 pub(super) const MAX_EXPLAINED: usize = 1_000;
+/// The file with the version of the API server.
+pub(super) const VERSION: &str = "kubernetes-version.yaml";
 /// API groups of ferrolb's configuration and statuses.
 const GROUPS: [&str; 2] = [ferrolb_api::GROUP, ferrolb_api::v1alpha1::GROUP];
 /// Resources that are listed in the namespace of ferrolb.
@@ -55,7 +57,7 @@ pub(super) fn collect(
         };
         let mut reader = Reader::new(client);
         match reader.value("/version").await {
-            Ok(version) => bundle.add_data("kubernetes-version.yaml", version),
+            Ok(version) => bundle.add_data(VERSION, version),
             Err(why) => {
                 bundle.add_missing("all objects from the API server", why);
                 return Ok(None);
@@ -83,6 +85,12 @@ async fn add_all(
     }
 
     let namespace = invocation.namespace.clone().or_else(|| found.first().map(|speaker| speaker.namespace.clone()));
+    if let Some(node) = &args.node {
+        found.retain(|speaker| speaker.node == *node);
+        let reason =
+            if found.is_empty() { format!("no speaker is on node {node:?}") } else { format!("--node {node}") };
+        bundle.add_missing("answers of the speakers of other nodes", reason);
+    }
     let namespace = namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned());
     configuration(reader, &namespace, bundle).await;
     let services = services(reader, bundle).await;

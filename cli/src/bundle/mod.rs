@@ -31,10 +31,13 @@ use crate::pending::PendingReasons;
 use crate::speakers::{Invocation, SpeakerArgs, Speakers};
 use crate::{admin_socket, faults};
 
+/// Maximum number of reasons in the error of an empty bundle.
+const MAX_REASONS: usize = 3;
+
 /// Writes a support bundle to `file`, by default `ferrolb-support-TIME.tar.gz` in the working directory, and prints its size.
 ///
 /// # Errors
-/// The file cannot be written, or the source is invalid. Missing parts are no error.
+/// The file cannot be written, the source is invalid, or nothing could be collected. Some missing parts are no error.
 pub fn support_bundle(
     source: &str,
     args: &SpeakerArgs,
@@ -77,11 +80,21 @@ pub fn support_bundle(
          missing.txt names the parts that could not be collected. Read the files before you share them: they contain names and addresses.\n",
         env!("CARGO_PKG_VERSION"),
     );
+    // Anyone may read the version, and the checks have a result even if they could not run.
+    let is_empty = bundle.names().all(|name| [cluster::VERSION, answers::CHECKS].contains(&name));
     let archive = bundle.finish(&about);
     let unwritable = |error: std::io::Error| Failure::Failed(format!("cannot write {}: {error}", file.display()));
     archive.write(&file, &folder, u64::try_from(now.as_second()).unwrap_or(0)).map_err(unwritable)?;
     let (count, size) = (archive.files.len(), std::fs::metadata(&file).map_or(0, |metadata| metadata.len()));
     writeln!(std::io::stdout().lock(), "{}: {count} files, {size} bytes", file.display())?;
+    if is_empty {
+        let reasons = archive.files.get("missing.txt").map_or("", String::as_str);
+        let first: Vec<&str> = reasons.lines().take(MAX_REASONS).collect();
+        return Err(Failure::Failed(format!(
+            "nothing could be collected; missing.txt in the bundle has all reasons:\n  {}",
+            first.join("\n  ")
+        )));
+    }
     if archive.missing > 0 {
         remark(format_args!(
             "{} could not be collected; missing.txt in the bundle has the reasons",

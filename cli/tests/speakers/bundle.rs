@@ -101,7 +101,7 @@ fn a_bundle_of_a_directory_has_none_of_its_secrets() {
 }
 
 #[test]
-fn parts_that_an_api_server_does_not_return_are_named_and_no_failure() {
+fn a_bundle_with_nothing_in_it_is_a_failure_and_has_the_reasons() {
     let cluster = Cluster::serve(
         vec![pod("lb", "node-1"), pod("lb", "node-2")],
         vec![("node-1", status("node-1")), ("node-2", Behaviour::Refuses(403))],
@@ -109,7 +109,8 @@ fn parts_that_an_api_server_does_not_return_are_named_and_no_failure() {
     let file = cluster.folder().join("bundle.tar.gz");
     // This server has no /version, so nothing else is requested.
     let output = cluster.ferrolb(&["support-bundle", "--timeout", "3", "--file", file.to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("nothing could be collected"), "{}", text(&output.stderr));
     let files = unpacked(&file);
     assert!(files["missing.txt"].contains("all objects from the API server: cannot get it: not here"), "{files:?}");
 }

@@ -87,7 +87,7 @@ async fn a_user_without_rights_gets_a_bundle_that_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("bundle.tar.gz");
     let output = ferrolb(&kubeconfig, &["support-bundle", "--output", file.to_str().unwrap()]).await;
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
     let missing = &unpacked(&file)["missing.txt"];
     for what in ["answers of the speakers: may not list pods", "services: may not get it", "nodes: may not get it"] {
         assert!(missing.contains(what), "{what}: {missing}");

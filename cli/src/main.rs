@@ -100,6 +100,7 @@ enum Command {
     /// Turn routeDistribution off, and wait until the routes to pods are removed from all kernels: otherwise they outlive the speakers.
     ///
     /// `helm uninstall` does this by itself. On a terminal the command asks first.
+    #[command(mut_arg("node", |node| node.hide(true)))]
     RemoveRoutes(remove_routes::RemoveRoutesArgs),
     /// Metrics of the speaker or controller in this pod or on this host, without a token.
     Metrics {
@@ -228,6 +229,14 @@ fn run(name: &OsStr) -> Result<(), Failure> {
         kubectl,
     };
     let Cli { output, namespace, command: selected, .. } = cli;
+    for flag in ignored_flags(&selected, &invocation) {
+        if is_on_command_line(&matches, flag) {
+            let name = matches.subcommand_name().unwrap_or_default();
+            return Err(Failure::BadInput(format!(
+                "nothing was changed: {name} would ignore --{flag} here; leave it out"
+            )));
+        }
+    }
     if let Command::SupportBundle { file, source, speakers } = &selected {
         let file = file.as_deref().or_else(|| output.as_ref().map(|output| Path::new(&output.0)));
         return bundle::support_bundle(source, speakers, &invocation, file);
@@ -242,6 +251,22 @@ fn run(name: &OsStr) -> Result<(), Failure> {
     dispatch(selected, namespace, &invocation, Printer::new(format))
 }
 
+/// The global flags that a command which changes something would ignore.
+fn ignored_flags(command: &Command, invocation: &Invocation) -> &'static [&'static str] {
+    if let Command::Wait(args) = command
+        && args.resets()
+        && invocation.socket_given
+    {
+        &["kubeconfig", "context", "namespace", "selector"]
+    } else if matches!(command, Command::RemoveRoutes(_)) {
+        &["socket", "output"]
+    } else if matches!(command, Command::Migrate(_)) {
+        &["socket"]
+    } else {
+        &[]
+    }
+}
+
 /// Whether an argument was given on the command line, not by an environment variable or default.
 fn is_on_command_line(matches: &ArgMatches, argument: &str) -> bool {
     let is_given = |matches: &ArgMatches| {
@@ -249,7 +274,7 @@ fn is_on_command_line(matches: &ArgMatches, argument: &str) -> bool {
         matches.try_contains_id(argument).unwrap_or(false)
             && matches.value_source(argument) == Some(ValueSource::CommandLine)
     };
-    is_given(matches) || matches.subcommand().is_some_and(|(_, matches)| is_given(matches))
+    is_given(matches) || matches.subcommand().is_some_and(|(_, matches)| is_on_command_line(matches, argument))
 }
 
 fn dispatch(

@@ -7,13 +7,13 @@ use clap::Args;
 use ferrolb_config::CONFIG_MAP;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
-use kube::Client;
 use kube::api::{Api, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
+use kube::{Client, ResourceExt};
 use serde_json::json;
 
-use crate::api_server::{block_on, failed_to};
-use crate::output::{Failure, remark, table};
-use crate::speakers::{Answer, SpeakerArgs, ask_each};
+use crate::api_server::{block_on, failed_to, list_all};
+use crate::output::{Failure, counted, remark, table};
+use crate::speakers::{Answer, Speaker, SpeakerArgs, ask_each, is_speaker};
 
 /// The command that lists the routes of a speaker.
 const FIB: [&str; 2] = ["bgp", "fib"];
@@ -21,6 +21,8 @@ const FIB: [&str; 2] = ["bgp", "fib"];
 const WITHIN: Duration = Duration::from_secs(60);
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The beginning of the error for a flag that selects only some nodes.
+const ALL_NODES: &str = "nothing was changed: remove-routes turns routeDistribution off on all nodes";
 /// The field manager of the change to the ConfigMap.
 const MANAGER: &str = "ferrolb-remove-routes";
 
@@ -46,10 +48,10 @@ pub struct RemoveRoutesArgs {
 /// Turns `routeDistribution` off in the chart's ConfigMap, and waits until no speaker has a route in its kernel.
 ///
 /// # Errors
-/// The user declines, the API server refuses, or routes are left after a minute; with `--keep-going` that is only a warning.
+/// A flag selects only some nodes, the user declines, the API server refuses, or routes are left after a minute; with `--keep-going` that is only a warning.
 pub fn remove_routes(args: &RemoveRoutesArgs, namespace: Option<&str>) -> Result<(), Failure> {
-    if args.speakers.node.is_some() && (args.dry_run || asks(args)) {
-        remark(format_args!("--node selects only which node is checked: the routes of all nodes are removed"));
+    if args.speakers.node.is_some() {
+        return Err(Failure::BadInput(format!("{ALL_NODES}, so it takes no --node")));
     }
     if args.dry_run {
         return preview(&args.speakers, namespace);
@@ -59,7 +61,7 @@ pub fn remove_routes(args: &RemoveRoutesArgs, namespace: Option<&str>) -> Result
         confirm()?;
     }
 
-    match block_on(Box::pin(remove(&args.speakers, namespace, args.scale_down.as_deref()))) {
+    match block_on(Box::pin(remove(args, namespace))) {
         Err(failure) if args.keep_going => {
             remark(format_args!("{failure}"));
             Ok(())
@@ -73,9 +75,28 @@ fn asks(args: &RemoveRoutesArgs) -> bool {
     !args.yes && std::io::stdin().is_terminal()
 }
 
+/// The speakers, unless `--selector` leaves out some that read the same configuration.
+async fn all_speakers(args: &SpeakerArgs, namespace: Option<&str>) -> Result<(Client, Vec<Speaker>), Failure> {
+    let (client, speakers) = args.find(namespace).await?;
+    let (Some(first), Some(_)) = (speakers.first(), &args.selector) else { return Ok((client, speakers)) };
+
+    let pods = list_all(&Api::<Pod>::namespaced(client.clone(), &first.namespace), ListParams::default()).await;
+    let pods = pods.map_err(|error| Failure::Failed(failed_to("list pods", &error)))?;
+    let (selected, others): (Vec<_>, Vec<_>) =
+        pods.iter().partition(|pod| speakers.iter().any(|speaker| speaker.pod == pod.name_any()));
+    let owners: Vec<_> = selected.iter().flat_map(|pod| pod.owner_references()).collect();
+    for pod in others {
+        if is_speaker(pod) || pod.owner_references().iter().any(|owner| owners.contains(&owner)) {
+            let name = pod.name_any();
+            return Err(Failure::BadInput(format!("{ALL_NODES}, but --selector leaves out the speaker {name}")));
+        }
+    }
+    Ok((client, speakers))
+}
+
 fn preview(args: &SpeakerArgs, namespace: Option<&str>) -> Result<(), Failure> {
     let answers = block_on(async {
-        let (client, speakers) = args.find(namespace).await?;
+        let (client, speakers) = all_speakers(args, namespace).await?;
         Ok(ask_each(&client, speakers, &FIB.map(str::to_owned), args.timeout()).await)
     })?;
 
@@ -107,13 +128,17 @@ fn route_count(answer: &Answer) -> Option<usize> {
     answer.result.as_ref().ok()?.as_array().map(Vec::len)
 }
 
-async fn remove(args: &SpeakerArgs, namespace: Option<&str>, deployment: Option<&str>) -> Result<(), Failure> {
-    let (client, speakers) = args.find(namespace).await?;
+async fn remove(args: &RemoveRoutesArgs, namespace: Option<&str>) -> Result<(), Failure> {
+    let (client, speakers) = all_speakers(&args.speakers, namespace).await?;
     let home = speakers.first().map(|speaker| speaker.namespace.clone()).unwrap_or_default();
-    if let Some(name) = deployment
+    if let Some(name) = &args.scale_down
         && let Err(error) = scale_down(&client, &home, name).await
     {
-        remark(format_args!("{}", failed_to(&format!("scale Deployment {home}/{name}"), &error)));
+        let message = failed_to(&format!("scale Deployment {home}/{name}"), &error);
+        if !args.keep_going {
+            return Err(Failure::Failed(format!("no route was removed: {message}")));
+        }
+        remark(format_args!("{message}"));
     }
 
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &home);
@@ -124,12 +149,12 @@ async fn remove(args: &SpeakerArgs, namespace: Option<&str>, deployment: Option<
     let command = FIB.map(str::to_owned);
     let begin = clock();
     loop {
-        let answers = ask_each(&client, speakers.clone(), &command, args.timeout()).await;
+        let answers = ask_each(&client, speakers.clone(), &command, args.speakers.timeout()).await;
         // A speaker that does not answer may have routes left.
         let left = answers.iter().filter(|answer| route_count(answer) != Some(0));
         let left: Vec<&str> = left.map(|answer| answer.speaker.name()).collect();
         if left.is_empty() {
-            remark(format_args!("all routes to pods are removed"));
+            remark(format_args!("the routes to pods are removed on {}", counted(answers.len(), "node", "nodes")));
             remark(format_args!(
                 "set routeDistribution.enabled=false in Helm's values too, or `helm upgrade` restores them"
             ));

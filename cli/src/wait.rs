@@ -39,6 +39,13 @@ pub struct WaitArgs {
     api_server: ApiServerArgs,
 }
 
+impl WaitArgs {
+    /// Whether the command may end connections.
+    pub const fn resets(&self) -> bool {
+        self.reset
+    }
+}
+
 /// Waits, and prints each change to standard error.
 ///
 /// # Errors

@@ -128,6 +128,46 @@ fn json_has_the_answer_of_each_node_and_one_node_can_be_asked_alone() {
     assert!(text(&output.stderr).contains("speakers run on: node-1, node-2"), "{}", text(&output.stderr));
 }
 
+#[test]
+fn a_status_of_some_nodes_names_those_that_were_not_asked() {
+    let nodes = ["node-1", "node-2", "node-3"];
+    let members = nodes.map(|name| json!({ "name": name }));
+    let answer = |node| (node, Behaviour::Prints(json!({"ready": true, "members": members, "faults": []}).to_string()));
+    let cluster = Cluster::serve(nodes.map(|node| pod("lb", node)).into(), nodes.map(answer).into());
+    let not_asked = |arguments: &[&str]| {
+        let output = cluster.ferrolb(&[&["status", "-o", "json"], arguments].concat());
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()[0]["notAsked"].take()
+    };
+    assert_eq!(not_asked(&["--node", "node-1"]), json!(["node-2", "node-3"]));
+    assert_eq!(not_asked(&[]), Value::Null);
+    assert!(
+        rows(&cluster.ferrolb(&["status", "--node", "node-1"])).contains(&"node-2 alive - - - not asked".to_owned())
+    );
+}
+
+#[test]
+fn a_command_that_changes_something_refuses_a_flag_that_it_would_ignore() {
+    let cluster = Cluster::serve(vec![pod("lb", "node-1"), pod("lb", "node-2")], Vec::new());
+    let socket = format!("--socket={}", cluster.folder().join("speaker.sock").display());
+    for (arguments, flag) in [
+        (&["remove-routes", "--yes", "--node", "node-1"][..], "--node"),
+        (&["remove-routes", "--keep-going", "--node", "node-1"], "--node"),
+        (&["remove-routes", &socket], "--socket"),
+        (&["remove-routes", "--output=json"], "--output"),
+        (&["migrate", "metallb", "--apply", &socket], "--socket"),
+        (&["migrate", "metallb", "--apply", "--uninstall", "--node=node-1"], "--node"),
+        (&["migrate", "metallb", "--apply", "--restore", "--allow-gaps"], "--allow-gaps"),
+        (&["migrate", "calico", "--apply", "--rollback", "--without-graceful-restart"], "--without-graceful-restart"),
+        (&["wait", "node-1", "--reset", "--timeout=0s", &socket], "--kubeconfig"),
+    ] {
+        let output = cluster.ferrolb(arguments);
+        assert!(output.status.code() == Some(2) && text(&output.stderr).contains(flag), "{arguments:?}: {output:?}");
+    }
+
+    let output = cluster.ferrolb(&["remove-routes", "--scale-down=misspelt"]);
+    assert!(output.status.code() == Some(1) && text(&output.stderr).contains("no route was removed"), "{output:?}");
+}
+
 /// The line that a speaker's pod prints for one KEEPALIVE.
 fn keepalive(at: &str, peer: &str) -> String {
     json!({

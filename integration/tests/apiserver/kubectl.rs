@@ -190,3 +190,17 @@ async fn kubectl_finds_the_plugin_and_completes_its_words() {
     let words = text(&run(&["__complete", "ferrolb", "sup"]).await.stdout);
     assert!(words.starts_with("support-bundle\t") && words.trim_end().ends_with(":4"), "{words}");
 }
+
+#[tokio::test]
+async fn remove_routes_refuses_a_selector_that_leaves_out_a_speaker() {
+    let Some(cluster) = stage().await else { return };
+    let label = ["label", "pod", "speaker-1", "rack=a", "--namespace", DEFAULT_NAMESPACE];
+    printed(&cluster.kubectl(&label, "").await.unwrap());
+    let output = ferrolb(cluster.admin_kubeconfig(), &["remove-routes", "--selector=rack=a"]).await;
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(2) && complaint.contains("leaves out the speaker speaker-2"), "{complaint}");
+
+    let all = "--selector=app.kubernetes.io/name=ferrolb";
+    let output = ferrolb(cluster.admin_kubeconfig(), &["remove-routes", "--dry-run", "--timeout=1", all]).await;
+    assert!(output.status.success(), "{output:?}");
+}

@@ -56,10 +56,10 @@ pub struct Calico {
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
     /// Only copy the Secrets with BGP passwords, so that a dry run can compare the nodes.
-    #[arg(long, conflicts_with_all = ["rollback", "node"])]
+    #[arg(long, conflicts_with_all = ["rollback", "node", "without_graceful_restart"])]
     only_secrets: bool,
     /// Continue even if a router has no graceful restart: it loses the routes of each node for some seconds.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "rollback")]
     without_graceful_restart: bool,
     /// Seconds to wait for each node. A node that lacks sessions or routes is rolled back after half the graceful restart time.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=3600))]

@@ -47,6 +47,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Print a systemd unit, for both address families", "control-plane --address 192.0.2.5,2001:db8::5 --as systemd"),
     ("Show what replacing MetalLB would change", "migrate metallb"),
     ("Apply these changes", "migrate metallb --apply"),
+    ("Remove MetalLB once ferrolb announces", "migrate metallb --uninstall --apply"),
+    ("Restore deleted pools and peers from the backup", "migrate metallb --restore --apply"),
     ("Move one node from BIRD to ferrolb", "migrate calico --apply --node node-1"),
     ("Return all nodes to BIRD", "migrate calico --rollback --apply"),
     ("Print the script for /etc/bash_completion.d/ferrolb", "completions bash"),

@@ -7,6 +7,8 @@ use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
 
+use super::objects::{kind, text};
+
 /// Fields of a BGPPeer that MetalLB supports only with FRR (0.16.1: `DiscardFRROnly`).
 const FRR_ONLY: [&str; 10] = [
     "bfdProfile",
@@ -30,6 +32,8 @@ pub(super) struct Configuration {
     pub(super) problems: Vec<Problem>,
     /// Names of the ConfigMaps with configuration.
     pub(super) config_maps: BTreeSet<String>,
+    /// The objects that have the configuration, whole, and the Secrets with passwords.
+    pub(super) objects: Vec<DynamicObject>,
     /// The BFDProfiles and the fields of BGPPeers that MetalLB supports only with FRR.
     pub(super) frr_only: Vec<String>,
 }
@@ -39,9 +43,10 @@ pub(super) struct Configuration {
 impl Configuration {
     /// Adds a custom resource or a Secret. An unknown kind or version is a problem.
     pub(super) fn add_custom_resource(&mut self, object: &DynamicObject) {
-        let kind = object.types.as_ref().map_or("", |types| types.kind.as_str());
+        let kind = kind(object);
         let document = serde_json::to_value(object).unwrap_or_default();
         self.add(read(kind, &document, UnknownFields::Ignore));
+        self.objects.push(object.clone());
 
         let name = format!("{kind} {}", object.name_any());
         if kind == "BGPPeer" {
@@ -72,8 +77,18 @@ impl Configuration {
         };
         if resources.is_ok() || data.is_certain() || is_read_by_metallb {
             self.config_maps.insert(name);
+            self.objects.push(map.clone());
             self.add(resources);
         }
+    }
+
+    /// The ConfigMaps from whose legacy configuration ferrolb reads anything.
+    pub(super) fn legacy_config_maps(&self) -> impl Iterator<Item = &DynamicObject> {
+        self.objects.iter().filter(|map| {
+            let config = Some(text(map, "/data/config")).filter(|_| kind(map) == Kind::ConfigMap.info().kind);
+            let object = ObjectRef::new(kind(map), "", map.name_any());
+            ConfigMapData { config, ..ConfigMapData::default() }.read(&object) != Ok(Resources::default())
+        })
     }
 
     fn add(&mut self, read: Result<Resources, Vec<Problem>>) {

@@ -7,18 +7,19 @@ use ferrolb_config::{CONFIG_MAP, Kind, OPERATOR_KIND, SecretInfo, parse};
 use ferrolb_source::{Age, ByKey, ClusterIps, ObjectKey};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node, Pod, Secret, Service};
+use k8s_openapi::api::rbac::v1::Role;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::gvk::GroupVersionKind;
 use kube::{Client, ResourceExt};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::backup::Backup;
+use super::backup::{self, Backup, Snapshot};
 use super::baseline::Baseline;
 use super::configuration::Configuration;
 use super::label::Product;
-use super::objects::{display_name, flag, get, list, list_typed, resource, restorable, text, variable};
+use super::objects::{display_name, flag, get, is_same, kind, list, list_typed, resource, restorable, text, variable};
 use super::release::Release;
 use crate::output::Failure;
 
@@ -32,12 +33,18 @@ pub(super) const WEBHOOK_CONFIGURATION: &str = "metallb-webhook-configuration";
 pub(super) struct Inventory {
     /// Namespace of MetalLB and of its custom resources.
     pub(super) namespace: String,
+    /// `None`: the namespace was deleted.
+    pub(super) namespace_object: Option<DynamicObject>,
     pub(super) metallb: Workloads,
     pub(super) ferrolb: Workloads,
     /// Name of MetalLB's Helm release.
     pub(super) release_name: Option<String>,
     /// The newest record of that release.
     pub(super) release: Option<Release>,
+    /// The deployed record of ferrolb's Helm release.
+    pub(super) ferrolb_release: Option<Release>,
+    /// Legacy objects that MetalLB ignores, and that ferrolb would put into force.
+    pub(super) leftovers: Vec<String>,
     /// Service and configuration of the webhooks, of either product.
     pub(super) webhooks: Vec<DynamicObject>,
     /// CRDs of MetalLB's API group.
@@ -84,22 +91,15 @@ impl Inventory {
         let metallb = Workloads::of("metallb", namespace, &deployments, &daemon_sets)?;
         let namespace_of = |workloads: &Workloads| workloads.any().and_then(ResourceExt::namespace);
         // ferrolb has the same namespace, and stays there when MetalLB is uninstalled.
-        let Some(namespace) = namespace_of(&metallb).or_else(|| namespace_of(&ferrolb)) else {
-            let place = namespace.map_or_else(|| "the cluster".to_owned(), |name| format!("namespace {name}"));
-            return Err(Failure::BadInput(format!(
-                "there is no MetalLB in {place}: neither a Deployment nor a DaemonSet"
-            )));
+        let of_ferrolb = namespace_of(&ferrolb).filter(|found| namespace.is_none_or(|wanted| wanted == found));
+        let namespace = match namespace_of(&metallb).or(of_ferrolb) {
+            Some(namespace) => namespace,
+            None => namespace_of_backup(client, namespace).await?,
         };
-        let owner = |workload: &DynamicObject| workload.annotations().get("meta.helm.sh/release-name").cloned();
-        let release_name = metallb.any().and_then(owner);
-        let release = match &release_name {
-            Some(name) => {
-                let labels = ListParams::default().labels(&format!("owner=helm,name={name}"));
-                let records = list(client, &resource::<Secret>(), Some(&namespace), &labels).await?;
-                Release::newest(records).map_err(Failure::Failed)?
-            }
-            None => None,
-        };
+        let release_name = metallb.release_name().cloned();
+        let release = read_release(client, &namespace, metallb.release_name(), "owner=helm").await?;
+        let ferrolb_release =
+            read_release(client, &namespace, ferrolb.release_name(), "owner=helm,status=deployed").await?;
         let service = get(client, &resource::<Service>(), Some(&namespace), WEBHOOK_SERVICE).await?;
         let webhooks = resource::<ValidatingWebhookConfiguration>();
         let webhooks = get(client, &webhooks, None, WEBHOOK_CONFIGURATION).await?;
@@ -110,6 +110,8 @@ impl Inventory {
             ferrolb,
             release_name,
             release,
+            ferrolb_release,
+            namespace_object: get(client, &resource::<Namespace>(), None, &namespace).await?,
             webhooks: service.into_iter().chain(webhooks).collect(),
             definitions,
             nodes: list_typed(Api::all(client.clone()), &all).await?,
@@ -125,6 +127,13 @@ impl Inventory {
             let is_read_by_metallb = inventory.metallb_config_map() == Some(&map.name_any());
             inventory.configuration.add_config_map(&map, is_read_by_metallb);
         }
+        let passwords = ListParams::default().fields(&format!("type={}", SecretInfo::BASIC_AUTH));
+        for secret in list(client, &resource::<Secret>(), Some(&inventory.namespace), &passwords).await? {
+            inventory.configuration.add_custom_resource(&secret);
+        }
+        if inventory.metallb.controller.is_some() {
+            inventory.leftovers = inventory.read_leftovers(client).await?;
+        }
         inventory.read_services(client).await?;
         if !inventory.configuration.resources.bgp_peers.is_empty() {
             inventory.read_bgp(client, daemon_sets).await?;
@@ -132,13 +141,26 @@ impl Inventory {
         Ok(inventory)
     }
 
-    /// Reads the passwords, FRR-K8s, and the pods that have sessions.
-    async fn read_bgp(&mut self, client: &Client, daemon_sets: Vec<DynamicObject>) -> Result<(), Failure> {
-        let passwords = ListParams::default().fields(&format!("type={}", SecretInfo::BASIC_AUTH));
-        for secret in list(client, &resource::<Secret>(), Some(&self.namespace), &passwords).await? {
-            self.configuration.add_custom_resource(&secret);
-        }
+    async fn read_leftovers(&self, client: &Client) -> Result<Vec<String>, Failure> {
+        let is_ignored =
+            |map: &&DynamicObject| !is_of("ferrolb", map) && self.metallb_config_map() != Some(&map.name_any());
+        let mut leftovers: Vec<_> =
+            self.configuration.legacy_config_maps().filter(is_ignored).map(display_name).collect();
 
+        // Before 0.13, the operator copies AddressPools into the ConfigMap. A later MetalLB reads them if it has the permission.
+        let pools = self.configuration.objects.iter().filter(|object| kind(object) == Kind::AddressPool.info().kind);
+        let pools: Vec<_> = pools.map(display_name).collect();
+        if !pools.is_empty() && self.metallb_config_map().is_none() {
+            let roles = list(client, &resource::<Role>(), Some(&self.namespace), &ListParams::default()).await?;
+            if !roles.iter().any(|role| is_of("metallb", role) && names_resource(role, "addresspools")) {
+                leftovers.extend(pools);
+            }
+        }
+        Ok(leftovers)
+    }
+
+    /// Reads FRR-K8s, and the pods that have sessions.
+    async fn read_bgp(&mut self, client: &Client, daemon_sets: Vec<DynamicObject>) -> Result<(), Failure> {
         if let Some(speaker) = &self.metallb.speaker
             && variable(speaker, "METALLB_BGP_TYPE") == Some("frr-k8s")
         {
@@ -237,7 +259,80 @@ impl Inventory {
     pub(super) fn new_backup(&self) -> Backup {
         let record = self.release.as_ref().map(|release| &release.secret);
         let objects = self.definitions.iter().chain(self.metallb_webhooks()).chain(record).chain(self.metallb.both());
-        Backup { baseline: self.baseline.clone(), objects: objects.chain(&self.metallb.frr).map(restorable).collect() }
+        let objects = objects.chain(&self.metallb.frr).map(restorable).collect();
+        Backup { baseline: self.baseline.clone(), objects, snapshot: Some(self.snapshot()) }
+    }
+
+    /// The backup with the sessions and the configuration as they are now. After a loss, it keeps the configuration that it has.
+    pub(super) fn updated_backup(&self) -> Option<Backup> {
+        let mut backup = self.backup.clone()?;
+        backup.baseline.sessions.clone_from(&self.baseline.sessions);
+        if self.lost().is_empty() {
+            backup.snapshot = Some(self.snapshot());
+        }
+        Some(backup)
+    }
+
+    /// The backup.
+    ///
+    /// # Errors
+    /// There is none.
+    pub(super) fn required_backup(&self) -> Result<&Backup, Failure> {
+        let message = || format!("there is nothing to restore: no Secret {}/{}", self.namespace, backup::NAME);
+        self.backup.as_ref().ok_or_else(|| Failure::BadInput(message()))
+    }
+
+    fn stored(&self) -> Option<&Snapshot> {
+        self.backup.as_ref()?.snapshot.as_ref()
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let mut objects = Vec::new();
+        for object in &self.configuration.objects {
+            if is_of("ferrolb", object) && ["ConfigMap", "Secret"].contains(&kind(object)) {
+                // ferrolb's release has the values. If it has adopted an object, MetalLB needs the original.
+                let mut stored = self.stored().into_iter().flat_map(|snapshot| &snapshot.objects);
+                objects.extend(stored.find(|stored| is_same(stored, object)).cloned());
+            } else {
+                objects.push(object.clone());
+            }
+        }
+        Snapshot { namespace: self.namespace_object.clone(), definitions: self.definitions.clone(), objects }
+    }
+
+    /// The configuration objects of the backup that do not exist.
+    pub(super) fn missing(&self) -> Vec<&DynamicObject> {
+        let stored = self.stored().into_iter().flat_map(|snapshot| &snapshot.objects);
+        stored.filter(|stored| !self.configuration.objects.iter().any(|object| is_same(object, stored))).collect()
+    }
+
+    /// The missing objects, if they may have gone with MetalLB, a CRD or the namespace, or if the last pool is among them. Otherwise
+    /// the user has deleted them on purpose.
+    pub(super) fn lost(&self) -> Vec<&DynamicObject> {
+        let Some(stored) = self.stored() else { return Vec::new() };
+        let missing = self.missing();
+        let containers: BTreeSet<_> =
+            self.definitions.iter().chain(&self.namespace_object).map(ResourceExt::uid).collect();
+        let is_container_gone = |container: &DynamicObject| {
+            let held = |object: &&DynamicObject| [kind(object), ""].contains(&text(container, "/spec/names/kind"));
+            !containers.contains(&container.uid()) && missing.iter().any(held)
+        };
+        let has_pools = |object: &&DynamicObject| ["IPAddressPool", "AddressPool", "ConfigMap"].contains(&kind(object));
+        let is_loss = self.metallb.any().is_none()
+            || stored.definitions.iter().chain(&stored.namespace).any(is_container_gone)
+            || (self.configuration.resources.pools.is_empty() && missing.iter().any(has_pools));
+        if is_loss { missing } else { Vec::new() }
+    }
+
+    /// The custom resources that are gone, and of which a backup of an earlier release has only the names.
+    pub(super) fn unrestorable(&self) -> Vec<String> {
+        let Some(Backup { baseline, snapshot: None, .. }) = &self.backup else { return Vec::new() };
+        baseline.resources.keys().filter(|name| !self.baseline.resources.contains_key(*name)).cloned().collect()
+    }
+
+    /// The objects of ferrolb's Helm release, as its chart has rendered them.
+    pub(super) fn objects_of_ferrolb(&self) -> Result<Vec<DynamicObject>, Failure> {
+        self.ferrolb_release.as_ref().map_or(Ok(Vec::new()), Release::objects).map_err(Failure::Failed)
     }
 
     /// Service and configuration of the webhooks, unless they are ferrolb's.
@@ -250,10 +345,13 @@ impl Inventory {
         self.metallb.class().or_else(|| self.ferrolb.class()).unwrap_or_default()
     }
 
-    /// Name of the ConfigMap that MetalLB reads. Since 0.13, which has CRDs, it reads one only where `--config` names it.
+    /// Name of the ConfigMap that MetalLB reads. Since 0.13, which has IPAddressPools, it reads one only where `--config` names it.
     fn metallb_config_map(&self) -> Option<&str> {
         let named = flag(self.metallb.controller.as_ref()?, "config");
-        named.or(self.definitions.is_empty().then_some(CONFIG_MAP))
+        // ferrolb's installation brings that CRD too.
+        let originals = self.backup.as_ref().map_or(&self.definitions, |backup| &backup.objects);
+        let has_pools = originals.iter().any(|object| text(object, "/spec/names/kind") == "IPAddressPool");
+        named.or((!has_pools).then_some(CONFIG_MAP))
     }
 }
 
@@ -307,6 +405,15 @@ impl Workloads {
         self.controller.as_ref().or(self.speaker.as_ref())
     }
 
+    /// Name of the product's Helm release.
+    pub(super) fn release_name(&self) -> Option<&String> {
+        self.any()?.annotations().get("meta.helm.sh/release-name")
+    }
+
+    pub(super) fn has_running_controller(&self) -> bool {
+        self.controller.as_ref().is_some_and(|controller| controller.data.pointer("/spec/replicas") != Some(&json!(0)))
+    }
+
     /// The workloads that exist.
     pub(super) fn both(&self) -> impl Iterator<Item = &DynamicObject> {
         self.controller.iter().chain(&self.speaker)
@@ -316,6 +423,37 @@ impl Workloads {
     pub(super) fn class(&self) -> Option<&str> {
         self.any().map(|workload| flag(workload, "lb-class").unwrap_or_default())
     }
+}
+
+/// The namespace of a migration of which only the backup is left.
+async fn namespace_of_backup(client: &Client, wanted: Option<&str>) -> Result<String, Failure> {
+    let mut namespaces = Backup::namespaces(client).await?;
+    namespaces.retain(|namespace| wanted.is_none_or(|wanted| wanted == namespace));
+    let place = wanted.map_or_else(|| "the cluster".to_owned(), |name| format!("namespace {name}"));
+    let message = match Vec::from_iter(namespaces).as_slice() {
+        [namespace] => return Ok(namespace.clone()),
+        [] => format!("there is no MetalLB in {place}: neither a Deployment nor a DaemonSet"),
+        several => format!("namespaces {} have a backup; choose one with --namespace", several.join(" and ")),
+    };
+    Err(Failure::BadInput(message))
+}
+
+/// The newest record of a Helm release that has these labels.
+async fn read_release(
+    client: &Client,
+    namespace: &str,
+    name: Option<&String>,
+    labels: &str,
+) -> Result<Option<Release>, Failure> {
+    let Some(name) = name else { return Ok(None) };
+    let labels = ListParams::default().labels(&format!("{labels},name={name}"));
+    Release::newest(list(client, &resource::<Secret>(), Some(namespace), &labels).await?).map_err(Failure::Failed)
+}
+
+/// Whether a rule of a Role names a resource.
+fn names_resource(role: &DynamicObject, plural: &str) -> bool {
+    let rules = role.data.get("rules").and_then(Value::as_array).into_iter().flatten();
+    rules.filter_map(|rule| rule.get("resources")?.as_array()).flatten().any(|resource| resource == plural)
 }
 
 /// Whether an object belongs to a product, by the label of its chart, else by the labels of its manifests. A chart can be installed
@@ -363,8 +501,6 @@ fn target_node(pod: &Pod) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn labelled(labels: &Value) -> DynamicObject {

@@ -14,6 +14,8 @@ mod label;
 mod objects;
 mod plan;
 mod release;
+mod removal;
+mod restore;
 mod wait;
 
 use std::time::Duration;
@@ -25,7 +27,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::{Client, ResourceExt};
 use label::Product;
 pub(crate) use label::nodes_of_metallb;
-use objects::{Change, Verb};
+use objects::Verb;
 use plan::{Options, Plan};
 use wait::wait_until;
 
@@ -37,7 +39,7 @@ use crate::output::{Failure, Printer, remark};
 pub enum Migrate {
     /// Replace MetalLB: print its state and the next changes; with --apply, apply them.
     ///
-    /// Run it with --apply before ferrolb is installed in MetalLB's namespace, and again afterwards.
+    /// Run it with --apply before ferrolb is installed in MetalLB's namespace, again afterwards, and last with --uninstall.
     Metallb(Metallb),
     /// Replace Calico's BIRD node by node: print the state and the next changes; with --apply, apply them.
     ///
@@ -47,6 +49,7 @@ pub enum Migrate {
 
 /// Options for the replacement of MetalLB.
 #[derive(Debug, Clone, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of its own")]
 pub struct Metallb {
     #[command(flatten)]
     api_server: ApiServerArgs,
@@ -56,6 +59,12 @@ pub struct Metallb {
     /// Return to MetalLB; with --apply, apply the changes.
     #[arg(long)]
     rollback: bool,
+    /// Remove MetalLB after its speakers are replaced, and keep the CRDs and the configuration; with --apply, apply the changes.
+    #[arg(long, conflicts_with_all = ["rollback", "node"])]
+    uninstall: bool,
+    /// Create the pools, peers and other configuration that only the backup still has; with --apply, apply the changes.
+    #[arg(long, conflicts_with_all = ["rollback", "uninstall", "node", "allow_gaps"])]
+    restore: bool,
     /// Continue even if routers lose routes, such as those of a Service that only one node advertises.
     #[arg(long, visible_alias = "without-bgp")]
     allow_gaps: bool,
@@ -81,17 +90,28 @@ pub fn migrate(product: &Migrate, namespace: Option<&str>, printer: Printer) -> 
     }
 }
 
+/// Writes the backup again if the sessions or the configuration have changed.
+async fn update_backup(client: &Client, inventory: &Inventory) -> Result<(), Failure> {
+    let updated = inventory.updated_backup();
+    if let Some(backup) = updated.filter(|backup| inventory.backup.as_ref() != Some(backup)) {
+        for change in backup.changes(&inventory.namespace, "", &Verb::Put)? {
+            change.apply(client).await?;
+        }
+    }
+    Ok(())
+}
+
 // === impl Metallb ===
 
 impl Metallb {
     async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
         let mut inventory = Inventory::read(client, namespace).await?;
-        if self.apply && inventory.metallb.daemon_sets().any(label::is_confined) {
+        if self.apply && !self.restore && inventory.metallb.daemon_sets().any(label::is_confined) {
             Box::pin(self.await_earlier_moves(client, &inventory.namespace)).await?;
             inventory = Inventory::read(client, namespace).await?;
         }
-        if !self.rollback && inventory.advertises() {
+        if !self.rollback && !self.restore && inventory.advertises() {
             inventory.baseline.sessions = Box::pin(bgp::baseline(client, &inventory)).await?;
         }
 
@@ -108,13 +128,33 @@ impl Metallb {
             }
             return Ok(());
         }
-        if let Some(mut backup) = inventory.backup.clone()
-            && backup.baseline.sessions != inventory.baseline.sessions
-        {
-            backup.baseline.sessions.clone_from(&inventory.baseline.sessions);
-            Change::new(&backup.secret(&inventory.namespace)?, "", Verb::Put).apply(client).await?;
+        if self.restore {
+            Box::pin(self.restore(client, &inventory, &plan)).await?;
+        } else {
+            update_backup(client, &inventory).await?;
+            Box::pin(self.change(client, &inventory, &plan)).await?;
         }
+        remark(format_args!("Next: {}", plan.next));
+        Ok(())
+    }
+
+    /// Applies the changes of a plan, and verifies the result.
+    async fn change(&self, client: &Client, inventory: &Inventory, plan: &Plan) -> Result<(), Failure> {
+        // Days may pass between the runs for single nodes. An edit between any two runs is the user's, and the plan has named it.
+        let backup = inventory.backup.as_ref().filter(|_| !inventory.moves_by_node());
+        let mut before = backup.map_or(&inventory.baseline, |backup| &backup.baseline).clone();
+        before.resources.clone_from(&inventory.baseline.resources);
+        before.sessions.clone_from(&inventory.baseline.sessions);
+        // Days may also pass before the removal, in which Services get other addresses or lose their pods.
+        if self.uninstall {
+            before.addresses.clone_from(&inventory.baseline.addresses);
+            before.announced.retain(|service| !self.allow_gaps || inventory.baseline.announced.contains(service));
+        }
+
         for (index, change) in plan.changes.iter().enumerate() {
+            if plan.removals.clone().next() == Some(index) {
+                self.verify(client, &inventory.namespace, &before).await?;
+            }
             if plan.moves.contains(&index) {
                 Box::pin(self.move_node(client, &inventory.namespace, &change.object.name_any())).await?;
             } else {
@@ -122,14 +162,19 @@ impl Metallb {
                 remark(format_args!("{}: done", objects::display_name(&change.object)));
             }
         }
-        // Days may pass between the runs for single nodes. An edit between any two runs is the user's, and the plan has named it.
-        let backup = inventory.backup.as_ref().filter(|_| !inventory.moves_by_node());
-        let mut before = backup.map_or(&inventory.baseline, |backup| &backup.baseline).clone();
-        before.resources.clone_from(&inventory.baseline.resources);
-        before.sessions.clone_from(&inventory.baseline.sessions);
-        self.verify(client, &inventory.namespace, &before).await?;
-        remark(format_args!("Next: {}", plan.next));
-        Ok(())
+        self.verify(client, &inventory.namespace, &before).await
+    }
+
+    async fn restore(&self, client: &Client, inventory: &Inventory, plan: &Plan) -> Result<(), Failure> {
+        restore::apply(client, &plan.changes, Duration::from_secs(self.timeout)).await?;
+        let unrestorable = inventory.unrestorable();
+        if !unrestorable.is_empty() {
+            return Err(Failure::Failed(format!(
+                "an earlier release has written the backup, with only the names of these objects; apply them from your own files:{}",
+                wait::indented(&unrestorable)
+            )));
+        }
+        update_backup(client, &Inventory::read(client, Some(&inventory.namespace)).await?).await
     }
 
     const fn target(&self) -> Product {
@@ -161,8 +206,25 @@ impl Metallb {
 
     async fn plan(&self, client: &Client, inventory: &Inventory) -> Result<Plan, Failure> {
         let options = Options { release: &self.release, node: self.node.as_deref() };
-        let mut plan =
-            if self.rollback { Plan::rollback(inventory, &options) } else { Plan::forward(inventory, &options) }?;
+        let mut plan = if self.restore {
+            restore::plan(inventory, &options)
+        } else if self.uninstall {
+            Box::pin(removal::plan(client, inventory, &options)).await
+        } else if self.rollback {
+            Plan::rollback(inventory, &options)
+        } else {
+            Plan::forward(inventory, &options)
+        }?;
+
+        if let Some(name) = inventory.ferrolb.release_name().filter(|name| !self.rollback && **name != self.release) {
+            plan.problems
+                .push(format!("ferrolb's Helm release is {name}, not {}; pass --release {name}", self.release));
+        }
+        if self.restore {
+            let gone = inventory.unrestorable().into_iter();
+            plan.notes.extend(gone.map(|name| format!("{name} is gone, and the backup has only its name")));
+            return Ok(plan);
+        }
 
         if let Some(name) = options.node {
             if inventory.nodes.iter().all(|node| node.name_any() != name) {
@@ -170,6 +232,8 @@ impl Metallb {
             } else if !inventory.moves_by_node() || inventory.ferrolb.speaker.is_none() {
                 plan.problems
                     .push("--node needs ferrolb installed, and Services that use only BGP; leave it out".to_owned());
+            } else if inventory.metallb.speaker.as_ref().is_none_or(plan::is_stopped) {
+                plan.problems.push("--node: MetalLB's speakers are stopped on all nodes; leave it out".to_owned());
             }
         }
 
@@ -231,6 +295,8 @@ impl Metallb {
 
         let advice = if self.rollback {
             "the changes of the rollback are applied"
+        } else if self.uninstall {
+            "mend that and repeat this command; --allow-gaps accepts Services that are no longer announced"
         } else {
             "do not uninstall MetalLB; mend that and repeat this command, or go back with --rollback"
         };

@@ -3,12 +3,10 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret, Service};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::api::core::v1::{Node, Secret};
 use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, TypeMeta};
 use kube::core::{GroupVersionKind, ObjectList};
+use kube::discovery::{Scope, pinned_kind};
 use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
@@ -25,7 +23,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// A change of one object.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Change {
-    /// The object; except for [`Verb::Put`], only its type, namespace and name are used.
+    /// The object; except for [`Verb::Put`] and [`Verb::Apply`], only its type, namespace and name are used.
     #[serde(serialize_with = "serialize_name")]
     pub(super) object: DynamicObject,
     /// Description of the change.
@@ -39,28 +37,14 @@ pub(super) struct Change {
 pub(super) enum Verb {
     /// Creates or replaces the object.
     Put,
+    /// Applies the object on the server side, in the name of Helm.
+    Apply,
     /// Merges fields into the object (JSON Merge Patch, RFC 7386).
     Merge(Value),
     /// Merges fields into the object, and the entries of its lists by their names (strategic merge patch).
     MergeByName(Value),
     /// Deletes the object.
     Delete,
-}
-
-/// The kinds of objects that a migration changes.
-fn changeable() -> [ApiResource; 10] {
-    [
-        installation(),
-        resource::<ConfigMap>(),
-        resource::<Pod>(),
-        resource::<Deployment>(),
-        resource::<DaemonSet>(),
-        resource::<Secret>(),
-        resource::<Service>(),
-        resource::<Node>(),
-        resource::<ValidatingWebhookConfiguration>(),
-        resource::<CustomResourceDefinition>(),
-    ]
 }
 
 /// The API resource with the settings of Tigera's operator.
@@ -138,9 +122,18 @@ pub(super) async fn get(
     found.map_err(|error| Failure::Failed(failed_to(&format!("get {}/{name}", resource.plural), &error)))
 }
 
+pub(super) fn kind(object: &DynamicObject) -> &str {
+    object.types.as_ref().map_or("", |types| types.kind.as_str())
+}
+
+/// Whether two objects of one namespace have the same kind and name.
+pub(super) fn is_same(one: &DynamicObject, other: &DynamicObject) -> bool {
+    kind(one) == kind(other) && one.metadata.name == other.metadata.name
+}
+
 /// `Kind namespace/name`, or `Kind name`.
 pub(super) fn display_name(object: &DynamicObject) -> String {
-    let kind = object.types.as_ref().map_or("", |types| types.kind.as_str());
+    let kind = kind(object);
     match object.namespace() {
         Some(namespace) => format!("{kind} {namespace}/{}", object.name_any()),
         None => format!("{kind} {}", object.name_any()),
@@ -228,13 +221,20 @@ impl Change {
     /// The API server refuses the request or does not answer.
     pub(super) async fn apply(&self, client: &Client) -> Result<(), Failure> {
         let name = self.object.name_any();
-        let kind = self.object.types.as_ref().map_or("", |types| types.kind.as_str());
-        let Some(resource) = changeable().into_iter().find(|resource| resource.kind == kind) else {
-            return Err(Failure::Failed(format!("cannot change a {kind}: a migration changes no such object")));
+        let failed = |error| Failure::Failed(failed_to(&format!("change {}", display_name(&self.object)), &error));
+        let api = match discover(client, &self.object).await.map_err(failed)? {
+            Some(api) => api,
+            None if self.verb == Verb::Delete => return Ok(()),
+            None => {
+                let object = display_name(&self.object);
+                return Err(Failure::Failed(format!("cannot change {object}: the API server does not serve its kind")));
+            }
         };
-        let api = api(client, &resource, self.object.namespace().as_deref());
         let done = match &self.verb {
             Verb::Put => put(&api, &name, self.object.clone()).await,
+            Verb::Apply => {
+                api.patch(&name, &PatchParams::apply("helm").force(), &Patch::Apply(&self.object)).await.map(drop)
+            }
             Verb::Merge(fields) => api.patch(&name, &PatchParams::default(), &Patch::Merge(fields)).await.map(drop),
             Verb::MergeByName(fields) => {
                 api.patch(&name, &PatchParams::default(), &Patch::Strategic(fields)).await.map(drop)
@@ -244,8 +244,22 @@ impl Change {
                 other => other.map(drop),
             },
         };
-        let operation = || format!("change {}", display_name(&self.object));
-        done.map_err(|error| Failure::Failed(failed_to(&operation(), &error)))
+        done.map_err(failed)
+    }
+}
+
+/// The API of an object's kind and namespace; `None`: the API server does not serve the kind in that version.
+async fn discover(client: &Client, object: &DynamicObject) -> kube::Result<Option<Api<DynamicObject>>> {
+    let version = object.types.as_ref().map_or("", |types| types.api_version.as_str());
+    let (group, version) = version.split_once('/').unwrap_or(("", version));
+    match pinned_kind(client, &GroupVersionKind::gvk(group, version, kind(object))).await {
+        Ok((resource, capabilities)) => {
+            let namespace = object.namespace().filter(|_| capabilities.scope == Scope::Namespaced);
+            Ok(Some(api(client, &resource, namespace.as_deref())))
+        }
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        Err(kube::Error::Discovery(_)) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

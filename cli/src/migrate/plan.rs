@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use ferrolb_api::GROUP;
 use ferrolb_config::{CONFIG_MAP, SecretInfo, parse};
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde::{Serialize, Serializer};
@@ -13,12 +13,13 @@ use serde_json::{Value, json};
 use super::backup;
 use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, Workloads};
 use super::label::{LABEL, Product, confine, is_confined, needs_label};
-use super::objects::{Change, Verb, display_name, flag, number};
+use super::objects::{Change, Verb, display_name, flag, is_same, kind, number, text};
 use super::release::managed_by_helm;
 use crate::output::{Failure, Printer, table};
 
 /// Label that no node has. As a node selector it stops MetalLB's speakers on all nodes.
 const STOPPED_LABEL: &str = "ferrolb.io/in-place-of-metallb";
+const RESTORE: &str = "ferrolb migrate metallb --restore --apply";
 /// Name of the Secret with the webhook certificate, the same in MetalLB and ferrolb.
 const WEBHOOK_SECRET: &str = "metallb-webhook-cert";
 
@@ -40,6 +41,9 @@ pub(super) struct Plan {
     /// The indexes of the changes that replace a node's speaker. Each is verified before the next one.
     #[serde(skip)]
     pub(super) moves: Range<usize>,
+    /// The indexes of the changes that remove MetalLB. ferrolb is verified before the first one.
+    #[serde(skip)]
+    pub(super) removals: Range<usize>,
     pub(super) problems: Vec<String>,
     /// Remarks that block nothing.
     pub(super) notes: Vec<String>,
@@ -61,6 +65,12 @@ impl Plan {
         let changes = changes(inventory, options)?;
         let mut plan = Self::new(inventory, problems(inventory), changes, next(inventory, options));
         plan.replace_speakers(inventory, options);
+        if inventory.metallb.any().is_some() {
+            plan.problems.splice(..0, loss(inventory));
+        } else if !inventory.lost().is_empty() {
+            plan.notes.extend(loss(inventory));
+            plan.next = format!("{RESTORE}, unless you have deleted those objects on purpose");
+        }
         Ok(plan)
     }
 
@@ -69,9 +79,15 @@ impl Plan {
         let is_running = metallb.speaker.as_ref().is_some_and(|speaker| !is_stopped(speaker));
         let is_whole = is_running && !metallb.daemon_sets().any(is_confined);
         let by_node = is_running && inventory.moves_by_node();
+        // An upgrade of MetalLB can undo the confinement of its speakers. A node that has moved stays with ferrolb.
+        let has_moved = |node: &Node| {
+            let is_scheduled = |pod: &&Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+            inventory.pods_on(&node.name_any(), Product::Ferrolb).iter().any(is_scheduled)
+        };
         if is_whole && (ferrolb.speaker.is_none() || by_node) {
+            let unmoved: Vec<Node> = nodes.iter().filter(|node| !has_moved(node)).cloned().collect();
             self.changes.extend(
-                Product::Metallb.take_all(nodes, &format!("label with {LABEL}, so that ferrolb's speaker waits")),
+                Product::Metallb.take_all(&unmoved, &format!("label with {LABEL}, so that ferrolb's speaker waits")),
             );
         }
         if ferrolb.speaker.is_none() {
@@ -80,8 +96,10 @@ impl Plan {
 
         if by_node {
             self.changes.extend(metallb.daemon_sets().filter(|object| !is_confined(object)).map(confine));
-            let mut remaining: Vec<_> =
-                nodes.iter().filter(|node| is_whole || Product::of(node) == Product::Metallb).collect();
+            let mut remaining: Vec<_> = nodes
+                .iter()
+                .filter(|node| (is_whole && !has_moved(node)) || Product::of(node) == Product::Metallb)
+                .collect();
             let moving = remaining.extract_if(.., |node| options.selects(node));
             self.add_moves(
                 moving,
@@ -151,17 +169,15 @@ impl Plan {
     /// There is no backup.
     pub(super) fn rollback(inventory: &Inventory, options: &Options<'_>) -> Result<Self, Failure> {
         let namespace = &inventory.namespace;
-        let Some(backup) = &inventory.backup else {
-            let message = format!("there is nothing to restore: no Secret {namespace}/{}", backup::NAME);
-            return Err(Failure::BadInput(message));
-        };
+        let backup = inventory.required_backup()?;
         let can_return =
             inventory.metallb.speaker.as_ref().is_some_and(|speaker| is_confined(speaker) && !is_stopped(speaker));
         if can_return && inventory.moves_by_node() && inventory.ferrolb.speaker.is_some() {
             return Ok(Self::return_nodes(inventory, options));
         }
 
-        let mut problems = Vec::new();
+        // The rollback deletes the backup.
+        let mut problems = Vec::from_iter(loss(inventory));
         if inventory.ferrolb.any().is_some() {
             problems.push(format!(
                 "ferrolb is installed and has the ports and webhooks of MetalLB; first: helm uninstall {} --namespace {namespace} --wait",
@@ -169,7 +185,7 @@ impl Plan {
             ));
         }
         if inventory.metallb.any().is_none() {
-            problems.push("MetalLB is not installed; install it again: its custom resources still exist".to_owned());
+            problems.push("MetalLB is not installed; install it again".to_owned());
         }
 
         let speaker = inventory.metallb.speaker.as_ref().map(ResourceExt::name_any).unwrap_or_default();
@@ -183,12 +199,12 @@ impl Plan {
         plan.replace_confined_pods(inventory, &daemon_sets);
         plan.changes.extend(daemon_sets.iter().map(restore));
         plan.changes.extend(Product::Ferrolb.take_all(&inventory.nodes, &format!("remove the label {LABEL}")));
-        plan.changes.push(Change::new(&backup.secret(namespace)?, "delete the backup", Verb::Delete));
+        plan.changes.extend(backup.changes(namespace, "delete the backup", &Verb::Delete)?);
         Ok(plan)
     }
 
-    fn new(inventory: &Inventory, problems: Vec<String>, changes: Vec<Change>, next: String) -> Self {
-        Self { found: overview(inventory), changes, moves: 0..0, problems, notes: Vec::new(), next }
+    pub(super) fn new(inventory: &Inventory, problems: Vec<String>, changes: Vec<Change>, next: String) -> Self {
+        Self { found: overview(inventory), changes, moves: 0..0, removals: 0..0, problems, notes: Vec::new(), next }
     }
 
     /// The plan as tables.
@@ -246,8 +262,30 @@ fn overview(inventory: &Inventory) -> Vec<(&'static str, String)> {
     ]
 }
 
+/// The sentence about configuration that only the backup still has.
+fn loss(inventory: &Inventory) -> Option<String> {
+    let lost: Vec<String> = inventory.lost().into_iter().map(display_name).collect();
+    (!lost.is_empty()).then(|| format!("only the backup still has {}; restore that with: {RESTORE}", lost.join(", ")))
+}
+
+/// A problem for the namespace and for each CRD that is being deleted, and takes the configuration with it.
+pub(super) fn deletions_under_way(inventory: &Inventory) -> Vec<String> {
+    let containers = inventory.namespace_object.iter().chain(&inventory.definitions);
+    containers
+        .filter(|object| object.metadata.deletion_timestamp.is_some())
+        .map(|object| format!("{} is being deleted; when it is gone, run: {RESTORE}", display_name(object)))
+        .collect()
+}
+
 fn problems(inventory: &Inventory) -> Vec<String> {
-    let mut problems: Vec<String> = inventory.configuration.problems.iter().map(ToString::to_string).collect();
+    let mut problems = deletions_under_way(inventory);
+    for object in &inventory.leftovers {
+        problems.push(format!(
+            "{object} has legacy configuration that MetalLB ignores, and ferrolb would use it; delete it, after \
+             `ferrolb convert` if you need any of it"
+        ));
+    }
+    problems.extend(inventory.configuration.problems.iter().map(ToString::to_string));
     let parsed = parse(&inventory.configuration.resources);
     problems.extend(parsed.strict().err().unwrap_or_default().iter().map(ToString::to_string));
     for (service, addresses) in &inventory.baseline.addresses {
@@ -291,11 +329,10 @@ fn changes(inventory: &Inventory, options: &Options<'_>) -> Result<Vec<Change>, 
         return Ok(changes);
     }
     if inventory.backup.is_none() {
-        let backup = inventory.new_backup().secret(namespace)?;
-        changes.push(Change::new(&backup, "back up every object that is changed below", Verb::Put));
+        let what = "back up the configuration, and every object that is changed below";
+        changes.extend(inventory.new_backup().changes(namespace, what, &Verb::Put)?);
     }
-    let is_running = |controller: &&DynamicObject| controller.data.pointer("/spec/replicas") != Some(&json!(0));
-    if let Some(controller) = metallb.controller.as_ref().filter(is_running) {
+    if let Some(controller) = metallb.controller.as_ref().filter(|_| metallb.has_running_controller()) {
         let none = Verb::Merge(json!({ "spec": { "replicas": 0 } }));
         changes.push(Change::new(controller, "scale to 0: two controllers would assign the same address twice", none));
     }
@@ -305,32 +342,72 @@ fn changes(inventory: &Inventory, options: &Options<'_>) -> Result<Vec<Change>, 
         let what = "mark CRDs, webhooks and configuration as kept, so that `helm uninstall` leaves them";
         changes.push(Change::new(&release.secret, what, Verb::Merge(patch)));
     }
-    let webhooks = inventory.metallb_webhooks();
-    changes.extend(webhooks.map(|object| Change::new(object, "delete: ferrolb installs its own", Verb::Delete)));
-    for definition in &inventory.definitions {
-        let labels = json!({ "app.kubernetes.io/managed-by": "Helm" });
-        let annotations = json!({
-            "helm.sh/resource-policy": "keep",
-            "meta.helm.sh/release-name": options.release,
-            "meta.helm.sh/release-namespace": namespace,
-        });
-        if !contains(&json!(definition.labels()), &labels) || !contains(&json!(definition.annotations()), &annotations)
-        {
-            let what = format!("hand over to Helm release {}", options.release);
-            let managers = managed_by_helm(definition);
-            let metadata = json!({ "labels": labels, "annotations": annotations, "managedFields": managers });
-            changes.push(Change::new(definition, what, Verb::Merge(json!({ "metadata": metadata }))));
+    changes.extend(webhook_deletions(inventory));
+    changes.extend(inventory.definitions.iter().filter_map(|definition| hand_over(definition, namespace, options)));
+    changes.extend(repairs(inventory, options)?);
+    Ok(changes)
+}
+
+pub(super) fn webhook_deletions(inventory: &Inventory) -> impl Iterator<Item = Change> {
+    inventory.metallb_webhooks().map(|object| Change::new(object, "delete: ferrolb installs its own", Verb::Delete))
+}
+
+/// The change that gives a CRD to ferrolb's release; `None`: the release has it.
+pub(super) fn hand_over(definition: &DynamicObject, namespace: &str, options: &Options<'_>) -> Option<Change> {
+    let mut owned = definition.clone();
+    set_owner(&mut owned, namespace, options);
+    owned.annotations_mut().insert("helm.sh/resource-policy".to_owned(), "keep".to_owned());
+    if owned.metadata == definition.metadata {
+        return None;
+    }
+
+    let what = format!("hand over to Helm release {}", options.release);
+    let managers = managed_by_helm(definition);
+    let metadata = json!({ "labels": owned.labels(), "annotations": owned.annotations(), "managedFields": managers });
+    Some(Change::new(definition, what, Verb::Merge(json!({ "metadata": metadata }))))
+}
+
+/// Adds the label and the annotations by which Helm knows an object of ferrolb's release.
+fn set_owner(object: &mut DynamicObject, namespace: &str, options: &Options<'_>) {
+    object.labels_mut().insert("app.kubernetes.io/managed-by".to_owned(), "Helm".to_owned());
+    object.annotations_mut().insert("meta.helm.sh/release-name".to_owned(), options.release.to_owned());
+    object.annotations_mut().insert("meta.helm.sh/release-namespace".to_owned(), namespace.to_owned());
+}
+
+/// The changes that give ferrolb its CRDs and webhooks back. MetalLB has objects of the same names, so its upgrade, rollback or
+/// uninstallation overwrites or deletes them.
+pub(super) fn repairs(inventory: &Inventory, options: &Options<'_>) -> Result<Vec<Change>, Failure> {
+    let mut changes = Vec::new();
+    for mut desired in inventory.objects_of_ferrolb()? {
+        let is_webhook = [("Service", WEBHOOK_SERVICE), ("ValidatingWebhookConfiguration", WEBHOOK_CONFIGURATION)]
+            .contains(&(kind(&desired), desired.name_any().as_str()));
+        if !is_webhook && text(&desired, "/spec/group") != GROUP {
+            continue;
         }
+
+        let found = inventory.webhooks.iter().chain(&inventory.definitions).find(|found| is_same(found, &desired));
+        // The webhooks that have MetalLB's labels are deleted by then.
+        if let Some(found) = found.filter(|found| !inventory.metallb_webhooks().any(|other| is_same(other, found))) {
+            let selector = "/spec/selector";
+            if contains(&found.data, &desired.data) && found.data.pointer(selector) == desired.data.pointer(selector) {
+                continue;
+            }
+            if is_webhook {
+                changes.push(Change::new(found, "delete: it was overwritten", Verb::Delete));
+            }
+        }
+        set_owner(&mut desired, &inventory.namespace, options);
+        changes.push(Change::new(&desired, format!("restore from Helm release {}", options.release), Verb::Apply));
     }
     Ok(changes)
 }
 
 /// Whether an object of MetalLB's release must outlive it: CRDs, configuration, and objects that are ferrolb's by then.
-fn is_kept(object: &Value, inventory: &Inventory) -> bool {
+pub(super) fn is_kept(object: &Value, inventory: &Inventory) -> bool {
     let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let name = text("/metadata/name");
     match text("/kind") {
-        "CustomResourceDefinition" => true,
+        "CustomResourceDefinition" | "Namespace" => true,
         "Service" => name == WEBHOOK_SERVICE,
         "ValidatingWebhookConfiguration" => name == WEBHOOK_CONFIGURATION,
         // Passwords of BGP peers have a type of their own.
@@ -341,11 +418,15 @@ fn is_kept(object: &Value, inventory: &Inventory) -> bool {
     }
 }
 
-/// Whether merging `part` into `whole` would change nothing.
+/// Whether `whole` has every field of `part`, also in the entries of lists.
 fn contains(whole: &Value, part: &Value) -> bool {
-    part.as_object().map_or(whole == part, |fields| {
-        fields.iter().all(|(name, value)| whole.get(name).is_some_and(|field| contains(field, value)))
-    })
+    if let Value::Object(fields) = part {
+        return fields.iter().all(|(name, value)| contains(whole.get(name).unwrap_or(&Value::Null), value));
+    }
+    if let (Value::Array(whole), Value::Array(part)) = (whole, part) {
+        return whole.len() == part.len() && whole.iter().zip(part).all(|(whole, part)| contains(whole, part));
+    }
+    whole == part
 }
 
 /// The part of a DaemonSet that stops its pods on all nodes.
@@ -364,18 +445,12 @@ pub(super) fn has_no_node(inventory: &Inventory) -> bool {
 }
 
 /// Whether a migration has stopped these speakers.
-fn is_stopped(speaker: &DynamicObject) -> bool {
+pub(super) fn is_stopped(speaker: &DynamicObject) -> bool {
     contains(&speaker.data, &stopped())
 }
 
-fn next(inventory: &Inventory, options: &Options<'_>) -> String {
+pub(super) fn next(inventory: &Inventory, options: &Options<'_>) -> String {
     let (namespace, release) = (&inventory.namespace, options.release);
-    if inventory.metallb.any().is_none() {
-        return match &inventory.backup {
-            Some(_) => format!("kubectl --namespace {namespace} delete secret {}", backup::NAME),
-            None => "nothing: MetalLB is uninstalled".to_owned(),
-        };
-    }
     if inventory.ferrolb.any().is_none() {
         let class = Some(inventory.class()).filter(|class| !class.is_empty());
         let class = class.map(|class| format!(" --set loadBalancerClass={class}")).unwrap_or_default();
@@ -384,11 +459,11 @@ fn next(inventory: &Inventory, options: &Options<'_>) -> String {
              then again: ferrolb migrate metallb --apply"
         );
     }
-    if let Some(name) = &inventory.release_name {
-        return format!("helm uninstall {name} --namespace {namespace}");
+    match (inventory.metallb.any(), &inventory.backup) {
+        (Some(_), _) => "ferrolb migrate metallb --uninstall --apply".to_owned(),
+        (None, Some(_)) => backup::deletion_command(),
+        (None, None) => "nothing: MetalLB is uninstalled".to_owned(),
     }
-    let names: Vec<String> = inventory.metallb.both().map(ResourceExt::name_any).collect();
-    format!("kubectl --namespace {namespace} delete deployment,daemonset {}", names.join(" "))
 }
 
 #[cfg(test)]

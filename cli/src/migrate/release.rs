@@ -15,10 +15,13 @@ use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::{Map, Value, json};
 
-use super::objects::text;
+use super::objects::{kind, text};
 
 /// Annotation with which `helm uninstall` does not delete an object.
 const POLICY: &str = "helm.sh/resource-policy";
+/// Kinds of the charts' objects that have no namespace.
+const CLUSTER_KINDS: [&str; 4] =
+    ["ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "ValidatingWebhookConfiguration"];
 /// Line between two YAML documents.
 const SEPARATOR: &str = "---";
 /// Largest decompressed record, in bytes. etcd limits the compressed record to 1.5 MB.
@@ -29,6 +32,8 @@ const MAX_SIZE: u64 = 256 << 20;
 pub(super) struct Release {
     /// The Secret with the record.
     pub(super) secret: DynamicObject,
+    /// The Secrets of all revisions.
+    pub(super) records: Vec<DynamicObject>,
     record: Value,
 }
 
@@ -39,10 +44,10 @@ impl Release {
     pub(super) fn newest(secrets: Vec<DynamicObject>) -> Result<Option<Self>, String> {
         let revision =
             |secret: &DynamicObject| secret.labels().get("version").and_then(|text| text.parse::<u64>().ok());
-        let Some(secret) = secrets.into_iter().max_by_key(revision) else { return Ok(None) };
+        let Some(secret) = secrets.iter().max_by_key(|secret| revision(secret)).cloned() else { return Ok(None) };
         let record = decode(text(&secret, "/data/release"));
         let record = record.map_err(|why| format!("Secret {}: {why}", secret.name_any()))?;
-        Ok(Some(Self { secret, record }))
+        Ok(Some(Self { secret, records: secrets, record }))
     }
 
     /// Name and revision.
@@ -51,16 +56,72 @@ impl Release {
         format!("{} (revision {})", label("name"), label("version"))
     }
 
+    /// Whether the chart is MetalLB's own, and not a parent of it.
+    pub(super) fn is_of_metallb(&self) -> bool {
+        self.record.pointer("/chart/metadata/name").is_some_and(|name| name == "metallb")
+    }
+
+    /// The objects of the manifest. Those that may have a namespace get the release's, unless they name one.
+    pub(super) fn objects(&self) -> Result<Vec<DynamicObject>, String> {
+        let invalid = |error: &dyn std::error::Error| format!("Secret {}: {error}", self.secret.name_any());
+        let mut objects = Vec::new();
+        for document in self.documents() {
+            let mut document: Value = serde_yaml::from_str(&document).map_err(|error| invalid(&error))?;
+            if document.pointer("/metadata/name").is_none() {
+                continue;
+            }
+            // A chart may render a label or an annotation without a value.
+            for path in ["/metadata/labels", "/metadata/annotations"] {
+                if let Some(Value::Object(entries)) = document.pointer_mut(path) {
+                    entries.retain(|_, value| value.is_string());
+                }
+            }
+            let mut object: DynamicObject = serde_json::from_value(document).map_err(|error| invalid(&error))?;
+            if object.metadata.namespace.is_none() && !CLUSTER_KINDS.contains(&kind(&object)) {
+                object.metadata.namespace = self.secret.namespace();
+            }
+            objects.push(object);
+        }
+        Ok(objects)
+    }
+
+    fn documents(&self) -> Vec<String> {
+        let lines: Vec<&str> = self.manifest().lines().collect();
+        lines.split(|line| line.trim_end() == SEPARATOR).map(|document| document.join("\n")).collect()
+    }
+
+    fn manifest(&self) -> &str {
+        self.record.get("manifest").and_then(Value::as_str).unwrap_or_default()
+    }
+
     /// The patch of the Secret that makes `helm uninstall` keep the objects for which `is_kept` returns true; `None`: all of them have the
     /// annotation already.
     pub(super) fn keep(&self, is_kept: impl Fn(&Value) -> bool) -> Result<Option<Value>, String> {
-        let manifest = self.record.get("manifest").and_then(Value::as_str).unwrap_or_default();
-        let Some(manifest) = mark_kept(manifest, is_kept)? else { return Ok(None) };
+        let Some(manifest) = mark_kept(self.manifest(), is_kept)? else { return Ok(None) };
+        self.patch(manifest).map(Some)
+    }
+
+    /// The patch of [`keep`](Self::keep) that also takes objects out of the manifest, so that no upgrade deletes them.
+    pub(super) fn disown(
+        &self,
+        is_disowned: impl Fn(&Value) -> bool,
+        is_kept: impl Fn(&Value) -> bool,
+    ) -> Result<Value, String> {
+        let mut manifest = String::new();
+        for document in self.documents() {
+            if !serde_yaml::from_str(&document).is_ok_and(|object| is_disowned(&object)) {
+                manifest = manifest + SEPARATOR + "\n" + &document + "\n";
+            }
+        }
+        self.patch(mark_kept(&manifest, is_kept)?.unwrap_or(manifest))
+    }
+
+    fn patch(&self, manifest: String) -> Result<Value, String> {
         let mut record = self.record.clone();
         if let Some(fields) = record.as_object_mut() {
             fields.insert("manifest".to_owned(), manifest.into());
         }
-        Ok(Some(json!({ "data": { "release": encode(&record)? } })))
+        Ok(json!({ "data": { "release": encode(&record)? } }))
     }
 }
 
@@ -90,6 +151,11 @@ pub(super) fn managed_by_helm(object: &DynamicObject) -> Vec<ManagedFieldsEntry>
     entries
 }
 
+/// Whether an object of a manifest has the annotation with which Helm keeps it.
+pub(super) fn has_policy(object: &Value) -> bool {
+    object.pointer("/metadata/annotations").is_some_and(|all| all.get(POLICY).is_some())
+}
+
 /// Adds a set of fields to another. A set is a tree of JSON objects.
 fn unite(fields: &mut Map<String, Value>, more: &Map<String, Value>) {
     for (name, below) in more {
@@ -113,8 +179,7 @@ fn mark_kept(manifest: &str, is_kept: impl Fn(&Value) -> bool) -> Result<Option<
         }
         let mut object: Value =
             serde_yaml::from_str(&source).map_err(|error| format!("the manifest is invalid: {error}"))?;
-        let is_marked = object.pointer("/metadata/annotations").is_some_and(|all| all.get(POLICY).is_some());
-        let mark = !is_marked && is_kept(&object);
+        let mark = !has_policy(&object) && is_kept(&object);
         whole = whole + SEPARATOR + "\n";
         if mark {
             // Keep Helm's comments `# Source: FILE`, which name the template of the object.

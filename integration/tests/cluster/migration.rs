@@ -185,8 +185,24 @@ fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no
 
     prepare(stage);
     migrate(stage, &["--apply"]);
-    before.seen("its removal", |stage| helm(&stage.cluster, &["uninstall", "metallb", "--wait", "--timeout=3m"], ""));
-    stage.cluster.kubectl(&["delete", "secret", "ferrolb-migration", "--namespace", NAMESPACE]).unwrap();
+}
+
+#[test]
+fn metallb_is_removed_after_its_upgrade_and_the_webhooks_are_ferrolbs_again() {
+    if !can_run() || apiserver::metallb().unwrap().is_none() {
+        return;
+    }
+    let before = before();
+    let stage = &before.stage;
+    prepare(stage);
+    migrate(stage, &["--apply"]);
+    // The new revision lacks the protection, and has overwritten ferrolb's webhooks.
+    helm(&stage.cluster, &["upgrade", "metallb", &apiserver::metallb_chart().unwrap(), "--reuse-values"], "");
+    before.seen("its removal", |stage| drop(migrate(stage, &["--uninstall", "--apply"])));
+    let backups = ["delete", "secret", "--all-namespaces", "--field-selector", "metadata.name=ferrolb-migration"];
+    assert_eq!(stage.cluster.kubectl(&backups).unwrap().lines().count(), 2);
+    let edited = RESOURCES.replace("team: net", "team: edge");
+    stage.cluster.wait_for("the webhooks admit an edit", |cluster| cluster.apply(&edited).ok()).unwrap();
     stage.cluster.apply(&web("later", "", "")).unwrap();
     answered(stage, &stage.addresses("default/later"));
 }
@@ -280,7 +296,12 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
         });
         let status = status.unwrap();
         assert!(!status.contains("noSpeaker") && !status.contains("withoutBfd"), "{status}");
-        migrate(stage, &["--apply"]);
+
+        // As after a forced upgrade of MetalLB.
+        let unconfined =
+            r#"--patch={"spec":{"template":{"spec":{"nodeSelector":{"ferrolb.io/left-to-metallb":null}}}}}"#;
+        cluster.kubectl(&["patch", "daemonset/metallb-speaker", "--namespace", NAMESPACE, unconfined]).unwrap();
+        assert!(!migrate(stage, &["--apply"]).contains(&"Node node-1".to_owned()));
     });
     without_failure("back", &|| {
         // As after an interruption.

@@ -36,6 +36,9 @@ impl Steps {
         let mut steps = Self::new(inventory, only);
         if !agent.runs_bird() && !agent.is_paused() {
             steps.after_last_step(inventory);
+            if only.is_some() && !steps.before.is_empty() {
+                steps.problems.push("--node: the last step changes the agent of all nodes; leave it out".to_owned());
+            }
             return steps;
         }
 
@@ -170,6 +173,7 @@ impl Steps {
             found: found(inventory, configuration),
             changes,
             moves: self.before.len()..self.before.len() + self.nodes.len(),
+            removals: 0..0,
             problems: self.problems.clone(),
             notes: self.notes.clone(),
             next: self.next.clone(),

@@ -53,9 +53,13 @@ impl Checks {
             }));
         }
 
+        let (of_policies, remarks): (Vec<Fault>, _) =
+            network_policies::check(args, namespace, down).into_iter().partition(|each| each.code.is_fault());
+        faults.extend(of_policies);
+
         // Without the list, such nodes are still reported as having no speaker.
         let nodes_of_metallb = migrate::nodes_of_metallb(&args.api_server).unwrap_or_default();
-        Self { faults, remarks: network_policies::remarks(args, namespace), pending: None, nodes_of_metallb }
+        Self { faults, remarks, pending: None, nodes_of_metallb }
     }
 
     /// Adds the results to the faults that the speakers report.

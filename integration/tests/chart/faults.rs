@@ -44,7 +44,7 @@ fn alert(code: FaultCode) -> Option<&'static str> {
         Some("FerrolbNoLeader")
     } else if code == FaultCode::NoAnswer {
         Some("FerrolbSpeakerMissing")
-    } else if code == FaultCode::ExternalIp {
+    } else if [FaultCode::ExternalIp, FaultCode::PolicyNotEnforced].contains(&code) {
         None
     } else {
         Some(OWN_ALERTS.iter().find(|(own, _)| *own == code).map_or("FerrolbFault", |(_, name)| *name))

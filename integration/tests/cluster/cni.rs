@@ -7,6 +7,7 @@ use ferrolb_lab::cluster::{Cluster, Options, web};
 use serde_json::json;
 
 use crate::common::{NAMESPACE, Stage, VALUES, can_run, heavy_load};
+use crate::faults;
 use crate::pods::{in_pod, wait_until_pod_reaches, without_loss};
 use crate::routes::shell;
 
@@ -53,6 +54,29 @@ fn only_its_own_condition(cluster: &Cluster) {
     wait_for_available(cluster);
 }
 
+/// Checks `status` with a firewall on some nodes, for a reader who may not list policies, and with the value that accepts them.
+fn unenforced_policy_is_a_fault_until_accepted(stage: &Stage) {
+    let cluster = &stage.cluster;
+    // `status` knows a firewall by its name. `control` needs none, as a taint keeps pods off it.
+    let firewall = web("kube-network-policies", "", "").replace(r#"web: "yes""#, "kubernetes.io/hostname: node-1");
+    cluster.apply(firewall.split("---").next().unwrap()).unwrap();
+    faults::status_names(stage, &[&["policyNotEnforced", "Node node-2"]]);
+    let status = faults::printed(stage, &["status"]);
+    assert!(!status.contains("Node node-1") && !status.contains("Node control"), "{status}");
+
+    let reader =
+        "kubectl create clusterrole reader --verb '*' --resource pods,pods/exec,pods/portforward,services,events
+        kubectl create clusterrolebinding reader --clusterrole reader --user reader
+        kubectl config view --raw --output json | sed 's/\"user\": {/&\"as\": \"reader\",/' > /run/lab/reader.json";
+    cluster.paste(reader).unwrap();
+    let status = faults::printed(stage, &["status", "--kubeconfig=/run/lab/reader.json"]);
+    assert!(status.contains("policyNotChecked") && !status.contains("policyNotEnforced"), "{status}");
+
+    let accept = "--set=routeDistribution.podNetwork.acceptUnenforcedPolicies=true";
+    cluster.install(&[VALUES, POD_NETWORK].concat(), &[accept]).unwrap();
+    faults::status_has_none(stage);
+}
+
 #[test]
 fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation_leaves_nothing() {
     if !can_run() {
@@ -70,8 +94,7 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
         let notes = cluster.install(&[VALUES, POD_NETWORK].concat(), &[]).unwrap();
         assert!(notes.contains("Not enforced (1): default/closed"), "{notes}");
         stage.speakers_are_whole();
-        let status = String::from_utf8(cluster.ferrolb(&["status"]).unwrap().stdout).unwrap();
-        assert!(status.contains("policyNotEnforced") && status.contains("NetworkPolicy default/closed"), "{status}");
+        faults::status_names(&stage, &[&["policyNotEnforced", "NetworkPolicy default/closed"]]);
         for node in cluster.speaker_nodes() {
             let is_prepared = |cluster: &Cluster| {
                 let status = cluster.speakers(&["status", "--node", &node]).ok()?.remove(&node)?;
@@ -103,6 +126,7 @@ fn pods_keep_running_when_ferrolb_takes_over_their_network_and_an_uninstallation
     }
     stage.ask(stage.address("default/web"));
     only_its_own_condition(cluster);
+    unenforced_policy_is_a_fault_until_accepted(&stage);
 
     cluster.uninstall().unwrap();
     for node in cluster.speaker_nodes() {

@@ -49,7 +49,7 @@ pub(crate) fn printed(stage: &Stage, arguments: &[&str]) -> String {
 }
 
 /// Waits until, for each entry, a row of the first table of `status` has all its texts.
-fn status_names(stage: &Stage, faults: &[&[&str]]) {
+pub(crate) fn status_names(stage: &Stage, faults: &[&[&str]]) {
     let mut last = String::new();
     let named = stage.cluster.wait_for("status names the faults", |_| {
         last = printed(stage, &["status"]);

@@ -226,6 +226,10 @@ fault_codes! {
     ///
     /// Remedy: Meet the requirement that the message names, or remove the other CNI file. Delete pods that have lost their network.
     PodNetwork: Fault, 10, Each(NodeFault);
+    /// The pod network is ferrolb's, and no known program [enforces NetworkPolicies](pod-network.md#networkpolicies), on one node or on all.
+    ///
+    /// Remedy: Run kube-router as a firewall on every node. To do without, set `routeDistribution.podNetwork.acceptUnenforcedPolicies`.
+    PolicyNotEnforced: Fault, 0;
     /// A node has routes, masquerading or a return path whose [values were forgotten](install.md#forgotten-values).
     ///
     /// Remedy: Restore the values with `enabled: true` before a node reboots. To remove the feature, set `enabled: false` afterwards.
@@ -325,10 +329,10 @@ fault_codes! {
     /// Remedy: Set the peer's `bfdProfile`, and enable BFD on the router. If the router has no BFD, set
     /// [`holdTime: 9s`](bgp.md#without-bfd), and leave graceful restart off.
     WithoutBfd: Remark, 10;
-    /// The pod network is ferrolb's, and no known program [enforces a NetworkPolicy](pod-network.md#networkpolicies).
+    /// The pod network is ferrolb's, and `status` cannot tell whether [NetworkPolicies are enforced](pod-network.md#networkpolicies).
     ///
-    /// Remedy: Run kube-router as a firewall beside ferrolb.
-    PolicyNotEnforced: Remark, 0;
+    /// Remedy: Run it with the permission to list NetworkPolicies, DaemonSets, pods and Nodes in the whole cluster.
+    PolicyNotChecked: Remark, 0;
     /// Routes to pods lead through a router, and the node advertises its pods to none. Pods are cut apart unless the routers have
     /// [static routes](pod-network.md#requirements).
     ///

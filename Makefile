@@ -199,8 +199,8 @@ fuzz: ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, AR
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --nocapture
 
-PROGRAMS = cluster helm helm4 metallb flannel
-kubernetes: ## Get the Kubernetes binaries, etcd, helm, MetalLB and Flannel for the tests (once per user; faster with micromamba)
+PROGRAMS = cluster helm helm4 metallb flannel kube-router
+kubernetes: ## Get the Kubernetes binaries, etcd, helm, MetalLB, Flannel and kube-router for the tests (once per user; faster with micromamba)
 	@for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what >/dev/null || exit; done
 
 # The benchmarks run the image's binaries, which the lab finds beside itself. BINARIES=FOLDER names those of an image that is already built.

@@ -17,7 +17,7 @@ for extra in "$@"; do
     keepalived) package[keepalived]=keepalived
       [ -d /usr/lib/python3/dist-packages/grpc ] || package[/usr/lib/python3/dist-packages/grpc]=python3-grpcio ;;
     # No program of network plugins is on the PATH: one of them stands for all.
-    cluster) package+=([containerd]=containerd [runc]=runc [iptables]=iptables [strip]=binutils [prometheus]=prometheus [/usr/bin/python3]=python3)
+    cluster) package+=([containerd]=containerd [runc]=runc [iptables]=iptables [ipset]=ipset [strip]=binutils [prometheus]=prometheus [/usr/bin/python3]=python3)
       [ -x /usr/lib/cni/bridge ] || package[/usr/lib/cni/bridge]=containernetworking-plugins ;;
     routers) package+=([bird]=bird2); [ -x /usr/lib/frr/bgpd ] || package[/usr/lib/frr/bgpd]=frr ;;
     # OpenBGPD and FRR both have a bgpd: theirs are told apart by bgpctl and by the folder.

@@ -6,6 +6,7 @@
 #   get.sh helm4    Helm 4
 #   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
 #   get.sh flannel  flanneld and the CNI plugin flannel, for the tests beside it
+#   get.sh kube-router  kube-router, for the test of the migration from it
 #   get.sh traefik  Traefik, for the tests behind an ingress; needs micromamba
 #   get.sh conformance  Kubernetes' network tests, and the image that they start
 #
@@ -29,6 +30,7 @@ fi
 packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
 helm4=4.2.0
 traefik=3.7.1
+kube_router=2.1.0
 flannel=0.27.4
 # The last release of the standard CNI plugins that has the plugin flannel.
 flannel_plugin=0.9.1
@@ -41,9 +43,10 @@ case ${1:-} in
   helm | helm4) programs=(helm) assets="" instead="" ;;
   metallb) programs=(controller speaker) assets="" instead="" ;;
   flannel) programs=(flanneld flannel) assets="" instead="" ;;
+  kube-router) programs=(kube-router) assets="" instead="" ;;
   traefik) programs=(traefik) assets="" instead="" ;;
   conformance) programs=(network.test) assets="" instead="" ;;
-  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel, traefik and conformance"; exit 2 ;;
+  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel, kube-router, traefik and conformance"; exit 2 ;;
 esac
 package() {
   case $1 in
@@ -70,6 +73,7 @@ folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -
 [[ ${1:-} != conformance ]] || folder+=/conformance-$(cat conformance/* | sha256sum | head -c 8)
 [[ ${1:-} != helm4 ]] || folder=$cache/helm-$helm4
 [[ ${1:-} != traefik ]] || folder=$cache/traefik-$traefik
+[[ ${1:-} != kube-router ]] || folder=$cache/kube-router-$kube_router
 [[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
 if complete "$folder"; then echo "$folder"; exit 0; fi
 command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$instead"; exit 3; }
@@ -103,6 +107,13 @@ if [[ ${1:-} == flannel ]] && ! complete "$folder"; then
   build_flannel >&2
 fi
 
+if [[ ${1:-} == kube-router ]] && ! complete "$folder"; then
+  say "building kube-router $kube_router once into $folder ..."
+  module=github.com/cloudnativelabs/kube-router/v2
+  GOBIN=$folder/.go go install "${flags[@]}" -ldflags "-s -w -X $module/pkg/version.Version=v$kube_router" "$module/cmd/kube-router@v$kube_router" >&2
+  mv "$folder/.go/kube-router" "$folder"
+fi
+
 if [[ ${1:-} == conformance ]] && ! complete "$folder"; then
   say "building Kubernetes' network tests once into $folder ..."
   go build "${flags[@]}" -ldflags "-s -w" -o "$folder/agnhost" k8s.io/kubernetes/test/images/agnhost >&2
@@ -113,7 +124,7 @@ fi
 installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl helm)
 [[ ${1:-} != helm4 ]] || packages=("kubernetes-helm=$helm4") installed=(helm)
 [[ ${1:-} != traefik ]] || packages=("traefik=$traefik") installed=(traefik)
-if [[ ! ${1:-} =~ metallb|flannel|conformance && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
+if [[ ! ${1:-} =~ metallb|flannel|kube-router|conformance && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
   say "installing ${packages[*]} once into $folder ..."
   rm -rf "$folder/.conda"
   if micromamba create --quiet --yes --prefix "$folder/.conda" --override-channels --channel conda-forge "${packages[@]}" >&2; then

@@ -8,7 +8,8 @@ use ferrolb_lab::{Family, apiserver};
 use crate::cni::POD_NETWORK;
 use crate::common::{Stage, VALUES, can_run, heavy_load};
 use crate::pods::{
-    in_pod, wait_until_pod_reaches, wait_until_pods_reach_each_other, wait_until_webhook_answers, without_loss_of,
+    in_pod, on_each_node, wait_until_pod_reaches, wait_until_pods_reach_each_other, wait_until_webhook_answers,
+    without_loss_of,
 };
 use crate::routes::{self, shell};
 use crate::text::find_block;
@@ -75,15 +76,6 @@ fn services_survive_an_upgrade_moves_and_a_crash_beside_flannels_vxlan() {
     failover::crash_and_boot(&stage);
     stage.web_on(&stage.nodes());
     pods_use_vxlan(&stage);
-}
-
-/// Runs a block of the manual on each node, for both families. The lab's IPv6 pod network stands for the user's.
-fn on_each_node(stage: &Stage, beginning: &str) {
-    for node in stage.cluster.speaker_nodes() {
-        let block = find_block("docs/pod-network.md", beginning)
-            .replace("/etc/cni/net.d", &Cluster::cni_folder(&node).to_string_lossy());
-        shell(stage, &node, &block);
-    }
 }
 
 /// Signals a node's flanneld. A stopped one stands for a deleted pod, and a killed one starts again.

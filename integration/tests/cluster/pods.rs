@@ -8,6 +8,8 @@ use std::net::SocketAddr;
 use ferrolb_lab::cluster::Cluster;
 
 use crate::common::{Stage, say};
+use crate::routes::shell;
+use crate::text::find_block;
 
 /// A pool that only the webhook refuses.
 const INVALID_POOL: &str = "
@@ -30,13 +32,27 @@ fn pods(stage: &Stage) -> BTreeMap<String, Vec<String>> {
 
 /// The command that runs another one in the network namespace of the node's pod of `web`.
 pub(crate) fn in_pod(stage: &Stage, node: &str) -> [String; 2] {
+    in_pod_of(stage, node, "web")
+}
+
+/// The same for the pod of another app.
+pub(crate) fn in_pod_of(stage: &Stage, node: &str, app: &str) -> [String; 2] {
     let only_pod = |_: &_| {
         let pids =
-            stage.cluster.lab().exec(node, &["pgrep", "--full", &format!("[-]-answer {node}/web-")]).ok()?.stdout;
+            stage.cluster.lab().exec(node, &["pgrep", "--full", &format!("[-]-answer {node}/{app}-")]).ok()?.stdout;
         String::from_utf8(pids).ok()?.trim().parse::<u32>().ok()
     };
-    let pid = stage.cluster.wait_for("the node runs one pod of web", only_pod).unwrap();
+    let pid = stage.cluster.wait_for(&format!("{node} runs one pod of {app}"), only_pod).unwrap();
     ["nsenter".to_owned(), format!("--net=/proc/{pid}/ns/net")]
+}
+
+/// Runs a block of the manual on each node, for both families. The lab's IPv6 pod network stands for the user's.
+pub(crate) fn on_each_node(stage: &Stage, beginning: &str) {
+    for node in stage.cluster.speaker_nodes() {
+        let block = find_block("docs/pod-network.md", beginning)
+            .replace("/etc/cni/net.d", &Cluster::cni_folder(&node).to_string_lossy());
+        shell(stage, &node, &block);
+    }
 }
 
 /// The response that the pod of `node` gets from the pod at an address.

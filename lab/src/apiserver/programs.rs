@@ -60,6 +60,14 @@ pub fn flannel() -> Result<Option<PathBuf>, Error> {
     get(&["flannel"], "no Flannel")
 }
 
+/// The folder with `kube-router`, in the same way.
+///
+/// # Errors
+/// [`Error::Refused`] when the build fails: that is no reason to skip.
+pub fn kube_router() -> Result<Option<PathBuf>, Error> {
+    get(&["kube-router"], "no kube-router")
+}
+
 /// The folder with `traefik`, in the same way.
 ///
 /// # Errors

@@ -29,6 +29,7 @@ mod image_store;
 mod images;
 mod ingress;
 pub(crate) mod kind;
+mod kube_router;
 mod leader;
 mod machine;
 mod metallb;

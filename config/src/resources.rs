@@ -144,13 +144,19 @@ macro_rules! resources {
                 })*
             }
 
-            /// The resources with generated names for those without one: `l2advertisement1`, `peer1`, `communities`, ...
+            /// The resources with generated names for those without one: `l2advertisement1`, `peer1`, `communities`, ... A peer
+            /// that is also [written with its password](Self::with_inline_password) has that form.
             pub(crate) fn numbered(&self) -> Cow<'_, Self> {
                 let generated = [$(self.$list.iter().any(|resource| resource.origin.is_generated())),*];
-                if !generated.contains(&true) {
+                if !generated.contains(&true) && self.bgp_peers.iter().all(|peer| self.with_inline_password(peer).is_none()) {
                     return Cow::Borrowed(self);
                 }
                 let mut numbered = self.clone();
+                for peer in &mut numbered.bgp_peers {
+                    if let Some(spec) = self.with_inline_password(peer) {
+                        peer.spec = spec;
+                    }
+                }
                 $(number(Kind::$kind, &mut numbered.$list);)*
                 Cow::Owned(numbered)
             }
@@ -225,6 +231,28 @@ impl Resources {
         }
         ports.remove(&0);
         ports
+    }
+
+    /// The `spec` of another object that is the same peer as one of the ConfigMap, but has the password that the chart has moved into a
+    /// Secret. A password that is not known contradicts none: the webhook gets the ConfigMap before the Secret exists.
+    fn with_inline_password(&self, peer: &Resource<BGPPeerSpec>) -> Option<BGPPeerSpec> {
+        let secret = peer.spec.password_secret.as_ref()?.name.as_ref()?;
+        if peer.origin.object.known_kind() != Some(Kind::ConfigMap) {
+            return None;
+        }
+        let stored = self.secrets.get(secret).map(|secret| &secret.password);
+        let stored = stored.filter(|password| !password.expose().is_empty());
+
+        for other in &self.bgp_peers {
+            let Some(password) = other.spec.password.clone().filter(|password| !password.is_empty()) else { continue };
+            let has_name = other.name == peer.name || peer.origin.is_generated();
+            let has_password = stored.is_none_or(|stored| *stored == SecretString::from(password.clone()));
+            let spec = BGPPeerSpec { password: Some(password), password_secret: None, ..peer.spec.clone() };
+            if other.origin.object != peer.origin.object && has_name && has_password && other.spec == spec {
+                return Some(spec);
+            }
+        }
+        None
     }
 
     /// Replaces each enabled `routeDistribution` with a problem that has this message.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ferrolb_api::v1beta1::{BFDProfileSpec, CommunityAlias, CommunitySpec};
-use ferrolb_api::v1beta2::BGPPeerSpec;
+use ferrolb_api::v1beta2::{BGPPeerSpec, SecretReference};
 use ferrolb_api::{LabelSelector, LabelSelectorRequirement};
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use super::reader::{Part, Reader};
 use super::resource_name;
 use crate::kinds::Kind;
 
-const PEER_KEYS: [&str; 12] = [
+const PEER_KEYS: [&str; 13] = [
     "my-asn",
     "peer-asn",
     "peer-address",
@@ -22,6 +22,8 @@ const PEER_KEYS: [&str; 12] = [
     "router-id",
     "node-selectors",
     "password",
+    // Not in MetalLB. The chart writes it in place of `password`.
+    "password-secret",
     "bfd-profile",
     "ebgp-multihop",
 ];
@@ -56,6 +58,7 @@ impl Reader {
         let default = BGPPeerSpec::default();
         let highest_asn = u32::MAX.into();
         let port = self.number(part, "peer-port", u16::MAX.into()).filter(|port: &u16| *port > 0);
+        let secret = self.text(part, "password-secret", "router");
         let spec = BGPPeerSpec {
             my_asn: self.number(part, "my-asn", highest_asn).unwrap_or_default(),
             peer_asn: self.number(part, "peer-asn", highest_asn),
@@ -67,6 +70,7 @@ impl Reader {
             router_id: self.text(part, "router-id", "192.0.2.10"),
             node_selectors: self.selectors(part),
             password: self.password(part),
+            password_secret: secret.map(|name| SecretReference { name: Some(name), namespace: None }),
             bfd_profile: self.text(part, "bfd-profile", "fast").map(|name| resource_name(&name)),
             ebgp_multi_hop: self.flag(part, "ebgp-multihop"),
             ..default

@@ -1,6 +1,6 @@
 //! Resources in lists of Helm values, and the ConfigMap that the chart makes of them.
 
-use ferrolb_config::{Class, ConfigMapData, Kind, ObjectRef, Problem, Resources, legacy, parse};
+use ferrolb_config::{Class, ConfigMapData, Kind, ObjectRef, Problem, Resources, SecretInfo, legacy, parse};
 use serde_json::{Value, json};
 
 const ALL: &str = r#"
@@ -179,5 +179,30 @@ address-pools:
             assert_eq!(now.problems, []);
             assert_eq!(now.config.pools, before.config.pools);
         }
+    }
+}
+
+#[test]
+fn a_peer_whose_password_is_in_a_secret_counts_as_one_with_a_resource_that_has_the_password() {
+    const SPEC: &str = "myASN: 1, peerASN: 2, peerAddress: 192.0.2.1, holdTime: 90s";
+    let listed = format!("bgpPeers: [{{name: tor, {SPEC}, passwordSecret: {{name: moved}}}}]");
+    let inline = "peers: [{my-asn: 1, peer-asn: 2, peer-address: 192.0.2.1, password-secret: moved}]";
+
+    for in_map in [map(None, Some(&listed)).unwrap(), map(Some(inline), None).unwrap()] {
+        let is_one_peer = |stored: Option<&str>, spec: &str| {
+            let mut all = crate::support::resources(&crate::support::object("BGPPeer", "tor", &format!("{{{spec}}}")));
+            all.extend(in_map.clone());
+            if let Some(password) = stored {
+                let (secret_type, password) = (SecretInfo::BASIC_AUTH.to_owned(), password.to_owned().into());
+                all.secrets.insert("moved".to_owned(), SecretInfo { secret_type, has_password: true, password });
+            }
+            let parsed = parse(&all);
+            parsed.problems.is_empty() && parsed.config.peers.len() == 1
+        };
+        let same = format!("{SPEC}, password: word");
+        assert!(is_one_peer(Some("word"), &same) && is_one_peer(None, &same));
+        assert!(!is_one_peer(Some("another"), &same));
+        assert!(!is_one_peer(Some("word"), SPEC));
+        assert!(!is_one_peer(Some("word"), &format!("{same}, ebgpMultiHop: true")));
     }
 }

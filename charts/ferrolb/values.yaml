@@ -1,9 +1,11 @@
 # Default values of ferrolb. docs/values.md describes every key. Unknown keys are rejected.
 # Values for MetalLB's chart work unchanged, except for the image names.
+# An upgrade fails if it lacks a value that decides who announces, or that protects something. Such values are null here, so that a
+# forgotten value differs from a chosen one. See "Forgotten values" in docs/install.md.
 
 # --- Addresses and routes ----------------------------------------------------------------------------------------------
 # Define pools, advertisements and peers here, as custom resources (metallb.io), or in both places.
-# An upgrade fails if it omits a list that Services depend on. To remove such a list, set it to [].
+# The chart stores passwords in Secrets. To remove a list that is in use, set it to [].
 
 # Each entry has a name, optional labels, and the fields of the custom resource's spec.
 ipAddressPools: null
@@ -14,11 +16,11 @@ l2Advertisements: null
 #   ipAddressPools: [default]
 bgpAdvertisements: null
 bgpPeers: null
-communities: []
-bfdProfiles: []
+communities: null
+bfdProfiles: null
 # Additional BGP settings: BGPAdvertisementOptions and BGPPeerOptions (ferrolb.io).
-bgpAdvertisementOptions: []
-bgpPeerOptions: []
+bgpAdvertisementOptions: null
+bgpPeerOptions: null
 
 # Configuration in the legacy format of MetalLB before 0.13.
 configInline: null
@@ -27,8 +29,7 @@ configInline: null
 #     protocol: layer2
 #     addresses: [192.0.2.10-192.0.2.99]
 
-# In returnPath and routeDistribution, null marks the values that an upgrade has to repeat once they are set. A feature that is null is not
-# set up, and only false removes it. See "Forgotten values" in docs/install.md.
+# In returnPath and routeDistribution, a feature that is null is not set up, and only false removes it.
 
 # Send replies through the interface on which the request arrived. See docs/several-networks.md.
 returnPath:
@@ -47,7 +48,7 @@ routeDistribution:
   asNumber: 64512
   port: 179
   # A Secret of type kubernetes.io/basic-auth with the password of the sessions between nodes.
-  passwordSecret: ""
+  passwordSecret: null
   # Labels that select route reflectors. They replace ferrolb.io/route-reflector, which a kubelet can set on its own Node.
   # reflectorNodeSelector: {node-restriction.kubernetes.io/route-reflector: "true"}
   # Also write the CNI configuration and masquerade, replacing Flannel or kube-router. See docs/pod-network.md.
@@ -126,11 +127,11 @@ controller:
     requests:
       cpu: 20m
       memory: 32Mi
-  nodeSelector: {}
-  tolerations: []
+  nodeSelector: null
+  tolerations: null
   # If empty, replicas run on different nodes where the cluster has enough.
   topologySpreadConstraints: []
-  affinity: {}
+  affinity: null
   priorityClassName: system-cluster-critical
   runtimeClassName: ""
   podAnnotations: {}
@@ -158,8 +159,8 @@ speaker:
   logLevel: info
   # How the owner of an address is chosen: balanced, or metallb (as MetalLB does it).
   strategy: balanced
-  # During a network partition: available (every side announces), or quorum (only the majority).
-  partitionPolicy: available
+  # During a network partition: available (the default: every side announces), or quorum (only the majority).
+  partitionPolicy: null
   # With the strategy balanced, move addresses away from nodes that own more than their share.
   rebalance: false
   # Seconds between repeated announcements. 0 sends only the initial burst.
@@ -180,7 +181,7 @@ speaker:
   # Answer ping for Service addresses. true grants NET_ADMIN. With null, ping works only if another setting grants NET_ADMIN.
   ping: null
   # Announce from nodes labelled node.kubernetes.io/exclude-from-external-load-balancers, too.
-  ignoreExcludeLB: false
+  ignoreExcludeLB: null
   bfd:
     # Real-time priority for BFD (capability SYS_NICE), for intervals below 300 ms: see docs/bfd.md.
     realtime: false
@@ -197,10 +198,10 @@ speaker:
     # How fast a crash is detected, and how long a node may stall: fast, default, relaxed or safe.
     profile: ""
     # Your own Secret with the gossip encryption keys. If empty, the controller creates a Secret, and never overwrites it.
-    existingSecret: ""
+    existingSecret: null
     existingSecretKey: keys
   # Name of MetalLB's memberlist Secret, to keep using its key. The Secret is created if it is missing.
-  secretName: ""
+  secretName: null
   memberlist:
     enabled: true
     mlBindPort: 7946
@@ -210,8 +211,9 @@ speaker:
     # Do not announce on container and tunnel interfaces.
     enabled: true
     # Regular expressions that replace the built-in list.
-    patterns: []
-  tolerateMaster: true
+    patterns: null
+  # Default: true.
+  tolerateMaster: null
   terminationGracePeriodSeconds: 5
   image:
     repository: ""
@@ -231,9 +233,9 @@ speaker:
     requests:
       cpu: 100m
       memory: 32Mi
-  nodeSelector: {}
-  tolerations: []
-  affinity: {}
+  nodeSelector: null
+  tolerations: null
+  affinity: null
   priorityClassName: system-node-critical
   runtimeClassName: ""
   podAnnotations: {}
@@ -417,6 +419,6 @@ grafana:
     annotations: {}
 
 networkpolicies:
-  enabled: false
-  defaultDeny: false
+  enabled: null
+  defaultDeny: null
   apiPort: 6443

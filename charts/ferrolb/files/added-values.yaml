@@ -20,7 +20,7 @@ routeDistribution.compat: null
 routeDistribution.enabled: null
 routeDistribution.labelledNodesOnly: null
 routeDistribution.mode: "mesh"
-routeDistribution.passwordSecret: ""
+routeDistribution.passwordSecret: null
 routeDistribution.podNetwork.acceptUnenforcedPolicies: false
 routeDistribution.podNetwork.cniBinDir: null
 routeDistribution.podNetwork.cniConfDir: null

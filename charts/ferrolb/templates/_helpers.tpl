@@ -187,43 +187,30 @@ httpGet:
 {{- if $found }}true{{ end }}
 {{- end }}
 
-{{/*
-The installed release's values that an upgrade must not forget, as JSON; none without a cluster. The DaemonSet stands in for a
-ConfigMap or key that was deleted, which removes nothing from the nodes. The chart 0.2.0 has no annotations there.
-*/}}
-{{- define "ferrolb.installedValues" -}}
-{{- $speakers := lookup "apps/v1" "DaemonSet" .Release.Namespace (printf "%s-speaker" (include "ferrolb.fullname" .)) }}
-{{- $pods := dict }}
-{{- range dig "spec" "template" "spec" "volumes" list $speakers }}
-{{- if eq .name "cni-configuration" }}{{ $pods = merge $pods (dict "enabled" true "cniConfDir" .hostPath.path) }}{{ end }}
-{{- if eq .name "cni-plugins" }}{{ $_ := set $pods "cniBinDir" .hostPath.path }}{{ end }}
+{{/* Replaces each password of a peer in `values` by the name of a Secret, and adds name and password to `secrets`. */}}
+{{- define "ferrolb.movePasswords" -}}
+{{- $prefix := include "ferrolb.fullname" .root }}
+{{- range $peer := .values.bgpPeers }}
+  {{- with $peer.password }}
+    {{- $name := printf "%s-peer-%s" $prefix $peer.name }}
+    {{- $_ := set $.secrets $name . }}
+    {{- $_ := set (unset $peer "password") "passwordSecret" (dict "name" $name) }}
+  {{- end }}
 {{- end }}
-{{- $annotations := dig "metadata" "annotations" dict $speakers }}
-{{- $mode := get $annotations "ferrolb.io/route-distribution" }}
-{{- $routes := dict "enabled" (ne $mode "") "compat" (ternary $mode "" (eq $mode "calico")) "podNetwork" $pods }}
-{{- $_ := set $routes "labelledNodesOnly" (contains "\"--compat-labelled-nodes-only\"" (toJson $speakers.spec)) }}
-{{- $values := dict "routeDistribution" $routes "returnPath" (dict "enabled" (eq (get $annotations "ferrolb.io/return-path") "true")) }}
-{{- $map := lookup "v1" "ConfigMap" .Release.Namespace "config" }}
-{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $map) .Release.Name }}
-{{- range $key, $value := $values }}
-{{- $_ := mergeOverwrite $value (dig "data" $key "{}" $map | fromYaml) }}
+{{- range $index, $peer := (default dict .values.configInline).peers }}
+  {{- with $peer.password }}
+    {{- $name := printf "%s-inline-peer-%d" $prefix (add1 $index) }}
+    {{- $_ := set $.secrets $name . }}
+    {{- $_ := set (unset $peer "password") "password-secret" $name }}
+  {{- end }}
 {{- end }}
-{{- $_ := merge $values (dig "data" "values" "{}" $map | fromYaml) (dict "configInline" (dig "data" "config" "{}" $map | fromYaml)) }}
-{{- end }}
-{{- $_ := set $values "loadBalancerClass" (toJson $speakers.spec | regexFind `--lb-class=[^"]*` | trimPrefix "--lb-class=") }}
-{{- toJson $values }}
-{{- end }}
-
-{{/* The remedy for forgotten values. */}}
-{{- define "ferrolb.repeatValues" -}}
-Pass your values again with --values, or add --reuse-values. `helm get values {{ .Release.Name }} --namespace {{ .Release.Namespace }}` prints them.
 {{- end }}
 
 {{/* Whether this is an upgrade that turns route distribution off, without compat. */}}
 {{- define "ferrolb.turnsRoutesOff" -}}
 {{- if and .Release.IsUpgrade (eq (toJson .Values.routeDistribution.enabled) "false") }}
-{{- $routes := (include "ferrolb.installedValues" . | fromJson).routeDistribution }}
-{{- if and $routes.enabled (not $routes.compat) }}true{{ end }}
+{{- $installed := include "ferrolb.installedValues" . | fromJson }}
+{{- if and (get $installed "routeDistribution.enabled") (not (get $installed "routeDistribution.compat")) }}true{{ end }}
 {{- end }}
 {{- end }}
 

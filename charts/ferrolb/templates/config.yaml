@@ -1,6 +1,6 @@
 {{- /*
 Pools, advertisements and peers of the values, as controller and speaker read them beside the custom resources. It has
-nothing to wait for, so one installation brings everything.
+nothing to wait for, so one installation brings everything. The role `view` reads it, so the passwords are in passwords.yaml.
 
 Speakers remove routes, pod network and return path only for an explicit `enabled: false`. That alone is no reason for a ConfigMap, since the
 user may have one of this name.
@@ -10,7 +10,12 @@ remove-routes.yaml, the hook is rendered only where Helm talks to a cluster. For
 A rollback has no hook: if one fails, Helm 3 leaves the release `pending-rollback`, and refuses all upgrades.
 */}}
 {{- $routes := .Values.routeDistribution }}
-{{- $turnsOff := or (include "ferrolb.turnsRoutesOff" .) (include "ferrolb.installedValues" . | fromJson).returnPath.enabled }}
+{{- $turnsOff := or (include "ferrolb.turnsRoutesOff" .) (get (include "ferrolb.installedValues" . | fromJson) "returnPath.enabled") }}
+{{- $configuration := dict }}
+{{- range $key := list "configInline" "ipAddressPools" "l2Advertisements" "bgpAdvertisements" "bgpAdvertisementOptions" "bgpPeers" "bgpPeerOptions" "communities" "bfdProfiles" }}
+{{- with index $.Values $key }}{{ $_ := set $configuration $key (deepCopy .) }}{{ end }}
+{{- end }}
+{{- include "ferrolb.movePasswords" (dict "root" . "values" $configuration "secrets" dict) }}
 {{- if or (include "ferrolb.hasConfiguration" .) $routes.enabled .Values.returnPath.enabled $turnsOff }}
 {{- $prefixes := list "" }}
 {{- if and .Values.controller.enabled (ne .Values.controller.webhookMode "disabled") (lookup "v1" "ConfigMap" .Release.Namespace "") }}
@@ -35,17 +40,11 @@ metadata:
     argocd.argoproj.io/sync-wave: "-1"
     {{- end }}
 data:
-  {{- with $.Values.configInline }}
+  {{- with $configuration.configInline }}
   {{ $prefix }}config: |
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- $direct := dict }}
-  {{- range $key := list "ipAddressPools" "l2Advertisements" "bgpAdvertisements" "bgpAdvertisementOptions" "bgpPeers" "bgpPeerOptions" "communities" "bfdProfiles" }}
-  {{- with index $.Values $key }}
-  {{- $_ := set $direct $key . }}
-  {{- end }}
-  {{- end }}
-  {{- with $direct }}
+  {{- with omit $configuration "configInline" }}
   {{ $prefix }}values: |
     {{- toYaml . | nindent 4 }}
   {{- end }}

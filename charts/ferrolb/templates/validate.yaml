@@ -73,6 +73,17 @@ What the schema cannot say. All errors are reported at once.
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* The webhook does not see passwords. */}}
+{{- range $key, $peers := dict "bgpPeers" .Values.bgpPeers "configInline.peers" (default dict .Values.configInline).peers }}
+{{- range $index, $peer := $peers }}
+{{- if gt (len (default "" $peer.password)) 80 }}
+{{- $wrong = append $wrong (printf "%s[%d].password: must have at most 80 octets (RFC 2385)" $key $index) }}
+{{- end }}
+{{- if and $peer.password (or ($peer.passwordSecret).name (index $peer "password-secret")) }}
+{{- $wrong = append $wrong (printf "%s[%d].password: the peer has a Secret with a password too; keep one of them" $key $index) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if $wrong }}
 {{- fail (printf "the values cannot be used:\n- %s\n" (join "\n- " $wrong)) }}
 {{- end }}

@@ -1,8 +1,11 @@
 //! The chart installed by Helm on a real API server: what it takes, what an upgrade, a rollback and an uninstallation
 //! leave. No pods run there.
 
+use std::path::Path;
+
 use ferrolb_api::crds;
 use ferrolb_lab::apiserver::{self, ControlPlane, Options};
+use ferrolb_lab::releases::NOT_AT_HAND;
 use serde_json::Value;
 
 use crate::helm::{Helm, Rendered, documents, helm, helm4, repository, values_file};
@@ -155,7 +158,7 @@ async fn routes_are_turned_off_in_so_many_words_and_a_config_map_of_the_user_is_
     for words in ["Tainted nodes then announce", "tolerateMaster have no effect", "off some nodes", "will not stop"] {
         assert!(notes.contains(words), "{words}: {notes}");
     }
-    upgrade(&[turn_off]);
+    upgrade(&[turn_off, "--set-json=speaker.tolerateMaster=true,speaker.nodeSelector={}"]);
     assert_eq!((routes().await, has_hook()), (off.clone(), true));
 
     // Running speakers keep their routes without the ConfigMap.
@@ -222,7 +225,9 @@ async fn an_upgrade_fails_without_any_value_that_pods_or_replies_depend_on() {
         upgrade(&["--set=returnPath.enabled=false", "--dry-run=server"]).unwrap();
 
         kubectl(&cluster, &["delete", "configmap", "config", "-n", "lb"], "").await;
-        lacks(&[], &values[..in_daemon_set]);
+        lacks(&["--reset-values"], values);
+        kubectl(&cluster, &["delete", "secret", "ferrolb.values.ferrolb", "-n", "lb"], "").await;
+        lacks(&["--reset-values"], &values[..in_daemon_set]);
         upgrade(&["--set=routeDistribution.enabled=false,returnPath.enabled=false"]).unwrap();
         upgrade(&[]).unwrap();
     }
@@ -359,5 +364,199 @@ async fn an_upgrade_fails_only_if_it_forgets_what_a_service_depends_on() {
             kubectl(&cluster, &["create", "-n", "lb", "-f", "-"], &resource).await;
         }
         passes("");
+    }
+}
+
+/// A guarded value: its path, a value of the user's, and the value that removes it on purpose.
+type Guarded = (&'static str, &'static str, &'static str);
+
+/// Values that the objects show only without route distribution, and those that need none.
+const WITHOUT_ROUTES: &[Guarded] = &[
+    ("speaker.ignoreExcludeLB", "true", "false"),
+    ("speaker.partitionPolicy", "quorum", r#""available""#),
+    ("speaker.excludeInterfaces.patterns", "[^mgmt]", "[]"),
+    ("speaker.tolerateMaster", "false", "true"),
+    ("speaker.tolerations", "[{operator: Exists}]", "[]"),
+    ("speaker.nodeSelector", "{lb: here}", "{}"),
+    ("speaker.affinity", AFFINITY, "{}"),
+    ("speaker.gossip.existingSecret", "ring", r#""""#),
+    ("controller.tolerations", "[{key: edge, operator: Exists}]", "[]"),
+    ("controller.nodeSelector", "{lb: here}", "{}"),
+    ("controller.affinity", AFFINITY, "{}"),
+    ("networkpolicies.enabled", "true", "false"),
+    ("bfdProfiles", "[{name: fast}]", "[]"),
+    ("communities", "[{name: ours, communities: [{name: inner, value: '1:2'}]}]", "[]"),
+    ("bgpPeerOptions", "[{name: tor, peers: [tor], ttlSecurityHops: 1}]", "[]"),
+    ("bgpAdvertisementOptions", "[{name: all, advertisements: [all], med: 1}]", "[]"),
+    ("bgpPeers[0].password", "hunter1", r#""""#),
+];
+const WITH_ROUTES: &[Guarded] = &[
+    ("routeDistribution.passwordSecret", "mesh", r#""""#),
+    ("routeDistribution.reflectorNodeSelector", "{reflector: here}", "{}"),
+    ("speaker.secretName", "memberlist", r#""""#),
+    ("networkpolicies.defaultDeny", "true", "false"),
+    ("configInline.bfd-profiles", "[{name: Very_Fast}]", "[]"),
+    ("configInline.bgp-communities", "{inner: '1:2'}", "{}"),
+    ("configInline.peers[0].password", "hunter2", r#""""#),
+];
+const AFFINITY: &str = "{nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: \
+    {nodeSelectorTerms: [{matchExpressions: [{key: away, operator: DoesNotExist}]}]}}}";
+/// Files of values that use these.
+const FILES: [(&str, &[Guarded]); 2] = [
+    (
+        "bgpPeers: [{name: tor, myASN: 1, peerASN: 2, peerAddress: 192.0.2.1, bfdProfile: fast}]
+bgpAdvertisements: [{name: all, communities: [inner]}]",
+        WITHOUT_ROUTES,
+    ),
+    (
+        "routeDistribution: {enabled: true}
+networkpolicies: {enabled: true}
+configInline:
+  peers: [{my-asn: 1, peer-asn: 2, peer-address: 192.0.2.1, bfd-profile: Very_Fast}]
+  address-pools: [{name: a, protocol: bgp, addresses: [10.0.0.0/24], bgp-advertisements: [{communities: [inner]}]}]",
+        WITH_ROUTES,
+    ),
+];
+
+/// The flag that sets a value, which is given as YAML.
+fn set_json(path: &str, yaml: &str) -> String {
+    format!("--set-json={path}={}", serde_yaml::from_str::<Value>(yaml).unwrap())
+}
+
+/// The paths that a refusal names.
+fn refused_paths(error: &str) -> Vec<&str> {
+    error.lines().filter_map(|line| Some(line.strip_prefix("- ")?.split_once(": ")?.0)).collect()
+}
+
+/// The paths that the notes name as dropped.
+fn dropped_paths(notes: &str) -> Vec<&str> {
+    let lines = notes.lines().skip_while(|line| !line.contains("has dropped these values")).skip(1);
+    lines.map_while(|line| line.strip_prefix("  ")).collect()
+}
+
+/// Installs a chart with all guarded values, and upgrades to today's without each of them.
+async fn forget_and_remove_each_value(helm: Option<Helm>, installed: &Path) {
+    let Some((cluster, helm)) = cluster(helm).await else { return };
+    let (today, file) = (repository("charts/ferrolb"), cluster.folder().join("values.yaml"));
+    let run = |arguments: &[&str]| administered(&cluster, &helm, &[arguments, &["-n", "lb", "--no-hooks"]].concat());
+    let upgrade = |chart: &Path, flags: &[String]| {
+        let (chart, file) = (chart.to_str().unwrap(), file.to_str().unwrap());
+        let line = ["upgrade", "-i", "ferrolb", chart, "--create-namespace", "--set=crds.enabled=false", "-f", file];
+        run(&line.into_iter().chain(flags.iter().map(String::as_str)).collect::<Vec<_>>())
+    };
+
+    for (values, guarded) in FILES {
+        std::fs::write(&file, values).unwrap();
+        let all: Vec<String> = guarded.iter().map(|(path, value, _)| set_json(path, value)).collect();
+        let others = "--set=speaker.strategy=metallb,nodeFailure.avoidEndpoints=all".to_owned();
+        upgrade(installed, &[&all[..], &[others]].concat()).unwrap();
+
+        for (index, (path, _, removal)) in guarded.iter().enumerate() {
+            let mut flags = [&all[..index], &all[index + 1..]].concat();
+            let error = upgrade(&today, &flags).unwrap_err();
+            assert_eq!(refused_paths(&error), [*path], "{error}");
+            assert!(error.contains(&format!("--set-json '{path}={removal}'")) && !error.contains("hunter"), "{error}");
+
+            flags.extend([set_json(path, removal), "--dry-run=server".to_owned()]);
+            upgrade(&today, &flags).unwrap_or_else(|error| panic!("{path}: {error}"));
+        }
+
+        for flag in ["--reuse-values", "--reset-then-reuse-values"] {
+            let notes = run(&["upgrade", "ferrolb", today.to_str().unwrap(), flag]).unwrap();
+            assert_eq!(dropped_paths(&notes), [""; 0], "{flag}");
+            run(&["rollback", "ferrolb", "1"]).unwrap();
+        }
+        let notes = upgrade(&today, &all).unwrap();
+        assert_eq!(dropped_paths(&notes), ["nodeFailure.avoidEndpoints", "speaker.strategy"], "{notes}");
+        let visible = kubectl(&cluster, &["get", "configmaps,daemonsets,deployments", "-n", "lb", "-o=yaml"], "").await;
+        assert!(!visible.contains("hunter") && !notes.contains("hunter"), "{visible}{notes}");
+
+        // What was removed on purpose need not be repeated, until a rollback restores it.
+        let removals: Vec<String> = guarded.iter().map(|(path, _, removal)| set_json(path, removal)).collect();
+        upgrade(&today, &removals).unwrap();
+        assert_eq!(dropped_paths(&upgrade(&today, &[]).unwrap()), [""; 0]);
+        run(&["rollback", "ferrolb", "1"]).unwrap();
+        assert_eq!(refused_paths(&upgrade(&today, &[]).unwrap_err()).len(), guarded.len());
+        run(&["uninstall", "ferrolb"]).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn each_guarded_value_is_refused_if_forgotten_and_removed_on_purpose() {
+    for helm in [helm(), helm4()] {
+        forget_and_remove_each_value(helm, &repository("charts/ferrolb")).await;
+    }
+}
+
+#[tokio::test]
+async fn each_guarded_value_of_a_release_without_a_record_is_refused_if_forgotten() {
+    let Ok(folder) = std::env::var("FERROLB_RELEASED") else { return ferrolb_lab::skip(NOT_AT_HAND) };
+    let mut files = std::fs::read_dir(Path::new(&folder).join("0.5.0")).unwrap().map(|entry| entry.unwrap().path());
+    let chart = files.find(|path| path.extension() == Some("tgz".as_ref())).unwrap();
+    for helm in [helm(), helm4()] {
+        forget_and_remove_each_value(helm, &chart).await;
+    }
+}
+
+#[tokio::test]
+async fn values_that_are_unused_or_replaced_may_go_and_the_notes_name_them() {
+    const PEER: &str = "myASN: 1, peerASN: 2, peerAddress: 192.0.2.1";
+
+    for helm in [helm(), helm4()] {
+        let Some((cluster, helm)) = cluster(helm).await else { return };
+        let (chart, file) = (repository("charts/ferrolb"), cluster.folder().join("values.yaml"));
+        let upgrade = |values: &str| {
+            std::fs::write(&file, format!("controller: {{webhookMode: disabled}}\n{values}")).unwrap();
+            let (chart, file) = (chart.to_str().unwrap(), file.to_str().unwrap());
+            administered(
+                &cluster,
+                &helm,
+                &["upgrade", "-i", "ferrolb", chart, "-n", "lb", "--create-namespace", "-f", file],
+            )
+        };
+        let drops = |values: &str, paths: &[&str]| assert_eq!(dropped_paths(&upgrade(values).unwrap()), paths);
+        let lacks = |values: &str, paths: &[&str]| assert_eq!(refused_paths(&upgrade(values).unwrap_err()), paths);
+        let create = async |version: &str, kind: &str, spec: &str| {
+            let resource = format!("{{apiVersion: {version}, kind: {kind}, metadata: {{name: a}}, spec: {{{spec}}}}}");
+            kubectl(&cluster, &["create", "-n", "lb", "-f", "-"], &format!("---\n{resource}")).await;
+        };
+
+        drops(
+            "bfdProfiles: [{name: a}]\ncommunities: [{name: a, communities: [{name: a, value: '1:2'}]}]
+l2Advertisements: [{name: a, interfaces: [eth0]}, {name: b}]
+speaker: {nodeSelector: {a: b, c: d}, podAnnotations: {token: hunter}, resources: {requests: {cpu: null}}}",
+            &[],
+        );
+        let dropped = [
+            "bfdProfiles",
+            "communities",
+            "l2Advertisements[a].interfaces",
+            "l2Advertisements[b]",
+            "speaker.nodeSelector.c",
+            "speaker.podAnnotations.token",
+            "speaker.resources.requests.cpu",
+        ];
+        drops("l2Advertisements: [{name: a}]\nspeaker: {nodeSelector: {a: b}}", &dropped);
+        drops("speaker: {enabled: false}", &["l2Advertisements", "speaker.nodeSelector"]);
+
+        // A password follows its peer to another name and form.
+        upgrade(&format!("bgpPeers: [{{name: a, {PEER}, password: hunter}}]")).unwrap();
+        lacks(&format!("bgpPeers: [{{name: b, {PEER}}}]"), &["bgpPeers[0].password"]);
+        let inline = "configInline: {peers: [{my-asn: 1, peer-asn: 2, peer-address: 192.0.2.1}]}";
+        lacks(inline, &["configInline.peers[0].password"]);
+        drops(&format!("bgpPeers: [{{name: a, {PEER}, passwordSecret: {{name: own}}}}]"), &[]);
+        assert!(get(&cluster, "secret", "ferrolb-peer-a").await.is_none());
+        lacks(&format!("bgpPeers: [{{name: a, {PEER}}}]"), &["bgpPeers[0].password"]);
+
+        // Resources use values, and take their place.
+        let rest = "bfdProfiles: [{name: a}]\nbgpPeerOptions: [{name: a, peers: [a]}]";
+        upgrade(&format!("bgpPeers: [{{name: a, {PEER}, password: hunter}}]\n{rest}")).unwrap();
+        let spec = format!("{PEER}, bfdProfile: a, passwordSecret: {{name: ferrolb-peer-a}}");
+        create("metallb.io/v1beta2", "BGPPeer", &spec).await;
+        lacks("", &["bfdProfiles", "bgpPeerOptions"]);
+        create("metallb.io/v1beta1", "BFDProfile", "").await;
+        create("ferrolb.io/v1alpha1", "BGPPeerOptions", "peers: [a]").await;
+        drops("", &["bfdProfiles", "bgpPeerOptions", "bgpPeers"]);
+        assert_eq!(get(&cluster, "secret", "ferrolb-peer-a").await.unwrap()["data"]["password"], "aHVudGVy");
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use ferrolb_config::legacy::ConfigMapData;
-use ferrolb_config::{ObjectRef, legacy, parse};
+use ferrolb_config::{ObjectRef, SecretInfo, legacy, parse};
 use serde_json::Value;
 
 use crate::helm::{GOOD, Rendered, helm, values_file};
@@ -21,7 +21,9 @@ fn the_map_says_the_same_as_the_file_of_values() {
         let rendered = helm.template(&[file], &[]).unwrap();
         let object = ObjectRef::new("ConfigMap", "ferrolb-system", "config");
         let mapped = parse(&text(&rendered).read(&object).unwrap());
-        let values: Value = serde_yaml::from_str(&fs::read_to_string(values_file(file)).unwrap()).unwrap();
+        let values = fs::read_to_string(values_file(file)).unwrap();
+        let values = values.replace("password: \"0123\"", "password-secret: ferrolb-inline-peer-1");
+        let values: Value = serde_yaml::from_str(&values).unwrap();
         let direct = parse(&legacy::from_values(&values, file).unwrap());
         assert_eq!(mapped.config, direct.config, "{file}");
         assert!(!mapped.config.pools.is_empty(), "{file}");
@@ -33,6 +35,32 @@ fn the_map_says_the_same_as_the_file_of_values() {
             parsed.problems.iter().map(field).collect::<Vec<_>>()
         };
         assert_eq!(fields(&mapped), fields(&direct), "{file}");
+    }
+}
+
+#[test]
+fn passwords_are_in_secrets_alone() {
+    let Some(helm) = helm() else { return };
+    let peer = "bgpPeers[0].name=tor,bgpPeers[0].myASN=1,bgpPeers[0].peerASN=2,bgpPeers[0].peerAddress=192.0.2.1";
+    let rendered = helm.template(&["inline-bgp"], &[peer, "bgpPeers[0].password=hunter"]).unwrap();
+    let others = rendered.0.iter().filter(|object| object["kind"] != "Secret");
+    assert!(others.map(Value::to_string).all(|text| !text.contains("hunter") && !text.contains("\"0123")));
+
+    let resources = text(&rendered).read(&ObjectRef::new("ConfigMap", "ferrolb-system", "config")).unwrap();
+    let mut passwords = Vec::new();
+    for reference in resources.bgp_peers.iter().filter_map(|peer| peer.spec.password_secret.as_ref()) {
+        let secret = rendered.one("Secret", reference.name.as_ref().unwrap());
+        assert_eq!(secret["type"], SecretInfo::BASIC_AUTH);
+        passwords.push(secret["data"]["password"].as_str().unwrap());
+    }
+    assert_eq!(passwords, ["MDEyMw==", "aHVudGVy"]);
+
+    for (wrong, words) in [
+        (format!("bgpPeers[0].password={}", "hunter".repeat(14)), "bgpPeers[0].password: must have at most 80 octets"),
+        ("bgpPeers[0].password=hunter,bgpPeers[0].passwordSecret.name=own".to_owned(), "keep one of them"),
+    ] {
+        let error = helm.template(&[], &[peer, &wrong]).unwrap_err();
+        assert!(error.contains(words) && !error.contains("hunter"), "{error}");
     }
 }
 

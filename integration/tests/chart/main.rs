@@ -4,7 +4,7 @@
 //! are skipped. Those in `cluster` install the chart on a real API server, too.
 //!
 //! `make docs` (`BLESS=1`) writes what is made of other things: the entries of `values.schema.json`, `docs/values.md`,
-//! `docs/reference.md`, `docs/faults.md`, `files/added-values.yaml`, and the picture of the benchmarks.
+//! `docs/reference.md`, `docs/faults.md`, `files/added-values.yaml`, `files/default-values.yaml`, and the picture of the benchmarks.
 
 mod agreement;
 mod alerts;

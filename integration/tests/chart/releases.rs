@@ -49,6 +49,38 @@ fn the_reference_copy_of_added_defaults_is_current() {
     current("charts/ferrolb/files/added-values.yaml", &lines.concat());
 }
 
+/// Adds a line for each value below `path` that is no mapping with keys.
+fn flatten(value: &Value, path: &str, lines: &mut Vec<String>) {
+    match value.as_object().filter(|map| !map.is_empty()) {
+        Some(map) => {
+            for (key, value) in map {
+                flatten(value, format!("{path}.{key}").trim_start_matches('.'), lines);
+            }
+        }
+        None => lines.push(format!("{path}: {value}\n")),
+    }
+}
+
+#[test]
+fn the_reference_copy_of_all_defaults_is_current() {
+    let mut lines =
+        vec!["# Written by `make docs`: values.yaml by path, since templates cannot read that file.\n".to_owned()];
+    flatten(&serde_yaml::from_str(&text("charts/ferrolb/values.yaml")).unwrap(), "", &mut lines);
+    current("charts/ferrolb/files/default-values.yaml", &lines.concat());
+}
+
+#[test]
+fn a_guarded_value_is_in_the_schema_and_has_no_default_that_would_hide_its_absence() {
+    let schema = schema();
+    let defaults: Value = serde_yaml::from_str(&text("charts/ferrolb/values.yaml")).unwrap();
+    let guards: BTreeMap<String, Value> =
+        serde_yaml::from_str(&text("charts/ferrolb/files/guarded-values.yaml")).unwrap();
+    for path in guards.keys() {
+        assert!(path.split('.').fold(&schema, |schema, key| &schema["properties"][key]).is_object(), "{path}");
+        assert!(path.split('.').fold(&defaults, |values, key| &values[key]).is_null(), "{path}");
+    }
+}
+
 fn render(helm: &Helm, chart: &Path, arguments: &[&str]) -> Vec<Value> {
     let line = [&["template", "ferrolb", chart.to_str().unwrap()], arguments].concat();
     documents(&helm.run(&line).unwrap_or_else(|error| panic!("{line:?}: {error}")))

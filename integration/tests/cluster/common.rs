@@ -23,6 +23,9 @@ configInline:
     protocol: layer2
     addresses: [10.10.52.0/24, fd00:10:10::52:0/112]
 ";
+/// Removes the guarded values that tests set.
+const REMOVALS: &str = "--set-json=ipAddressPools=[],l2Advertisements=[],bgpAdvertisements=[],bgpPeers=[],bgpPeerOptions=[],\
+    speaker.affinity={},speaker.nodeSelector={},routeDistribution.passwordSecret=\"\"";
 /// The Service of every test.
 pub(crate) const WEB: &str = "default/web";
 /// Maximum duration and interval of a probe: longer than any change under load, and no source port is used twice.
@@ -163,9 +166,7 @@ impl Stage {
     fn settle(&self) {
         let values = || self.cluster.helm(&["get", "values", "ferrolb", "--namespace", NAMESPACE], "").unwrap();
         if !self.heal() || self.usual_values.get() != Some(&values()) {
-            self.cluster
-                .install(VALUES, &["--set-json=ipAddressPools=[],l2Advertisements=[],bgpAdvertisements=[],bgpPeers=[]"])
-                .unwrap();
+            self.cluster.install(VALUES, &[REMOVALS]).unwrap();
             self.usual_values.get_or_init(values);
         }
 

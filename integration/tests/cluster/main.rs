@@ -34,6 +34,7 @@ mod new_cluster;
 mod node_failure;
 mod nodes;
 mod openshift;
+mod passwords;
 mod planned;
 mod plugin;
 mod pod_network;

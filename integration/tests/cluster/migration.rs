@@ -285,7 +285,7 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
 
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.nodeSelector.rack=none"], FERROLB);
         fails(stage, &[], 2, "speakers excludes node-1");
-        helm(cluster, &["upgrade", "ferrolb", CHART], FERROLB);
+        helm(cluster, &["upgrade", "ferrolb", CHART, "--set-json=speaker.nodeSelector={}"], FERROLB);
     });
     without_failure("forward", &|| {
         migrate(stage, &["--apply", "--node=node-1"]);

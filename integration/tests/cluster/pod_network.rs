@@ -154,7 +154,7 @@ fn a_password_secret_that_does_not_exist_costs_no_packet() {
         cluster.wait_for_members().unwrap();
         let_fault_last(SHORT);
 
-        cluster.install(VALUES, &[]).unwrap();
+        cluster.install(VALUES, &["--set=routeDistribution.passwordSecret="]).unwrap();
         stage.speakers_are_whole();
         stage.configuration_is_reported();
     });

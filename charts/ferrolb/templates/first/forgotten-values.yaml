@@ -1,49 +1,66 @@
 {{- /*
-Pods and replies depend on these values. They are null in values.yaml, so that a forgotten value differs from a chosen one. An upgrade
-fails if it lacks one that the installed release uses. Like added-values.yaml, this file is rendered before all others.
+An upgrade fails if it lacks a value of files/guarded-values.yaml that the installed release has. Afterwards these values get their
+defaults. Like added-values.yaml, this file is rendered before all others.
 */}}
-{{- /* These stay null, and speakers then leave the nodes as they are. */}}
-{{- $switches := dict
-  "routeDistribution.enabled" false
-  "routeDistribution.compat" ""
-  "routeDistribution.podNetwork.enabled" false
-  "returnPath.enabled" false
-  "returnPath.gateways" list
-}}
-{{- $defaults := dict
-  "routeDistribution.labelledNodesOnly" false
-  "routeDistribution.podNetwork.mtu" 0
-  "routeDistribution.podNetwork.masquerade" true
-  "routeDistribution.podNetwork.masqueradeExceptions" list
-  "routeDistribution.podNetwork.cniConfDir" "/etc/cni/net.d"
-  "routeDistribution.podNetwork.cniBinDir" "/opt/cni/bin"
-  "returnPath.mask" "0xf0"
-}}
+{{- $guards := .Files.Get "files/guarded-values.yaml" | fromYaml }}
+{{- $defaults := .Files.Get "files/default-values.yaml" | fromYaml }}
 {{- $installed := include "ferrolb.installedValues" . | fromJson }}
-{{- $forgotten := list }}
-{{- range $table := list $switches $defaults }}
-  {{- range $path, $default := $table }}
-    {{- $keys := splitList "." $path }}
-    {{- $new := $.Values }}
-    {{- $old := $installed }}
-    {{- $isNeeded := true }}
-    {{- range $key := initial $keys }}
-      {{- if not (index $new $key) }}{{ $_ := set $new $key dict }}{{ end }}
-      {{- $new = index $new $key }}
-      {{- $old = default dict (index $old $key) }}
-      {{- $isNeeded = and $isNeeded $old.enabled (ne (toJson $new.enabled) "false") }}
-    {{- end }}
+{{- $values := dict }}
+{{- include "ferrolb.flatten" (dict "value" .Values "into" $values "guards" $guards) }}
 
-    {{- if kindIs "invalid" (index $new (last $keys)) }}
-      {{- $before := index $old (last $keys) | toJson }}
-      {{- if and $isNeeded (not (has $before (list "null" (toJson $default)))) }}
-        {{- $effect := ternary "remove it from the nodes" "use the default" (hasKey $switches $path) }}
-        {{- $forgotten = append $forgotten (printf "%s: set it to %s to keep it, or to %s to %s" $path $before (toJson $default) $effect) }}
-      {{- end }}
-      {{- $_ := set $new (last $keys) (index $defaults $path) }}
-    {{- end }}
+{{- $omitted := list }}
+{{- $needsUses := false }}
+{{- range $path, $guard := $guards }}
+  {{- $isOmitted := and (hasKey $installed $path) (not (hasKey $values $path)) }}
+  {{- $parent := "" }}
+  {{- range initial (splitList "." $path) }}
+    {{- $parent = print $parent . "." }}
+    {{- $switch := print $parent "enabled" }}
+    {{- $wasOn := dig $switch (dig $switch true $defaults) $installed }}
+    {{- if or (not $wasOn) (eq (get $values $switch | toJson) "false") }}{{ $isOmitted = false }}{{ end }}
+  {{- end }}
+  {{- if and (hasPrefix "configInline." $path) (eq (toJson $.Values.configInline) "{}") }}{{ $isOmitted = false }}{{ end }}
+  {{- if $isOmitted }}
+    {{- $omitted = append $omitted $path }}
+    {{- $needsUses = or $needsUses $guard.use }}
   {{- end }}
 {{- end }}
-{{- if $forgotten }}
-{{- fail (printf "this upgrade lacks values that pods or replies depend on:\n- %s\n%s" (join "\n- " $forgotten) (include "ferrolb.repeatValues" .)) }}
+
+{{- $change := dict "root" . "installed" $installed "values" $values "omitted" $omitted }}
+{{- $uses := dict }}
+{{- if $needsUses }}{{ $uses = include "ferrolb.uses" $change | fromJson }}{{ end }}
+{{- $lines := list }}
+{{- range $path := $omitted }}
+  {{- $guard := get $guards $path }}
+  {{- $default := toJson $guard.default }}
+  {{- $flag := printf "--set-json '%s=%s'" $path $default }}
+  {{- /* Helm merges a mapping with the one that it reuses. */}}
+  {{- if eq $default "{}" }}{{ $flag = print $flag " (with --reset-then-reuse-values, set each of its keys to null)" }}{{ end }}
+  {{- if not $guard.use }}
+    {{- $effect := ternary "use the default" "remove it from the nodes" (not $guard.staysNull) }}
+    {{- $lines = append $lines (printf "%s: set it to %s to keep it, or to %s to %s: %s" $path (get $installed $path | toJson) $default $effect $flag) }}
+  {{- else if hasKey $uses $path }}
+    {{- /* These values are not shown, since they may have passwords. */}}
+    {{- $lines = append $lines (printf "%s: %s. To remove it on purpose, set it to %s: %s" $path (get $uses $path) $default $flag) }}
+  {{- end }}
+{{- end }}
+{{- range include "ferrolb.peersWithoutPassword" $change | fromJsonArray }}
+  {{- $line := `%s.password: peer %s has a password. To remove it on purpose, set it to "": --set-json '%s.password=""'` }}
+  {{- $lines = append $lines (printf $line .path (or .name .router) .path) }}
+{{- end }}
+{{- if $lines }}
+  {{- $remedy := "Pass your values again with --values, or add --reuse-values. `helm get values %s --namespace %s` prints them." }}
+  {{- fail (printf "this upgrade lacks values of the installed release:\n- %s\n%s" (join "\n- " $lines) (printf $remedy .Release.Name .Release.Namespace)) }}
+{{- end }}
+
+{{- range $path, $guard := $guards }}
+  {{- if and (hasKey $defaults $path) (not (hasKey $values $path)) }}
+    {{- $keys := splitList "." $path }}
+    {{- $parent := $.Values }}
+    {{- range $key := initial $keys }}
+      {{- if not (index $parent $key) }}{{ $_ := set $parent $key dict }}{{ end }}
+      {{- $parent = index $parent $key }}
+    {{- end }}
+    {{- $_ := set $parent (last $keys) (ternary $guard.default nil (not $guard.staysNull)) }}
+  {{- end }}
 {{- end }}

@@ -54,7 +54,7 @@ impl Calico {
     /// Installs or upgrades the chart with `compat: calico`.
     pub(super) fn install_speakers(&self, labelled_nodes_only: bool) {
         let values = format!("routeDistribution: {{compat: calico, labelledNodesOnly: {labelled_nodes_only}}}");
-        self.cluster().install(&values, &[]).unwrap();
+        self.cluster().install(&values, &["--set-json=speaker.nodeSelector={}"]).unwrap();
         // Helm returns while the last speaker is still being replaced.
         self.stage.speakers_are_whole();
     }

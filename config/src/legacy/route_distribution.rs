@@ -88,8 +88,16 @@ impl Reader {
     }
 
     fn pod_network(&mut self, routes: Part<'_>) -> Option<PodNetworkSpec> {
-        // The chart uses the last two, for the speakers' volumes.
-        let known = ["enabled", "mtu", "masquerade", "masqueradeExceptions", "cniConfDir", "cniBinDir"];
+        // The chart uses the last three, for the speakers' DaemonSet.
+        let known = [
+            "enabled",
+            "mtu",
+            "masquerade",
+            "masqueradeExceptions",
+            "cniConfDir",
+            "cniBinDir",
+            "acceptUnenforcedPolicies",
+        ];
         let path = routes.field("podNetwork");
         let part = self.part(&path, routes.get("podNetwork")?, &known)?;
 

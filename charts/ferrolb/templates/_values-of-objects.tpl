@@ -15,9 +15,6 @@ The values that the installed objects show, by path, as JSON. They stand in for 
 {{- $_ := set $values "routeDistribution.enabled" (ne $mode "") }}
 {{- $_ := set $values "routeDistribution.compat" (ternary $mode "" (eq $mode "calico")) }}
 {{- $_ := set $values "returnPath.enabled" (eq (get $annotations "ferrolb.io/return-path") "true") }}
-{{- /* With routes, speakers tolerate every taint. The chart 0.2.0 has no annotation. */}}
-{{- $routes := lookup "v1" "ConfigMap" $namespace "config" | dig "data" "routeDistribution" "{}" | fromYaml }}
-{{- $hasRoutes := or $mode $routes.enabled }}
 
 {{- $settings := dict
   "speaker" (dict
@@ -84,7 +81,8 @@ The values that the installed objects show, by path, as JSON. They stand in for 
         {{- if not $isOfChart }}{{ $own = append $own . }}{{ end }}
       {{- end }}
       {{- $_ := set $values "controller.tolerations" $own }}
-    {{- else if not $hasRoutes }}
+    {{- else if not $mode }}
+      {{- /* With routes, speakers tolerate every taint. */}}
       {{- $hasControlPlane := hasPrefix (toJson $controlPlane | trimSuffix "]") (toJson $tolerations) }}
       {{- $_ := set $values "speaker.tolerateMaster" $hasControlPlane }}
       {{- $_ := set $values "speaker.tolerations" (slice $tolerations (ternary 2 0 $hasControlPlane)) }}

@@ -10,7 +10,7 @@ use prometheus::core::Collector;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::helm::{Rendered, documents, helm, repository, text};
+use crate::helm::{Rendered, helm, repository, text};
 
 /// Metric that counts only while an operator records a speaker.
 const OF_RECORDS: &str = "ferrolb_record_steps_total";
@@ -252,5 +252,5 @@ fn network_policies_let_through_what_the_controller_serves() {
     assert_eq!(policy["egress"][0]["ports"][0]["port"], 443);
     let all = helm.template(&[], &[on, "networkpolicies.defaultDeny=true"]).unwrap();
     assert_eq!(all.one("NetworkPolicy", "ferrolb-default-deny")["spec"]["podSelector"], serde_json::json!({}));
-    assert!(documents(&text("charts/ferrolb/values.yaml"))[0]["networkpolicies"]["enabled"] == false);
+    assert!(helm.defaults().all("NetworkPolicy").is_empty());
 }

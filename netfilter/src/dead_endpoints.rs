@@ -1,49 +1,59 @@
 //! The table that makes kube-proxy choose again when it has chosen a dead endpoint. `tests/netns/dead_endpoints.nft` shows one.
 //!
 //! ```text
-//! client ──> kube-proxy's DNAT ──> firewall, policies ──> dead endpoint? ── no ──> pod
-//!                   ^                                           │ yes: the destination is restored
-//!                   └───────── ferrolb-in <── ferrolb-out <─────┘
+//! client ──> eth0 ──> kube-proxy's DNAT ──> firewall, policies ──> dead endpoint? ── no ──> pod
+//!             ^                                                         │ yes: the destination is restored
+//!             └── tc mirred ── ferrolb-in <── ferrolb-out <── copies ───┘
 //! ```
 //!
-//! After [`REPEATS`] the choice stands, so an endpoint that is wrongly taken for dead still gets the connections that can go nowhere else.
+//! A copy arrives at the interface of its original, so each choice meets the rules for that interface. Linux redirects a packet and its
+//! descendants at most three times (`MIRRED_DEFER_LIMIT`), so each of three [`ROUNDS`] sends several copies. They arrive in order. The
+//! first that gets a living endpoint makes the connection's entry, and the others find that entry and are dropped. Only the last copy
+//! of a round starts the next. After the last round the choice stands, so an endpoint that is wrongly taken for dead still gets the
+//! connections that can go nowhere else.
+//!
+//! A packet of the node itself cannot pass the hook `output` again. Its SYN is dropped instead, and the kernel sends another.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use crate::dry_run::is_dry_run;
-use crate::numbers::{AFTER_REVERSE_PATH, BEFORE_REVERSE_PATH, DEAD_ENDPOINTS, REPEATED, REQUESTS};
+use crate::numbers::{DEAD_ENDPOINTS, REPEATED};
+use crate::repeat::{FIRST_TTL, is_repeated, tag};
 use crate::return_path::{TAKE_NOTE, restore_notes};
 use crate::ring::Duplication;
 use crate::statement::Field::{
     self, ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark, OriginalDestination,
-    OriginalDestinationPort, OriginalSource, Protocol, Source, Ttl,
+    OriginalDestinationPort, Protocol, Source, SourcePort, Tag, Ttl,
 };
-use crate::statement::Operator::{Above, AtMost, Equal, NotEqual};
-use crate::statement::Statement::{self, Compare, CompareBits, Counter, In, NotIn, SetBits, SetFrom};
-use crate::statement::{ACCEPT, CONFIRMED, DNAT, DROP, TCP, UDP, goto, has_bit, interface, is, is_no_syn, octets};
+use crate::statement::Operator::Equal;
+use crate::statement::Statement::{self, CompareBits, Counter, In, NotIn, SetBits, SetFrom, Update};
+use crate::statement::{
+    ACCEPT, CONFIRMED, DNAT, DROP, TCP, UDP, goto, has_bit, interface, is, is_no_syn, jump, octets,
+};
 use crate::table::{Family, Hook, Set, SetKind, Table, Tables};
 
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-dead-endpoints";
-/// The start of the name of every installation's [`Repeater::input`].
-pub const INPUT_PREFIX: &str = "ferrolb-in";
-/// The chain that counts the repeated packets.
+/// The chain that counts the copies.
 pub const SENT_CHAIN: &str = "sent";
-/// The chain that counts those that have passed the node's firewall again.
+/// The chain that counts those that have arrived at their interface.
 pub const ARRIVED_CHAIN: &str = "arrived";
 /// Time after the last renewal for which the rules have an effect.
 pub const LEASE: Duration = Duration::from_secs(15);
-/// Largest number of repeats of one packet. If four of five endpoints are dead, one choice in two million then stands.
-pub const REPEATS: u8 = 64;
 
-/// TTL of the first repeat. Each pass lowers it by one.
-const FIRST_TTL: u8 = 128;
-/// Repeats in a second, in each address family. Above that, kube-proxy's choice stands.
+/// The chain of each round, its number of copies, and the TTL of the last one. If four of five endpoints are dead, one choice in two
+/// million stands after these 64 copies.
+const ROUNDS: [(&str, u32, u8); 3] =
+    [("round-1", 2, FIRST_TTL + 1), ("round-2", 8, FIRST_TTL + 2), ("round-3", 54, FIRST_TTL + 3)];
+/// Copies in a second, in each round and address family. Above that, kube-proxy's choice stands.
 const RATE_LIMIT: u32 = 100_000;
-/// The largest UDP length that fits IPv6's minimum MTU.
-const SMALL_DATAGRAM: u16 = 1_240;
+/// Time for which the SYNs of a connection of the node are dropped. They follow after 1, 3 and 7 s, or since Linux 6.5 every second.
+const OWN_DROPPED_FOR: Duration = Duration::from_millis(3_500);
+/// Time in which that happens only once: until after the next SYN.
+const OWN_DROPPED_ONCE_IN: Duration = Duration::from_secs(10);
+const OWN_CONNECTIONS: u32 = 65_535;
+const CLIENT: &[Field] = &[Source, SourcePort];
 /// The next hops of the copies. They are never resolved, since the devices use no ARP.
 const IPV4_GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 77, 4));
 const IPV6_GATEWAY: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
@@ -55,31 +65,18 @@ const CHOICE: &[Field] = &[OriginalDestination, Destination];
 pub struct Rules {
     /// The endpoints that new connections avoid.
     pub avoided: BTreeSet<IpAddr>,
+    /// Those of them whose nodes answer no probe.
+    pub silent: BTreeSet<IpAddr>,
     /// The endpoints whose connections are given up. A segment of one is reset.
     pub abandoned: BTreeSet<IpAddr>,
-    /// The exceptions to both: the address of a Service, and an endpoint that this Service goes on using.
+    /// The exceptions to all three: the address of a Service, and an endpoint that this Service goes on using.
     pub spared: BTreeSet<(IpAddr, IpAddr)>,
-    /// The connections that the rules apply to.
-    pub clients: Clients,
+    /// The interfaces whose connections the rules apply to: index and name. No two have the same [`tag`].
+    pub interfaces: BTreeMap<u32, String>,
+    /// The addresses that the rules apply to. `None`: all, and also for the connections of the node itself.
+    pub addresses: Option<BTreeSet<IpAddr>>,
     /// The mask of the return path, and the marks of this node's gateways.
     pub return_path: Option<(u32, Vec<u32>)>,
-}
-
-/// A selection of translated connections.
-#[derive(Debug, Clone)]
-pub enum Clients {
-    /// Those from outside the node to some addresses.
-    External {
-        /// Names of the interfaces at which they arrive.
-        uplinks: BTreeSet<String>,
-        /// The addresses of the Services.
-        addresses: BTreeSet<IpAddr>,
-    },
-    /// Those of pods and of the node too, to any address.
-    All {
-        /// Names of the interfaces of VRFs. Their packets are left alone, since a copy would arrive outside its VRF.
-        vrfs: BTreeSet<String>,
-    },
 }
 
 /// The means by which a packet enters the node again: a veth pair.
@@ -91,7 +88,7 @@ pub struct Repeater {
     pub output: String,
     /// Index of that device.
     pub index: u32,
-    /// Name of the device at which the copy arrives.
+    /// Name of the device whose filters redirect the copy.
     pub input: String,
 }
 
@@ -112,122 +109,126 @@ impl Rules {
             let spared = spared.map(|(address, endpoint)| [octets(*address), octets(*endpoint)].concat());
             table.sets.insert("spared", Set::new(CHOICE, SetKind::Plain, spared));
             table.rule("chosen", [In(CHOICE, "spared"), ACCEPT]);
-            table.rule("chosen", [&is_dry_run(&repeater.input)[..], &[ACCEPT]].concat());
             if !abandoned.elements.is_empty() {
                 let is_abandoned = In(&[Destination], "abandoned");
                 table.rule("chosen", [is_abandoned, is(Protocol, [TCP]), is_no_syn(), Statement::Reset]);
             }
+            table.rule("forwarded", [jump("chosen")]);
             if !avoided.elements.is_empty() {
                 self.repeat(&mut table, family, repeater);
-                self.arrive(&mut table, family, repeater);
+                self.arrive(&mut table, repeater);
             }
 
             table.sets.extend([("avoided", avoided), ("abandoned", abandoned)]);
-            self.select(&mut table, family, repeater);
+            self.select(&mut table, family);
             tables.insert(family, table);
         }
         tables
     }
 
-    /// Leads the first packet of each selected connection to the chain `chosen`.
-    fn select(&self, table: &mut Table, family: Family, repeater: &Repeater) {
+    /// Leads the first packet of each selected connection to the chain `forwarded` or `own`.
+    fn select(&self, table: &mut Table, family: Family) {
         let mask = (DNAT | CONFIRMED).to_ne_bytes();
         let is_first = CompareBits(ConntrackStatus, mask.into(), Equal, DNAT.to_ne_bytes().into());
-        table.hook("forward", Hook::Forward, DEAD_ENDPOINTS);
+        let mut is_selected = vec![is_first.clone(), In(&[InputInterface], "interfaces")];
+        let names = self.interfaces.values().map(|name| interface(name));
+        table.sets.insert("interfaces", Set::new(&[InputInterface], SetKind::Plain, names));
 
-        match &self.clients {
-            Clients::External { uplinks, addresses } => {
-                let uplinks = uplinks.iter().chain([&repeater.input]);
-                table.sets.insert("uplinks", interface_set(uplinks));
-                table.sets.insert("addresses", address_set(family, SetKind::Plain, addresses));
-                let is_for_service = In(&[OriginalDestination], "addresses");
-                table.rule("forward", [is_first, In(&[InputInterface], "uplinks"), is_for_service, goto("chosen")]);
-            }
-            Clients::All { vrfs } => {
-                table.sets.insert("vrfs", interface_set(vrfs));
-                table.rule("forward", [is_first.clone(), NotIn(&[InputInterface], "vrfs"), goto("chosen")]);
-                // Not UDP: the drop would make `send` fail with EPERM.
-                table.hook("output", Hook::Output, DEAD_ENDPOINTS);
-                table.rule("output", [is_first, is(Protocol, [TCP]), goto("chosen")]);
-            }
+        if let Some(addresses) = &self.addresses {
+            table.sets.insert("addresses", address_set(family, SetKind::Plain, addresses));
+            is_selected.push(In(&[OriginalDestination], "addresses"));
+        } else {
+            // Not UDP: the drop would make `send` fail with EPERM.
+            table.hook("output", Hook::Output, DEAD_ENDPOINTS);
+            table.rule("output", [is_first, is(Protocol, [TCP]), goto("own")]);
+            self.drop_own(table, family);
         }
+
+        table.hook("forward", Hook::Forward, DEAD_ENDPOINTS);
+        table.rule("forward", [&is_selected[..], &[goto("forwarded")]].concat());
     }
 
+    /// Drops the node's own SYNs to silent endpoints for a while. Without an entry, the next SYN gets another choice.
+    fn drop_own(&self, table: &mut Table, family: Family) {
+        table.sets.insert("silent", address_set(family, SetKind::Lease(LEASE), &self.silent));
+        for name in ["seen", "dropped"] {
+            table.sets.insert(name, Set::new(CLIENT, SetKind::Dynamic(OWN_CONNECTIONS), []));
+        }
+
+        table.rule("own", [jump("chosen")]);
+        table.rule("own", [NotIn(&[Destination], "silent"), ACCEPT]);
+        let remember = Update(CLIENT, "seen", OWN_DROPPED_ONCE_IN);
+        table.rule("own", [NotIn(CLIENT, "seen"), remember, Update(CLIENT, "dropped", OWN_DROPPED_FOR)]);
+        table.rule("own", [In(CLIENT, "dropped"), DROP]);
+    }
+
+    /// Sends the next round of copies of a packet for an avoided endpoint.
     fn repeat(&self, table: &mut Table, family: Family, repeater: &Repeater) {
         for protocol in [TCP, UDP] {
-            table.rule("chosen", [In(&[Destination], "avoided"), is(Protocol, [protocol]), goto("repeat")]);
+            table.rule("forwarded", [In(&[Destination], "avoided"), is(Protocol, [protocol]), goto("repeat")]);
         }
 
-        // The prefix keeps two installations from raising the TTL of each other's copies for ever.
-        let is_last = Compare(Ttl, AtMost, vec![FIRST_TTL - REPEATS]);
-        let is_original = Compare(InputInterface, NotEqual, INPUT_PREFIX.into());
-        table.rule("repeat", [is(InputInterface, INPUT_PREFIX), is_last, ACCEPT]);
-        table.rule("repeat", [Statement::RateOver(RATE_LIMIT), ACCEPT]);
-        table.rule("repeat", [is_original, Statement::Set(Ttl, vec![FIRST_TTL])]);
+        // Forwarding has lowered the TTL by one.
+        let arrived_with = |ttl: u8| is(Ttl, [ttl - 1]);
+        let [(first, _, after_first), (second, _, after_second), (third, _, after_third)] = ROUNDS;
+        table.rule("repeat", [arrived_with(FIRST_TTL), DROP]);
+        table.rule("repeat", [arrived_with(after_first), goto(second)]);
+        table.rule("repeat", [arrived_with(after_second), goto(third)]);
+        table.rule("repeat", [arrived_with(after_third), ACCEPT]);
+        table.rule("repeat", [goto(first)]);
 
-        table.rule("repeat", [SetFrom(Destination, OriginalDestination)]);
+        for (round, copies, last_ttl) in ROUNDS {
+            table.rule(round, [Statement::RateOver(RATE_LIMIT / copies), ACCEPT]);
+            table.rule(round, [Statement::Set(Ttl, vec![FIRST_TTL]), jump("tagging")]);
+            for _ in 1..copies {
+                table.rule(round, [jump(SENT_CHAIN)]);
+            }
+            table.rule(round, [Statement::Set(Ttl, vec![last_ttl]), jump(SENT_CHAIN)]);
+            // The drop frees the unconfirmed entry, and the crossing makes the copies trackable again.
+            table.rule(round, [DROP]);
+        }
+
+        for (index, name) in &self.interfaces {
+            let set_tag = Statement::Set(Tag, tag(*index).to_be_bytes().into());
+            table.rule("tagging", [is(InputInterface, interface(name)), set_tag, goto("restore")]);
+        }
+        table.rule("tagging", [ACCEPT]);
+
+        table.rule("restore", [SetFrom(Destination, OriginalDestination)]);
         for protocol in [TCP, UDP] {
-            table.rule("repeat", [is(Protocol, [protocol]), SetFrom(DestinationPort, OriginalDestinationPort)]);
+            table.rule("restore", [is(Protocol, [protocol]), SetFrom(DestinationPort, OriginalDestinationPort)]);
         }
         // The marks of kube-proxy and of network policies belong to the last choice.
-        table.rule("repeat", [Statement::Set(Mark, vec![0; 4])]);
+        table.rule("restore", [Statement::Set(Mark, vec![0; 4])]);
         if let Some((mask, _)) = self.return_path {
-            table.rule("repeat", [SetBits(ConntrackMark, !mask, 0), TAKE_NOTE]);
+            table.rule("restore", [SetBits(ConntrackMark, !mask, 0), TAKE_NOTE]);
         }
-        table.rule("repeat", [goto(SENT_CHAIN)]);
 
-        // The drop frees the unconfirmed entry, and the crossing makes the copy trackable again.
         let gateway = family.select(IPV4_GATEWAY, IPV6_GATEWAY);
-        let duplicate = repeater.duplication.to(gateway, Some((&repeater.output, repeater.index)));
-        table.rule(SENT_CHAIN, [&is_large_datagram()[..], &[duplicate.clone(), DROP]].concat());
-        table.rule(SENT_CHAIN, [Counter, duplicate, DROP]);
+        table.rule(SENT_CHAIN, [Counter, repeater.duplication.to(gateway, Some((&repeater.output, repeater.index)))]);
     }
 
-    fn arrive(&self, table: &mut Table, family: Family, repeater: &Repeater) {
-        let is_copy = is(InputInterface, interface(&repeater.input));
-        for (chain, hook) in [("forwarded-copies", Hook::Forward), ("local-copies", Hook::Input)] {
-            table.hook(chain, hook, REPEATED);
-            // The devices send ICMPv6 of their own.
-            for protocol in [TCP, UDP] {
-                table.rule(chain, [is_copy.clone(), is(Protocol, [protocol]), goto(ARRIVED_CHAIN)]);
-            }
+    /// Counts the copies, and drops those that are not needed.
+    fn arrive(&self, table: &mut Table, repeater: &Repeater) {
+        table.hook("prerouting", Hook::Prerouting, REPEATED);
+        table.rule("prerouting", [is_repeated(), goto("copies")]);
+
+        // A copy that no filter has redirected would escape the rules for its interface.
+        table.rule("copies", [is(InputInterface, interface(&repeater.input)), DROP]);
+        for (index, name) in &self.interfaces {
+            let has_tag = is(Tag, tag(*index).to_be_bytes());
+            table.rule("copies", [is(InputInterface, interface(name)), has_tag, goto(ARRIVED_CHAIN)]);
         }
-        table.rule(ARRIVED_CHAIN, [&is_dry_run(&repeater.input)[..], &[ACCEPT]].concat());
-        table.rule(ARRIVED_CHAIN, [&is_large_datagram()[..], &[ACCEPT]].concat());
+
         table.rule(ARRIVED_CHAIN, [Counter]);
-
-        // The original has passed the check on its real interface. IPv6 has no `rp_filter` with which the device could be exempted.
-        if family == Family::Ipv6 {
-            for (chain, priority, set_source) in [
-                ("before-reverse-path", BEFORE_REVERSE_PATH, Statement::Set(Source, octets(IPV6_GATEWAY))),
-                ("after-reverse-path", AFTER_REVERSE_PATH, SetFrom(Source, OriginalSource)),
-            ] {
-                table.hook(chain, Hook::Prerouting, priority);
-                table.rule(chain, [is_copy.clone(), has_bit(ConntrackStatus, DNAT), set_source]);
-            }
-        }
-
-        // The packet's mark could not carry the link: Linux 5.10 clears it in every veth (`____dev_forward_skb`).
+        table.rule(ARRIVED_CHAIN, [has_bit(ConntrackStatus, CONFIRMED), DROP]);
         if let Some((mask, marks)) = &self.return_path {
-            table.hook("prerouting", Hook::Prerouting, REQUESTS);
-            table.rule("prerouting", [is_copy, goto("return-path")]);
-            restore_notes(table, "return-path", *mask, marks.iter().copied());
+            restore_notes(table, ARRIVED_CHAIN, *mask, marks.iter().copied());
         }
     }
-}
-
-/// Matches the packets that are not counted, since their loss says nothing about a firewall. Linux does not fragment a copy that it
-/// forwards: `nf_dup_ipv4` sets DF, and `skb_scrub_packet` clears `ignore_df`.
-fn is_large_datagram() -> [Statement; 2] {
-    let length = Field::Transport { offset: 4, len: 2 };
-    [is(Protocol, [UDP]), Compare(length, Above, SMALL_DATAGRAM.to_be_bytes().into())]
 }
 
 fn address_set(family: Family, kind: SetKind, addresses: &BTreeSet<IpAddr>) -> Set {
     let of_family = addresses.iter().copied().filter(|address| Family::of(*address) == family);
     Set::new(&[Destination], kind, of_family.map(octets))
-}
-
-fn interface_set<'a>(names: impl IntoIterator<Item = &'a String>) -> Set {
-    Set::new(&[InputInterface], SetKind::Plain, names.into_iter().map(|name| interface(name)))
 }

@@ -25,7 +25,7 @@ use crate::table::{Family, Hook, Set, SetKind, Table};
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-dry-run";
 
-/// The first octets after a TCP header, which tell a dry run from a client's packet that is repeated.
+/// The first octets after a TCP header, by which a dry run is known.
 const MAGIC: [u8; 8] = *b"flbdryrn";
 const SIGNATURE: Field = Field::Transport { offset: HEADER as u32, len: 8 };
 
@@ -152,7 +152,7 @@ pub fn table(family: Family, input: &str) -> Table {
 }
 
 /// Matches the dry runs that arrive at the device `input`.
-pub(crate) fn is_dry_run(input: &str) -> [Statement; 2] {
+fn is_dry_run(input: &str) -> [Statement; 2] {
     [is(InputInterface, interface(input)), is(SIGNATURE, MAGIC)]
 }
 

@@ -10,7 +10,7 @@
 //! | [`Probe`](probe::Probe) | a TCP segment and an ICMP echo request that test the way to another node | RFC 792, RFC 4443 |
 //! | [`control_plane`], [`masquerade`] | the tables that deliver the API server's address, and that hide pods behind their node | |
 //! | [`return_path`], [`ping`] | the tables that mark replies with the link of their request, and that answer ping for Services | |
-//! | [`dead_endpoints`], [`reset`] | the table that makes kube-proxy choose another endpoint; the segment that ends a client's connection | |
+//! | [`dead_endpoints`], [`repeat`], [`reset`] | the table that makes kube-proxy choose another endpoint; the header of its copies; the segment that ends a client's connection | |
 //! | [`loops`] | the table that keeps packets for unused ports and addresses from returning to the router | |
 //! | [`dry_run`] | a packet that shows what the node would do with a client's, and its table | |
 //! | [`Echo`](echo::Echo) | a request that tests the way to the pods of another node | RFC 792, RFC 4443 |
@@ -32,6 +32,7 @@ pub mod numbers;
 pub mod ping;
 pub mod probe;
 pub mod reconciler;
+pub mod repeat;
 pub mod reset;
 pub mod return_path;
 pub mod ring;

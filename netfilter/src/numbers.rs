@@ -6,6 +6,8 @@ pub const DRY_RUN_START: i32 = -320;
 pub const BEFORE_CONNTRACK: i32 = -310;
 /// The return path notes the link of a request: after conntrack, and before a ring passes the packet on.
 pub const REQUESTS: i32 = -195;
+/// Repeated packets are counted, and get the link of their original: after the return path has noted theirs.
+pub const REPEATED: i32 = -194;
 /// Rings: before any filter of kube-proxy (-110) or Calico (-150).
 pub const RINGS: i32 = -190;
 /// Rings see each packet a second time while a speaker starts.
@@ -18,17 +20,11 @@ pub const DRY_RUN_TRANSLATED: i32 = -99;
 pub const AFTER_DNAT: i32 = -80;
 /// The kernel's ARP for the API server's address.
 pub const ARP: i32 = 0;
-/// Repeated packets hide their source from firewalld's reverse path check of IPv6 (10, `filter_PREROUTING` since 1.0).
-pub const BEFORE_REVERSE_PATH: i32 = 9;
-/// Repeated packets get their source back.
-pub const AFTER_REVERSE_PATH: i32 = 11;
 /// A dry run is noted, and dropped: after firewalls (0, 10), and before IPVS (98) and source NAT.
 pub const DRY_RUN_END: i32 = 90;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
-/// Repeated packets are counted: after firewalls and network policies, and before any installation repeats them again.
-pub const REPEATED: i32 = 199;
-/// Packets for dead endpoints are repeated, once firewalls and network policies have accepted them from their real interface.
+/// Packets for dead endpoints are repeated, once firewalls and network policies have accepted them.
 pub const DEAD_ENDPOINTS: i32 = 200;
 /// Translated packets get their address back, and packets that would loop are dropped: after firewalls (0, 10) and source NAT.
 pub const AFTER_FIREWALL: i32 = 250;

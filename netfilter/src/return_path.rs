@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::numbers::{REPLIES, REQUESTS};
+use crate::repeat::is_repeated;
 use crate::ring::is_passed_on;
 use crate::statement::Field::{
     self, ConntrackDirection, ConntrackMark, ConntrackStatus, Destination, InputInterface, Mark, Protocol, Source,
@@ -55,6 +56,8 @@ fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusi
     for kind in &may_go_round {
         table.rule("requests", [kind, &[is_passed_on(), goto("from-ring")][..]].concat());
     }
+    // The copy of such a datagram arrives by that other link too, which must not be noted. The table that made it restores the mark.
+    table.rule("requests", [is(Protocol, [UDP]), is_repeated(), ACCEPT]);
     table.rule("requests", [NotIn(&[InputInterface], "links"), ACCEPT]);
     for pool in pools.iter().filter(|pool| Family::of(*pool.start()) == family) {
         let first = Compare(Destination, AtLeast, octets(*pool.start()));

@@ -17,6 +17,8 @@ pub enum Field {
     Destination,
     /// `ip ttl`, `ip6 hoplimit`.
     Ttl,
+    /// `ip id`, or the low 16 bits of `ip6 flowlabel`.
+    Tag,
     /// `meta l4proto`.
     Protocol,
     /// `meta iifname`.

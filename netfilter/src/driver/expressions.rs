@@ -109,6 +109,7 @@ fn locate(family: Family, field: Field) -> (Location, u32) {
         Field::Source => (network(12, 8), family.address_len()),
         Field::Destination => (network(16, 24), family.address_len()),
         Field::Ttl => (network(8, 7), 1),
+        Field::Tag => (network(4, 2), 2),
         Field::Protocol => (Location::Meta(MetaKey::L4Proto), 1),
         Field::InputInterface => (Location::Meta(MetaKey::Iifname), 16),
         Field::OutputInterface => (Location::Meta(MetaKey::Oifname), 16),

@@ -133,7 +133,7 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
 /// The type by which `nft` prints a key (`enum datatypes` of nftables 1.0). The kernel only stores it.
 fn data_type(family: Family, field: Field) -> u32 {
     match field {
-        Field::Ttl | Field::Transport { .. } | Field::Addresses | Field::OriginalZone => 4,
+        Field::Ttl | Field::Tag | Field::Transport { .. } | Field::Addresses | Field::OriginalZone => 4,
         Field::Source | Field::Destination | Field::OriginalSource | Field::OriginalDestination => family.select(7, 8),
         Field::SourceMac => 9,
         Field::ArpOperation => 11,

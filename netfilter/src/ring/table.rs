@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::{Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
 use crate::numbers::{BEFORE_CONNTRACK, RINGS, RINGS_AT_START};
 use crate::probe::{self, Answer};
+use crate::repeat::is_repeated;
 use crate::statement::Field::{
     ConntrackState, ConntrackStatus, Destination, DestinationPort, InputInterface, InputType, Protocol, Source,
     SourceMac, SourcePort, Ttl,
@@ -101,6 +102,8 @@ impl Builder<'_> {
         }
 
         self.rule("stray", [Compare(Ttl, AtMost, vec![FINAL_TTL]), ACCEPT]);
+        // The original of a repeated packet has been round.
+        self.rule("stray", [is_repeated(), ACCEPT]);
         // Also after the lease: other nodes need a moment to notice its end.
         self.rule("stray", [CompareBits(Ttl, vec![AT_MEMBER.0], Equal, vec![AT_MEMBER.1]), goto("to-sender")]);
         self.rule("stray", [NotIn(&[InputInterface], "uplinks"), goto("other-link")]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ferrolb_netfilter::control_plane::{self, Port};
-use ferrolb_netfilter::dead_endpoints::{self, Clients, Repeater};
+use ferrolb_netfilter::dead_endpoints::{self, Repeater};
 use ferrolb_netfilter::driver::{duplication, has_arp_family, translation};
 use ferrolb_netfilter::ring::Duplication;
 use ferrolb_netfilter::table::{Family, Table, Translation};
@@ -39,14 +39,18 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
         avoided: [ip("10.244.3.2")].into(),
         abandoned: [ip("10.244.3.2")].into(),
         spared: [(ip("192.0.2.1"), ip("10.244.3.2"))].into(),
-        clients: Clients::External { uplinks: ["bond0".to_owned()].into(), addresses: [ip("192.0.2.1")].into() },
+        silent: [ip("10.244.3.2")].into(),
+        interfaces: [(2, "bond0".to_owned())].into(),
+        addresses: Some([ip("192.0.2.1")].into()),
         return_path: Some((0xf0, vec![0x10, 0x30])),
     };
     let ipv6 = dead_endpoints::Rules {
         avoided: [ip("fd00:3::2")].into(),
         abandoned: [].into(),
         spared: [(ip("2001:db8::1"), ip("fd00:3::2"))].into(),
-        clients: Clients::All { vrfs: ["red".to_owned()].into() },
+        silent: [ip("fd00:3::2")].into(),
+        interfaces: [(2, "bond0".to_owned()), (70_000, "cali1".to_owned())].into(),
+        addresses: None,
         return_path: None,
     };
     [ipv4, ipv6].iter().flat_map(|rules| rules.tables(&repeater)).collect()

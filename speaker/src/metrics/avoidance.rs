@@ -21,7 +21,7 @@ impl AvoidanceMetrics {
         let metrics = Self {
             avoided: IntGauge::new("ferrolb_endpoints_avoided", "Endpoints of dead nodes that new connections avoid")?,
             sent: IntCounter::new("ferrolb_repeats_sent_total", "Packets for dead endpoints returned to kube-proxy")?,
-            arrived: IntCounter::new("ferrolb_repeats_arrived_total", "Repeated packets that the firewall accepted")?,
+            arrived: IntCounter::new("ferrolb_repeats_arrived_total", "Repeated packets that arrived")?,
             reset: IntCounter::new(
                 "ferrolb_connections_reset_total",
                 "Connections and UDP flows that the speaker ended",

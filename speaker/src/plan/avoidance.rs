@@ -127,6 +127,12 @@ impl Avoidance {
         })
     }
 
+    /// The avoided endpoints whose nodes answer no probe.
+    pub fn silent(&self) -> impl Iterator<Item = IpAddr> {
+        let is_silent = |endpoint: &IpAddr| matches!(self.outage(*endpoint), Some(Outage::Silent | Outage::Abandoned));
+        self.avoided.iter().copied().filter(is_silent)
+    }
+
     /// The endpoints whose connections are reset.
     pub fn abandoned(&self) -> impl Iterator<Item = IpAddr> {
         let endpoints = self.replaceable.iter().map(|(_, endpoint)| *endpoint);

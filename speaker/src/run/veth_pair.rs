@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use ferrolb_fib::driver::{create_veth_pair, has_veth_settings, remove_veth_pair};
 use ferrolb_fib::links::Links;
-use ferrolb_netfilter::dead_endpoints::INPUT_PREFIX;
 use ferrolb_netfilter::driver::can_rewrite;
 use tokio::sync::watch;
 
@@ -115,8 +114,8 @@ impl VethKeeper {
     /// The names of the ends, of at most 15 characters.
     fn names(&self) -> (String, String) {
         match self.gossip.port() {
-            DEFAULT_INSTANCE => ("ferrolb-out".to_owned(), INPUT_PREFIX.to_owned()),
-            port => (format!("ferrolb-o{port}"), format!("{INPUT_PREFIX}{port}")),
+            DEFAULT_INSTANCE => ("ferrolb-out".to_owned(), "ferrolb-in".to_owned()),
+            port => (format!("ferrolb-o{port}"), format!("ferrolb-in{port}")),
         }
     }
 }

@@ -7,6 +7,8 @@ use ferrolb_lab::{Defect, Lab, Options, ProbeOptions, RouteMode, Traffic, host_t
 use super::Scene;
 use crate::common::{WEB, beside, binary, failed_flows, kill_process, nodes, publish, shell, wait_until_avoided};
 
+const FILTERS: &str = "tc filter show dev ferrolb-in ingress";
+
 impl Scene {
     fn with_pods(nodes: u8, networks: u8, flags: &[&str]) -> Option<Self> {
         let scene =
@@ -139,12 +141,96 @@ fn the_slices_of_another_namespace_end_no_avoidance_and_dry_runs_hide_no_lost_re
     wait_until_avoided(lab, &owner, &dead);
     scene.none_fails(Traffic::Idle);
 
-    // NixOS's reverse path check, which passes dry runs.
+    // NixOS's reverse path check passes the copies, since they arrive where their originals did.
     let check = "type filter hook prerouting priority -140; fib saddr . iif oif missing drop";
     shell(lab, &owner, &format!("nft 'table ip wall {{ chain c {{ {check}; }}; }}'"));
+    scene.none_fails(Traffic::Idle);
+
+    shell(lab, &owner, "tc qdisc delete dev ferrolb-in ingress");
     let options = ProbeOptions { every: Duration::from_millis(20), ..ProbeOptions::new(scene.targets[0]) };
     let _probe = lab.probe(&ProbeOptions { duration: Duration::from_secs(60), ..options }).unwrap();
     scene.says(&owner, &["status"], "repeated IPv4 packets were lost");
+    let has_filters = |lab: &Lab| shell(lab, &owner, FILTERS).contains("Redirect to device eth0").then_some(());
+    lab.wait_for("the filters are back", has_filters).unwrap();
+}
+
+#[test]
+fn a_rule_for_the_interface_of_a_client_a_pod_or_the_node_itself_judges_each_choice() {
+    let Some(scene) = Scene::with_pods(4, 1, &["--avoid-endpoints=all"]) else { return };
+    let lab = &scene.lab;
+    let owner = scene.owner_beside("");
+    let [dead, refused, _] = &beside(lab, &owner)[..] else { panic!() };
+    // Without the owner's pod, no connection returns to the pod that made it.
+    lab.endpoints_on(&beside(lab, &owner).iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
+    scene.says(&owner, &["explain", WEB], "3 of 3");
+    let number = refused.trim_start_matches("node-");
+    let route = shell(lab, &owner, &format!("ip route get 10.244.{}.2", owner.trim_start_matches("node-")));
+    let pod_link = route.split_whitespace().skip_while(|word| *word != "dev").nth(1).unwrap();
+    for (family, pod) in [("ip", format!("10.244.{number}.2")), ("ip6", format!("fd00:10:244:{number}::2"))] {
+        let refuse = format!("meta l4proto tcp {family} daddr {pod} reject with tcp reset");
+        let table = format!(
+            "table {family} wall {{
+                chain f {{ type filter hook forward priority 0; iifname {{ eth0, {pod_link} }} {refuse}; }}
+                chain o {{ type filter hook output priority 0; {refuse}; }}
+            }}"
+        );
+        shell(lab, &owner, &format!("nft '{table}'"));
+    }
+
+    lab.kill(dead).unwrap();
+    wait_until_avoided(lab, &owner, dead);
+    scene.says(&owner, &["status"], "is down since");
+    let is_silent =
+        |lab: &Lab| shell(lab, &owner, "nft list set ip6 ferrolb-dead-endpoints silent").contains("elements");
+    lab.wait_for("the node is silent", |lab| is_silent(lab).then_some(())).unwrap();
+
+    for host in ["client", &owner.replace("node", "pod"), &owner] {
+        let mut flows = lab.flows_from(host, &[]).unwrap();
+        flows.open(&scene.targets, &[Traffic::Idle; 60]).unwrap();
+        let flows = flows.check_within(Duration::from_secs(20)).unwrap();
+        let served: Vec<_> = flows.iter().filter_map(|flow| flow.backend.as_ref()).collect();
+        assert!(served.iter().all(|(node, _)| node != refused), "{host}: {served:?}");
+        // A SYN of the node is dropped only for 3.5 s, so one of its connections in 81 stays with the dead pod.
+        let hanging = flows.iter().filter(|flow| flow.is_stalled).count();
+        assert!(served.len() > 20 && hanging <= if host == owner { 20 } else { 0 }, "{host}: {flows:?}");
+    }
+    assert!(!lab.ferrolb(&owner, &["status"]).unwrap().contains("were lost"), "a refusal is no loss");
+}
+
+#[test]
+fn a_datagram_is_delivered_once_and_the_filters_follow_the_interfaces() {
+    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=all"]) else { return };
+    let lab = &scene.lab;
+    lab.apply("web.yaml", &lab.read("web.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();
+    lab.apply("web-endpoints.yaml", &lab.read("web-endpoints.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();
+    let owner = scene.owner_beside("");
+    let has_rule = |lab: &Lab| shell(lab, &owner, "nft list table ip6 kube-proxy").contains("to_udp_").then_some(());
+    lab.wait_for("the Service has UDP", has_rule).unwrap();
+    for node in beside(lab, &owner) {
+        lab.kill(&node).unwrap();
+        wait_until_avoided(lab, &owner, &node);
+    }
+
+    let pod = owner.replace("node", "pod");
+    let count = "type filter hook input priority 0; meta l4proto udp counter";
+    shell(lab, &pod, &format!("nft 'table inet count {{ chain c {{ {count}; }}; }}'"));
+    for (position, target) in scene.targets.iter().enumerate() {
+        let send = "import socket, sys
+for port in range(2000, 2200):
+    client = socket.socket(socket.AF_INET6 if ':' in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM)
+    client.bind(('', port)); client.settimeout(20); client.sendto(b'x', (sys.argv[1], 80)); client.recv(999)";
+        shell(lab, "client", &format!("python3 -c \"{send}\" {}", target.ip()));
+        let counter = shell(lab, &pod, "nft list table inet count");
+        assert!(counter.contains(&format!("packets {} ", 200 * (position + 1))), "{counter}");
+    }
+
+    shell(lab, &owner, "ip link add late0 up type bridge");
+    let has_filters = |lab: &Lab| (shell(lab, &owner, FILTERS).matches("device late0").count() == 2).then_some(());
+    lab.wait_for("the new interface has filters", has_filters).unwrap();
+    let before = shell(lab, &owner, FILTERS).matches("mirred").count();
+    shell(lab, &owner, "ip link delete late0");
+    let has_fewer = |lab: &Lab| (shell(lab, &owner, FILTERS).matches("mirred").count() == before - 2).then_some(());
+    lab.wait_for("its filters are gone", has_fewer).unwrap();
 }
 
 #[test]
@@ -242,7 +328,7 @@ fn two_dead_nodes_stay_avoided_through_a_killed_speaker_and_deleted_devices_unti
     shell(
         lab,
         owner,
-        "nft 'table ip wall { chain c { type filter hook forward priority 0; iifname ferrolb-in drop; }; }'",
+        "nft 'table ip wall { chain c { type filter hook output priority 0; oifname ferrolb-out drop; }; }'",
     );
     let mut flows = lab.flows().unwrap();
     flows.open(&scene.targets[..1], &[Traffic::Idle; 150]).unwrap();

@@ -5,6 +5,7 @@
 //!                                   └─> the connections to end
 //! ```
 
+mod repeater;
 mod repeats;
 mod worker;
 

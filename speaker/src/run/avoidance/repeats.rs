@@ -2,10 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Losses in a row at which the speaker stands back. A client sends its SYN seven times (`tcp_syn_retries`).
-const LOSSES: u64 = 4;
-/// The same once a packet has arrived: a network policy may refuse some clients at some endpoints.
-const LOSSES_AFTER_ARRIVAL: u64 = 64;
+/// Copies lost in a row at which the speaker stands back: two for each of four SYNs. A client sends seven (`tcp_syn_retries`).
+const LOSSES: u64 = 8;
 /// Time after which the speaker tries again.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// Time for which a loss is reported, unless a packet arrives. It outlasts the outage, so that a person sees it.
@@ -16,7 +14,6 @@ const REPORTED_FOR: Duration = Duration::from_secs(3600);
 pub(super) struct Repeats {
     /// The packets that were sent since the last arrival.
     missing: u64,
-    has_arrived: bool,
     lost_at: Option<Instant>,
 }
 
@@ -24,12 +21,12 @@ impl Repeats {
     /// Handles the numbers of packets since the last call. Returns whether the speaker stands back from now on.
     pub(super) fn counted(&mut self, now: Instant, sent: u64, arrived: u64) -> bool {
         if arrived > 0 {
-            *self = Self { has_arrived: true, ..Self::default() };
+            *self = Self::default();
             return false;
         }
 
         // The newest packets may still be on their way.
-        let is_lost = self.missing >= if self.has_arrived { LOSSES_AFTER_ARRIVAL } else { LOSSES };
+        let is_lost = self.missing >= LOSSES;
         self.missing += sent;
         if is_lost {
             *self = Self { lost_at: Some(now), ..Self::default() };
@@ -39,7 +36,6 @@ impl Repeats {
 
     /// Notes that nothing is repeated. The firewall may change before the next outage.
     pub(super) const fn rest(&mut self) {
-        self.has_arrived = false;
         self.missing = 0;
     }
 
@@ -61,7 +57,7 @@ mod tests {
     fn only_losses_in_a_row_make_the_speaker_stand_back_and_an_arrival_ends_the_report() {
         let now = now();
         let mut repeats = Repeats::default();
-        for (sent, arrived) in [(500, 0), (0, 500), (20, 0), (20, 0), (1, 1)] {
+        for (sent, arrived) in [(500, 0), (0, 500), (2, 0), (2, 0), (1, 1)] {
             assert!(!repeats.counted(now, sent, arrived));
         }
 

@@ -6,10 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_fib::links::Kind;
 use ferrolb_gossip::NodeName;
-use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Clients, Repeater, Rules, SENT_CHAIN, TABLE};
-use ferrolb_netfilter::driver::{can_repeat, duplication};
+use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Rules, SENT_CHAIN, TABLE};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
 use ferrolb_source::{Cluster, Location};
@@ -17,6 +15,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::repeater::{self, Redirector};
 use super::repeats::Repeats;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
@@ -28,7 +27,6 @@ use crate::run::clock::{now, sleep_until};
 use crate::run::veth_pair::{VethPair, VethState};
 
 use crate::run::resets::{self, Cause, Resets};
-use crate::run::rings::tunnel_device;
 use crate::run::tables::{ChainCounter, TableThread};
 
 /// Interval in which modules and routes are checked.
@@ -59,7 +57,9 @@ pub(super) struct Worker {
     pub(super) state: watch::Sender<AvoidanceState>,
     veth: watch::Receiver<VethState>,
     pair: Result<VethPair, Obstacle>,
-    repeater: Result<Repeater, Obstacle>,
+    repeater: Result<Redirector, Obstacle>,
+    /// The interfaces at which packets can be repeated.
+    interfaces: BTreeMap<u32, String>,
     /// The last check of those.
     checked: Instant,
     ready_since: Option<Instant>,
@@ -92,6 +92,7 @@ impl Worker {
             veth,
             pair: Err(Obstacle::Starting),
             repeater: Err(Obstacle::Starting),
+            interfaces: BTreeMap::new(),
             checked: now(),
             ready_since: None,
             written: None,
@@ -131,7 +132,7 @@ impl Worker {
         }
     }
 
-    /// Follows the veth pair.
+    /// Follows the veth pair and the interfaces.
     fn check(&mut self, known: &Knowledge) {
         if known.is_ready {
             self.ready_since.get_or_insert_with(now);
@@ -139,9 +140,16 @@ impl Worker {
 
         let pair = self.veth.borrow_and_update().for_services();
         if self.pair != pair || self.repeater.is_err() && self.checked + CHECK_INTERVAL <= now() {
-            self.repeater = pair.clone().and_then(repeater);
+            self.repeater = pair.clone().and_then(Redirector::open);
             self.pair = pair;
             self.checked = now();
+        }
+
+        self.interfaces = repeater::interfaces(self.options.avoid_endpoints, &known.network, self.gossip.port());
+        if let Ok(repeater) = &mut self.repeater
+            && let Err(obstacle) = repeater.redirect_to(self.interfaces.keys().copied())
+        {
+            self.repeater = Err(obstacle);
         }
     }
 
@@ -158,7 +166,7 @@ impl Worker {
         }
 
         let rules = self.rules(&known, &avoidance);
-        let tables = self.repeater.as_ref().map(|repeater| rules.tables(repeater)).unwrap_or_default();
+        let tables = self.repeater.as_ref().map(|it| rules.tables(&it.repeater)).unwrap_or_default();
         let has_probed = self.ready_since.is_some_and(|since| since + FIRST_PROBES <= now());
         // A refused table is a fault of its own.
         if (has_probed || self.written.is_some() || !tables.is_empty()) && self.write(tables).await.is_err() {
@@ -178,21 +186,14 @@ impl Worker {
 
     fn rules(&self, known: &Knowledge, avoidance: &Avoidance) -> Rules {
         let links = &known.network.links;
-        let clients = if let Some(addresses) = avoidance.addresses.clone() {
-            let mut uplinks = known.network.uplinks.names.clone();
-            uplinks.insert(tunnel_device(self.gossip.port()));
-            Clients::External { uplinks, addresses }
-        } else {
-            let vrfs = links.iter().filter(|link| link.kind == Kind::Vrf || links.vrf_of(link).is_some());
-            Clients::All { vrfs: vrfs.map(|link| link.name.clone()).collect() }
-        };
-
         let return_path = known.tables.return_path.as_ref().filter(|path| !path.gateways.is_empty());
         Rules {
             avoided: avoidance.avoided.clone(),
+            silent: avoidance.silent().collect(),
             abandoned: avoidance.abandoned().collect(),
             spared: avoidance.spared.clone(),
-            clients,
+            interfaces: self.interfaces.clone(),
+            addresses: avoidance.addresses.clone(),
             return_path: return_path
                 .map(|path| (path.mask, path.routes(links).0.iter().map(|route| route.mark).collect())),
         }
@@ -225,13 +226,19 @@ impl Worker {
                 is_lost |= repeats.counted(now(), sent, arrived);
             }
         }
+
+        // Another program may have removed the filters, so the next check writes them again.
+        if is_lost {
+            self.pair = Err(Obstacle::Starting);
+        }
         is_lost
     }
 
     fn publish(&self, avoidance: Arc<Avoidance>) {
         // Without kube-proxy, a plain host chooses no endpoints.
-        let is_needed = !self.is_plain_host || self.repeater != Err(Obstacle::UnknownDataPlane);
-        let obstacle = self.repeater.clone().and(self.veth.borrow().data_plane.clone()).err();
+        let obstacle = self.repeater.as_ref().err();
+        let is_needed = !self.is_plain_host || obstacle != Some(&Obstacle::UnknownDataPlane);
+        let obstacle = obstacle.cloned().or(self.veth.borrow().data_plane.clone().err());
         let lost = self.repeats.iter().filter(|(_, (.., repeats))| repeats.were_lost(now()));
         let without_route = avoidance.avoided.iter().copied().find(|address| !has_route(*address));
 
@@ -243,15 +250,6 @@ impl Worker {
             state.avoidance = avoidance;
         });
     }
-}
-
-fn repeater(VethPair { output, index, input, .. }: VethPair) -> Result<Repeater, Obstacle> {
-    let duplication = duplication().ok_or(Obstacle::NoDuplication)?;
-    let repeater = Repeater { duplication, output, index, input };
-    if !can_repeat(&repeater) {
-        return Err(Obstacle::Failed("repeat packets", "load nft_ct, nft_limit and nft_numgen".to_owned()));
-    }
-    Ok(repeater)
 }
 
 async fn end_connections(resets: Resets, avoidance: Arc<Avoidance>, mask: u32) -> io::Result<()> {

@@ -51,10 +51,31 @@ impl L2Advertisement {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Interfaces {
-    /// All interfaces that can carry ARP and NDP.
+    /// All interfaces that can carry ARP and NDP, except the members of VRFs.
     All,
+    /// The same, and the members of VRFs that have these names. Only a [union](Self::add) is of this kind.
+    AllAnd(Arc<BTreeSet<String>>),
     /// Interfaces of exactly these names.
     Named(Arc<BTreeSet<String>>),
+}
+
+impl Interfaces {
+    /// Adds the interfaces that `other` selects.
+    pub fn add(&mut self, other: &Self) {
+        let is_all = !matches!((&*self, other), (Self::Named(_), Self::Named(_)));
+        let names = match (std::mem::replace(self, Self::All), other) {
+            (Self::All, Self::All) => return,
+            (Self::All, Self::AllAnd(names) | Self::Named(names)) => Arc::clone(names),
+            (Self::AllAnd(names) | Self::Named(names), Self::All) => names,
+            (Self::AllAnd(mut names) | Self::Named(mut names), Self::AllAnd(more) | Self::Named(more)) => {
+                if names != *more {
+                    Arc::make_mut(&mut names).extend(more.iter().cloned());
+                }
+                names
+            }
+        };
+        *self = if is_all { Self::AllAnd(names) } else { Self::Named(names) };
+    }
 }
 
 /// A preference for some nodes.

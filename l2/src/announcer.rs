@@ -269,7 +269,7 @@ impl Announcer {
         for announcement in announcements {
             match desired.get_mut(&announcement.vip) {
                 Some(known) => {
-                    known.interfaces.merge(announcement.interfaces);
+                    known.interfaces.merge(&announcement.interfaces);
                     known.reasserted = known.reasserted.wrapping_add(announcement.reasserted);
                     // An entry that knows of an earlier owner takes precedence.
                     known.fresh &= announcement.fresh;

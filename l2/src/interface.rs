@@ -25,6 +25,8 @@ pub struct Interface {
     pub link_local: Option<Ipv6Addr>,
     /// The prefixes that the kernel reaches through the interface, with their metrics: those on the link, and default routes.
     pub routes: BTreeMap<IpNet, u32>,
+    /// Whether the interface is a member of a VRF.
+    pub is_in_vrf: bool,
 }
 
 impl Interface {
@@ -40,32 +42,43 @@ impl Interface {
 /// Selection of the interfaces on which an address is announced. Copies share the names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Interfaces {
-    /// One interface on each segment.
+    /// One interface on each segment, but no member of a VRF.
     All,
+    /// The same, and the members of VRFs that have these names.
+    AllAnd(Arc<BTreeSet<String>>),
     /// Interfaces of exactly these names. A name without an interface is no error.
     Named(Arc<BTreeSet<String>>),
 }
 
 impl Interfaces {
-    /// Whether the interface called `name` is selected.
-    pub fn contains(&self, name: &str) -> bool {
+    /// Whether the interface is selected.
+    pub fn contains(&self, interface: &Interface) -> bool {
         match self {
-            Self::All => true,
-            Self::Named(names) => names.contains(name),
+            Self::All => !interface.is_in_vrf,
+            Self::AllAnd(names) => !interface.is_in_vrf || names.contains(&interface.name),
+            Self::Named(names) => names.contains(&interface.name),
         }
     }
 
+    /// Whether only one interface of each segment announces, apart from the members of VRFs.
+    pub(crate) const fn is_one_per_segment(&self) -> bool {
+        matches!(self, Self::All | Self::AllAnd(_))
+    }
+
     /// Adds the interfaces that `other` selects.
-    pub(crate) fn merge(&mut self, other: Self) {
-        match (self, other) {
-            (Self::All, _) => {}
-            (this @ Self::Named(_), Self::All) => *this = Self::All,
-            (Self::Named(names), Self::Named(more)) => {
-                if *names != more {
-                    Arc::make_mut(names).extend(more.iter().cloned());
-                }
+    pub(crate) fn merge(&mut self, other: &Self) {
+        let is_all = self.is_one_per_segment() || other.is_one_per_segment();
+        let mut all = BTreeSet::new();
+        for interfaces in [&*self, other] {
+            if let Self::AllAnd(names) | Self::Named(names) = interfaces {
+                all.extend(names.iter().cloned());
             }
         }
+        *self = match (is_all, all.is_empty()) {
+            (true, true) => Self::All,
+            (true, false) => Self::AllAnd(Arc::new(all)),
+            (false, _) => Self::Named(Arc::new(all)),
+        };
     }
 }
 

@@ -163,6 +163,7 @@ mod tests {
             up: true,
             link_local: None,
             routes: [(subnet, 0)].into(),
+            is_in_vrf: false,
         }
     }
 

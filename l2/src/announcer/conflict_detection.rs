@@ -40,7 +40,6 @@ use rand::rngs::StdRng;
 use super::io::{Peers, Vip};
 use super::rate_limit::RateLimits;
 use super::timers::Timers;
-use crate::interface::Interfaces;
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -261,7 +260,7 @@ impl ConflictDetection {
                 }
                 None if fresh => (FRESH_STEPS, ConflictingHosts::Any),
                 None if !peers.lost.is_empty() => (LOST_NODE_STEPS, ConflictingHosts::Lost),
-                None if desired.interfaces == Interfaces::All && is_second(vip) => {
+                None if desired.interfaces.is_one_per_segment() && is_second(vip) => {
                     (SECOND_INTERFACE_STEPS, ConflictingHosts::Lost)
                 }
                 Some(entry) if entry.reasserted != reasserted && entry.steps.is_none() => {

@@ -9,7 +9,7 @@ use super::conflict_detection::Neighbours;
 use super::interface_state::{InterfaceState, SocketState};
 use super::io::{Output, Vip};
 use crate::filter::{Filter, ranges};
-use crate::interface::{Interface, Interfaces};
+use crate::interface::Interface;
 use crate::wire::Family;
 use crate::wire::ndp::solicited_node;
 
@@ -30,6 +30,7 @@ impl Announcer {
             })
             .collect();
         let open = self.interfaces.values().filter(|state| state.interface.up && state.arp.is_open());
+        let open = open.filter(|state| !state.interface.is_in_vrf);
         let open: Vec<Interface> = open.map(|state| state.interface.clone()).collect();
         let Self { interfaces, vips, outputs, revision, silent, peers, reservations, checks, .. } = self;
         let neighbours = Neighbours { peers, has_unknown_nodes: checks.has_unknown_nodes };
@@ -39,11 +40,13 @@ impl Announcer {
                 let needed = family == Family::Ipv4 || !groups.is_empty() || checked == Some(family);
                 *revision += u64::from(open_or_close(index, state, family, needed, outputs));
             }
-            let here = vips.iter().filter(|(_, vip)| !*silent && vip.interfaces.contains(&state.interface.name));
+            let here = vips.iter().filter(|(_, vip)| !*silent && vip.interfaces.contains(&state.interface));
             let here =
                 here.filter(|(vip, _)| reservations.get(vip).is_none_or(|reservation| !reservation.is_confirmed));
             let here = here.filter(|(vip, desired)| {
-                desired.interfaces != Interfaces::All || is_first_on_segment(state, &open, **vip)
+                !desired.interfaces.is_one_per_segment()
+                    || state.interface.is_in_vrf
+                    || is_first_on_segment(state, &open, **vip)
             });
             let desired: BTreeMap<IpAddr, &Vip> = here.map(|(vip, desired)| (*vip, desired)).collect();
             for (family, senders) in &senders {

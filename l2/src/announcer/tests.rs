@@ -57,6 +57,7 @@ pub(super) fn interface(index: u32) -> Interface {
         up: true,
         link_local: Some(link_local(index)),
         routes: BTreeMap::new(),
+        is_in_vrf: false,
     }
 }
 

@@ -140,8 +140,8 @@ fn subnets_for(pool: &Pool, node: &Node, config: &Config) -> Option<Vec<IpNet>> 
         }
         for link in node.links().usable().filter_map(|interface| links.get(interface.index)) {
             let is_allowed = match &ad.interfaces {
-                Interfaces::All => true,
                 Interfaces::Named(names) => names.contains(&link.name),
+                Interfaces::All | Interfaces::AllAnd(_) => links.vrf_of(link).is_none(),
             };
             if is_allowed {
                 subnets

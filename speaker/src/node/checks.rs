@@ -106,13 +106,14 @@ impl Node {
         self.network = Arc::new(Network::new(&self.snapshot, &self.links.host, &self.network));
 
         let advertisements = self.snapshot.config.iter().flat_map(|config| &config.l2_advertisements);
-        let is_needed = |link: &Link| {
-            self.network.uplinks.scopes.contains_key(&link.index)
+        let of_control_plane = self.snapshot.options.control_plane.as_ref().and_then(|it| it.interface.as_ref());
+        let is_listed = |link: &Link| {
+            of_control_plane == Some(&link.name)
                 || advertisements
                     .clone()
                     .any(|ad| matches!(&ad.interfaces, Interfaces::Named(names) if names.contains(&link.name)))
         };
-        if self.links.select_interfaces(is_needed) {
+        if self.links.select_interfaces(is_listed, |link| self.network.uplinks.scopes.contains_key(&link.index)) {
             self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
         }
     }

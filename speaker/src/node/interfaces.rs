@@ -28,13 +28,18 @@ pub struct NodeInterface {
 pub(super) fn interfaces(
     links: &Links,
     excluded: &ExcludedInterfaces,
-    is_needed: impl Fn(&Link) -> bool,
+    is_listed: impl Fn(&Link) -> bool,
+    is_uplink: impl Fn(&Link) -> bool,
 ) -> Vec<NodeInterface> {
     let interface = |Candidate { link, exclusion }: Candidate<'_>| {
         let mac = link.mac.map(MacAddr::from);
+        let is_in_vrf = links.vrf_of(link).is_some();
         let usable = match (exclusion, mac) {
             (Some(exclusion), _) => Err(exclusion.to_string()),
-            (None, _) if links.is_container_bridge(link) && !is_needed(link) => {
+            (None, _) if is_in_vrf && !is_listed(link) => {
+                Err("it is in a VRF, and no advertisement lists it".to_owned())
+            }
+            (None, _) if links.is_container_bridge(link) && !is_listed(link) && !is_uplink(link) => {
                 Err("it leads only to containers".to_owned())
             }
             (None, None) => Err("has no Ethernet address".to_owned()),
@@ -42,7 +47,7 @@ pub(super) fn interfaces(
                 let (name, link_local) = (link.name.clone(), link.link_local());
                 let mut routes = link.on_link();
                 routes.extend(link.routes.iter().rev().copied());
-                Ok(Interface { name, index: link.index, mac, up: true, link_local, routes })
+                Ok(Interface { name, index: link.index, mac, up: true, link_local, routes, is_in_vrf })
             }
         };
         let mac = mac.map_or_else(String::new, |mac| mac.to_string());

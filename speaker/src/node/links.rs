@@ -101,10 +101,15 @@ impl LocalLinks {
         true
     }
 
-    /// Selects the interfaces that can announce, with the bridges of containers that are needed. Returns whether they have changed.
-    pub(super) fn select_interfaces(&mut self, is_needed: impl Fn(&Link) -> bool) -> bool {
+    /// Selects the interfaces that can announce, with the members of VRFs that are listed, and the bridges of containers that are
+    /// listed or uplinks. Returns whether they have changed.
+    pub(super) fn select_interfaces(
+        &mut self,
+        is_listed: impl Fn(&Link) -> bool,
+        is_uplink: impl Fn(&Link) -> bool,
+    ) -> bool {
         let before: Vec<Interface> = self.usable().cloned().collect();
-        self.interfaces = interfaces::interfaces(&self.host.links, &self.host.excluded, is_needed);
+        self.interfaces = interfaces::interfaces(&self.host.links, &self.host.excluded, is_listed, is_uplink);
         self.usable().ne(&before)
     }
 
@@ -292,7 +297,7 @@ mod tests {
     use crate::plan::Options;
 
     #[test]
-    fn a_member_of_a_vrf_is_in_the_networks_of_the_node_and_apart_from_other_vrfs() {
+    fn a_member_of_a_vrf_counts_only_if_it_is_listed_and_apart_from_other_vrfs() {
         let changes = [
             Change::Link(Link::ethernet(2, "eth0")),
             Change::Link(Link { kind: Kind::Vrf, ..Link::ethernet(3, "red") }),
@@ -301,8 +306,10 @@ mod tests {
         ];
         let mut links = LocalLinks::default();
         links.observe(&Observation::Links(Arc::new(changes.into_iter().collect())));
-        links.select_interfaces(|_| false);
+        links.select_interfaces(|_| false, |_| true);
+        assert_eq!(links.usable().map(|interface| interface.name.as_str()).collect::<Vec<_>>(), ["eth0"]);
 
+        links.select_interfaces(|link| link.name == "eth1", |_| false);
         assert_eq!(links.network().addresses, ["192.0.2.10/24".parse().unwrap()]);
         let by_vrf = links.usable_by_vrf();
         assert_eq!((by_vrf[&None].len(), by_vrf[&Some(3)].len()), (1, 1));

@@ -1,7 +1,7 @@
 //! Which nodes may announce a Service by L2, and what prevents the others.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ferrolb_api::annotations::{self, ALLOW_SHARED_IP};
@@ -339,14 +339,10 @@ pub(super) fn interfaces(snapshot: &Snapshot, config: &Config, service: &Service
     if none { union(advertisements.iter().map(|ad| &ad.interfaces)) } else { interfaces }
 }
 
-fn union<'a>(all: impl Iterator<Item = &'a Interfaces>) -> Interfaces {
-    let mut union: Option<Arc<BTreeSet<String>>> = None;
+fn union<'a>(mut all: impl Iterator<Item = &'a Interfaces>) -> Interfaces {
+    let mut union = all.next().cloned().unwrap_or_else(|| Interfaces::Named(Arc::default()));
     for interfaces in all {
-        match (interfaces, &mut union) {
-            (Interfaces::All, _) => return Interfaces::All,
-            (Interfaces::Named(names), None) => union = Some(Arc::clone(names)),
-            (Interfaces::Named(more), Some(names)) => Arc::make_mut(names).extend(more.iter().cloned()),
-        }
+        union.add(interfaces);
     }
-    Interfaces::Named(union.unwrap_or_default())
+    union
 }

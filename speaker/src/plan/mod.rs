@@ -353,6 +353,7 @@ impl NodePlan {
                 vip: announcement.vip,
                 interfaces: match &announcement.interfaces {
                     Interfaces::All => ferrolb_l2::Interfaces::All,
+                    Interfaces::AllAnd(names) => ferrolb_l2::Interfaces::AllAnd(Arc::clone(names)),
                     Interfaces::Named(names) => ferrolb_l2::Interfaces::Named(Arc::clone(names)),
                 },
                 reasserted: announcement.reasserted,
@@ -488,11 +489,7 @@ fn merge_by_address(announcements: &mut Vec<Announcement>) {
         // They come in order, and a Service may list an address twice.
         first.services.extend(next.services.drain(..));
         first.services.dedup();
-        match (&mut first.interfaces, &next.interfaces) {
-            (Interfaces::Named(names), Interfaces::Named(more)) if names == more => {}
-            (Interfaces::Named(names), Interfaces::Named(more)) => Arc::make_mut(names).extend(more.iter().cloned()),
-            (Interfaces::All, _) | (_, Interfaces::All) => first.interfaces = Interfaces::All,
-        }
+        first.interfaces.add(&next.interfaces);
         true
     });
     announcements.shrink_to_fit();

@@ -206,7 +206,7 @@ impl Reason {
             Self::WaitingForFelix => "waitingForFelix",
             Self::PodsUnreachable => "podsUnreachable",
             Self::NodeLabeledExcludeBalancers => "nodeLabeledExcludeBalancers",
-            Self::NoUsableInterface { allowed: Interfaces::All } => "noUsableInterface",
+            Self::NoUsableInterface { allowed: Interfaces::All | Interfaces::AllAnd(_) } => "noUsableInterface",
             Self::GossipAddressGone => "cutOff",
             Self::NoEligibleNode => "noEligibleNode",
             Self::Eligible => "eligible",
@@ -258,7 +258,7 @@ impl fmt::Display for Reason {
             Self::WaitingForFelix => f.write_str("Calico's Felix has not programmed this node since it booted"),
             Self::PodsUnreachable => f.write_str("this node has not learned the routes to the pods of other nodes yet"),
             Self::NodeLabeledExcludeBalancers => write!(f, "the node carries the label {}", ferrolb_api::EXCLUDE_LABEL),
-            Self::NoUsableInterface { allowed: Interfaces::All } => {
+            Self::NoUsableInterface { allowed: Interfaces::All | Interfaces::AllAnd(_) } => {
                 f.write_str("the node has no interface that can announce")
             }
             Self::NoUsableInterface { allowed: Interfaces::Named(names) } => {

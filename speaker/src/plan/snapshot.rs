@@ -410,7 +410,7 @@ impl Snapshot {
     /// Whether a node has one of the interfaces to announce on. A node that does not report all interfaces counts as having one.
     pub(super) fn can_announce_on(&self, node: &NodeName, allowed: &Interfaces) -> bool {
         let is_allowed = |name: &String| match allowed {
-            Interfaces::All => true,
+            Interfaces::All | Interfaces::AllAnd(_) => true,
             Interfaces::Named(names) => names.contains(name),
         };
         if *node == self.me {

@@ -303,10 +303,10 @@ fn a_member_of_a_vrf_probes_announces_and_answers() {
     );
     sh(&lab, "client", &in_use);
     // Only an address that no node has had is probed, so the advertisement comes last.
-    wait_for(&lab, "the member can announce", || {
+    wait_for(&lab, "the member waits to be listed", || {
         let status = ask(&lab, "node-1", &["l2"]);
         let member = status["interfaces"].as_array()?.iter().find(|interface| interface["name"] == "eth1")?;
-        (member["announces"] == true).then_some(())
+        (member["reason"] == "it is in a VRF, and no advertisement lists it").then_some(())
     });
     announce_on(&lab, "eth1");
     let status = wait_for(&lab, "the client's addresses are found in use", || {

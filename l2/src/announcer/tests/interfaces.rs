@@ -57,6 +57,19 @@ fn interface_that_goes_down_and_up_gets_a_new_burst() {
 }
 
 #[test]
+fn a_member_of_a_vrf_announces_only_the_addresses_that_list_it() {
+    let listing = |vip| named(vip, &["eth1"]);
+    let mut fixture = Fixture::announcing([]);
+    fixture.handle(Input::Interfaces(vec![interface(ETH0), Interface { is_in_vrf: true, ..interface(ETH1) }]));
+    fixture.handle(Input::Announce(vec![everywhere(vip(1)), listing(vip(2)), everywhere(vip(3)), listing(vip(3))]));
+    fixture.run_until(10_000 * MS);
+
+    assert_eq!(names(&fixture.status(vip(1))), ["eth0"]);
+    assert_eq!(names(&fixture.status(vip(2))), ["eth1"]);
+    assert_eq!(names(&fixture.status(vip(3))), ["eth0", "eth1"]);
+}
+
+#[test]
 fn new_hardware_address_is_announced_in_a_new_burst() {
     let mut fixture = Fixture::announcing([vip(1)]);
     fixture.run_until(10_000 * MS);

@@ -429,7 +429,7 @@ fn statuses(plan: &NodePlan, namespace: &Arc<str>) -> BTreeMap<Key, ServiceStatu
         for service in &announcement.services {
             let status = statuses.entry((service.clone(), Protocol::Layer2)).or_insert_with(|| ServiceStatus {
                 details: details(match &announcement.interfaces {
-                    Interfaces::All => Vec::new(),
+                    Interfaces::All | Interfaces::AllAnd(_) => Vec::new(),
                     Interfaces::Named(names) => names.iter().cloned().collect(),
                 }),
                 addresses: SmallVec::new(),

@@ -51,8 +51,8 @@ pub struct BGPPeerOptionsSpec {
     /// routers), for racks that share an AS number. For `allowedPrefixes`.
     #[serde(default, rename = "allowedLocalASNumbers", skip_serializing_if = "is_zero")]
     pub allowed_local_as_numbers: u8,
-    /// Whether the router receives the networks of pods, with `routeDistribution`; absent: it does. With `false` it receives only
-    /// the routes to Services.
+    /// Whether the router receives the networks of pods, with `routeDistribution`; absent: only while some Node lies behind a router,
+    /// or with Calico's resources. With `false` it receives only the routes to Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise_pod_networks: Option<bool>,
     /// Restart time (RFC 4724): how long the router keeps the routes while a speaker restarts, `1s` to `4095s`; absent: `120s`.

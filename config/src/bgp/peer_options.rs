@@ -29,8 +29,8 @@ pub struct PeerOptions {
     pub allowed_prefixes: Arc<[IpNet]>,
     /// Number of times that the nodes' AS number may occur in the AS_PATH of an installed route (`allowas-in`).
     pub allowed_local_asns: u8,
-    /// Whether the networks of pods are kept from the peer (`advertisePodNetworks: false`).
-    pub withholds_pod_networks: bool,
+    /// Whether the peer receives the networks of pods; `None`: only where pods need that.
+    pub advertise_pod_networks: Option<bool>,
     /// Restart time of graceful restart (RFC 4724): 1 to 4,095 s.
     pub graceful_restart_time: Option<Duration>,
     /// Stale time of long-lived graceful restart (RFC 9494): 1 to 16,777,215 s.
@@ -39,6 +39,13 @@ pub struct PeerOptions {
     pub add_path: bool,
     /// Whether the peer may advertise several paths to a prefix (RFC 7911). Only sessions of Calico's resources allow that.
     pub add_path_receive: bool,
+}
+
+impl PeerOptions {
+    /// Whether the networks of pods are kept from the peer in any case.
+    pub fn withholds_pod_networks(&self) -> bool {
+        self.advertise_pod_networks == Some(false)
+    }
 }
 
 /// Longest restart time: 12 bits of seconds (RFC 4724 section 3).
@@ -86,7 +93,7 @@ impl Reader<'_> {
             maximum_prefixes: spec.maximum_prefixes,
             allowed_prefixes: self.prefixes(),
             allowed_local_asns: spec.allowed_local_as_numbers,
-            withholds_pod_networks: spec.advertise_pod_networks == Some(false),
+            advertise_pod_networks: spec.advertise_pod_networks,
             graceful_restart_time: self.seconds(
                 "gracefulRestartTime",
                 spec.graceful_restart_time.as_deref(),

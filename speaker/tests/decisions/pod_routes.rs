@@ -98,7 +98,7 @@ impl Graph {
         let values = serde_json::json!({
             "routeDistribution": { "enabled": true },
             "bgpPeers": names.iter().enumerate().map(peer).collect::<Vec<_>>(),
-            "bgpPeerOptions": [{ "name": "all", "peers": names, "allowedPrefixes": ["172.16.0.0/16"] }],
+            "bgpPeerOptions": [{ "name": "all", "peers": names, "allowedPrefixes": ["172.16.0.0/16"], "advertisePodNetworks": true }],
         });
         world.cluster.resources = legacy::from_values(&values, "values.yaml").unwrap().into();
         world.config = Arc::new(parse(&world.cluster.resources).config);

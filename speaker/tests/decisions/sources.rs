@@ -148,6 +148,28 @@ fn calicos_router_passes_on_the_blocks_of_nodes_that_have_no_session_with_this_o
 }
 
 #[test]
+fn a_router_receives_pod_networks_unasked_only_while_some_node_lies_behind_a_router() {
+    let has_pods = |mode: &str, networks: &[&str], subnet_of_b: &str| {
+        let world =
+            cluster(&json!({ "bgpPeers": [tor()], "routeDistribution": { "enabled": true, "mode": mode } }), &[]);
+        let mut snapshot = world.snapshot("node-a");
+        snapshot.links.interfaces = Some(["eth0".to_owned()].into());
+        snapshot.links.networks = networks.iter().map(|network| network.parse().unwrap()).collect();
+        let facts =
+            ferrolb_gossip::Facts { subnets: Some([subnet_of_b.parse().unwrap()].into()), ..Default::default() };
+        Arc::make_mut(&mut snapshot.view).facts.insert("node-b".into(), Arc::new(facts));
+        prefixes(&ferrolb_speaker::plan::plan(&snapshot), "tor").contains(&"10.244.1.0/24".to_owned())
+    };
+    for mode in ["mesh", "host-gw"] {
+        assert!(!has_pods(mode, &["192.0.2.1/24"], "192.0.2.0/24"));
+        assert!(has_pods(mode, &["192.0.2.1/31"], "192.0.2.2/31"));
+        assert!(has_pods(mode, &[], "192.0.2.0/24"), "an address on the loopback interface");
+        assert!(has_pods(mode, &["192.0.2.1/31", "192.0.2.2/31"], "192.0.2.0/24"), "a link in each subnet");
+        assert!(has_pods(mode, &["192.0.2.1/24"], "192.0.2.2/31"), "only node-b needs the router");
+    }
+}
+
+#[test]
 fn a_peer_can_be_kept_from_receiving_pod_networks() {
     for advertise in [true, false] {
         let values = with_options(&json!({ "advertisePodNetworks": advertise }));

@@ -16,7 +16,7 @@ use super::routes::Merger;
 use super::update_groups::{ExportPolicy, UpdateGroup, update_groups};
 use super::{AdvertisedService, BgpPlan, Rejections};
 use crate::plan::Session;
-use crate::plan::router::{AddressFamilies, Advertisements, Network, OriginCause, Router, WITHHELD};
+use crate::plan::router::{AddressFamilies, Advertisements, NOT_REQUESTED, Network, OriginCause, Router, WITHHELD};
 
 /// The sessions of a router, with the routes that each receives.
 pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
@@ -106,6 +106,7 @@ fn export_to(
             let result = match (&origin.cause, &mut filter) {
                 (OriginCause::PodNetwork, _) if policy.withholds_pod_networks => Err(WITHHELD.into()),
                 (OriginCause::PodNetwork, _) if policy.exports.pod_networks => Ok(merger.plain_route()),
+                (OriginCause::PodNetwork, _) if policy.exports.advertisements.is_some() => Err(NOT_REQUESTED.into()),
                 (OriginCause::Network(network), Some(filter)) if policy.exports.networks.contains(prefix.addr()) => {
                     let result = filter.apply(prefix, network);
                     networks.add(prefix, network.kind, if result.is_ok() { reach } else { Reach::Nobody });

@@ -46,7 +46,7 @@ impl<'r> ExportPolicy<'r> {
         Self {
             families: AddressFamilies::of_session(peer),
             exports: &neighbor.exports,
-            withholds_pod_networks: peer.options.withholds_pod_networks,
+            withholds_pod_networks: peer.options.withholds_pod_networks(),
             external_asn: sees_asn.then_some(peer.local_asn.unwrap_or(peer.my_asn)),
             filter,
         }

@@ -11,6 +11,9 @@ use super::Router;
 
 /// Reason why a pod network is not advertised to a peer with `advertisePodNetworks: false`.
 pub(in crate::plan) const WITHHELD: &str = "the peer's BGPPeerOptions have advertisePodNetworks: false";
+/// The same for a router that has not asked for it.
+pub(in crate::plan) const NOT_REQUESTED: &str =
+    "no Node is known to lie behind a router, and the peer's BGPPeerOptions lack advertisePodNetworks: true";
 
 // === impl Router ===
 
@@ -64,7 +67,7 @@ impl Router<'_> {
         // One list for all, so that neighbours that were equal stay in one update group at no cost.
         let mut reject: Option<Arc<[Rule]>> = None;
         for neighbor in self.neighbors.values_mut() {
-            if !neighbor.peer.options.withholds_pod_networks || !neighbor.policy.readvertise {
+            if !neighbor.peer.options.withholds_pod_networks() || !neighbor.policy.readvertise {
                 continue;
             }
             let reject = reject.get_or_insert_with(|| {

@@ -17,7 +17,7 @@ use ferrolb_gossip::ImpairmentCause;
 use ferrolb_source::{Addresses, ObjectKey};
 use ipnet::IpNet;
 
-pub(super) use self::filters::WITHHELD;
+pub(super) use self::filters::{NOT_REQUESTED, WITHHELD};
 pub(super) use self::identity::choose_router_id;
 pub use self::identity::{Identity, RouterId};
 use self::neighbor::NeighborKey;

@@ -83,8 +83,8 @@ impl Neighbor {
         if !options.allowed_prefixes.is_empty() {
             self.allowed.push(Arc::clone(&options.allowed_prefixes));
         }
-        if options.withholds_pod_networks && !self.peer.options.withholds_pod_networks {
-            Arc::make_mut(&mut self.peer).options.withholds_pod_networks = true;
+        if options.withholds_pod_networks() && !self.peer.options.withholds_pod_networks() {
+            Arc::make_mut(&mut self.peer).options.advertise_pod_networks = Some(false);
         }
     }
 
@@ -161,7 +161,7 @@ fn merge_options(first: &mut PeerOptions, second: &PeerOptions) {
         // These add up in `Neighbor::allowed`.
         allowed_prefixes: _,
         allowed_local_asns,
-        withholds_pod_networks,
+        advertise_pod_networks,
         graceful_restart_time,
         long_lived_stale_time,
         add_path,
@@ -176,7 +176,7 @@ fn merge_options(first: &mut PeerOptions, second: &PeerOptions) {
     first.strict_role |= strict_role;
     first.maximum_prefixes = first.maximum_prefixes.or(maximum_prefixes);
     first.allowed_local_asns = first.allowed_local_asns.max(allowed_local_asns);
-    first.withholds_pod_networks |= withholds_pod_networks;
+    first.advertise_pod_networks = first.advertise_pod_networks.into_iter().chain(advertise_pod_networks).min();
     first.graceful_restart_time = first.graceful_restart_time.or(graceful_restart_time);
     first.long_lived_stale_time = first.long_lived_stale_time.or(long_lived_stale_time);
     first.add_path |= add_path;

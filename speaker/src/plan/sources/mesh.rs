@@ -27,6 +27,36 @@ pub(super) fn add_networks<'a>(router: &mut Router<'a>, pods: &'a PodNetworks) {
     }
 }
 
+/// Whether packets between some Nodes pass a router, which then needs the routes to their pods.
+///
+/// Only the network of this node's InternalIP counts. A node with a link in each subnet reaches all others directly, but those in the
+/// other subnet reach its pods through the router. The other way round, a node with a longer prefix does.
+pub(super) fn has_node_behind_router(snapshot: &Snapshot, pods: &PodNetworks) -> bool {
+    let links = &snapshot.links;
+    // An offline plan knows no links, and a node that has lost its address has lost its network too.
+    let are_links_known = links.interfaces.is_some() || !links.networks.is_empty();
+    let Some(me) = pods.me().filter(|_| are_links_known && !links.gossip_address_gone) else { return false };
+
+    for family in Family::ALL {
+        let Some(own) = *me.addresses.get(family) else { continue };
+        let on_link: Vec<&IpNet> = links.networks.iter().filter(|network| network.contains(&own)).collect();
+        for (name, node) in pods.others() {
+            let Some(address) = *node.addresses.get(family) else { continue };
+            if !on_link.iter().any(|network| network.contains(&address)) {
+                return true;
+            }
+
+            let lost = snapshot.view.lost.get(name).map(|lost| &lost.facts);
+            let subnets = snapshot.view.facts.get(name).or(lost).and_then(|facts| facts.subnets.as_ref());
+            let has = |address: IpAddr| subnets.into_iter().flatten().any(|subnet| subnet.contains(&address));
+            if has(address) && !has(own) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
 /// Adds the other nodes as neighbours: all of them, or, once there are route reflectors, only these.
 pub(super) fn add_neighbors(
     router: &mut Router<'_>,

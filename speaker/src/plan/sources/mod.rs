@@ -34,7 +34,8 @@ pub(super) fn router<'a>(
     router.local_networks.extend(&snapshot.links.networks);
 
     // MetalLB's resources come first: a neighbour that two sources name has the name and the timers of its BGPPeer.
-    let evaluation = metallb::add(&mut router, snapshot, config, services);
+    let need_pods = config.calico.is_some() || mesh::has_node_behind_router(snapshot, pods);
+    let evaluation = metallb::add(&mut router, snapshot, config, need_pods, services);
     if let Some(distribution) = &config.route_distribution {
         mesh::add_networks(&mut router, pods);
         if config.calico.is_none() {

@@ -122,7 +122,7 @@ fn options_are_part_of_the_session_and_the_transport() {
         maximum_prefixes: Some(10),
         allowed_prefixes: std::sync::Arc::default(),
         allowed_local_asns: 0,
-        withholds_pod_networks: false,
+        advertise_pod_networks: None,
         graceful_restart_time: Some(Duration::from_secs(30)),
         long_lived_stale_time: Some(Duration::from_secs(600)),
         add_path: true,

@@ -27,11 +27,12 @@ pub(in crate::plan) struct Evaluation {
     pub(in crate::plan) draining: BTreeMap<ObjectKey, DrainPhase>,
 }
 
-/// Adds the BGPPeers, and the routes of `services`.
+/// Adds the BGPPeers, and the routes of `services`. `need_pods`: whether routers get the pod networks without asking.
 pub(super) fn add<'a>(
     router: &mut Router<'a>,
     snapshot: &'a Snapshot,
     config: &'a Config,
+    need_pods: bool,
     services: impl Iterator<Item = (&'a ObjectKey, &'a Service)>,
 ) -> Evaluation {
     router.advertisements = &config.bgp_advertisements;
@@ -44,7 +45,7 @@ pub(super) fn add<'a>(
         }
         match inactivity {
             Some(cause) => router.inactive.push(InactivePeer { peer, cause }),
-            None => router.add_neighbor(neighbor(config, peer)),
+            None => router.add_neighbor(neighbor(config, peer, need_pods)),
         }
     }
 
@@ -74,14 +75,15 @@ fn inactivity(snapshot: &Snapshot, config: &Config, peer: &Peer) -> Option<Inact
     (is_birds || other_daemon::has_session(snapshot, peer)).then_some(Inactivity::OtherDaemon(router))
 }
 
-fn neighbor(config: &Config, peer: &Arc<Peer>) -> Neighbor {
+fn neighbor(config: &Config, peer: &Arc<Peer>, need_pods: bool) -> Neighbor {
     let mut advertisements = Advertisements::new();
     for (index, advertisement) in config.bgp_advertisements.iter().enumerate() {
         if advertisement.peers.contains(&peer.name) {
             advertisements.push(index);
         }
     }
-    let exports = Exports { advertisements: Some(advertisements), pod_networks: true, ..Exports::default() };
+    let pod_networks = peer.options.advertise_pod_networks.unwrap_or(need_pods);
+    let exports = Exports { advertisements: Some(advertisements), pod_networks, ..Exports::default() };
 
     // The clients of a route reflector accept only routes to pods, but those of a router would count towards their prefix limit.
     let policy =

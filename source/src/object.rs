@@ -194,6 +194,7 @@ pub struct Service {
     /// `metadata.labels`.
     pub labels: Labels,
     /// `metadata.annotations` that are for load balancers.
+    #[serde(serialize_with = "without_sharing_keys")]
     pub annotations: SmallMap,
     /// Whether `spec.type` is `LoadBalancer`.
     pub load_balancer: bool,
@@ -237,6 +238,13 @@ pub struct Service {
     /// The field manager that wrote the status last, unless that is ferrolb's controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_manager: Option<Box<str>>,
+}
+
+/// Writes annotations without the value of any that may be a sharing key, also under a misspelt name. Speakers only ask whether there is one.
+fn without_sharing_keys<S: Serializer>(annotations: &SmallMap, serializer: S) -> Result<S::Ok, S::Error> {
+    let is_secret = |key: &str| key.to_ascii_lowercase().contains("shar");
+    serializer
+        .collect_map(annotations.iter().map(|(key, value)| (key, if is_secret(key) { "(kept back)" } else { value })))
 }
 
 impl Service {

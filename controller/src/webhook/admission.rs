@@ -114,7 +114,8 @@ fn decide(
             let mut verdict = Verdict::from(problems.as_slice());
             if kind == Kind::IpAddressPool && verdict.denial.is_none() {
                 let after = changed(&cluster.resources, &object, new.as_ref());
-                verdict.warnings.extend(lost_addresses::of_pools(cluster, class, &cluster.resources, &after));
+                let uid = request.old_object.as_ref().and_then(|old| old.metadata.uid.as_deref());
+                verdict.warnings.extend(lost_addresses::of_pools(cluster, class, (&object, uid), &after));
             }
             verdict
         }

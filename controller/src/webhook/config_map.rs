@@ -30,7 +30,7 @@ pub(super) fn decide(map: &ConfigMap, namespace: &str, class: Option<&str>, clus
         let data =
             ConfigMapData::of(CONFIG_MAP, |key| Some(map.data.as_ref()?.get(&format!("{prefix}{key}"))?.as_str()));
         let is_of_other_version = map.labels().get(VERSION_LABEL).is_some_and(|it| it != env!("CARGO_PKG_VERSION"));
-        check(&data, is_of_other_version, namespace, class, cluster)
+        check(&data, map.metadata.uid.as_deref(), is_of_other_version, namespace, class, cluster)
     };
 
     // The ConfigMap itself follows, and gets the same warnings.
@@ -42,6 +42,7 @@ pub(super) fn decide(map: &ConfigMap, namespace: &str, class: Option<&str>, clus
 
 fn check(
     data: &ConfigMapData<'_>,
+    uid: Option<&str>,
     is_of_other_version: bool,
     namespace: &str,
     class: Option<&str>,
@@ -67,7 +68,7 @@ fn check(
     }
     let mut verdict = Verdict::from(problems.as_slice());
     if verdict.denial.is_none() {
-        verdict.warnings.extend(lost_addresses::of_pools(cluster, class, &cluster.resources, &after));
+        verdict.warnings.extend(lost_addresses::of_pools(cluster, class, (&object, uid), &after));
     }
     verdict
 }

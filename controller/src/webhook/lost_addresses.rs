@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_config::{Resources, parse};
+use ferrolb_config::{ObjectRef, Resources, parse};
 use ferrolb_source::{Cluster, ClusterIps, Family, ObjectKey, Service};
 use k8s_openapi::api::core::v1 as core;
 
@@ -11,9 +11,16 @@ use crate::allocator::some_of;
 use crate::assignments::{Assignments, GRACE_PERIOD};
 use crate::clock::now;
 
-/// The warnings for a change of the pools from `before` to `after`.
-pub(super) fn of_pools(cluster: &Cluster, class: Option<&str>, before: &Resources, after: &Resources) -> Vec<String> {
-    let before = parse(before).config;
+/// The warnings for a change of `object` that leads to the resources `after`.
+///
+/// Any client can send a review. Only one that knows the object's `uid`, as the API server does, learns which Services are concerned.
+pub(super) fn of_pools(
+    cluster: &Cluster,
+    class: Option<&str>,
+    (object, uid): (&ObjectRef, Option<&str>),
+    after: &Resources,
+) -> Vec<String> {
+    let before = parse(&cluster.resources).config;
     let assignments = Assignments::dry_run(class, cluster, &Arc::new(parse(after).config));
     let after = assignments.allocator();
 
@@ -30,17 +37,20 @@ pub(super) fn of_pools(cluster: &Cluster, class: Option<&str>, before: &Resource
         }
     }
 
+    let is_known = cluster.uids.get(object).is_some_and(|known| Some(known.as_str()) == uid);
     let mut warnings = Vec::new();
     if !in_no_pool.is_empty() {
         let count = in_no_pool.len();
         let lose = if count == 1 { "service loses its address" } else { "services lose their addresses" };
-        warnings
-            .push(format!("{count} {lose}, which no pool has any more: {}", some_of(in_no_pool.into_iter(), 0, ", ")));
+        let names = if is_known { format!(": {}", some_of(in_no_pool.into_iter(), 0, ", ")) } else { String::new() };
+        warnings.push(format!("{count} {lose}, which no pool has any more{names}"));
         let seconds = GRACE_PERIOD.as_secs();
         warnings.push(format!("to rename, split or merge pools without a loss, delete the old ones and apply the new ones within {seconds} s"));
     }
     if !moved.is_empty() {
-        warnings.push(format!("this change moves {}", some_of(moved.into_iter(), 0, "; ")));
+        let count = format!("{} of the services", moved.len());
+        warnings
+            .push(format!("this change moves {}", if is_known { some_of(moved.into_iter(), 0, "; ") } else { count }));
     }
     warnings
 }

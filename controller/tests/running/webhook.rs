@@ -122,9 +122,11 @@ async fn a_valid_change_is_allowed_and_an_invalid_one_denied_with_the_problem() 
 
 #[tokio::test]
 async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning() {
-    let first = pool("first", &["192.0.2.0/28"]);
+    let mut first = pool("first", &["192.0.2.0/28"]);
+    first["metadata"]["uid"] = json!("of-first");
     let webhooks = start(std::slice::from_ref(&first)).await;
     let mut cluster = state(std::slice::from_ref(&first));
+    cluster.uids.insert(ObjectRef::new("IPAddressPool", NAMESPACE, "first"), "of-first".to_owned());
     for (name, class, ip) in
         [("db", "null", "192.0.2.9"), ("web", "null", "192.0.2.1"), ("other", "cloud", "192.0.2.2")]
     {
@@ -151,6 +153,14 @@ async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning(
     assert_eq!(webhooks.update(POOL, &first, &closed).await.2, [moved]);
     let (_, _, warnings) = webhooks.update(POOL, &first, &pool("first", &["192.0.2.0/27"])).await;
     assert_eq!(warnings, Vec::<String>::new());
+
+    // A caller that does not know the pool learns no name and no address.
+    for uid in [Value::Null, json!("guessed")] {
+        first["metadata"]["uid"] = uid;
+        let (_, _, warnings) = webhooks.review(POOL, review("DELETE", NAMESPACE, &Value::Null, &first)).await;
+        assert_eq!(warnings, ["2 services lose their addresses, which no pool has any more", advice]);
+        assert_eq!(webhooks.update(POOL, &first, &closed).await.2, ["this change moves 2 of the services"]);
+    }
     webhooks.end().await;
 }
 

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! States of the cluster, views and plans are written as deltas. Every type of an input derives `Serialize` and `Deserialize`;
-//! passwords are left out where configuration is written. A new field gets a default; any other change of the lines raises
+//! passwords and sharing keys are left out. A new field gets a default; any other change of the lines raises
 //! [`FORMAT`], and files of other formats are refused.
 //!
 //! [`Recorder`] never blocks the node. Steps that cannot be written, because the disk is slow or full, are counted, and the header of the

@@ -47,7 +47,7 @@ pub enum KeysError {
     /// No file was specified.
     #[error(
         "there is no key for gossip; set --gossip-key-file to a file with the encryption key, for example from \
-         `head -c 32 /dev/urandom | base64`"
+         `(umask 077; head -c 32 /dev/urandom | base64 > FILE)`"
     )]
     None,
 }

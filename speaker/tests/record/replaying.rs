@@ -54,13 +54,17 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
 /// node crash and return, and were then drained and stopped; one of them had a router and routes to pods.
 #[test]
 fn records_of_a_release_lead_to_the_same_decisions() {
-    for (name, other_deadlines) in
-        [("layer2", 4), ("bgp", 0), ("0.2.0-layer2", 0), ("0.2.0-routes", 0), ("0.3.0", 0), ("0.4.0", 0), ("0.5.0", 0)]
-    {
+    for name in ["layer2", "bgp", "0.2.0-layer2", "0.2.0-routes", "0.3.0", "0.4.0", "0.5.0"] {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record/released").join(name);
         let replayed = replayed(&folder);
         assert!(replayed.steps > 10, "{replayed:#?}");
-        assert_eq!((replayed.identical, replayed.differing), (replayed.steps - other_deadlines, 0), "{replayed:#?}");
+
+        // Releases gave their pod networks to every router.
+        let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
+        let of_pods = differences.iter().filter(|text| text.starts_with("routes peer1 10.244.")).count();
+        let other_deadlines = if name == "layer2" { 4 } else { 0 };
+        assert_eq!(replayed.differing, of_pods, "{name}: {differences:#?}");
+        assert!(of_pods > 0 || replayed.identical == replayed.steps - other_deadlines, "{replayed:#?}");
     }
 }
 
@@ -121,13 +125,14 @@ fn a_missing_step_shows_where_the_next_file_begins() {
 }
 
 #[test]
-fn a_record_has_a_placeholder_instead_of_a_password() {
+fn a_record_has_a_placeholder_instead_of_a_password_or_a_sharing_key() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(resources("10.0.0.0/24").bgp_peers[0].spec.password.as_deref(), Some(PASSWORD));
     recorded(folder.path());
     let text: String = files(folder.path()).iter().map(|file| fs::read_to_string(file).unwrap()).collect();
     assert!(!text.contains(PASSWORD), "{text}");
     assert!(text.contains("\"password\":\"(kept back)\""), "{text}");
+    assert!(text.contains("allow-shared-ip\":\"(kept back)\""), "{text}");
 }
 
 #[test]

@@ -118,7 +118,8 @@ impl Scenario {
     /// Adds a Service with its own address.
     pub(crate) fn serve(&mut self, name: &str, ip: &str) {
         let yaml = format!(
-            "{{metadata: {{name: {name}, creationTimestamp: 2026-01-01T00:00:00Z}}, spec: {{type: LoadBalancer, \
+            "{{metadata: {{name: {name}, creationTimestamp: 2026-01-01T00:00:00Z, annotations: {{metallb.io/allow-shared-ip: {PASSWORD}, \
+               metallb.universe.tf/allow-shared-ips: {PASSWORD}}}}}, spec: {{type: LoadBalancer, \
                clusterIP: 10.96.0.1, ports: [{{port: 80}}]}}, status: {{loadBalancer: {{ingress: [{{ip: {ip}}}]}}}}}}"
         );
         let slice = format!(

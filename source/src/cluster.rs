@@ -24,6 +24,8 @@ pub struct Cluster {
     pub reading: bool,
     /// Services of every type, with the fields that the component uses.
     pub services: ByKey<Service>,
+    /// The addresses in the stored statuses of Services that are in no manifest any more; empty with an API server.
+    pub vanished: BTreeMap<IpAddr, ObjectKey>,
     /// Endpoints by Service.
     pub endpoints: ByKey<Vec<Endpoint>>,
     /// Nodes by name.

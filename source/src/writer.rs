@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ferrolb_api::v1alpha1::{BGPSessionStatusStatus, NodeNetworkSpec, UnreachableNode};
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
@@ -234,12 +235,12 @@ impl Writer {
         }
     }
 
-    /// Removes the status of deleted Services; an API server does so itself.
+    /// Removes the status of Services that have been missing for the time `grace`; an API server does so itself.
     ///
     /// # Errors
     /// A file could not be removed.
-    pub fn retain_services(&self, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
-        self.retain(Kind::Service, exists)
+    pub fn retain_services(&self, grace: Duration, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
+        self.retain(Kind::Service, grace, exists)
     }
 
     /// Removes the status of deleted pools; an API server does so itself.
@@ -247,12 +248,12 @@ impl Writer {
     /// # Errors
     /// A file could not be removed.
     pub fn retain_pools(&self, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
-        self.retain(Kind::IpAddressPool, exists)
+        self.retain(Kind::IpAddressPool, Duration::ZERO, exists)
     }
 
-    fn retain(&self, kind: Kind, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
+    fn retain(&self, kind: Kind, grace: Duration, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
         match &self.0 {
-            Backend::Directory(directory) => directory.retain(kind, exists),
+            Backend::Directory(directory) => directory.retain(kind, grace, exists),
             Backend::Nowhere | Backend::Kubernetes(..) => Ok(()),
         }
     }

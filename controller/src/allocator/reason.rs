@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ferrolb_api::annotations::ALLOW_SHARED_IP;
+use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 
 /// Reason why two Services may not share an address. It has no value of either Service: the other one may be another tenant's,
@@ -62,6 +63,8 @@ pub enum Unusable {
     BroadcastAddress(IpNet),
     /// The Subnet-Router anycast address of an IPv6 subnet, for which each router answers (RFC 4291 section 2.6.1).
     SubnetRouterAnycast(IpNet),
+    /// The address of a Service that has vanished from a directory, and may return. Another Service may request it.
+    Vanished(ObjectKey),
 }
 
 impl fmt::Display for Unusable {
@@ -76,6 +79,10 @@ impl fmt::Display for Unusable {
             Self::NetworkAddress(net) => write!(f, "the network address of {net}"),
             Self::BroadcastAddress(net) => write!(f, "the broadcast address of {net}"),
             Self::SubnetRouterAnycast(net) => write!(f, "the Subnet-Router anycast address of {net}"),
+            Self::Vanished(key) => write!(
+                f,
+                "kept for an hour for the missing Service {key} (to free it, delete status/services/{key}.yaml)"
+            ),
         }
     }
 }

@@ -31,6 +31,11 @@ impl Allocator {
         &self.unusable
     }
 
+    /// Whether an address is kept for a Service that has vanished.
+    pub fn keeps_vanished(&self) -> bool {
+        self.unusable.values().any(|why| matches!(why, Unusable::Vanished(_)))
+    }
+
     /// Checks that these addresses would work for a Service.
     ///
     /// # Errors
@@ -38,7 +43,7 @@ impl Allocator {
     pub fn check_usable<'a>(&self, ips: impl IntoIterator<Item = &'a IpAddr>) -> Result<(), AssignError> {
         for ip in ips {
             match self.unusable.get(ip) {
-                None | Some(Unusable::OnlyNodeAddress(_)) => {}
+                None | Some(Unusable::OnlyNodeAddress(_) | Unusable::Vanished(_)) => {}
                 Some(why) => return Err(AssignError::Unusable { ip: *ip, why: why.clone() }),
             }
         }

@@ -58,6 +58,8 @@ pub struct Assignments {
     allocator: Allocator,
     grace: GracePeriods,
     nodes: Nodes,
+    /// The addresses that are kept for Services which have vanished from a directory.
+    vanished: BTreeMap<IpAddr, ObjectKey>,
     /// Services that got their addresses while the networks of the nodes were not known.
     unchecked: BTreeSet<Arc<ObjectKey>>,
     /// The addresses that were assigned in the last minutes, oldest first.

@@ -107,9 +107,11 @@ impl AllocationFailure {
                     list(ips)
                 )
             }),
-            _ => outcome.fail(EventReason::AllocationFailed, (self, holder.is_some()), || {
-                format!("Failed to allocate IP for \"{}\": {}", requester.key, message())
-            }),
+            _ => outcome.fail(
+                EventReason::AllocationFailed,
+                (self, holder.is_some(), allocator.keeps_vanished()),
+                || format!("Failed to allocate IP for \"{}\": {}", requester.key, message()),
+            ),
         }
     }
 

@@ -30,18 +30,21 @@ pub(super) struct Nodes {
 // === impl Assignments ===
 
 impl Assignments {
-    /// Updates the unusable addresses of the allocator, if nodes, networks or pools have changed.
+    /// Updates the unusable addresses of the allocator, if nodes, networks, pools or vanished Services have changed.
     pub(super) fn withhold_unusable(&mut self, cluster: &Cluster, pools_changed: bool, pass: &mut Pass) {
         let expired = self.recent.partition_point(|(at, _)| *at + REVOCABLE_FOR <= pass.now);
         self.recent.drain(..expired);
 
         let (nodes, networks) = (&cluster.nodes, &cluster.node_networks);
-        if !pools_changed && is_same(&self.nodes.objects, nodes) && is_same(&self.nodes.networks, networks) {
+        let are_nodes_same = is_same(&self.nodes.objects, nodes) && is_same(&self.nodes.networks, networks);
+        if !pools_changed && are_nodes_same && self.vanished == cluster.vanished {
             return;
         }
         let is_first_report = self.nodes.networks.is_empty() && !networks.is_empty();
         self.nodes = Nodes::of(cluster);
-        pass.freed |= self.allocator.set_unusable(self.nodes.unusable());
+        self.vanished.clone_from(&cluster.vanished);
+        let vanished = self.vanished.iter().map(|(ip, key)| (*ip, Unusable::Vanished(key.clone())));
+        pass.freed |= self.allocator.set_unusable(vanished.chain(self.nodes.unusable()).collect());
         if is_first_report {
             self.revoke_unusable(pass, |_| true);
         }

@@ -42,6 +42,8 @@ use crate::{COMPONENT, gossip_key};
 
 /// Interval of [`Reconciler::tick`].
 const TICK: Duration = Duration::from_secs(5);
+/// Time for which a Service that is in no manifest any more keeps its addresses. The write of its file may have failed.
+const VANISHED_FOR: Duration = Duration::from_secs(3600);
 /// Longest time between two iterations of the main loop, which the watchdog counts.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time to wait for the Lease at startup; enough to acquire a free one.
@@ -250,6 +252,9 @@ impl Controller {
                 _ = ticks.tick(), if self.leadership.is_leading() => {
                     self.reconciler.tick(now());
                     self.publish_events();
+                    if !cluster.vanished.is_empty() {
+                        self.clean_up(&cluster);
+                    }
                 }
                 () = tokio::time::sleep(HEARTBEAT_INTERVAL) => {}
                 () = sleep_until(deadline), if deadline.is_some() => {
@@ -299,6 +304,10 @@ impl Controller {
         }
         self.reconciler.reconcile(cluster, now());
         self.publish_events();
+        self.clean_up(cluster);
+    }
+
+    fn clean_up(&mut self, cluster: &Cluster) {
         if let Err(error) = clean_up(&self.reconciler, &self.source.writer, cluster) {
             tracing::error!(error = ferrolb_daemon::error_chain(&error), "statuses of deleted objects not removed");
             self.reconciler.metrics.update_errors.inc();
@@ -338,7 +347,7 @@ fn clean_up(reconciler: &Reconciler, writer: &Writer, cluster: &Cluster) -> Resu
     if !cluster.is_complete_for_allocation() || !reconciler.is_configured() {
         return Ok(());
     }
-    let services = writer.retain_services(&|key| cluster.services.contains_key(key));
+    let services = writer.retain_services(VANISHED_FOR, &|key| cluster.services.contains_key(key));
     services.and(writer.retain_pools(&|key| reconciler.has_pool(key)))
 }
 

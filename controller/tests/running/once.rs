@@ -43,7 +43,47 @@ fn the_seed_gives_the_service_the_first_address() {
 
     fs::remove_file(folder.path().join("web.yaml")).unwrap();
     assert_eq!(once(folder.path()).status.code(), Some(0));
-    assert!(!folder.path().join("status/services/default/web.yaml").exists(), "its object is gone");
+    let marker = folder.path().join("status/services/default/.web.gone");
+    let an_hour_ago = fs::metadata(&marker).unwrap().modified().unwrap() - std::time::Duration::from_secs(3601);
+    fs::File::open(&marker).unwrap().set_modified(an_hour_ago).unwrap();
+    assert_eq!(once(folder.path()).status.code(), Some(0));
+    assert!(!folder.path().join("status/services/default/web.yaml").exists(), "its object has been gone for an hour");
+    assert!(!marker.exists());
+}
+
+#[test]
+fn a_vanished_service_keeps_its_address_across_restarts_unless_another_requests_it() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("values.yaml"), VALUES.replace("/24", "/31")).unwrap();
+    let run = |file: &str, names: &[&str]| {
+        let services: Vec<String> =
+            names.iter().map(|name| WEB.replace("name: web", &format!("name: {name}"))).collect();
+        fs::write(folder.path().join(file), services.join("---\n")).unwrap();
+        assert_eq!(once(folder.path()).status.code(), Some(0));
+    };
+    let address = |name: &str| {
+        let status = fs::read_to_string(folder.path().join(format!("status/services/default/{name}.yaml"))).ok()?;
+        Some(status.split_once("- ip: 10.10.52.")?.1.trim().to_owned())
+    };
+    run("services.yaml", &["web"]);
+    run("services.yaml", &["db", "web"]);
+    run("waiting.yaml", &["late"]);
+
+    for left in [&[][..], &["db"]] {
+        run("services.yaml", left);
+        assert_eq!(address("late"), None);
+        run("services.yaml", &["db", "web"]);
+        assert_eq!(["web", "db", "late"].map(address), [Some("0".into()), Some("1".into()), None]);
+        assert!(!folder.path().join("status/services/default/.web.gone").exists(), "the next hour starts anew");
+    }
+
+    run("services.yaml", &["db"]);
+    let events = fs::read_to_string(folder.path().join("status/events.jsonl")).unwrap();
+    assert!(events.contains("to free it, delete status/services/default/web.yaml"), "{events}");
+    let renamed = WEB.replace("name: web", "name: renamed").replace("spec: {", "spec: {loadBalancerIP: 10.10.52.0, ");
+    fs::write(folder.path().join("renamed.yaml"), renamed).unwrap();
+    run("services.yaml", &["db"]);
+    assert_eq!(address("renamed").as_deref(), Some("0"));
 }
 
 #[test]

@@ -90,7 +90,7 @@ fn a_refused_configuration_leaves_everything_as_it_is_and_says_why() {
 }
 
 #[test]
-fn a_full_pool_names_itself_and_a_deleted_service_makes_room() {
+fn a_full_pool_names_itself_and_a_deleted_service_makes_room_when_its_status_is_gone() {
     let Some((lab, vip)) = lab() else { return };
     let one = "configInline: {address-pools: [{name: small, protocol: layer2, addresses: [10.10.52.0/32]}]}";
     lab.apply("values.yaml", one).unwrap();
@@ -104,6 +104,10 @@ fn a_full_pool_names_itself_and_a_deleted_service_makes_room() {
         .unwrap();
     assert!(message.contains("pool \"small\": 1 of its 1 IPv4 addresses are in use"), "{message}");
     lab.remove("web.yaml").unwrap();
+    let is_explained = |event: &Value| event["message"].to_string().contains("delete status/services/default/web.yaml");
+    let has_event = |lab: &Lab| lab.events().unwrap().iter().any(is_explained).then_some(());
+    lab.wait_for("an event says how to free the address", has_event).unwrap();
+    lab.remove("status/services/default/web.yaml").unwrap();
     lab.wait_for("the waiting service gets the address", |lab| {
         (lab.service_address("default/late").unwrap() == Some(vip)).then_some(())
     })

@@ -149,6 +149,11 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
     }
     // Built at once: a B-tree that grows in order is half empty.
     cluster.services = services.into_iter().collect();
+    for (key, status) in files.statuses().filter_map(Manifest::service_status) {
+        if !files.component().runs_on_every_node() && !cluster.services.contains_key(&key) {
+            cluster.vanished.extend(status.ips.iter().map(|ip| (*ip, key.clone())));
+        }
+    }
     cluster.endpoints = endpoints.into_iter().collect();
     cluster.blocks.sort_unstable();
     configure(&mut cluster, &configuration, namespace);

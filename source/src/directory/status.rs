@@ -36,6 +36,9 @@ const TEMPORARY: &str = ".tmp";
 /// Age at which a temporary file is considered a leftover of a killed process, and removed.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
+/// Suffix of the empty file whose time says since when the object of a status file is missing. Like temporary files it is hidden.
+const MISSING: &str = ".gone";
+
 /// Writes status files and events into a directory.
 #[derive(Debug)]
 pub(crate) struct StatusDirectory {
@@ -171,12 +174,7 @@ impl StatusDirectory {
     pub(crate) fn remove_bgp_session(&self, namespace: &str, node: &str, peer: &str) -> Result<(), WriteError> {
         let file = format!("{}.yaml", session_name(node, peer));
         let path = self.folder(Kind::BgpSessionStatus).join(namespace).join(file);
-        match fs::remove_file(&path) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(WriteError::io(path.display().to_string(), source))
-            }
-            _ => Ok(()),
-        }
+        remove(&path).map_err(|source| WriteError::io(path.display().to_string(), source))
     }
 
     fn folder(&self, kind: Kind) -> PathBuf {
@@ -204,10 +202,15 @@ impl StatusDirectory {
             .map_err(|source| WriteError::io(format!("the status of {name} {key}"), source))
     }
 
-    /// Removes the status files of this kind for which `exists` returns false.
-    pub(crate) fn retain(&self, kind: Kind, exists: &dyn Fn(&ObjectKey) -> bool) -> Result<(), WriteError> {
+    /// Removes the status files of this kind for which `exists` has returned false for the time `grace`.
+    pub(crate) fn retain(
+        &self,
+        kind: Kind,
+        grace: Duration,
+        exists: &dyn Fn(&ObjectKey) -> bool,
+    ) -> Result<(), WriteError> {
         let folder = self.folder(kind);
-        retain(&folder, exists).map_err(|source| WriteError::io(folder.display().to_string(), source))
+        retain(&folder, grace, exists).map_err(|source| WriteError::io(folder.display().to_string(), source))
     }
 
     /// Appends an event as one line in one write, so that lines of several processes do not mix.
@@ -308,7 +311,7 @@ fn sweep(folder: &Path, now: SystemTime) -> io::Result<()> {
     Ok(())
 }
 
-fn retain(folder: &Path, exists: &dyn Fn(&ObjectKey) -> bool) -> io::Result<()> {
+fn retain(folder: &Path, grace: Duration, exists: &dyn Fn(&ObjectKey) -> bool) -> io::Result<()> {
     let namespaces = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?,
@@ -320,14 +323,36 @@ fn retain(folder: &Path, exists: &dyn Fn(&ObjectKey) -> bool) -> io::Result<()> 
             let file = file?;
             let (file_name, namespace) = (file.file_name(), namespace.file_name());
             let (Some(file_name), Some(namespace)) = (file_name.to_str(), namespace.to_str()) else { continue };
-            let Some(name) = file_name.strip_suffix(".yaml").filter(|name| !name.starts_with('.')) else { continue };
-            if !exists(&ObjectKey::new(namespace, name)) {
-                match fs::remove_file(file.path()) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                    other => other?,
+            let path = file.path();
+            if let Some(name) = file_name.strip_prefix('.').and_then(|name| name.strip_suffix(MISSING)) {
+                if exists(&ObjectKey::new(namespace, name)) || !path.with_file_name(format!("{name}.yaml")).exists() {
+                    remove(&path)?;
+                }
+            } else if let Some(name) = file_name.strip_suffix(".yaml").filter(|name| !name.starts_with('.'))
+                && !exists(&ObjectKey::new(namespace, name))
+            {
+                let marker = path.with_file_name(format!(".{name}{MISSING}"));
+                if grace.is_zero() || age(&marker)? >= grace {
+                    remove(&path)?;
+                    remove(&marker)?;
                 }
             }
         }
     }
     Ok(())
+}
+
+/// The age of a marker, which is created if it is missing.
+fn age(marker: &Path) -> io::Result<Duration> {
+    let metadata = fs::metadata(marker).or_else(|_| File::create(marker)?.metadata())?;
+    #[expect(clippy::disallowed_methods, reason = "compares the age of files with the clock")]
+    let now = SystemTime::now();
+    Ok(now.duration_since(metadata.modified()?).unwrap_or_default())
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }

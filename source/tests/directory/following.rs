@@ -66,7 +66,7 @@ async fn a_written_status_counts_while_its_file_is_there_and_the_manifests_own_b
     }
     let written = [("10.10.52.1".to_owned(), 1), ("10.10.52.2".to_owned(), 1)];
     watched.until("saw both statuses", |cluster| shown(cluster) == written).await;
-    writer.retain_services(&|_| false).unwrap();
+    writer.retain_services(Duration::ZERO, &|_| false).unwrap();
     watched.until("saw them go", |cluster| shown(cluster) == before).await;
     watched.end().await;
 }

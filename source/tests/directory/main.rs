@@ -268,7 +268,7 @@ async fn a_written_status_wins_over_the_manifest_and_survives() {
     writer.service_status(&web(), &Version::default(), &assigned(&[], None)).await.unwrap();
     assert!(load(&folder).services[&web()].ingress.is_empty());
 
-    writer.retain_services(&|_| false).unwrap();
+    writer.retain_services(Duration::ZERO, &|_| false).unwrap();
     assert!(!folder.path().join("status/services/default/web.yaml").exists());
 }
 

@@ -61,7 +61,7 @@ fn records_of_a_release_lead_to_the_same_decisions() {
 
         // Releases gave their pod networks to every router.
         let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
-        let of_pods = differences.iter().filter(|text| text.starts_with("routes peer1 10.244.")).count();
+        let of_pods = differences.iter().filter(|text| text.starts_with("routes peer1 10.244.")).count() as u64;
         let other_deadlines = if name == "layer2" { 4 } else { 0 };
         assert_eq!(replayed.differing, of_pods, "{name}: {differences:#?}");
         assert!(of_pods > 0 || replayed.identical == replayed.steps - other_deadlines, "{replayed:#?}");

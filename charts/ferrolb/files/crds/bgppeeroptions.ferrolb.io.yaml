@@ -42,8 +42,8 @@ spec:
                 type: boolean
               advertisePodNetworks:
                 description: |-
-                  Whether the router receives the networks of pods, with `routeDistribution`; absent: it does. With `false` it receives only
-                  the routes to Services.
+                  Whether the router receives the networks of pods, with `routeDistribution`; absent: only while some Node lies behind a router,
+                  or with Calico's resources. With `false` it receives only the routes to Services.
                 type: boolean
               allowedLocalASNumbers:
                 description: |-

@@ -84,11 +84,6 @@ fn sessions(stage: &Stage) -> BTreeMap<String, Vec<Value>> {
     stage.cluster.wait_for("every speaker answers", all_peers).unwrap()
 }
 
-/// Prefixes of each family that a node advertises to a router: that of a Service, and where speakers distribute routes its pods' network.
-fn prefixes(stage: &Stage) -> u64 {
-    1 + u64::from(stage.cluster.lab().layout().has_learned_routes())
-}
-
 /// Waits until every node has exactly `number` sessions, and each satisfies `matches`.
 fn all_sessions(stage: &Stage, what: &str, number: usize, matches: impl Fn(&Value) -> bool) {
     let well = |peers: &Vec<Value>| peers.len() == number && peers.iter().all(&matches);

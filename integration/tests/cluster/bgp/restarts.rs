@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::process::Child;
 
-use super::{API, ROUTERS, all_sessions, on_router, prefixes, remove, routed, routed_to, serve, values, vtysh};
+use super::{API, ROUTERS, all_sessions, on_router, remove, routed, routed_to, serve, values, vtysh};
 use crate::common::{NAMESPACE, Stage};
 
 /// Peers without BFD, since a failure that BFD detects is meant to remove the routes.
@@ -109,7 +109,7 @@ fn killed_and_updated_speakers_keep_their_routes_and_every_connection() {
 /// Waits until every speaker has advertised the route to both routers.
 fn wait_until_advertised(stage: &Stage) {
     all_sessions(stage, "all nodes advertise the route to both routers", 2, |peer| {
-        peer["state"] == "Established" && peer["families"][0]["sent"] == prefixes(stage)
+        peer["state"] == "Established" && peer["families"][0]["sent"] == 1
     });
 }
 

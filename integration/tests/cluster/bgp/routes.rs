@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{API, all_sessions, listed, on_router, prefixes, remove, routed, routed_to, serve, sessions, values};
+use super::{API, all_sessions, listed, on_router, remove, routed, routed_to, serve, sessions, values};
 use crate::common::{NAMESPACE, Stage};
 use crate::monitoring::prometheus_has_answers;
 use crate::scraping::metrics_of_speakers;
@@ -137,7 +137,7 @@ fn check_metrics(stage: &Stage) {
                 assert!(body.contains(&format!("{name}{{peer=\"{peer}\"}} ")), "{name} of {peer}: {body}");
             }
             assert!(body.contains(&format!("metallb_bgp_session_up{{peer=\"{peer}\"}} 1\n")), "{peer}: {body}");
-            let announced = format!("metallb_bgp_announced_prefixes_total{{peer=\"{peer}\"}} {}\n", prefixes(stage));
+            let announced = format!("metallb_bgp_announced_prefixes_total{{peer=\"{peer}\"}} 1\n");
             assert!(body.contains(&announced), "{body}");
         }
         for (name, peer) in OF_BFD.into_iter().flat_map(|name| ["10.10.0.4", "fd00:10:10::5"].map(|peer| (name, peer)))

@@ -124,12 +124,19 @@ fn a_route_reflector_is_the_only_peer_of_the_other_nodes() {
 }
 
 #[test]
-fn a_router_reaches_the_pods_of_every_node_and_its_graceful_shutdown_leaves_the_kernels_routes() {
+fn a_router_reaches_the_pods_of_every_node_on_request_and_its_graceful_shutdown_leaves_the_kernels_routes() {
     if !has_bird() {
         return;
     }
     let options = Options { routers: vec![Router::Bird], routes: Some(RouteMode::Mesh), ..Options::default() };
     let Some((lab, _)) = lab_with(options) else { return };
+    has_sessions(&lab, "node-1", 3);
+    assert_eq!(run(&lab, "tor-1", &["ip", "route", "show", "root", "10.244.0.0/16"]).1, "", "it has not asked");
+
+    let request =
+        "{apiVersion: ferrolb.io/v1alpha1, kind: BGPPeerOptions, metadata: {name: pods, namespace: ferrolb-system},
+        spec: {peers: [peer1], advertisePodNetworks: true}}";
+    lab.apply("options.yaml", request).unwrap();
     for number in 1..=3 {
         let (network, node) = (format!("10.244.{number}.0/24"), format!("10.10.0.1{number}"));
         lab.wait_for(&format!("the router has {network}"), |lab| {

@@ -255,6 +255,12 @@ impl Inventory {
         self.workloads(product).pods.iter().filter(|pod| target_node(pod) == Some(node)).collect()
     }
 
+    /// Whether a speaker of ferrolb is scheduled on a node. One of MetalLB may be waiting for its ports.
+    pub(super) fn runs_ferrolb(&self, node: &str) -> bool {
+        let pods = self.pods_on(node, Product::Ferrolb);
+        pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()))
+    }
+
     /// A backup of all objects that the migration changes, as they are now.
     pub(super) fn new_backup(&self) -> Backup {
         let record = self.release.as_ref().map(|release| &release.secret);

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use ferrolb_api::GROUP;
 use ferrolb_config::{CONFIG_MAP, SecretInfo, parse};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde::{Serialize, Serializer};
@@ -80,10 +80,7 @@ impl Plan {
         let is_whole = is_running && !metallb.daemon_sets().any(is_confined);
         let by_node = is_running && inventory.moves_by_node();
         // An upgrade of MetalLB can undo the confinement of its speakers. A node that has moved stays with ferrolb.
-        let has_moved = |node: &Node| {
-            let is_scheduled = |pod: &&Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
-            inventory.pods_on(&node.name_any(), Product::Ferrolb).iter().any(is_scheduled)
-        };
+        let has_moved = |node: &Node| inventory.runs_ferrolb(&node.name_any());
         if is_whole && (ferrolb.speaker.is_none() || by_node) {
             let unmoved: Vec<Node> = nodes.iter().filter(|node| !has_moved(node)).cloned().collect();
             self.changes.extend(

@@ -46,7 +46,8 @@ pub(in crate::migrate) async fn check(
 
     for node in &inventory.nodes {
         let name = node.name_any();
-        if only.is_some_and(|only| only != name) || inventory.pods_on(&name, to.other()).is_empty() {
+        let has_moved = to == Product::Ferrolb && inventory.runs_ferrolb(&name);
+        if only.is_some_and(|only| only != name) || has_moved || inventory.pods_on(&name, to.other()).is_empty() {
             continue;
         }
         if to == Product::Ferrolb {

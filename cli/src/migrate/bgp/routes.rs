@@ -79,7 +79,11 @@ impl<'a> Speakers<'a> {
 
     /// The product whose pod a node has.
     fn running(&self, node: &str) -> Product {
-        if self.inventory.pods_on(node, Product::Metallb).is_empty() { Product::Ferrolb } else { Product::Metallb }
+        if self.inventory.runs_ferrolb(node) || self.inventory.pods_on(node, Product::Metallb).is_empty() {
+            Product::Ferrolb
+        } else {
+            Product::Metallb
+        }
     }
 
     /// The state of the speaker that a node has.

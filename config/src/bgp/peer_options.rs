@@ -12,7 +12,6 @@ use crate::problem::Problem;
 use crate::resource::Resource;
 
 /// A checked `BGPPeerOptions`, as part of a peer.
-#[expect(clippy::struct_excessive_bools, reason = "each stands for a command of a router")]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerOptions {
     /// Side that opens the TCP connection.

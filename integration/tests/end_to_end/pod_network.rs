@@ -189,6 +189,36 @@ fn a_node_with_another_pod_cidr_starts_pods_in_it_and_reports_those_that_are_lef
 }
 
 #[test]
+fn after_a_boot_pods_wait_for_the_firewall_that_the_node_had() {
+    const RULES: &str = "nft 'table ip filter { chain KUBE-ROUTER-FORWARD { }; }'";
+    const HAS_MARKER: &str = "ip link | grep ferrolb-pod";
+    let Some(lab) = lab() else { return };
+    shell(&lab, "node-1", "touch /run/lab/cni/bin/host-local");
+    succeeds(&lab, &format!("test -e {FILE} && {HAS_MARKER}"));
+    let boot = || {
+        lab.stop("node-1").unwrap();
+        let bridges = "ip -brief link show type bridge | while read -r name _; do ip link delete $name; done";
+        shell(&lab, "node-1", &format!("{bridges}; nft 'table ip filter; delete table ip filter'"));
+        lab.start("node-1").unwrap();
+    };
+
+    // Without a firewall nothing waits.
+    boot();
+    succeeds(&lab, HAS_MARKER);
+
+    for remedy in [RULES, "rm /run/lab/cni/node-1/.ferrolb.firewall"] {
+        shell(&lab, "node-1", RULES);
+        succeeds(&lab, "test -e /run/lab/cni/node-1/.ferrolb.firewall");
+        boot();
+        status(&lab, "for the rules of NetworkPolicies", true);
+        assert_ne!(run(&lab, "node-1", &["sh", "-c", HAS_MARKER]).0, Some(0));
+        shell(&lab, "node-1", remedy);
+        succeeds(&lab, HAS_MARKER);
+        status(&lab, "for the rules of NetworkPolicies", false);
+    }
+}
+
+#[test]
 fn files_of_container_tools_are_not_taken_for_a_pod_network() {
     let Some(lab) = lab() else { return };
     let files = r#"cd /run/lab/cni/node-1

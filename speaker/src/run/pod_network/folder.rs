@@ -10,6 +10,8 @@ use crate::cni::{EXTENSIONS, FILE, Files};
 
 /// The file while it is written. No runtime reads this extension.
 const UNFINISHED: &str = ".ferrolb.new";
+/// The file that says that the node has had a [firewall](super::firewall).
+pub(super) const HAD_FIREWALL: &str = ".ferrolb.firewall";
 /// A longer file counts as one that is no JSON.
 const MAX_LEN: u64 = 1 << 20;
 
@@ -40,7 +42,7 @@ pub(super) fn write(folder: &Path, content: &Value) -> io::Result<()> {
 }
 
 pub(super) fn remove(folder: &Path) -> io::Result<()> {
-    for name in [FILE, UNFINISHED] {
+    for name in [FILE, UNFINISHED, HAD_FIREWALL] {
         if let Err(error) = fs::remove_file(folder.join(name))
             && error.kind() != ErrorKind::NotFound
         {

@@ -14,6 +14,11 @@ pub(super) fn create(networks: &[IpNet]) -> Result<(), String> {
     })
 }
 
+/// Whether the marker of these podCIDRs is there.
+pub(super) fn exists(networks: &[IpNet], links: &Links) -> bool {
+    marker(networks).is_some_and(|name| links.by_name(&name).is_some())
+}
+
 /// Removes the markers of all podCIDRs but these.
 pub(super) fn retain(networks: &[IpNet], links: &Links) {
     let current = marker(networks);

@@ -3,6 +3,7 @@
 
 mod bridge;
 mod checks;
+mod firewall;
 mod folder;
 mod marker;
 mod ports;

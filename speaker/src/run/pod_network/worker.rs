@@ -13,16 +13,20 @@ use ferrolb_source::NetworkCondition;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use super::firewall::Firewall;
 use super::{bridge, checks, folder, marker, ports};
 use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
 use crate::plan::{PodNetwork, PodNetworkPlan};
 
+use crate::run::clock::now;
 use crate::run::tables::TableThread;
 
 /// Least time between two rounds.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Interval in which files, kernel and the Node's condition are compared.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The same while pods wait for a firewall.
+const FIREWALL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The result of a round.
 #[derive(Debug, Default)]
@@ -40,6 +44,7 @@ pub(super) struct Worker {
     tables: TableThread,
     /// The last content of the file. Its names have to outlast a deletion.
     content: Option<Value>,
+    firewall: Firewall,
 }
 
 impl Worker {
@@ -49,7 +54,7 @@ impl Worker {
         links: watch::Receiver<Arc<Links>>,
         tables: TableThread,
     ) -> Self {
-        Self { folder, plugins, links, tables, content: None }
+        Self { folder, plugins, links, tables, content: None, firewall: Firewall::default() }
     }
 
     /// Runs until the speaker drops its handle.
@@ -70,13 +75,14 @@ impl Worker {
             tokio::time::sleep(PAUSE).await;
             tokio::select! {
                 changed = desired.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep(INTERVAL) => {}
+                () = tokio::time::sleep(if self.firewall.is_awaited() { FIREWALL_INTERVAL } else { INTERVAL }) => {}
             }
         }
     }
 
     async fn remove(&mut self) -> State {
         self.content = None;
+        self.firewall = Firewall::default();
         let file = folder::remove(&self.folder).map_err(|error| self.failed("remove", &error));
         marker::retain(&[], &self.current_links());
         self.masquerade(Some(Tables::new())).await;
@@ -165,6 +171,7 @@ impl Worker {
                     .to_owned(),
             );
         }
+        self.firewall.check(&self.folder, marker::exists(&pods.networks, &self.current_links()), now())?;
         marker::create(&pods.networks)?;
         checks::plugins(&self.plugins, &PLUGINS)?;
 

@@ -115,7 +115,7 @@ impl Inventory {
             webhooks: service.into_iter().chain(webhooks).collect(),
             definitions,
             nodes: list_typed(Api::all(client.clone()), &all).await?,
-            backup: Backup::read(client, &namespace).await?,
+            backup: Box::pin(Backup::read(client, &namespace)).await?,
             namespace,
             ..Self::default()
         };

@@ -84,6 +84,11 @@ impl Inventory {
     /// # Errors
     /// MetalLB is not installed, or several times, or the API server refuses a request.
     pub(super) async fn read(client: &Client, namespace: Option<&str>) -> Result<Self, Failure> {
+        // The future holds many whole objects.
+        Box::pin(Self::read_objects(client, namespace)).await
+    }
+
+    async fn read_objects(client: &Client, namespace: Option<&str>) -> Result<Self, Failure> {
         let all = ListParams::default();
         let deployments = list(client, &resource::<Deployment>(), None, &all).await?;
         let daemon_sets = list(client, &resource::<DaemonSet>(), None, &all).await?;
@@ -115,7 +120,7 @@ impl Inventory {
             webhooks: service.into_iter().chain(webhooks).collect(),
             definitions,
             nodes: list_typed(Api::all(client.clone()), &all).await?,
-            backup: Box::pin(Backup::read(client, &namespace)).await?,
+            backup: Backup::read(client, &namespace).await?,
             namespace,
             ..Self::default()
         };

@@ -1,6 +1,6 @@
 //! The upgrade from 0.5.0 moves the passwords of the values into Secrets, while pods reach each other only through a router.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests may fail the test")]
+#![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
 use std::collections::BTreeMap;
 

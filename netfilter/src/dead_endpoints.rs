@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A copy arrives at the interface of its original, so each choice meets the rules for that interface. Linux redirects a packet and its
-//! descendants at most three times (`MIRRED_DEFER_LIMIT`), so each of three [`ROUNDS`] sends several copies. They arrive in order. The
+//! descendants at most three times (`MIRRED_DEFER_LIMIT`), so each of three rounds sends several copies. They arrive in order. The
 //! first that gets a living endpoint makes the connection's entry, and the others find that entry and are dropped. Only the last copy
 //! of a round starts the next. After the last round the choice stands, so an endpoint that is wrongly taken for dead still gets the
 //! connections that can go nowhere else.

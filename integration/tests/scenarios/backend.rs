@@ -175,7 +175,13 @@ impl Fixture {
             Backend::Kubernetes(cluster) => {
                 kubectl(cluster, &["delete", plural(kind), "-n", namespace, name], "").await;
             }
-            Backend::Directory(folder) => std::fs::remove_file(file(folder.path(), kind, namespace, name)).unwrap(),
+            Backend::Directory(folder) => {
+                std::fs::remove_file(file(folder.path(), kind, namespace, name)).unwrap();
+                // Otherwise the Service would keep its addresses for an hour.
+                if kind == "Service" {
+                    std::fs::remove_file(folder.path().join(format!("status/services/{namespace}/{name}.yaml"))).ok();
+                }
+            }
         }
     }
 

@@ -262,11 +262,12 @@ impl Files {
     /// Gives every Service the status in its file below `status/`.
     fn set_service_statuses(&mut self) {
         let (mut statuses, mut files) = (HashMap::new(), Vec::new());
-        for (name, file) in &mut self.by_name {
-            if !is_status(name) {
-                files.push(file);
-            } else if file.gone.is_none() {
+        // A Service that is deleted together with its status keeps that, or the controller would write it again.
+        for (name, file) in self.by_name.iter_mut().filter(|(_, file)| file.gone.is_none()) {
+            if is_status(name) {
                 statuses.extend(file.manifests.iter().filter_map(Manifest::service_status));
+            } else {
+                files.push(file);
             }
         }
         for manifest in files.into_iter().flat_map(|file| &mut file.manifests) {

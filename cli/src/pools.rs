@@ -104,6 +104,9 @@ fn usage(pool: &Pool, cluster: &Cluster) -> PoolUsage {
             held.entry(*ip).or_default().push(key.to_string());
         }
     }
+    for (ip, key) in cluster.vanished.iter().filter(|(ip, _)| pool.contains(**ip)) {
+        held.entry(*ip).or_insert_with(|| vec![format!("{key} (missing)")]);
+    }
     let count = |ipv4: bool| {
         let used = held.keys().filter(|ip| ip.is_ipv4() == ipv4).count();
         Count { used: used.try_into().unwrap_or(u128::MAX), total: pool.size(ipv4) }

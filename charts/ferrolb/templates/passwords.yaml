@@ -4,13 +4,15 @@ A Secret for each password of a peer in the values. A speaker that gets the Conf
 {{- $secrets := dict }}
 {{- include "ferrolb.movePasswords" (dict "root" . "values" (pick .Values "bgpPeers" "configInline" | deepCopy) "secrets" $secrets) }}
 
-{{- /* A BGPPeer that was converted from the ConfigMap refers to such a Secret, which then outlasts its entry of the values. */}}
+{{- /* A peer that was copied or converted from the ConfigMap refers to such a Secret, which then outlasts its password in the values. */}}
 {{- $left := dict }}
 {{- range (lookup "v1" "Secret" .Release.Namespace "").items }}
   {{- $labels := default dict .metadata.labels }}
   {{- $isOwn := and (eq (get $labels "app.kubernetes.io/component") "password") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
   {{- if and $isOwn (not (hasKey $secrets .metadata.name)) }}{{ $_ := set $left .metadata.name (dig "data" "password" "" . | b64dec) }}{{ end }}
 {{- end }}
+{{- range .Values.bgpPeers }}{{ $_ := merge $secrets (pick $left (default "" (.passwordSecret).name)) }}{{ end }}
+{{- range (.Values.configInline).peers }}{{ $_ := merge $secrets (pick $left (default "" (index . "password-secret"))) }}{{ end }}
 {{- if and $left (.Capabilities.APIVersions.Has "metallb.io/v1beta2/BGPPeer") }}
   {{- range (lookup "metallb.io/v1beta2" "BGPPeer" .Release.Namespace "").items }}
     {{- $_ := merge $secrets (pick $left (dig "spec" "passwordSecret" "name" "" .)) }}

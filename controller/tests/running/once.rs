@@ -77,6 +77,14 @@ fn a_vanished_service_keeps_its_address_across_restarts_unless_another_requests_
         assert!(!folder.path().join("status/services/default/.web.gone").exists(), "the next hour starts anew");
     }
 
+    for end in ["spec:", "type:", "adBalancer"] {
+        fs::write(folder.path().join("services.yaml"), WEB.replace("spec: {", "spec:\n  ").split(end).next().unwrap())
+            .unwrap();
+        run("waiting.yaml", &["late"]);
+        run("services.yaml", &["db", "web"]);
+        assert_eq!(["web", "late"].map(address), [Some("0".into()), None], "cut before {end}");
+    }
+
     run("services.yaml", &["db"]);
     let events = fs::read_to_string(folder.path().join("status/events.jsonl")).unwrap();
     assert!(events.contains("to free it, delete status/services/default/web.yaml"), "{events}");

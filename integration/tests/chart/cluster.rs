@@ -544,6 +544,8 @@ speaker: {nodeSelector: {a: b, c: d}, podAnnotations: {token: hunter}, resources
         lacks(&format!("bgpPeers: [{{name: b, {PEER}}}]"), &["bgpPeers[0].password"]);
         let inline = "configInline: {peers: [{my-asn: 1, peer-asn: 2, peer-address: 192.0.2.1}]}";
         lacks(inline, &["configInline.peers[0].password"]);
+        drops(&format!("bgpPeers: [{{name: a, {PEER}, passwordSecret: {{name: ferrolb-peer-a}}}}]"), &[]);
+        assert_eq!(get(&cluster, "secret", "ferrolb-peer-a").await.unwrap()["data"]["password"], "aHVudGVy");
         drops(&format!("bgpPeers: [{{name: a, {PEER}, passwordSecret: {{name: own}}}}]"), &[]);
         assert!(get(&cluster, "secret", "ferrolb-peer-a").await.is_none());
         lacks(&format!("bgpPeers: [{{name: a, {PEER}}}]"), &["bgpPeers[0].password"]);

@@ -130,6 +130,9 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
             continue;
         }
         match &manifest.content {
+            // The rest of a load balancer's manifest counts as none, so that its addresses are kept.
+            Content::Service(service, None)
+                if manifest.lacks_type && !service.load_balancer && !service.ingress.is_empty() => {}
             Content::Service(service, _) => services.push((manifest.key(), Arc::clone(service))),
             Content::Endpoints(service, more) => match endpoints.get_mut(service) {
                 Some(known) => merge_endpoints(Arc::make_mut(known), more),

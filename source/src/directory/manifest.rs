@@ -37,6 +37,8 @@ pub(super) struct Manifest {
     pub(super) problem: Option<Box<Problem>>,
     /// Number of values, if the object is configuration.
     pub(super) configuration_size: usize,
+    /// Whether the object is a Service without a valid `spec.type`, as in a file that was cut short.
+    pub(super) lacks_type: bool,
 }
 
 /// The part of an object that ferrolb uses. Large variants are boxed: there may be thousands of objects, mostly Services and endpoints.
@@ -190,7 +192,14 @@ impl Reader {
     }
 
     fn manifest(&self, object: ObjectRef, content: Content) -> Manifest {
-        Manifest { object, position: self.position.clone(), content, problem: None, configuration_size: 0 }
+        Manifest {
+            object,
+            position: self.position.clone(),
+            content,
+            problem: None,
+            configuration_size: 0,
+            lacks_type: false,
+        }
     }
 
     fn config(&self, object: ObjectRef, read: Result<Resources, Vec<Problem>>) -> Manifest {
@@ -415,6 +424,8 @@ impl Reader {
             let service = self.component.uses(Service::project(service, age, ClusterIps::Defaulted));
             Content::Service(Arc::new(service), None)
         });
+        let kind = document.pointer("/spec/type").and_then(Value::as_str);
+        manifest.lacks_type = !matches!(kind, Some("LoadBalancer" | "ClusterIP" | "NodePort" | "ExternalName"));
         if let Content::Service(service, written) = &mut manifest.content {
             let mut status = ServiceStatus::from(&**service);
             status.pool = status.pool.map(|pool| self.interner.intern(&pool));

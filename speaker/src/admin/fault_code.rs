@@ -344,7 +344,7 @@ fault_codes! {
     RouteRejected: Remark, 3;
     /// A ConfigMap or an `AddressPool` with [legacy configuration](metallb.md#legacy-configuration) is in force beside current resources.
     ///
-    /// Remedy: If it is a leftover, delete it. Otherwise, turn it into resources with `ferrolb convert`.
+    /// Remedy: If it is a leftover, delete it, or remove `configInline` from Helm's values. Otherwise, turn it into resources with `ferrolb convert`.
     LegacyConfiguration: Remark, 30;
     /// Calico's version is unknown or not supported, so the speakers assume [another](calico.md).
     ///

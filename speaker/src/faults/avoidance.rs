@@ -56,7 +56,7 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
     let mut reasons: Vec<String> = state.obstacle.iter().map(ToString::to_string).collect();
     for family in &state.lost {
         reasons.push(format!(
-            "repeated {} packets were lost at the last attempt; the firewall must let untracked packets leave by ferrolb-out",
+            "repeated {} packets were lost at the last attempt; the firewall must let untracked packets leave by ferrolb-out, and not filter them by MAC address",
             family.select("IPv4", "IPv6"),
         ));
     }

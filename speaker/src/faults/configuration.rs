@@ -29,7 +29,7 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
 
     for object in legacy_beside_resources(&snapshot.cluster.resources) {
         let name = format!("{}/{}", object.namespace, object.name);
-        let message = "its legacy configuration is in force beside the resources; delete it if it is a leftover";
+        let message = "its legacy configuration is in force beside the resources; if it is a leftover, delete the object, or with Helm the value configInline";
         faults.push(Fault::new(FaultCode::LegacyConfiguration, &object.kind, name, message));
     }
 

@@ -29,7 +29,7 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
     if let Some(other) = node.behind_router_without_routes() {
         let message = format!(
             "a router is between its pods and those of {other}, and learns no route to them from this node; give the routers a \
-             static route to each podCIDR, or make them BGPPeers"
+             static route to each podCIDR, or make them BGPPeers without advertisePodNetworks: false"
         );
         add(FaultCode::PodsBehindRouter, &message);
     }

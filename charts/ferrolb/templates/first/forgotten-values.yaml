@@ -35,7 +35,7 @@ defaults. Like added-values.yaml, this file is rendered before all others.
   {{- $default := toJson $guard.default }}
   {{- $flag := printf "--set-json '%s=%s'" $path $default }}
   {{- /* Helm merges a mapping with the one that it reuses. */}}
-  {{- if eq $default "{}" }}{{ $flag = print $flag " (with --reset-then-reuse-values, set each of its keys to null)" }}{{ end }}
+  {{- if eq $default "{}" }}{{ $flag = print $flag " (if you reuse values, set each of its keys to null)" }}{{ end }}
   {{- if not $guard.use }}
     {{- $effect := ternary "use the default" "remove it from the nodes" (not $guard.staysNull) }}
     {{- $lines = append $lines (printf "%s: set it to %s to keep it, or to %s to %s: %s" $path (get $installed $path | toJson) $default $effect $flag) }}

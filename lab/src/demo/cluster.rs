@@ -40,6 +40,8 @@ bgpAdvertisements:
 bgpPeers:
 - {name: tor-1, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, enableGracefulRestart: true}
 - {name: tor-2, myASN: 64512, peerASN: 64602, peerAddress: 10.10.0.5, enableGracefulRestart: true}
+bgpPeerOptions:
+- {name: racks, peers: [tor-1, tor-2], advertisePodNetworks: true}
 ";
 /// The demo's Service, and the annotation that selects its pool.
 const SERVICE: &str = "web";

@@ -124,6 +124,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     pods::wait_for_routes(&lab)?;
     connections::demo(&mut report, &lab, vip)?;
     checks::demo(&mut report, &lab, vip)?;
+    lab.apply("racks.yaml", pods::FOR_ROUTERS)?;
     pods::demo(&mut report, &lab, &pods::OF_THE_LAB)?;
     let all_held = report.summary()?;
     lab.down()?;

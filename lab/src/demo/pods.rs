@@ -32,6 +32,14 @@ pub(super) const OF_THE_LAB: Target<'static> = Target {
     other: "node-1",
 };
 
+/// The request without which the routers of the plain lab get no route to pods.
+pub(super) const FOR_ROUTERS: &str = "\
+apiVersion: ferrolb.io/v1alpha1
+kind: BGPPeerOptions
+metadata: {name: racks, namespace: ferrolb-system}
+spec: {peers: [peer1, peer2], advertisePodNetworks: true}
+";
+
 /// The routes that the speaker of a node has installed.
 fn routes(lab: &Lab, node: &str) -> Result<String, Error> {
     let output = lab.exec(node, &["ip", "route", "show", "proto", "179"])?;

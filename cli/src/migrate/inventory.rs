@@ -108,8 +108,7 @@ impl Inventory {
         let service = get(client, &resource::<Service>(), Some(&namespace), WEBHOOK_SERVICE).await?;
         let webhooks = resource::<ValidatingWebhookConfiguration>();
         let webhooks = get(client, &webhooks, None, WEBHOOK_CONFIGURATION).await?;
-        let mut definitions = list(client, &resource::<CustomResourceDefinition>(), None, &all).await?;
-        definitions.retain(|definition| text(definition, "/spec/group") == GROUP);
+        let definitions = read_definitions(client).await?;
         let mut inventory = Self {
             metallb,
             ferrolb,
@@ -481,6 +480,13 @@ pub(super) fn is_of(product: &str, object: &DynamicObject) -> bool {
 fn component(object: &DynamicObject) -> &str {
     let labels = object.labels();
     labels.get("app.kubernetes.io/component").or_else(|| labels.get("component")).map_or("", String::as_str)
+}
+
+/// The CRDs of MetalLB's API group.
+pub(super) async fn read_definitions(client: &Client) -> Result<Vec<DynamicObject>, Failure> {
+    let mut definitions = list(client, &resource::<CustomResourceDefinition>(), None, &ListParams::default()).await?;
+    definitions.retain(|definition| text(definition, "/spec/group") == GROUP);
+    Ok(definitions)
 }
 
 /// The resources of the CRDs, except that of MetalLB's operator.

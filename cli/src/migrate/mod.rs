@@ -106,6 +106,9 @@ async fn update_backup(client: &Client, inventory: &Inventory) -> Result<(), Fai
 impl Metallb {
     async fn run(&self, namespace: Option<&str>, printer: Printer) -> Result<(), Failure> {
         let client = &self.api_server.client().await?;
+        if self.apply && self.restore {
+            Box::pin(restore::await_deletions(client, Duration::from_secs(self.timeout))).await?;
+        }
         let mut inventory = Inventory::read(client, namespace).await?;
         if self.apply && !self.restore && inventory.metallb.daemon_sets().any(label::is_confined) {
             Box::pin(self.await_earlier_moves(client, &inventory.namespace)).await?;

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use kube::Client;
 use kube::api::DynamicObject;
+use serde_json::{Value, json};
 
 use super::backup;
-use super::inventory::Inventory;
+use super::inventory::{Inventory, read_definitions};
 use super::objects::{Change, Verb, display_name, is_same, kind, restorable};
 use super::plan::{Options, Plan, deletions_under_way, hand_over, next, repairs, webhook_deletions};
 use super::wait::wait_until;
@@ -14,6 +15,8 @@ use crate::output::{Failure, remark};
 
 const CRD: &str = "CustomResourceDefinition";
 const WEBHOOKS: &str = "ValidatingWebhookConfiguration";
+/// The annotation that makes the API server retry the deletion of a CRD.
+const RETRY: &str = "ferrolb.io/retry-deletion";
 
 /// The changes that create the missing configuration, with its namespace, CRDs and webhooks.
 ///
@@ -52,6 +55,43 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
         plan.next = format!("ferrolb status, and if that shows no fault: {}", backup::deletion_command());
     }
     Ok(plan)
+}
+
+/// Waits at most `limit` until the CRDs that are being deleted are gone, since only then can they be created again. The plan names those
+/// that remain.
+///
+/// The first attempt of the API server's CRD finalizer usually fails, because the storage of the kind is not ready. If its retry meets a
+/// stale cache, the finalizer forgets the CRD for five minutes, or until the CRD changes (`crd_finalizer.go` in Kubernetes 1.35). So this
+/// annotates each CRD that the finalizer is not working on.
+///
+/// # Errors
+/// The CRDs cannot be listed.
+pub(super) async fn await_deletions(client: &Client, limit: Duration) -> Result<(), Failure> {
+    let is_being_deleted = |definition: &DynamicObject| definition.metadata.deletion_timestamp.is_some();
+    if !read_definitions(client).await?.iter().any(is_being_deleted) {
+        return Ok(());
+    }
+
+    remark(format_args!("waiting until the API server has deleted the CRDs"));
+    let check = async || {
+        let mut remaining = Vec::new();
+        for definition in read_definitions(client).await?.into_iter().filter(is_being_deleted) {
+            if !is_deleting_instances(&definition) {
+                let patch = json!({ "metadata": { "annotations": { RETRY: definition.metadata.resource_version } } });
+                Change::new(&definition, "retry the deletion", Verb::Merge(patch)).apply(client).await?;
+            }
+            remaining.push(display_name(&definition));
+        }
+        Ok(remaining)
+    };
+    drop(wait_until(limit, check).await);
+    Ok(())
+}
+
+fn is_deleting_instances(definition: &DynamicObject) -> bool {
+    let conditions = definition.data.pointer("/status/conditions").and_then(Value::as_array);
+    let mut reasons = conditions.into_iter().flatten().filter_map(|condition| condition.get("reason"));
+    reasons.any(|reason| reason == "InstanceDeletionInProgress")
 }
 
 fn create(object: &DynamicObject) -> Change {

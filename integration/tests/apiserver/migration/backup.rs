@@ -1,7 +1,7 @@
 //! The configuration through edits, losses and the removal of MetalLB.
 
 use super::{Fixture, NAMESPACE, changed, custom, definition, object, pool, with_spec};
-use crate::ask::may_create;
+use crate::ask::{ask, may_create, path};
 use crate::common::{apply, printed};
 use crate::polling::eventually;
 use ferrolb_lab::apiserver::{self};
@@ -88,6 +88,37 @@ async fn one_command_restores_the_newest_configuration_after_helm_has_deleted_th
     fixture.migrated(&["--restore", "--apply"]).await;
     assert_eq!(fixture.get(&pool()).await["spec"]["autoAssign"], false);
     fixture.helm(&["upgrade", "ferrolb", concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb")]).await.unwrap();
+}
+
+/// The API server stalls about one deletion in a hundred when it is short of processor time, so a finalizer imitates that.
+#[tokio::test]
+async fn a_restore_awaits_a_crd_whose_deletion_goes_on_only_when_it_changes() {
+    let Some(fixture) = configured(apiserver::helm().unwrap()).await else { return };
+    fixture.migrated(&["--apply"]).await;
+    let before = fixture.written(&configuration()).await;
+    let pools = definition("ipaddresspools");
+    let set_finalizers = async |finalizers: Value| {
+        let patch = json!({ "metadata": { "finalizers": finalizers } });
+        ask(&fixture.client, "PATCH", &path(&pools), &patch).await.object().unwrap();
+    };
+    set_finalizers(json!(["example.com/stall"])).await;
+    let annotations = fixture.get(&pools).await["metadata"]["annotations"].take();
+    fixture.kubectl(&["delete", "crd", "ipaddresspools.metallb.io", "--wait=false"]).await;
+
+    let (code, plan, _) = fixture.migrate(&["--restore"]).await;
+    assert!(code == 2 && plan["problems"].to_string().contains("is being deleted"), "{plan:#}");
+    let finalizer = async {
+        eventually("the CRD is changed", async || {
+            let metadata = fixture.get(&pools).await["metadata"].take();
+            let is_cleaned_up = metadata["finalizers"] == json!(["example.com/stall"]);
+            if is_cleaned_up && metadata["annotations"] != annotations { Ok(()) } else { Err(metadata.to_string()) }
+        })
+        .await;
+        set_finalizers(Value::Null).await;
+    };
+    tokio::join!(fixture.migrated(&["--restore", "--apply"]), finalizer);
+    assert_eq!(fixture.written(&configuration()).await, before);
+    assert_eq!(fixture.get(&pools).await["metadata"]["annotations"], annotations);
 }
 
 #[tokio::test]
@@ -217,7 +248,8 @@ async fn the_configuration_outlives_its_namespace() {
     let before = fixture.written(&configuration()).await;
 
     // In place of kube-controller-manager.
-    printed(&fixture.cluster.kubectl(&["delete", "--ignore-not-found", "--filename=-"], &manifests).await.unwrap());
+    let delete = ["delete", "--ignore-not-found", "--wait=false", "--filename=-"];
+    printed(&fixture.cluster.kubectl(&delete, &manifests).await.unwrap());
     fixture.kubectl(&["delete", "secrets", "--all", "--namespace", NAMESPACE]).await;
     fixture.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"]).await;
     let (code, plan, _) = fixture.migrate(&["--restore", "--apply"]).await;

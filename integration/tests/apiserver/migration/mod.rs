@@ -281,10 +281,20 @@ impl Fixture {
         eventually("it is deleted", is_gone).await;
     }
 
+    /// Waits until MetalLB's CRDs are gone. The API server may forget a deletion that has failed once, until the CRD changes; see
+    /// `await_deletions` of the CLI.
     async fn await_deletion_of_definitions(&self) {
         let is_gone = async || {
-            let names = printed(&self.cluster.kubectl(&["get", "crd", "--output=name"], "").await.unwrap());
-            if names.contains("metallb.io") { Err(names) } else { Ok(()) }
+            let all = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+            let mut left = ask(&self.client, "GET", all, &Value::Null).await.object()?["items"].take();
+            let left = left.as_array_mut().unwrap();
+            left.retain(|crd| crd["spec"]["group"].as_str().unwrap().ends_with("metallb.io"));
+            for crd in left.iter().filter(|crd| crd["status"].to_string().contains("InstanceDeletionFailed")) {
+                let patch = json!({ "metadata": { "annotations": { "retry": crd["metadata"]["resourceVersion"] } } });
+                let path = format!("{all}/{}", crd["metadata"]["name"].as_str().unwrap());
+                ask(&self.client, "PATCH", &path, &patch).await;
+            }
+            left.first().map_or(Ok(()), |crd| Err(format!("{}: {}", crd["metadata"]["name"], crd["status"])))
         };
         eventually("the CRDs are deleted", is_gone).await;
     }
@@ -421,12 +431,7 @@ async fn migrate_and_roll_back(helm: Option<PathBuf>) {
     let chart = apiserver::metallb_chart().unwrap();
     fixture.helm(&["upgrade", "metallb", &chart]).await.unwrap();
     fixture.helm(&["uninstall", "metallb"]).await.unwrap();
-    // As without a migration; the API server takes some time to delete the objects of that kind.
-    eventually("the definitions go with helm's release", async || {
-        let there = fixture.is_there(&definition("ipaddresspools")).await;
-        if there { Err("ipaddresspools are still defined".to_owned()) } else { Ok(()) }
-    })
-    .await;
+    fixture.await_deletion_of_definitions().await;
 }
 
 #[tokio::test]

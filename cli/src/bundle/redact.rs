@@ -109,6 +109,7 @@ impl Redactor {
         }
         // Large, and of no use for finding a fault.
         fields.remove("managedFields");
+        self.keys_without_values(fields);
         if parent == "env" {
             self.variable(fields);
         }
@@ -129,6 +130,21 @@ impl Redactor {
                 }
             } else {
                 self.walk(value, name);
+            }
+        }
+    }
+
+    /// Removes secrets from keys: YAML reads `{password:x}`, which lacks a space, as one key without a value.
+    fn keys_without_values(&mut self, fields: &mut Map<String, Value>) {
+        let keys: Vec<String> =
+            fields.iter().filter(|(_, value)| value.is_null()).map(|(key, _)| key.clone()).collect();
+        for key in keys {
+            if let Some((name, secret)) = key.split_once([':', '=', ' '])
+                && is_sensitive(name)
+            {
+                self.remember(secret);
+                fields.remove(&key);
+                fields.insert(format!("{name}:{REMOVED}"), Value::Null);
             }
         }
     }
@@ -313,6 +329,13 @@ mod tests {
             "# password: hunter2\na: 1\n",
             "a: 1\n---\npassword: hunter2\n",
             "- --password\n- hunter2\n",
+            "spec:\n  pasword: hunter2\n",
+            "spec:\n  Passwrod: correct hunter2\n",
+            "broken: [\npassord:\n  hunter2\n",
+            "spec: {myASN: 1, password:hunter2}\n",
+            "spec: {myASN: 1, password=hunter2}\n",
+            "spec: {myASN: 1, password hunter2}\n",
+            "spec: {myASN: 1, pasword:correct hunter2 name}\n",
         ] {
             let text = cleaned(&json!({"kind": "ConfigMap", "data": {"config": document}}));
             assert!(!text.contains("hunter2"), "{document}: {text}");

@@ -47,6 +47,13 @@ pub(super) fn is_sensitive(name: &str) -> bool {
     PARTS.iter().any(|part| plain.contains(part))
         || SUFFIXES.iter().any(|end| plain.ends_with(end))
         || NAMES.contains(&plain.as_str())
+        || is_misspelt_password(name)
+}
+
+/// Whether the last word of a name is `password` with up to two typing errors. Such an error is a likely reason for a bundle.
+fn is_misspelt_password(name: &str) -> bool {
+    let word = name.rsplit(['.', '-', '_']).next().unwrap_or(name);
+    (6..=10).contains(&word.len()) && strsim::osa_distance(&word.to_ascii_lowercase(), "password") <= 2
 }
 
 /// Whether an annotation holds the key by which Services share an address, here or with another load balancer.
@@ -57,7 +64,7 @@ pub(super) fn is_sharing_key(name: &str) -> bool {
 /// Whether the value may have several words, as passwords do.
 pub(super) fn is_password(name: &str) -> bool {
     let plain = name.to_ascii_lowercase();
-    plain.contains("pass") || plain.ends_with("pwd")
+    plain.contains("pass") || plain.ends_with("pwd") || is_misspelt_password(name)
 }
 
 #[cfg(test)]
@@ -82,6 +89,8 @@ mod tests {
             "clientSecret",
             "spec.password",
             "tls.key",
+            "spec.pasword",
+            "Passwrod",
         ] {
             assert!(is_sensitive(secret), "{secret}");
         }
@@ -99,6 +108,8 @@ mod tests {
             "key",
             "tokenType",
             "endpoints",
+            "passive",
+            "passed",
         ] {
             assert!(!is_sensitive(harmless), "{harmless}");
         }

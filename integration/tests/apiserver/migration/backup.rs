@@ -90,7 +90,7 @@ async fn one_command_restores_the_newest_configuration_after_helm_has_deleted_th
     fixture.helm(&["upgrade", "ferrolb", concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/ferrolb")]).await.unwrap();
 }
 
-/// The API server stalls about one deletion in a hundred when it is short of processor time, so a finalizer imitates that.
+/// A real stall is rare, and needs an API server that is short of processor time. So a finalizer imitates it.
 #[tokio::test]
 async fn a_restore_awaits_a_crd_whose_deletion_goes_on_only_when_it_changes() {
     let Some(fixture) = configured(apiserver::helm().unwrap()).await else { return };

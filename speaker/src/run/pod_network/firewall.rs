@@ -8,7 +8,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::folder::HAD_FIREWALL;
-use crate::run::data_plane::has_network_policies;
 
 /// Longest wait. The program may have been removed on purpose.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
@@ -21,7 +20,13 @@ pub(super) struct Firewall {
 
 impl Firewall {
     /// Notes that the node has a firewall. Fails with the reason while new pods have to wait for it.
-    pub(super) fn check(&mut self, folder: &Path, do_pods_start: bool, now: Instant) -> Result<(), String> {
+    pub(super) fn check(
+        &mut self,
+        folder: &Path,
+        has_network_policies: fn() -> bool,
+        do_pods_start: bool,
+        now: Instant,
+    ) -> Result<(), String> {
         let note = folder.join(HAD_FIREWALL);
         if !note.exists() {
             // A folder that cannot be written is reported with the CNI configuration.
@@ -48,5 +53,35 @@ impl Firewall {
 
     pub(super) const fn is_awaited(&self) -> bool {
         self.awaited_since.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::clock::now;
+
+    #[test]
+    fn pods_wait_two_minutes_for_rules_that_do_not_return_and_only_after_one_boot() {
+        let (folder, boot) = (tempfile::tempdir().unwrap(), now());
+        let after = |seconds| boot + Duration::from_secs(seconds);
+        Firewall::default().check(folder.path(), || true, true, boot).unwrap();
+
+        let mut firewall = Firewall::default();
+        for seconds in [0, 119] {
+            let reason = firewall.check(folder.path(), || false, false, after(seconds)).unwrap_err();
+            assert!(reason.contains(HAD_FIREWALL) && firewall.is_awaited(), "{reason}");
+        }
+        firewall.check(folder.path(), || false, false, after(120)).unwrap();
+        assert!(!firewall.is_awaited());
+        Firewall::default().check(folder.path(), || false, false, after(3600)).unwrap();
+    }
+
+    #[test]
+    fn rules_that_vanish_on_a_running_node_hold_no_pod_back() {
+        let (folder, mut firewall) = (tempfile::tempdir().unwrap(), Firewall::default());
+        firewall.check(folder.path(), || true, true, now()).unwrap();
+        firewall.check(folder.path(), || false, true, now()).unwrap();
+        assert!(!firewall.is_awaited());
     }
 }

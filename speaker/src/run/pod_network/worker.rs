@@ -19,6 +19,7 @@ use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
 use crate::plan::{PodNetwork, PodNetworkPlan};
 
 use crate::run::clock::now;
+use crate::run::data_plane::has_network_policies;
 use crate::run::tables::TableThread;
 
 /// Least time between two rounds.
@@ -171,7 +172,8 @@ impl Worker {
                     .to_owned(),
             );
         }
-        self.firewall.check(&self.folder, marker::exists(&pods.networks, &self.current_links()), now())?;
+        let do_pods_start = marker::exists(&pods.networks, &self.current_links());
+        self.firewall.check(&self.folder, has_network_policies, do_pods_start, now())?;
         marker::create(&pods.networks)?;
         checks::plugins(&self.plugins, &PLUGINS)?;
 

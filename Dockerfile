@@ -9,7 +9,7 @@ ARG TARGETPLATFORM
 RUN --mount=type=cache,id=ferrolb-registry-$TARGETPLATFORM,target=/usr/local/cargo/registry \
     --mount=type=cache,id=ferrolb-target-$TARGETPLATFORM,target=/ferrolb/target \
     target=$(rustc -vV | sed -n 's/^host: //p') && \
-    cargo run --locked --package ferrolb-integration --bin image -- --target "$target" && \
+    cargo run --locked --package ferrolb-release --bin image -- --target "$target" && \
     install -D -m 644 -t /image/usr/local/share/doc/ferrolb LICENSE target/image/sbom.cdx.json && \
     cd "target/image/build/$target/release" && \
     install -D -t /image/usr/local/bin ferrolb ferrolb-controller ferrolb-speaker

@@ -121,7 +121,7 @@ TOOLCHAIN = release/toolchain.sh '$(ARCH)'
 # The builder itself is compiled for this machine, and then runs with the toolchain of ARCH.
 image: ## Build static binaries and the container image, without a container engine: target/image (ARCH=arm64; TWICE=1: also check that it is reproducible)
 	@$(TOOLCHAIN) echo "building (the first time takes about a quarter of an hour) ..."
-	$(CARGO) build --locked --quiet -p ferrolb-integration --bin image
+	$(CARGO) build --locked --quiet -p ferrolb-release --bin image
 	@$(TOOLCHAIN) $(DEBUG)/image $(if $(TWICE),--twice) $(IMAGE_NAME:%=--name %)
 
 release: setup release-tools ## Build and sign all artefacts for this architecture: target/release-artefacts (REGISTRY=HOST/OWNER: also push the image and chart; SIGNING_KEY=FILE)

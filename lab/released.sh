@@ -24,7 +24,7 @@ for version in "${versions[@]}"; do
   RUSTFLAGS='-Ctarget-feature=+crt-static -Cstrip=symbols' CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --quiet --locked \
     --manifest-path "$work/source/Cargo.toml" --target-dir "$work" --target "$target" --package=ferrolb-{cli,controller,speaker}
 
-  cargo run --quiet --locked --package ferrolb-integration --bin image -- \
+  cargo run --quiet --locked --package ferrolb-release --bin image -- \
     --programs "$work/$target/debug" --name "ferrolb:$version" --output "$work/result"
   "$(lab/kubernetes/get.sh helm)/helm" package "$work/source/charts/ferrolb" --destination "$work/result"
   mv "$work/result" "$folder/$version"

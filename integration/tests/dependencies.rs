@@ -10,7 +10,7 @@ use std::process::Command;
 use cargo_metadata::{Metadata, MetadataCommand};
 
 /// Every crate and the crates of the workspace that it may depend on. A new edge is a decision, made here.
-const ALLOWED: [(&str, &[&str]); 17] = [
+const ALLOWED: [(&str, &[&str]); 18] = [
     ("text", &[]),
     ("api", &[]),
     // A filter of routes has the words of BGP, so that its rules are those that the RIB applies.
@@ -28,6 +28,7 @@ const ALLOWED: [(&str, &[&str]); 17] = [
     ("daemon", &["text"]),
     ("cli", &["text", "api", "config", "source", "daemon", "controller", "speaker", "bgp", "fib"]),
     ("lab", &["text", "api", "config"]),
+    ("release", &[]),
     (
         "integration",
         &[
@@ -223,7 +224,7 @@ fn definitions(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn no_files_import_each_other_in_a_circle() {
     let mut files = Vec::new();
-    for package in metadata().packages {
+    for package in metadata().packages.iter().filter(|package| package.name != "ferrolb-integration") {
         sources(package.manifest_path.with_file_name("src").as_std_path(), &mut files);
     }
     files.retain(|file| !["lib.rs", "main.rs"].iter().any(|root| file.ends_with(root)));

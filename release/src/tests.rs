@@ -115,7 +115,7 @@ fn the_bill_names_every_crate_that_is_linked_with_licence_and_digest() {
     }
     let has = |name: &str| components.iter().any(|component| component["name"] == name);
     assert!(has("ferrolb-gossip") && has("tokio") && has("ring"));
-    assert!(!has("proptest") && !has("ferrolb-integration") && !has("tempfile"), "tests are not in the image");
+    assert!(!has("proptest") && !has("ferrolb-lab") && !has("tempfile"), "tests are not in the image");
     for dependency in bill["dependencies"].as_array().unwrap() {
         for used in dependency["dependsOn"].as_array().unwrap() {
             assert!(refs.contains(&used.as_str().unwrap()), "{used}");

@@ -1,4 +1,4 @@
-//! Earlier releases, which benches and tests run beside this build.
+//! Earlier releases, which tests run beside this build.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -15,13 +15,12 @@ pub const NOT_AT_HAND: &str = "FERROLB_RELEASED names no folder with the earlier
 /// The first bytes of a gzip stream (RFC 1952 section 2.3.1).
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
-/// A release: its image and its chart.
+/// The image of a release.
 #[derive(Debug)]
-pub(crate) struct Release {
+struct Release {
     /// Tag of the image, such as `0.1.0`.
-    pub(crate) version: String,
-    pub(crate) image: PathBuf,
-    pub(crate) chart: PathBuf,
+    version: String,
+    image: PathBuf,
     /// Paths of the layers in the image's archive.
     layers: Vec<String>,
 }
@@ -35,7 +34,7 @@ struct Manifest {
 }
 
 /// The releases in `folder` and in its subfolders, in order of folder. Each has one image (`*.tar`) and one chart (`*.tgz`).
-pub(crate) fn find(folder: &Path) -> Result<Vec<Release>, Error> {
+fn find(folder: &Path) -> Result<Vec<Release>, Error> {
     let folder = folder.canonicalize().map_err(system(format!("find {}", folder.display())))?;
     let mut folders = vec![folder.clone()];
     folders.extend(entries(&folder)?.into_iter().filter(|path| path.is_dir()));
@@ -44,8 +43,8 @@ pub(crate) fn find(folder: &Path) -> Result<Vec<Release>, Error> {
     for folder in folders {
         let files = entries(&folder)?;
         let with = |extension: &str| files.iter().find(|path| path.extension().is_some_and(|it| it == extension));
-        if let (Some(image), Some(chart)) = (with("tar"), with("tgz")) {
-            releases.push(Release::read(image, chart).map_err(system(format!("read {}", image.display())))?);
+        if let (Some(image), Some(_)) = (with("tar"), with("tgz")) {
+            releases.push(Release::read(image).map_err(system(format!("read {}", image.display())))?);
         }
     }
 
@@ -69,16 +68,16 @@ pub fn speaker(releases: &Path, version: &str, folder: &Path) -> Result<PathBuf,
 // === impl Release ===
 
 impl Release {
-    fn read(image: &Path, chart: &Path) -> io::Result<Self> {
+    fn read(image: &Path) -> io::Result<Self> {
         let manifests: Vec<Manifest> = serde_json::from_slice(&member(File::open(image)?, "manifest.json")?)?;
         let manifest = manifests.into_iter().next().ok_or_else(|| io::Error::other("it has no image"))?;
         let tag = manifest.repo_tags.first().and_then(|name| name.rsplit_once(':'));
         let (_, version) = tag.ok_or_else(|| io::Error::other("its image has no tag"))?;
-        Ok(Self { version: version.to_owned(), image: image.into(), chart: chart.into(), layers: manifest.layers })
+        Ok(Self { version: version.to_owned(), image: image.into(), layers: manifest.layers })
     }
 
     /// Unpacks the image into `folder`, and returns the path of its program `name`.
-    pub(crate) fn unpack(&self, name: &str, folder: &Path) -> Result<PathBuf, Error> {
+    fn unpack(&self, name: &str, folder: &Path) -> Result<PathBuf, Error> {
         let root = folder.join(&self.version);
         for layer in &self.layers {
             self.unpack_layer(layer, &root).map_err(system(format!("unpack {}", self.image.display())))?;

@@ -23,7 +23,7 @@ const CONCURRENCY: usize = 16;
 /// Namespace of the Services that are created at once.
 pub(super) const BULK: &str = "bulk";
 /// Namespace of the Services that are created one after the other.
-pub(crate) const SAMPLES: &str = "samples";
+pub(super) const SAMPLES: &str = "samples";
 /// Name of the controller's pod (`--pod-name`).
 pub(super) const POD: &str = "bench";
 /// The pool; its addresses are for benchmarks (RFC 2544).

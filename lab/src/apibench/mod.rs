@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Between the phases, patches of the same kind remove all addresses. A watch in this process takes the measurements, on this
-//! process's clock. With `--released`, the controller of each release runs phases 1 and 3, too; with `--metallb`, MetalLB's does.
+//! process's clock. With `--metallb`, MetalLB's controller runs phases 1 and 3, too.
 
 mod controller;
 mod fixture;
@@ -25,13 +25,11 @@ use std::path::PathBuf;
 
 use clap::builder::RangedU64ValueParser;
 
-pub(crate) use self::fixture::SAMPLES;
 use self::phases::Bench;
 use self::report::Report;
-pub(crate) use self::samples::{Latencies, time_here};
 use crate::error::{Error, system};
 use crate::report::{Format, print};
-use crate::{apiserver, binaries, releases};
+use crate::{apiserver, binaries};
 
 /// A part of the bench.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -48,9 +46,6 @@ pub(crate) struct ApiBenchOptions {
     /// Measurements to run; default: all.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "samples,bulk")]
     parts: Vec<ApiPart>,
-    /// Folder with releases to measure in the same run: an image (*.tar) beside a chart (*.tgz), here or in subfolders.
-    #[arg(long, value_name = "FOLDER", env = "FERROLB_RELEASED")]
-    released: Option<PathBuf>,
     /// Also measure MetalLB's controller.
     #[arg(long)]
     metallb: bool,
@@ -83,21 +78,13 @@ pub(crate) fn apibench(options: &ApiBenchOptions) -> Result<bool, Error> {
     };
     let Some(programs) = apiserver::available()? else { return Ok(true) };
 
-    let unpacked = tempfile::tempdir().map_err(system("make a temporary folder"))?;
-    let mut released = Vec::new();
-    if let Some(folder) = &options.released {
-        for release in releases::find(folder)? {
-            released.push((release.version.clone(), release.unpack("ferrolb-controller", unpacked.path())?));
-        }
-    }
-
     let mut metallb = None;
     if options.metallb {
         let Some(folder) = apiserver::metallb()? else { return Ok(false) };
         metallb = Some(folder.join("controller"));
     }
 
-    let bench = runtime.block_on(Bench::prepare(programs, controller, released, metallb, options.services))?;
+    let bench = runtime.block_on(Bench::prepare(programs, controller, metallb, options.services))?;
     let runs = |part| options.parts.contains(&part);
     let one_by_one = runs(ApiPart::Samples).then(|| runtime.block_on(bench.one_by_one(options.samples))).transpose()?;
     let all_at_once = runs(ApiPart::Bulk).then(|| runtime.block_on(bench.all_at_once())).transpose()?;

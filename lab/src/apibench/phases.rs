@@ -1,6 +1,6 @@
 //! The phases of the bench, in their order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -26,8 +26,6 @@ const PROBE: &str = "at-work";
 pub(super) struct Bench {
     fixture: Fixture,
     program: PathBuf,
-    /// The controllers of earlier releases, with their versions.
-    released: Vec<(String, PathBuf)>,
     /// MetalLB's controller.
     metallb: Option<PathBuf>,
     api_server: u32,
@@ -52,31 +50,25 @@ impl Bench {
     pub(super) async fn prepare(
         programs: PathBuf,
         program: PathBuf,
-        released: Vec<(String, PathBuf)>,
         metallb: Option<PathBuf>,
         services: usize,
     ) -> Result<Self, Error> {
         let fixture = Fixture::set_up(programs).await?;
         let (api_server, etcd) = (usage::child("kube-apiserver"), usage::child("etcd"));
-        Ok(Self { fixture, program, released, metallb, api_server: api_server?, etcd: etcd?, services })
+        Ok(Self { fixture, program, metallb, api_server: api_server?, etcd: etcd?, services })
     }
 
     /// Measures `count` Services that are created one after the other, with each controller.
     pub(super) async fn one_by_one(&self, count: usize) -> Result<OneByOne, Error> {
         progress("apibench", &format!("{count} Services, one after the other ..."));
         let samples = self.samples(&self.program, count).await?;
-        let mut released = BTreeMap::new();
-        for (version, program) in &self.released {
-            progress("apibench", &format!("the same with {version} ..."));
-            released.insert(version.clone(), self.samples(program, count).await?);
-        }
 
         let mut metallb_samples = None;
         if let Some(program) = &self.metallb {
             progress("apibench", "the same with MetalLB ...");
             metallb_samples = Some(self.samples(program, count).await?);
         }
-        Ok(OneByOne { samples, released_samples: released, metallb_samples })
+        Ok(OneByOne { samples, metallb_samples })
     }
 
     /// Measures Services that wait for an address all at once, with each controller.
@@ -91,12 +83,6 @@ impl Bench {
         let restart = self.restart(controller).await?;
         self.fixture.clear_bulk(self.services).await?;
 
-        let mut released = BTreeMap::new();
-        for (version, program) in &self.released {
-            progress("apibench", &format!("ferrolb-controller {version} gives them addresses ..."));
-            released.insert(version.clone(), self.bulk_and_clear(program).await?);
-        }
-
         let mut metallb = None;
         if let Some(program) = &self.metallb {
             progress("apibench", "MetalLB's controller gives them addresses ...");
@@ -105,7 +91,7 @@ impl Bench {
 
         progress("apibench", "the bar again ...");
         let second = self.bar().await?;
-        Ok(AllAtOnce::new(self.services, [first, second], bulk, restart, released, metallb))
+        Ok(AllAtOnce::new(self.services, [first, second], bulk, restart, metallb))
     }
 
     /// Runs the bulk phase with another controller, and removes the addresses again.

@@ -1,6 +1,5 @@
 //! The report of the benchmark, as tables and as JSON.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -32,8 +31,6 @@ pub(super) struct AllAtOnce {
     ratio: f64,
     bulk: Bulk,
     restart: Restart,
-    /// By version.
-    released_bulk: BTreeMap<String, Bulk>,
     metallb_bulk: Option<Bulk>,
 }
 
@@ -41,8 +38,6 @@ pub(super) struct AllAtOnce {
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct OneByOne {
     pub(super) samples: Samples,
-    /// By version.
-    pub(super) released_samples: BTreeMap<String, Samples>,
     pub(super) metallb_samples: Option<Samples>,
 }
 
@@ -52,11 +47,11 @@ impl Report {
     pub(super) fn new(all_at_once: Option<AllAtOnce>, one_by_one: Option<OneByOne>) -> Self {
         let mut figures = Vec::new();
         if let Some(part) = &all_at_once {
-            figures.extend(targets::of_bulk(part.ratio, &part.bulk, part.metallb_bulk.as_ref(), &part.released_bulk));
+            figures.extend(targets::of_bulk(part.ratio, &part.bulk, part.metallb_bulk.as_ref()));
             figures.extend(targets::of_restart(&part.restart));
         }
         if let Some(part) = &one_by_one {
-            figures.extend(targets::of_samples(&part.samples, part.metallb_samples.as_ref(), &part.released_samples));
+            figures.extend(targets::of_samples(&part.samples, part.metallb_samples.as_ref()));
         }
         Self { all_at_once, one_by_one, figures }
     }
@@ -105,12 +100,11 @@ impl AllAtOnce {
         bar: [Pass; 2],
         bulk: Bulk,
         restart: Restart,
-        released_bulk: BTreeMap<String, Bulk>,
         metallb_bulk: Option<Bulk>,
     ) -> Self {
         let mean = bar.iter().map(|pass| pass.wall).sum::<Duration>() / 2;
         let ratio = bulk.pass.wall.as_secs_f64() / mean.as_secs_f64();
-        Self { services, bar, ratio, bulk, restart, released_bulk, metallb_bulk }
+        Self { services, bar, ratio, bulk, restart, metallb_bulk }
     }
 
     /// The table that compares ferrolb with MetalLB; it has no rows if MetalLB did not run.
@@ -131,7 +125,6 @@ impl AllAtOnce {
     fn text(&self) -> String {
         let [first, second] = &self.bar;
         let mut all = vec![("bar", first), ("ferrolb-controller", &self.bulk.pass)];
-        all.extend(self.released_bulk.iter().map(|(version, bulk)| (version.as_str(), &bulk.pass)));
         all.extend(self.metallb_bulk.iter().map(|bulk| ("MetalLB", &bulk.pass)));
         all.push(("bar again", second));
 

@@ -1,29 +1,24 @@
 //! The time to an address, for Services that are created one after the other.
 
-use std::path::Path;
 use std::time::Duration;
 
 use kube::Client;
-use serde::{Deserialize, Serialize};
 
-use super::fixture::{SAMPLES, create_service, name, within};
+use super::fixture::{SAMPLES, create_service, name};
 use super::observer::Observer;
-use crate::error::{Error, system};
-use crate::report::print_json;
-use crate::{apiserver, clock};
+use crate::clock;
+use crate::error::Error;
 
 /// Services that come first and are not measured: they wait for the Lease and for new connections.
 pub(super) const WARM_UP: usize = 3;
-/// Timeout of [`time_here`]; only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The time that each Service waited for its address.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Latencies {
+#[derive(Debug, Default)]
+pub(super) struct Latencies {
     /// From the watch event of the new Service.
-    pub(crate) from_watch: Vec<Duration>,
+    pub(super) from_watch: Vec<Duration>,
     /// From the create request.
-    pub(crate) from_request: Vec<Duration>,
+    pub(super) from_request: Vec<Duration>,
 }
 
 /// Creates Services in the namespace [`SAMPLES`], each when the last one has its address.
@@ -45,15 +40,4 @@ pub(super) async fn measure(client: &Client, count: usize) -> Result<Latencies, 
         }
     }
     Ok(latencies)
-}
-
-/// Measures on the API server of `kubeconfig`, from the current network namespace, and prints the [`Latencies`] as JSON.
-pub(crate) fn time_here(kubeconfig: &Path, count: usize) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("make a runtime"))?;
-    let latencies = runtime.block_on(async {
-        let client = apiserver::client_of(kubeconfig).await?;
-        within(TIMEOUT, "every Service has an address", measure(&client, count)).await
-    })?;
-    print_json(&latencies)
 }

@@ -1,6 +1,5 @@
 //! The targets of the figures.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::measurements::{Bulk, Restart, Samples, rate};
@@ -14,15 +13,10 @@ const MEDIAN: Duration = Duration::from_millis(6);
 /// Share of the initial rate that the final rate must reach; allows for noise of the machine.
 const MIN_RATE_SHARE: f64 = 0.75;
 
-/// The figures of the bulk phase with their targets, and in relation to each release.
-pub(super) fn of_bulk(
-    ratio: f64,
-    bulk: &Bulk,
-    metallb: Option<&Bulk>,
-    released: &BTreeMap<String, Bulk>,
-) -> Vec<Figure> {
+/// The figures of the bulk phase with their targets.
+pub(super) fn of_bulk(ratio: f64, bulk: &Bulk, metallb: Option<&Bulk>) -> Vec<Figure> {
     let (first, last) = rates(&bulk.blocks);
-    let mut figures = vec![
+    vec![
         Figure::new("all at once: wall", seconds(bulk.pass.wall))
             .metallb(metallb.map(|theirs| seconds(theirs.pass.wall))),
         Figure::new("  by the bar's wall", format!("{ratio:.2}")).target(format!("at most {RATIO}"), ratio <= RATIO),
@@ -34,24 +28,13 @@ pub(super) fn of_bulk(
         Figure::new("  controller's peak memory", mebibytes(bulk.peak_memory))
             .target(format!("at most {}", mebibytes(MEMORY)), bulk.peak_memory <= MEMORY)
             .metallb(metallb.map(|theirs| mebibytes(theirs.peak_memory))),
-    ];
-    for (version, theirs) in released {
-        for (what, own, theirs) in [("wall", bulk.pass.wall, theirs.pass.wall), ("CPU", bulk.cpu, theirs.cpu)] {
-            let seen = format!("{:.2} times {}", own.div_duration_f64(theirs), seconds(theirs));
-            figures.push(Figure::new(&format!("  {what} by that of {version}"), seen));
-        }
-    }
-    figures
+    ]
 }
 
-/// The figures of the samples with their targets, and in relation to each release.
-pub(super) fn of_samples(
-    samples: &Samples,
-    metallb: Option<&Samples>,
-    released: &BTreeMap<String, Samples>,
-) -> Vec<Figure> {
+/// The figures of the samples with their targets.
+pub(super) fn of_samples(samples: &Samples, metallb: Option<&Samples>) -> Vec<Figure> {
     let median = samples.from_watch.p50;
-    let mut figures = vec![
+    vec![
         Figure::new("one: shown until addressed, p50", tenths(median))
             .target(format!("at most {}", tenths(MEDIAN)), median <= MEDIAN)
             .metallb(metallb.map(|theirs| tenths(theirs.from_watch.p50))),
@@ -61,13 +44,7 @@ pub(super) fn of_samples(
         Figure::new("one: asked for until addressed, p50", tenths(samples.from_request.p50)),
         Figure::new("  p95", tenths(samples.from_request.p95)),
         Figure::new("  p99", tenths(samples.from_request.p99)),
-    ];
-    for (version, theirs) in released {
-        let theirs = theirs.from_watch.p50;
-        let seen = format!("{:.2} times {}", median.div_duration_f64(theirs), tenths(theirs));
-        figures.push(Figure::new(&format!("one: shown until addressed, p50 by that of {version}"), seen));
-    }
-    figures
+    ]
 }
 
 /// The figures of the restart with their targets.

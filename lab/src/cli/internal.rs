@@ -11,7 +11,7 @@ use super::probe::{self, ProbeArguments};
 use crate::cluster::{self, Machine};
 use crate::error::Error;
 use crate::observer::Protocol;
-use crate::{apibench, apiserver, backend, flows, image_root, namespaces, requirements, supervisor};
+use crate::{apiserver, backend, flows, image_root, namespaces, requirements, supervisor};
 
 /// Hidden subcommands, with which the lab starts its own processes.
 #[derive(Debug, Subcommand)]
@@ -65,9 +65,6 @@ pub(super) enum Internal {
     /// Capture announcements in the current network namespace, until standard input ends.
     #[command(hide = true)]
     CaptureHere { protocol: Protocol },
-    /// Create Services one after the other from the current network namespace, and print the time to each address.
-    #[command(hide = true)]
-    TimeAddressesHere { kubeconfig: PathBuf, count: usize },
     /// Execute a command that is killed when the thread that started this process ends.
     #[command(hide = true)]
     Tethered {
@@ -108,7 +105,6 @@ impl Internal {
             Self::FlowsHere => flows::here(),
             Self::AskHere(arguments) => answers::ask_here(&arguments),
             Self::CaptureHere { protocol } => answers::capture_here(protocol),
-            Self::TimeAddressesHere { kubeconfig, count } => apibench::time_here(&kubeconfig, count).map(|()| 0),
             Self::Tethered { parent, command } => apiserver::become_tethered(parent, &command),
             Self::Machine(machine) => cluster::hold(&machine),
             Self::FirstProcess(machine) => cluster::be_first_process(&machine),

@@ -1,7 +1,6 @@
 //! `lab cluster bench`: what a client sees of a cluster whose nodes crash and whose programs are replaced, and what the
 //! programs cost there without and with many Services. MetalLB can follow ferrolb on the same cluster.
 
-mod addresses;
 mod connections;
 mod crashes;
 mod failures;
@@ -22,7 +21,6 @@ use crate::cluster::{Cluster, MAX_NODES, Options, ProxyMode};
 use crate::error::Error;
 use crate::layout::Router;
 use crate::probe::ProbeOptions;
-use crate::releases;
 use crate::report::Report;
 use crate::table::Table;
 
@@ -44,8 +42,6 @@ configInline:
 /// A part of the bench.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum ClusterPart {
-    /// The time to an address, for Services that are created one after the other.
-    Addresses,
     /// The owner crashes, with an endpoint on every node.
     Crashes,
     /// Crashes, maintenance and defects of a node, in layer 2 and BGP.
@@ -68,7 +64,7 @@ enum ClusterPart {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClusterBench {
     /// Measurements to run.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "addresses,crashes,node-failures,updates,services")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "crashes,node-failures,updates,services")]
     parts: Vec<ClusterPart>,
     /// Also measure MetalLB, in the parts failures, crashes, connections and memory.
     #[arg(long)]
@@ -82,12 +78,6 @@ pub(crate) struct ClusterBench {
     /// Archive with the image of ferrolb; default: made of the binaries where `lab` is.
     #[arg(long)]
     image: Option<PathBuf>,
-    /// Folder with releases for the part `addresses`: an image (*.tar) beside a chart (*.tgz), here or in subfolders.
-    #[arg(long, value_name = "FOLDER", env = "FERROLB_RELEASED")]
-    released: Option<PathBuf>,
-    /// Number of Services that are created one after the other.
-    #[arg(long, default_value_t = 30, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000))]
-    samples: usize,
     /// Number of crashes of the owner.
     #[arg(long, default_value_t = 10)]
     crashes: usize,
@@ -104,7 +94,6 @@ pub(crate) struct ClusterBench {
 /// Measures and prints; whether the bounds were kept.
 pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
     let mut report = Report::new();
-    let releases = options.released.as_deref().map(releases::find).transpose()?.unwrap_or_default();
     let products: &[Product] =
         if options.metallb { &[Product::Ferrolb, Product::MetalLb] } else { &[Product::Ferrolb] };
     let setup = Options {
@@ -116,15 +105,12 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
         ..Options::default()
     };
     let cluster = Cluster::up(&setup)?;
-    // MetalLB and some releases distribute no routes to pods, so no load balancer does here.
+    // MetalLB distributes no routes to pods, so no load balancer does here.
     cluster.network_plugin(true)?;
 
     let mut costs = Costs::default();
     let mut kept = true;
-    if options.parts.contains(&ClusterPart::Addresses) {
-        kept &= addresses::measure(&mut report, &cluster, &releases, options.samples)?;
-    }
-    if options.parts.iter().any(|part| !matches!(part, ClusterPart::Addresses | ClusterPart::Memory)) {
+    if options.parts.iter().any(|part| *part != ClusterPart::Memory) {
         kept &= with_traffic(&mut report, &cluster, products, options, &mut costs)?;
     }
     if options.parts.contains(&ClusterPart::Memory) {

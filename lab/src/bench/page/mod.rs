@@ -71,9 +71,7 @@ fn save(page: &Page, path: &Path) -> Result<(), Error> {
 fn run(folder: &Path, part: &Part) -> io::Result<(ExitStatus, String)> {
     let mut words = part.command.split(' ');
     let mut command = Command::new(folder.join(words.next().unwrap_or_default()));
-    // The page has no figures of earlier releases.
-    command.args(words).env_remove("FERROLB_RELEASED");
-    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let mut child = command.args(words).stdout(Stdio::piped()).spawn()?;
 
     let mut output = String::new();
     if let Some(stdout) = child.stdout.take() {

@@ -1,4 +1,4 @@
-//! The membership of rings under random faults, in virtual time. `SEEDS` sets the number of runs.
+//! The membership of rings under random faults, in virtual time.
 //!
 //! The real state machines run on model kernels. Gossip is a model too: each speaker learns of a change after a delay of its own.
 

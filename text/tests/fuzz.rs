@@ -1,6 +1,4 @@
 //! Mutated files: nothing panics, and valid JSON has the same value when it is parsed as YAML.
-//!
-//! `SEED` and `FUZZ_ITERATIONS` choose another run than the one of `cargo test`, `FUZZ_SECONDS=60` one for a time.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 

@@ -1,8 +1,6 @@
 //! Two sessions over a link that loses, delays and duplicates packets, with different settings on each side. The link
 //! does not reorder, like real links: BFD has no sequence numbers, so an old packet after a new one would revert a
 //! change until the next one comes.
-//!
-//! `SEED` runs one seed, `SEEDS` that many.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,5 @@
 //! Mutated messages: decoding does not panic and allocates no more than a few times the message, every error has its NOTIFICATION,
 //! and a decoded message is the same after it is encoded and decoded again.
-//!
-//! `SEED` and `FUZZ_ITERATIONS` choose another run than that of `cargo test`; `FUZZ_SECONDS=60` runs for a minute.
 
 #[cfg(test)]
 mod corpus;

@@ -1,7 +1,6 @@
 //! Sessions with real routers: each feature with each daemon of Debian, in network namespaces of their own.
 //!
-//! The result is the table of `docs/interop.md`; `BLESS=1` writes it. `CELLS=frr/gtsm,bird` tries some only and compares nothing. Skipped
-//! with a message without the rights to make namespaces or without the daemons.
+//! The result is the table of `docs/interop.md`. Skipped with a message without the rights to make namespaces or without the daemons.
 
 #[cfg(test)]
 mod cells;

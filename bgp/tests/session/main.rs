@@ -1,5 +1,4 @@
-//! Two speakers under random faults in virtual time: `SEEDS=10000` runs more seeds, `SEED=17 cargo test -p ferrolb-bgp --test
-//! session replay -- --nocapture` runs one of them and prints its events.
+//! Two speakers under random faults in virtual time.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "helpers of tests may fail the test")]
 #![expect(clippy::indexing_slicing, reason = "there are two nodes, and streams are never removed")]

@@ -1,7 +1,4 @@
 //! Fuzzing by mutation: encrypted datagrams, and with the key the messages inside them.
-//!
-//! `ITERATIONS=10000000 SEED=7 cargo test --release -p ferrolb-gossip --lib fuzz -- --nocapture` runs longer and from
-//! another seed, `FUZZ_SECONDS=60` for a time; seed and executions are printed.
 
 use super::*;
 use crate::channel::{MAX_BODY, MAX_DATAGRAM};

@@ -1,7 +1,7 @@
 //! Nodes that half-die, judged by the gateway: where it sends each address, and whether it has a route.
 //!
 //! An impaired owner must hand over to a healthy node, no address may lose its last owner or path, and a fault of all nodes must move
-//! nothing. `SICK_SEEDS` sets the number of runs.
+//! nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

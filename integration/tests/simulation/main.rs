@@ -15,10 +15,6 @@
 //! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;
 //! * `split_in_halves`, `stall`: whether owners keep their addresses over an interruption;
 //! * `shares_after_start`: how many addresses each node owns when speakers start one after the other.
-//!
-//! `SEEDS=100000` runs more seeds (`make simulation`: 1,000); `SEED=17 cargo test -p ferrolb-integration --test simulation replay --
-//! --nocapture` runs one of them and prints what happens; `POD_SEED=17` does so for `pods::run`, which takes a fifth of `SEEDS`, or
-//! `POD_SEEDS`.
 
 #![expect(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "helpers of tests may fail the test")]
 

@@ -389,7 +389,6 @@ fn session(here: usize, there: usize) -> Session {
     }
 }
 
-/// `CASES` runs more of them.
 fn cases() -> ProptestConfig {
     let cases = std::env::var("CASES").map_or(48, |cases| cases.parse().unwrap());
     let rng_seed = RngSeed::Fixed(20_261_222);

@@ -186,7 +186,6 @@ prop_compose! {
     }
 }
 
-/// `CASES` runs more of them.
 fn cases() -> ProptestConfig {
     let cases = std::env::var("CASES").map_or(256, |cases| cases.parse().unwrap());
     ProptestConfig { cases, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() }

@@ -9,7 +9,6 @@
 //! * hints leave at least half of the paths.
 //!
 //! [`Twins::is_gamble`] has the one exception. So that doing nothing does not pass, a lone defect must also be mended.
-//! `TWIN_SEEDS` sets the number of seeds, and `TWIN_SEED` prints one.
 
 mod scenario;
 mod twin;

@@ -19,9 +19,9 @@
 //! | [`Fault`](admin::Fault) | a condition that harms clients, or a remark, as `ferrolb status` lists it; found by [`faults`] | |
 //! | [`Network`](network::Network) | the uplinks of the node, and its way to the other nodes | |
 //! | [`Rings`](rings::Rings) | for each address, the other nodes that may have a connection to it | |
-//! | [`Avoidance`](plan::Avoidance), [`Outage`](reachability::Outage) | the endpoints that connections avoid or give up; the reason, for one node | |
+//! | [`Avoidance`](plan::Avoidance), [`Outage`](plan::Outage) | the endpoints that connections avoid or give up; the reason, for one node | |
 //! | [`ControlPlane`](control_plane::ControlPlane) | the address of the API server, which a speaker can announce in place of Services | kubeadm's `controlPlaneEndpoint` |
-//! | [`Prober`](reachability::Prober) | the part of the `Node` that gives the verdict on each other machine | |
+//! | [`Prober`](checks::reachability::Prober) | the part of the `Node` that gives the verdict on each other machine | |
 //!
 //! `run` connects the `Node` to gossip, links, ARP, BGP and the API server. It needs Linux and the feature `driver`.
 #![cfg_attr(
@@ -30,10 +30,10 @@
 )]
 
 pub mod admin;
+pub mod checks;
 #[cfg(feature = "driver")]
 mod cni;
 pub mod control_plane;
-pub mod dry_run;
 mod excluded_interfaces;
 pub mod faults;
 mod learned_routes;
@@ -42,7 +42,6 @@ pub mod metrics;
 pub mod network;
 pub mod node;
 pub mod plan;
-pub mod reachability;
 pub mod record;
 pub mod rings;
 #[cfg(feature = "driver")]

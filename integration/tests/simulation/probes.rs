@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::NodeName;
-use ferrolb_speaker::reachability::{MachineState, Probe, ProbeResult};
+use ferrolb_speaker::checks::reachability::{MachineState, Probe, ProbeResult};
 
 use super::Node;
 use crate::network::KUBELET_PORT;

@@ -8,9 +8,10 @@ use ferrolb_l2::CheckResult;
 use ipnet::IpNet;
 
 use crate::admin::{Fault, FaultCode, listed};
-use crate::dry_run::Report;
+use crate::checks::Report;
+use crate::checks::links::Uplink;
 use crate::network::Obstacle;
-use crate::node::{Node, Uplink};
+use crate::node::Node;
 use crate::plan::Evidence;
 
 const OPEN_PORT: &str = "check that firewalls allow ICMP and the network plugin's traffic (Flannel: UDP 8472, Calico: UDP 4789 or IP-in-IP)";

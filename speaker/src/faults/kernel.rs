@@ -17,8 +17,9 @@ use super::control_plane;
 use super::driver_state::{DriverState, Feature, Sysctls};
 use super::return_path::ReturnRoutes;
 use crate::admin::{Connections, Fault, FaultCode};
+use crate::checks::links::Uplink;
 use crate::network::Obstacle;
-use crate::node::{Node, Uplink};
+use crate::node::Node;
 use crate::plan::PodNetworkPlan;
 
 /// `EOPNOTSUPP` and `EAFNOSUPPORT`: the kernel has no IPv6.

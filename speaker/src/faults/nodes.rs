@@ -7,8 +7,8 @@ use ferrolb_source::{Endpoint, ObjectKey};
 
 use super::driver_state::DriverState;
 use crate::admin::{Fault, FaultCode, listed};
+use crate::checks::reachability::MachineState;
 use crate::node::Node;
-use crate::reachability::MachineState;
 
 const UNSELECTED: &str = "it has no speaker pod, so it announces nothing and gets no routes from ferrolb; to change that, compare its \
                           taints and labels with speaker.tolerations and speaker.nodeSelector";

@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use ferrolb_config::Interfaces;
 use ferrolb_fib::links::Link;
-use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, Scope};
-use ferrolb_l2::{CheckResult, CheckedLink, Checks, LinkHealth, Yielding};
+use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
+use ferrolb_l2::{CheckResult, Checks, Yielding};
 
 use super::hold_down::HoldDown;
-use super::witnesses::{self, own_addresses};
 use super::{Node, Observation, Output};
-use crate::dry_run;
+use crate::checks::Report;
+use crate::checks::links::{self, Uplink, link_results, own_addresses};
 use crate::network::Network;
 use crate::plan::{CheckMode, LinkState, Strategy, l2_peers};
 
@@ -32,20 +32,8 @@ pub(crate) struct LocalChecks {
     other_speakers: u32,
     failed_settings: BTreeSet<Impairment>,
     /// `None`: there is no result yet.
-    pub(crate) dry_runs: Option<Arc<dry_run::Report>>,
+    pub(crate) dry_runs: Option<Arc<Report>>,
     pub(crate) api_server_failure: Option<String>,
-}
-
-/// A link that this node depends on, with its results.
-#[derive(Debug)]
-pub(crate) struct Uplink<'a> {
-    pub(crate) link: &'a Link,
-    /// `None`: the link has no witness, or no carrier.
-    pub(crate) check: Option<&'a CheckedLink>,
-    pub(crate) health: LinkHealth,
-    pub(crate) is_for_gossip: bool,
-    /// The addresses whose clients use the link.
-    pub(crate) scopes: &'a BTreeSet<Scope>,
 }
 
 impl LocalChecks {
@@ -129,7 +117,7 @@ impl Node {
         if snapshot.options.checks != CheckMode::Off {
             let links = self.links.all();
             for interface in self.links.usable().filter(|interface| uplinks.scopes.contains_key(&interface.index)) {
-                let check = links.get(interface.index).and_then(|link| witnesses::check(uplinks, link, snapshot));
+                let check = links.get(interface.index).and_then(|link| links::check(uplinks, link, snapshot));
                 spec.links.extend(check.map(|check| (interface.index, check)));
             }
             spec.gossip_link = uplinks.gossip;
@@ -214,34 +202,4 @@ impl Node {
             state.in_use = foreign.map(|other| other.vip).take(Facts::MAX_ADDRESSES).collect();
         }
     }
-}
-
-/// Adds the failed checks of links, and returns those that pass on all other links.
-fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<Check> {
-    let all = [Scope::All].into();
-    let mut passes = BTreeSet::new();
-    for cause in [ImpairmentCause::LINK_DEAD, ImpairmentCause::GATEWAY_SILENT, ImpairmentCause::LINK_LOSSY] {
-        let mut results = Vec::new();
-        for Uplink { link, check, health, is_for_gossip, scopes } in uplinks {
-            // The link to the other nodes carries the traffic of every address to the pods.
-            let with_pods = if *is_for_gossip { &all } else { *scopes };
-            let (result, scopes, is_asked) = match cause {
-                ImpairmentCause::LINK_DEAD => (health.answers, with_pods, check.is_some()),
-                ImpairmentCause::GATEWAY_SILENT => {
-                    (health.gateway, *scopes, check.is_some_and(|check| check.gateway.is_some()))
-                }
-                _ => (health.losses, with_pods, check.is_some_and(|check| !check.lossy_nodes.is_empty())),
-            };
-
-            if result == CheckResult::Bad {
-                failed.extend(scopes.iter().map(|&scope| Impairment { cause, scope, is_confirmed: !link.carrier }));
-            } else if is_asked && !scopes.is_empty() {
-                results.push(result);
-            }
-        }
-        if !results.is_empty() && !results.contains(&CheckResult::Unknown) {
-            passes.insert((cause, Scope::All));
-        }
-    }
-    passes
 }

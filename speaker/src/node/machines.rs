@@ -8,9 +8,9 @@ use ferrolb_gossip::{NodeName, Scope};
 use ferrolb_source::Family;
 
 use super::{Node, Phase};
+use crate::checks::reachability::{MachineState, Probe, ProbeResult, Prober};
 use crate::network::is_outnumbered;
-use crate::plan::Avoidance;
-use crate::reachability::{MachineState, Outage, Probe, ProbeResult, Prober};
+use crate::plan::{Avoidance, Outage};
 
 impl Node {
     /// Makes the node report dead machines to the controller.

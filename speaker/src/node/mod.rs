@@ -25,7 +25,6 @@ mod subnets;
 mod time;
 mod timers;
 mod without_route;
-mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -39,14 +38,13 @@ use ferrolb_gossip::{self as gossip, BgpFamilies, Departure, Facts, NodeName, Ri
 use ferrolb_l2::Interface;
 use ferrolb_source::{Cluster, KernelSetting, ObjectKey};
 
+use crate::checks::reachability::Prober;
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::network::Network;
 use crate::plan::{LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
-use crate::reachability::Prober;
 pub use checkpoint::Checkpoint;
 use checks::LocalChecks;
-pub(crate) use checks::Uplink;
 use conflicts::Conflicts;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;

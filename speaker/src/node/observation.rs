@@ -21,8 +21,8 @@ use super::journal::JournalEntry;
 use super::reports::{Report, SessionStatuses};
 use super::time::Time;
 use super::{Input, Node, Output, Phase};
+use crate::checks;
 use crate::control_plane::LocalState;
-use crate::dry_run;
 use crate::plan::{OtherSocket, l2_peers};
 
 /// A state of the kernel or of a driver.
@@ -47,7 +47,7 @@ pub enum Observation {
     /// The settings of single links that drop the requests of clients.
     FailedSettings(BTreeSet<Impairment>),
     /// The results of the dry runs.
-    DryRuns(Arc<dry_run::Report>),
+    DryRuns(Arc<checks::Report>),
     /// The reason why the API server is not reached; `None`: it is.
     ApiServerFailure(Option<String>),
     /// The number of other speakers on this node that check their links.

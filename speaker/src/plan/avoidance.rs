@@ -9,8 +9,8 @@ use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
 
+use super::outage::Outage;
 use super::{AvoidanceScope, Options};
-use crate::reachability::Outage;
 
 /// The endpoints of the nodes that have an outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -27,6 +27,9 @@ const CHECKS: [(ImpairmentCause, Evidence, u64); 14] = [
     (ImpairmentCause::API_SERVER_UNREACHABLE, Evidence::Hint, 4),
 ];
 
+/// The checks of the probe through the pod network.
+pub(crate) const PROBE_CAUSES: [ImpairmentCause; 2] = [ImpairmentCause::POD_NETWORK, ImpairmentCause::SMALL_MTU];
+
 /// The weight of a failed check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Evidence {

@@ -20,6 +20,7 @@ mod explain;
 mod groups;
 mod lookup;
 mod other_daemon;
+mod outage;
 mod packet_rules;
 mod pod_networks;
 mod priority;
@@ -54,13 +55,14 @@ pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,
 };
-pub(crate) use causes::{Evidence, confirm_after};
+pub(crate) use causes::{Evidence, PROBE_CAUSES, confirm_after};
 pub use check_mode::CheckMode;
 pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
 pub use lookup::find_service;
+pub use outage::Outage;
 pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, table_name};
 pub use packet_rules::{Destinations, Ping, PodNetwork, PodNetworkPlan, TablePlan};
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};

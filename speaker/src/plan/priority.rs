@@ -7,10 +7,9 @@ use std::net::IpAddr;
 use ferrolb_gossip::{Check, ImpairmentCause, NodeName};
 use ferrolb_source::{Endpoint, Service, TrafficPolicy};
 
-use super::causes::{Causes, Evidence};
+use super::causes::{Causes, Evidence, PROBE_CAUSES};
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
-use crate::dry_run::PROBE_CAUSES;
 
 /// The priority of an eligible node; the smallest wins. Among nodes of equal priority rank and load decide.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,10 +3,10 @@
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_netfilter::dry_run::Packet;
 
+use super::check_thread::Knowledge;
 use super::clock::now;
-use super::dry_run::Knowledge;
 use super::speaker::Speaker;
-use crate::dry_run::targets::{self, Target, Targets};
+use crate::checks::dry_run::targets::{self, Target, Targets};
 use crate::node::Observation;
 use crate::plan::PodNetworkPlan;
 

@@ -4,13 +4,13 @@ mod args;
 mod avoidance;
 mod bgp;
 mod calico_status;
+mod check_thread;
 mod checks;
 mod clock;
 mod control_plane;
 mod daemon_set;
 mod data_plane;
 mod drain;
-mod dry_run;
 mod endpoint;
 mod faults;
 mod felix;
@@ -48,9 +48,9 @@ use std::time::Duration;
 pub use args::{RunError, SpeakerArgs};
 use avoidance::AvoidanceThread;
 use bgp::BgpSpeaker;
+use check_thread::DryRunThread;
 pub use control_plane::{ControlPlaneError, defaults_of_source};
 use daemon_set::DaemonSet;
-use dry_run::DryRunThread;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
 use ferrolb_daemon::{Access, Probes, Watchdog, observable_counter};
 use ferrolb_gossip::{self as gossip, NodeName, Profile};
@@ -128,7 +128,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let rings = RingThread::spawn(settings, writers).map_err(RunError::Thread)?;
     rings.load(args, address, first, excluded.clone(), links.clone()).await;
     let ((l2, addresses_seen), gossip) = spawn_real_time(args, address, &cluster_id, profile, &keys)?;
-    let handles = dry_run::Handles::new(&source, &gossip, &links, &tables);
+    let handles = check_thread::Handles::new(&source, &gossip, &links, &tables);
     let (avoidance, dry_runs) = spawn_veth_users(args, address, data_plane, handles, &metrics)?;
     let mut speaker = Speaker {
         avoidance,
@@ -198,7 +198,7 @@ fn spawn_veth_users(
     args: &SpeakerArgs,
     address: SocketAddr,
     data_plane: data_plane::DataPlaneState,
-    handles: dry_run::Handles,
+    handles: check_thread::Handles,
     metrics: &Metrics,
 ) -> Result<(AvoidanceThread, DryRunThread), RunError> {
     let veth = VethKeeper::new(args, address, data_plane);

@@ -12,7 +12,7 @@ use tokio::net::{TcpSocket, UdpSocket};
 use tokio::task::JoinSet;
 
 use super::clock::now;
-use crate::reachability::{Probe, ProbeResult};
+use crate::checks::reachability::{Probe, ProbeResult};
 
 /// Sends a probe, and waits for the first answer or for its timeout.
 pub(super) async fn probe(probe: &Probe) -> ProbeResult {

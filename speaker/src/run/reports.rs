@@ -18,8 +18,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio_util::task::TaskTracker;
 
 use super::clock::now;
+use crate::checks::reachability::Unreachable;
 use crate::node::Report;
-use crate::reachability::Unreachable;
 
 /// Capacity of the queue: enough for a node that takes over a thousand addresses twice. While the queue is full, statuses are written
 /// later, and events are dropped and counted.

@@ -16,10 +16,12 @@ use crate::admin::{
     Address, Bgp, Condition, Connections, FaultCode, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request,
     Response, ServiceStatus,
 };
+use crate::checks::reachability::MachineState;
 use crate::faults;
 use crate::node::{Node, NodeInterface};
-use crate::plan::{Announcement, Explanation, explain, explain_control_plane, find_service, unannounced_addresses};
-use crate::reachability::{MachineState, Outage};
+use crate::plan::{
+    Announcement, Explanation, Outage, explain, explain_control_plane, find_service, unannounced_addresses,
+};
 
 // === impl Speaker ===
 

@@ -24,10 +24,10 @@ use tokio_util::task::TaskTracker;
 use super::args::{RunError, SpeakerArgs};
 use super::avoidance::{self, AvoidanceThread};
 use super::bgp::BgpSpeaker;
+use super::check_thread::DryRunThread;
 use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
-use super::dry_run::DryRunThread;
 use super::keys::Keys;
 use super::leftovers::Leftovers;
 use super::other_speakers::Registration;
@@ -39,11 +39,11 @@ use super::routes::Routes;
 use super::stall;
 use super::tables::TableThread;
 use crate::admin::PendingRequest;
+use crate::checks::reachability::{Probe, ProbeResult};
 use crate::faults::{FaultList, awaited_compat};
 use crate::metrics::Metrics;
 use crate::node::{Input, Node, Observation, Output, Phase};
 use crate::plan::{NodePlan, TablePlan, l2_peers};
-use crate::reachability::{Probe, ProbeResult};
 use crate::record::Recorder;
 
 /// Update interval of metrics and faults. Also the longest time between two iterations of the main loop, on which the watchdog relies.

@@ -26,8 +26,8 @@ pub use self::sessions::SessionStatuses;
 use self::sessions::Sessions;
 use super::journal::JournalEntry;
 use super::time::Time;
+use crate::checks::reachability::Unreachable;
 use crate::plan::{DrainPhase, NodePlan, RouteConflict};
-use crate::reachability::Unreachable;
 
 /// Name of the program in Kubernetes events and in records.
 pub(crate) const COMPONENT: &str = "ferrolb-speaker";

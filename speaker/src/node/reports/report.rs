@@ -7,7 +7,7 @@ use ferrolb_api::v1alpha1::BGPSessionStatusStatus;
 use ferrolb_gossip::NodeName;
 use ferrolb_source::{ConfigurationState, Event, NodeNetwork, ObjectKey, Protocol};
 
-use crate::reachability::Unreachable;
+use crate::checks::reachability::Unreachable;
 
 /// A status object or event to write.
 #[derive(Debug, Clone)]

@@ -25,7 +25,7 @@ const LOOKUPS: usize = 2;
 
 /// The state machine.
 #[derive(Debug, Default)]
-pub struct Routes {
+pub(super) struct Routes {
     /// In order, each with its route.
     samples: Vec<(Sample, Route)>,
     pod_cidrs: BTreeSet<IpNet>,
@@ -58,7 +58,7 @@ pub(super) type LookUp<'a> = &'a dyn Fn(IpAddr) -> Option<MatchedRoute>;
 
 impl Routes {
     /// Follows the Nodes and endpoints.
-    pub fn set_cluster(&mut self, me: &str, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
+    pub(super) fn set_cluster(&mut self, me: &str, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
         self.pod_cidrs = cluster.nodes.values().flat_map(|node| &node.pod_cidrs).copied().collect();
         self.node_addresses.clear();
         let mut blocks = BTreeMap::new();
@@ -88,7 +88,7 @@ impl Routes {
     }
 
     /// Looks up some samples in turn, and all if one has changed.
-    pub fn refresh(&mut self, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
+    pub(super) fn refresh(&mut self, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
         self.rounds = self.rounds.wrapping_add(LOOKUPS);
         let kinds = self.samples.chunk_by(|(a, _), (b, _)| (a.family, a.is_endpoint) == (b.family, b.is_endpoint));
         let mut turns = kinds.flat_map(|kind| kind.iter().cycle().skip(self.rounds % kind.len()).take(LOOKUPS));
@@ -116,7 +116,7 @@ impl Routes {
     }
 
     /// Adds the results in these families.
-    pub fn report(&self, families: &BTreeSet<Scope>, view: &View, look_up: LookUp<'_>, report: &mut Report) {
+    pub(super) fn report(&self, families: &BTreeSet<Scope>, view: &View, look_up: LookUp<'_>, report: &mut Report) {
         for far in FAR {
             let family = Scope::family_of(far);
             if families.contains(&family) {
@@ -195,3 +195,7 @@ impl Sample {
         if covers_node || self.is_endpoint && is_on_link { Route::Other } else { Route::ToPods(route.prefix) }
     }
 }
+
+#[cfg(test)]
+#[path = "routes_tests.rs"]
+mod tests;

@@ -20,9 +20,12 @@ use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
+use super::dry_run::FILTER_INTERVAL;
+use super::inputs::Surroundings;
+use super::pods::pods_of;
 use super::report::{Report, passes_elsewhere};
-use super::targets::pods_of;
-use super::{FILTER_INTERVAL, Routes, Surroundings};
+use super::routes::Routes;
+use crate::plan::PROBE_CAUSES;
 
 /// Number of the nodes that are asked.
 const WITNESSES: usize = 3;
@@ -33,8 +36,6 @@ const REST_INTERVAL: Duration = Duration::from_secs(3);
 const UNKNOWN_AFTER: usize = 2;
 const BAD_AFTER: usize = 5;
 
-/// The checks of the probe.
-pub(crate) const CAUSES: [ImpairmentCause; 2] = [ImpairmentCause::POD_NETWORK, ImpairmentCause::SMALL_MTU];
 /// The impairments that explain the silence of a member.
 const SILENCING: [ImpairmentCause; 3] =
     [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::NO_POD_ROUTES, ImpairmentCause::LINK_LOSSY];
@@ -172,7 +173,7 @@ impl PodProbe {
 
     pub(super) fn report(&self, family: Scope, report: &mut Report) {
         if !self.answered.is_empty() && self.misses < UNKNOWN_AFTER {
-            report.passes.extend(CAUSES.map(|cause| (cause, family)));
+            report.passes.extend(PROBE_CAUSES.map(|cause| (cause, family)));
             report.passes.extend(&self.reached);
         }
         report.is_probe_unanswered |= self.has_silent_pod && self.inconclusive >= BAD_AFTER;
@@ -225,7 +226,7 @@ fn witnesses(family: Scope, node: Surroundings<'_>, routes: &Routes, turn: usize
         let has = |causes: &[_]| facts.impairments.iter().flatten().any(|found| causes.contains(&found.cause));
         if !facts.awaits_felix && !has(&SILENCING) {
             prefixes.extend(facts.addresses.iter().copied().map(IpNet::from));
-            members.push(((has(&CAUSES), member.name < view.me.name), member, prefixes));
+            members.push(((has(&PROBE_CAUSES), member.name < view.me.name), member, prefixes));
         }
     }
     members.sort_by_key(|(rank, ..)| *rank);

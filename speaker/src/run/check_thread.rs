@@ -1,4 +1,4 @@
-//! The thread that makes the [dry runs](crate::dry_run), and keeps their veth pair.
+//! The thread that makes the [dry runs](crate::checks::dry_run), and keeps their veth pair.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,8 +24,9 @@ use super::host::spawn_thread;
 use super::rings::failed;
 use super::tables::TableThread;
 use super::veth_pair::{VethKeeper, VethPair, VethState};
-use crate::dry_run::targets::Targets;
-use crate::dry_run::{INTERVAL, Report, Rounds, Surroundings};
+use crate::checks::dry_run::INTERVAL;
+use crate::checks::dry_run::targets::Targets;
+use crate::checks::{Report, Rounds, Surroundings};
 use crate::network::Obstacle;
 use crate::plan::{CheckMode, Options, table_name};
 

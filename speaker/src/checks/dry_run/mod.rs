@@ -5,12 +5,6 @@
 //! another node, and when another target fails or recovers here. So all nodes know of a common failure before any of them hands over.
 
 mod entry;
-mod pod_network;
-mod report;
-mod rounds;
-mod routes;
-mod sick_nodes;
-mod surroundings;
 pub mod targets;
 #[cfg(test)]
 mod tests;
@@ -23,28 +17,22 @@ use ferrolb_gossip::{Check, ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
 use ferrolb_source::ObjectKey;
 
-pub use self::entry::Circumstances;
+pub(super) use self::entry::Circumstances;
 use self::entry::{Entry, SETTLES_IN, fails};
-pub(crate) use self::pod_network::CAUSES as PROBE_CAUSES;
-pub use self::pod_network::Echoes;
-use self::report::MAX_PORTS;
-pub use self::report::{FailedRun, Failure, Report};
-pub use self::rounds::Rounds;
-pub use self::routes::Routes;
-pub use self::surroundings::Surroundings;
 use self::targets::{Target, Targets};
+use super::report::{self, FailedRun, MAX_PORTS, Report};
 
 /// Interval of the rounds.
 pub const INTERVAL: Duration = Duration::from_millis(500);
 /// Interval in which a filter is asked again after it has dropped a packet. Such filters log.
-const FILTER_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const FILTER_INTERVAL: Duration = Duration::from_secs(60);
 /// The most batches in a round, and the most packets in a batch.
-const BATCHES: usize = 16;
+pub(super) const BATCHES: usize = 16;
 const BATCH: usize = 64;
 
 /// The state machine.
 #[derive(Debug, Default)]
-pub struct DryRuns {
+pub(super) struct DryRuns {
     entries: BTreeMap<Packet, Entry>,
     /// The ports that fail on other members or have failed lately, each with the number of confirmed failures.
     failed_elsewhere: BTreeMap<Check, usize>,
@@ -56,7 +44,7 @@ pub struct DryRuns {
 
 impl DryRuns {
     /// Replaces the targets. kube-proxy must know those of the first call already.
-    pub fn set_targets(&mut self, now: Instant, targets: Targets) {
+    pub(super) fn set_targets(&mut self, now: Instant, targets: Targets) {
         self.entries.retain(|packet, _| targets.contains_key(packet));
         for (packet, target) in targets {
             match self.entries.get_mut(&packet) {
@@ -68,7 +56,7 @@ impl DryRuns {
     }
 
     /// Chooses the targets of the next round.
-    pub fn begin_round(&mut self, now: Instant, view: &View) {
+    pub(super) fn begin_round(&mut self, now: Instant, view: &View) {
         self.is_sweeping &= self.entries.values().any(|entry| entry.packets > 0);
         self.follow_members(view);
         for entry in self.entries.values_mut().filter(|entry| entry.due.is_some_and(|at| at <= now)) {
@@ -94,13 +82,13 @@ impl DryRuns {
     }
 
     /// The next packets of the round; none: it is over.
-    pub fn batch(&self, has_policies: bool) -> Vec<Packet> {
+    pub(super) fn batch(&self, has_policies: bool) -> Vec<Packet> {
         let running = self.entries.iter().filter(|(_, entry)| entry.packets > 0);
         running.take(BATCH).map(|(packet, entry)| entry.packet(*packet, has_policies)).collect()
     }
 
     /// Handles the traces of a batch.
-    pub fn handle(&mut self, now: Instant, traces: &[(Packet, Option<Trace>)], known: Circumstances) {
+    pub(super) fn handle(&mut self, now: Instant, traces: &[(Packet, Option<Trace>)], known: Circumstances) {
         let mut has_failed = false;
         let mut translates_again = false;
         let mut passes_again = false;
@@ -133,7 +121,7 @@ impl DryRuns {
     }
 
     /// Adds the results to those of the routes. Only the ports that fail elsewhere have passes of their own, since facts have no room for all.
-    pub fn report(&self, now: Instant, view: &View, report: &mut Report) {
+    pub(super) fn report(&self, now: Instant, view: &View, report: &mut Report) {
         let is_starting = self.started.is_none_or(|at| now < at + SETTLES_IN);
         let room = report.passes.len() + MAX_PORTS;
         let mut failed = Vec::new();
@@ -174,7 +162,7 @@ impl DryRuns {
     }
 
     /// The Services that have new targets, all of which kube-proxy translates already.
-    fn newly_translated(&self, now: Instant) -> impl Iterator<Item = &ObjectKey> {
+    pub(super) fn newly_translated(&self, now: Instant) -> impl Iterator<Item = &ObjectKey> {
         let mut services = BTreeMap::new();
         for entry in self.entries.values().filter(|entry| now < entry.since) {
             if let Target::Service(key, _) = &entry.target {

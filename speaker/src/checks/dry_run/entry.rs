@@ -12,9 +12,9 @@ use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
 use ferrolb_source::Endpoint;
 
 use super::INTERVAL;
-use super::report::Failure;
 use super::targets::Target;
 use super::verdict::{self, Verdict};
+use crate::checks::report::Failure;
 
 /// Time for kube-proxy to follow a change, and for a firewall to reload. kube-proxy's default `minSyncPeriod` is 1 s.
 pub(super) const SETTLES_IN: Duration = Duration::from_millis(2500);
@@ -28,11 +28,11 @@ const ADMITTED: usize = 256;
 
 /// What a trace does not show.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Circumstances {
+pub(in crate::checks) struct Circumstances {
     /// Whether a program enforces policies in netfilter. These may refuse the invented client anywhere, so filters are not judged.
-    pub has_policies: bool,
+    pub(in crate::checks) has_policies: bool,
     /// Whether kube-proxy may know newer Services and endpoints than the speaker.
-    pub may_be_stale: bool,
+    pub(in crate::checks) may_be_stale: bool,
 }
 
 #[derive(Debug)]

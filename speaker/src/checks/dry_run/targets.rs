@@ -14,8 +14,6 @@ use crate::control_plane::NAME;
 
 /// Ports of one Service that are tried, the first ones.
 const PORTS: usize = 8;
-/// Pods of one node that stand for all.
-const PODS: usize = 4;
 const DISCARD_PORT: u16 = 9;
 
 /// The targets by their packets.
@@ -83,20 +81,6 @@ pub fn of_pods(network: IpNet) -> Option<(Packet, Target)> {
         last_stage: Stage::Passed,
     };
     Some((packet, Target::Pods(network)))
-}
-
-/// Some ready pods of a node that are outside the host's network, each of another namespace.
-pub(super) fn pods_of(cluster: &Cluster, node: &str, is_wanted: impl Fn(IpAddr) -> bool) -> Vec<IpAddr> {
-    let mut pods = BTreeMap::new();
-    for (key, endpoints) in cluster.endpoints.iter() {
-        let ready = endpoints.iter().filter(|it| it.usable && !it.terminating && it.node.as_deref() == Some(node));
-        for address in ready.filter_map(|endpoint| endpoint.address) {
-            if pods.len() < PODS && is_wanted(address) && !cluster.is_address_of(node, address) {
-                pods.entry(&key.namespace).or_insert(address);
-            }
-        }
-    }
-    pods.into_values().collect()
 }
 
 fn port(port: &ferrolb_source::Port) -> Option<Port> {

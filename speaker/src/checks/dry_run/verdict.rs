@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
 
-use super::report::Failure;
 use super::targets::Target;
+use crate::checks::report::Failure;
 
 /// The result of one step; `None`: there is none.
 pub(super) type Verdict = Option<Result<(), Failure>>;

@@ -75,7 +75,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
 
 #[test]
 fn a_defect_is_named_and_impairs_only_with_two_witnesses() {
-    for (network, cause) in [OnlyNodes, OnlySmall].into_iter().zip(CAUSES) {
+    for (network, cause) in [OnlyNodes, OnlySmall].into_iter().zip(PROBE_CAUSES) {
         for others in [1, 2] {
             let (report, _) = run(others, &[(Healthy, 1), (network, 7)]);
             assert_eq!(

@@ -11,10 +11,13 @@ use ferrolb_netfilter::table::Family;
 use ferrolb_source::TrafficPolicy;
 use ipnet::IpNet;
 
+use super::dry_run::targets::{self, Targets};
+use super::dry_run::{BATCHES, Circumstances, DryRuns};
+use super::inputs::Surroundings;
 use super::pod_network::{Echoes, PodProbe};
+use super::report::Report;
+use super::routes::Routes;
 use super::sick_nodes::SickNodes;
-use super::targets::{self, Targets};
-use super::{BATCHES, Circumstances, DryRuns, Report, Routes, Surroundings};
 use crate::network::Obstacle;
 use crate::plan::Options;
 

@@ -17,12 +17,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
-use ferrolb_source::Family;
 
 use self::boots::Boots;
 use self::check::Checks;
 pub use self::check::{Probe, ProbeResult};
 use self::members::Members;
+use crate::plan::Outage;
 
 /// Interval of checks of a node that has left gossip, and of changes to [`Unreachable::checked`].
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
@@ -45,23 +45,6 @@ pub enum MachineState {
     /// The node is no member, and nothing more is known: it is silent as it was before, its first check has not ended, or it has been
     /// gone for over a minute.
     Unverifiable,
-}
-
-/// The reason to doubt that the pods of another node serve. It needs less evidence than [`MachineState::Dead`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outage {
-    /// Gossip has lost the node, and its first check has not ended.
-    Suspected,
-    /// The node answers no probe.
-    Silent,
-    /// The node has been dead for so long that its connections are given up.
-    Abandoned,
-    /// The node answers again, and its speaker is not back, has only just come back, or waits for Felix. After a reboot its pods may not run yet.
-    Booting,
-    /// The node is a member, and its link loses frames.
-    Lossy,
-    /// The node is a member, and passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
-    Sick(Option<Family>),
 }
 
 /// The silence of a dead node.

@@ -10,9 +10,12 @@ use std::time::Instant;
 use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, NodeName, Scope, View};
 use ferrolb_netfilter::echo::{Echo, EchoResult};
 
+use super::dry_run::FILTER_INTERVAL;
+use super::inputs::Surroundings;
 use super::pod_network::{Echoes, INTERVAL};
-use super::targets::pods_of;
-use super::{FILTER_INTERVAL, Report, Routes, Surroundings};
+use super::pods::pods_of;
+use super::report::Report;
+use super::routes::Routes;
 
 /// The checks whose failure in a whole family may cut off a node's pods.
 const CAUSES: [ImpairmentCause; 5] = [

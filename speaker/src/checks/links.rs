@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_fib::links::Link;
-use ferrolb_gossip::ImpairmentCause;
-use ferrolb_l2::CheckedLink;
+use ferrolb_gossip::{Check, Impairment, ImpairmentCause, Scope};
+use ferrolb_l2::{CheckResult, CheckedLink, LinkHealth};
 
 use crate::network::Uplinks;
 use crate::plan::Snapshot;
@@ -16,8 +16,20 @@ const WITNESSES: usize = 3;
 /// Requests a second to one gateway: from all speakers of Services, and from all those of the control plane. Routers police ARP.
 const GATEWAY_RATES: (u32, u32) = (7, 3);
 
+/// A link that this node depends on, with its results.
+#[derive(Debug)]
+pub(crate) struct Uplink<'a> {
+    pub(crate) link: &'a Link,
+    /// `None`: the link has no witness, or no carrier.
+    pub(crate) check: Option<&'a CheckedLink>,
+    pub(crate) health: LinkHealth,
+    pub(crate) is_for_gossip: bool,
+    /// The addresses whose clients use the link.
+    pub(crate) scopes: &'a BTreeSet<Scope>,
+}
+
 /// The check of a link, by ARP if that has a gateway to ask or NDP has none; `None`: the link has no witness.
-pub(super) fn check(uplinks: &Uplinks, link: &Link, snapshot: &Snapshot) -> Option<CheckedLink> {
+pub(crate) fn check(uplinks: &Uplinks, link: &Link, snapshot: &Snapshot) -> Option<CheckedLink> {
     let checks = own_addresses(link, snapshot).into_iter().map(|source| check_from(uplinks, source, link, snapshot));
     let checks = checks.filter(|check| check.gateway.is_some() || !check.nodes.is_empty());
     checks.min_by_key(|check| check.gateway.is_none())
@@ -70,7 +82,7 @@ fn check_from(uplinks: &Uplinks, source: IpAddr, link: &Link, snapshot: &Snapsho
 }
 
 /// One address of the node on a link for each family, IPv4 first.
-pub(super) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
+pub(crate) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
     let internal = snapshot.node(&snapshot.me).map(|node| node.internal_ips.as_slice()).unwrap_or_default();
     let mut addresses: Vec<IpAddr> = link.subnets().map(|subnet| subnet.addr()).collect();
     addresses.sort_by_key(|address| {
@@ -78,4 +90,34 @@ pub(super) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
     });
     addresses.dedup_by_key(|address| address.is_ipv6());
     addresses
+}
+
+/// Adds the failed checks of links, and returns those that pass on all other links.
+pub(crate) fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<Check> {
+    let all = [Scope::All].into();
+    let mut passes = BTreeSet::new();
+    for cause in [ImpairmentCause::LINK_DEAD, ImpairmentCause::GATEWAY_SILENT, ImpairmentCause::LINK_LOSSY] {
+        let mut results = Vec::new();
+        for Uplink { link, check, health, is_for_gossip, scopes } in uplinks {
+            // The link to the other nodes carries the traffic of every address to the pods.
+            let with_pods = if *is_for_gossip { &all } else { *scopes };
+            let (result, scopes, is_asked) = match cause {
+                ImpairmentCause::LINK_DEAD => (health.answers, with_pods, check.is_some()),
+                ImpairmentCause::GATEWAY_SILENT => {
+                    (health.gateway, *scopes, check.is_some_and(|check| check.gateway.is_some()))
+                }
+                _ => (health.losses, with_pods, check.is_some_and(|check| !check.lossy_nodes.is_empty())),
+            };
+
+            if result == CheckResult::Bad {
+                failed.extend(scopes.iter().map(|&scope| Impairment { cause, scope, is_confirmed: !link.carrier }));
+            } else if is_asked && !scopes.is_empty() {
+                results.push(result);
+            }
+        }
+        if !results.is_empty() && !results.contains(&CheckResult::Unknown) {
+            passes.insert((cause, Scope::All));
+        }
+    }
+    passes
 }

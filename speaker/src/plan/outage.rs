@@ -1,0 +1,20 @@
+//! The outages of other nodes, from which the [`Avoidance`](super::Avoidance) follows.
+
+use ferrolb_source::Family;
+
+/// The reason to doubt that the pods of another node serve. It needs less evidence than the verdict that its machine is dead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// Gossip has lost the node, and its first check has not ended.
+    Suspected,
+    /// The node answers no probe.
+    Silent,
+    /// The node has been dead for so long that its connections are given up.
+    Abandoned,
+    /// The node answers again, and its speaker is not back, has only just come back, or waits for Felix. After a reboot its pods may not run yet.
+    Booting,
+    /// The node is a member, and its link loses frames.
+    Lossy,
+    /// The node is a member, and passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
+    Sick(Option<Family>),
+}

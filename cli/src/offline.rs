@@ -151,7 +151,7 @@ fn is_absent_secret(Problem { class, field, value, .. }: &Problem, cluster: &Clu
 
 /// Warns of Services that the controller could not serve.
 fn warn_of_requests(cluster: &Cluster, config: &Config, class: Option<&str>) {
-    let assignments = Assignments::dry_run(class, cluster, &Arc::new(config.clone()));
+    let assignments = Assignments::preview(class, cluster, &Arc::new(config.clone()));
     for key in cluster.services.keys() {
         if let Some(failure) = assignments.failure(key) {
             let prefix = format!("Failed to allocate IP for \"{key}\": ");

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | [`links::Link`] | a network interface with its addresses | `ip address` |
 //! | [`links::Links`] | all interfaces of a network namespace; changes are applied to it | |
-//! | [`links::Candidate`] | an interface, and why it cannot announce addresses to its neighbours | |
+//! | [`links::LinkEligibility`] | an interface, and why it cannot announce addresses to its neighbours | |
 //! | [`routes::Gateway`] | a router that a default route leads to | `ip route`, `ip neighbour` |
 //! | [`routes::Route`], [`routes::NextHop`] | a route that this program installs in the main table, and the routers that it leads to | `ip route` |
 //! | [`routes::OtherRoute`] | a route that another program made, such as the network plugin for a pod | |

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-pub use self::announcing::{Candidate, Exclusion, announcing};
+pub use self::announcing::{Exclusion, LinkEligibility, announcing};
 
 /// A network interface.
 #[derive(Debug, Clone, PartialEq, Eq)]

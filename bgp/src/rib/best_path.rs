@@ -25,7 +25,7 @@ pub struct BestPath {
 
 /// A path that takes part in the selection.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Candidate<'a> {
+pub(super) struct CandidatePath<'a> {
     pub(super) peer: PeerId,
     pub(super) path_id: u32,
     pub(super) attributes: &'a Arc<Attributes>,
@@ -37,7 +37,7 @@ pub(super) struct Candidate<'a> {
 }
 
 /// A step of the selection: its name, and a function that keeps the paths that are best by it.
-type Step = (&'static str, fn(&mut Vec<Candidate<'_>>));
+type Step = (&'static str, fn(&mut Vec<CandidatePath<'_>>));
 
 /// The steps up to e) of RFC 4271 section 9.1.2.2. Step e), the interior cost, is skipped: this speaker has no interior routing.
 const PREFERENCES: [Step; 8] = [
@@ -59,15 +59,15 @@ const PREFERENCES: [Step; 8] = [
 ];
 
 /// The best path, and the others that are as good by all [`PREFERENCES`] (multipath).
-pub(super) fn select(mut candidates: Vec<Candidate<'_>>) -> Option<(Candidate<'_>, Vec<Candidate<'_>>)> {
+pub(super) fn select(mut candidates: Vec<CandidatePath<'_>>) -> Option<(CandidatePath<'_>, Vec<CandidatePath<'_>>)> {
     for (_, step) in PREFERENCES {
         step(&mut candidates);
     }
     let mut multipath = if candidates.len() > 1 { candidates.clone() } else { Vec::new() };
-    keep_lowest(&mut candidates, Candidate::router_id);
+    keep_lowest(&mut candidates, CandidatePath::router_id);
     // RFC 4456 section 9: between f) and g).
     keep_lowest(&mut candidates, |path| path.attributes.cluster_list.len());
-    keep_lowest(&mut candidates, Candidate::address);
+    keep_lowest(&mut candidates, CandidatePath::address);
     // Several paths of one peer (RFC 7911), which the RFC leaves open.
     keep_lowest(&mut candidates, |path| (path.path_id, path.peer));
     let best = candidates.first().copied()?;
@@ -76,14 +76,14 @@ pub(super) fn select(mut candidates: Vec<Candidate<'_>>) -> Option<(Candidate<'_
 }
 
 /// Name of the step that eliminates a candidate; `None`: it is the best path or a multipath.
-pub(super) fn lost_by(mut candidates: Vec<Candidate<'_>>, peer: PeerId, path_id: u32) -> Option<&'static str> {
+pub(super) fn lost_by(mut candidates: Vec<CandidatePath<'_>>, peer: PeerId, path_id: u32) -> Option<&'static str> {
     PREFERENCES.into_iter().find_map(|(name, step)| {
         step(&mut candidates);
         candidates.iter().all(|path| (path.peer, path.path_id) != (peer, path_id)).then_some(name)
     })
 }
 
-fn keep_lowest<'a, K: Ord>(candidates: &mut Vec<Candidate<'a>>, key: impl Fn(&Candidate<'a>) -> K) {
+fn keep_lowest<'a, K: Ord>(candidates: &mut Vec<CandidatePath<'a>>, key: impl Fn(&CandidatePath<'a>) -> K) {
     if candidates.len() > 1
         && let Some(lowest) = candidates.iter().map(&key).min()
     {
@@ -92,7 +92,7 @@ fn keep_lowest<'a, K: Ord>(candidates: &mut Vec<Candidate<'a>>, key: impl Fn(&Ca
 }
 
 /// Step c): only paths through the same neighbouring AS are compared; a path without MED has 0.
-fn keep_lowest_med(candidates: &mut Vec<Candidate<'_>>) {
+fn keep_lowest_med(candidates: &mut Vec<CandidatePath<'_>>) {
     if candidates.len() < 2 {
         return;
     }
@@ -100,9 +100,9 @@ fn keep_lowest_med(candidates: &mut Vec<Candidate<'_>>) {
     candidates.retain(|path| !known.iter().any(|(neighbor, med)| *neighbor == path.neighbor_as() && *med < path.med()));
 }
 
-// === impl Candidate ===
+// === impl CandidatePath ===
 
-impl Candidate<'_> {
+impl CandidatePath<'_> {
     /// The AS that the path was learned from: the first of AS_PATH; `None` for a path that originates in this router's AS.
     fn neighbor_as(&self) -> Option<u32> {
         self.attributes.as_path.first()
@@ -122,9 +122,9 @@ impl Candidate<'_> {
     }
 }
 
-impl From<Candidate<'_>> for BestPath {
-    fn from(path: Candidate<'_>) -> Self {
-        let Candidate { peer, path_id, attributes, .. } = path;
+impl From<CandidatePath<'_>> for BestPath {
+    fn from(path: CandidatePath<'_>) -> Self {
+        let CandidatePath { peer, path_id, attributes, .. } = path;
         Self { peer, path_id, attributes: Arc::clone(attributes), multipath: Box::default() }
     }
 }

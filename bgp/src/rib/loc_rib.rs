@@ -8,7 +8,7 @@ use ipnet::IpNet;
 
 use super::PeerId;
 use super::adj_in::AdjRibIn;
-use super::best_path::{self, BestPath, Candidate};
+use super::best_path::{self, BestPath, CandidatePath};
 use super::peer;
 
 /// Loc-RIB: the best path of each prefix.
@@ -29,12 +29,16 @@ impl LocRib {
     }
 
     /// The accepted paths to a prefix.
-    pub(super) fn candidates<'a>(&self, prefix: &IpNet, adj_in: &'a BTreeMap<PeerId, AdjRibIn>) -> Vec<Candidate<'a>> {
+    pub(super) fn candidates<'a>(
+        &self,
+        prefix: &IpNet,
+        adj_in: &'a BTreeMap<PeerId, AdjRibIn>,
+    ) -> Vec<CandidatePath<'a>> {
         let mut candidates = Vec::new();
         for (peer, adj_in) in adj_in {
             let Some(session) = adj_in.session.as_deref() else { continue };
             let accepted = adj_in.paths_to(prefix).iter().filter(|path| path.rejected.is_none());
-            candidates.extend(accepted.map(|path| Candidate {
+            candidates.extend(accepted.map(|path| CandidatePath {
                 peer: *peer,
                 path_id: path.id,
                 attributes: &path.attributes,

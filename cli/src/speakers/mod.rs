@@ -3,15 +3,16 @@
 //!
 //! Each request has a deadline, so a node that does not answer loses only its own row.
 
+mod down_nodes;
 mod exec;
 mod pods;
-mod witnesses;
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
+use down_nodes::DownNodePoller;
 pub(crate) use exec::{ExecError, MAX_ANSWER, Relay, exec, exec_program, follow};
 use ferrolb_source::kubernetes;
 use ferrolb_speaker::admin::{Direction, DownNodes, Request};
@@ -22,7 +23,6 @@ pub(crate) use pods::{COMPONENT, Speaker, controller_pods, find, is_ready, is_sp
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use witnesses::Witnesses;
 
 use crate::admin_socket;
 use crate::api_server::{ApiServerArgs, block_on};
@@ -202,14 +202,14 @@ impl<'a> Speakers<'a> {
             Self::Cluster(args, namespace) => block_on(async {
                 let client = args.api_server.client().await?;
                 let speakers = find(&client, namespace, args.selector.as_deref()).await?;
-                let witnesses = Witnesses::among(&speakers);
+                let poller = DownNodePoller::among(&speakers);
                 let speakers = on_node(speakers, args.node.as_deref())?;
 
                 let [request, down_nodes] = [request, &Request::DownNodes].map(command);
-                let answers = pin!(ask_unless_down(&client, speakers, &request, args.timeout(), &witnesses));
-                let verdicts = pin!(witnesses.poll(&client, &down_nodes, args.timeout()));
+                let answers = pin!(ask_unless_down(&client, speakers, &request, args.timeout(), &poller));
+                let verdicts = pin!(poller.poll(&client, &down_nodes, args.timeout()));
                 let Either::Left((all, _)) = select(answers, verdicts).await;
-                Ok(Answers { all, cluster: true, down: witnesses.down() })
+                Ok(Answers { all, cluster: true, down: poller.down() })
             }),
         }
     }
@@ -253,7 +253,7 @@ pub(crate) async fn ask_each(
     command: &[String],
     timeout: Duration,
 ) -> Vec<Answer> {
-    ask_unless_down(client, speakers, command, timeout, &Witnesses::default()).await
+    ask_unless_down(client, speakers, command, timeout, &DownNodePoller::default()).await
 }
 
 async fn ask_unless_down(
@@ -261,10 +261,10 @@ async fn ask_unless_down(
     speakers: Vec<Speaker>,
     command: &[String],
     timeout: Duration,
-    witnesses: &Witnesses,
+    poller: &DownNodePoller,
 ) -> Vec<Answer> {
     let ask = |speaker: Speaker| async move {
-        let result = witnesses.unless_down(&speaker.node, exec(client, &speaker, command, timeout)).await;
+        let result = poller.unless_down(&speaker.node, exec(client, &speaker, command, timeout)).await;
         Answer { speaker, result }
     };
     let answers = futures::stream::iter(speakers).map(ask).buffer_unordered(CONCURRENCY);

@@ -76,9 +76,9 @@ fn every_node_is_a_row_also_one_that_never_answers() {
 
 #[test]
 fn only_a_node_that_others_know_to_be_down_is_not_awaited() {
-    let witness = Behaviour::Prints(json!({"node-1": "2026-03-01T01:53:01Z"}).to_string());
+    let reports_down = Behaviour::Prints(json!({"node-1": "2026-03-01T01:53:01Z"}).to_string());
     let pods = ["node-1", "node-2", "node-3"].map(|node| pod("lb", node));
-    let cluster = Cluster::serve(pods.into(), vec![("node-3", witness)]);
+    let cluster = Cluster::serve(pods.into(), vec![("node-3", reports_down)]);
 
     let dead = cluster.ferrolb(&["status", "--node", "node-1", "--timeout", "10m"]);
     assert_eq!(dead.status.code(), Some(1));
@@ -90,7 +90,7 @@ fn only_a_node_that_others_know_to_be_down_is_not_awaited() {
 }
 
 #[test]
-fn a_witness_that_misses_most_nodes_ends_no_wait() {
+fn a_speaker_that_misses_most_nodes_ends_no_wait() {
     let verdicts = json!({"node-1": "2026-03-01T01:53:01Z", "node-2": "2026-03-01T01:53:01Z"});
     let pods = ["node-1", "node-2", "node-3"].map(|node| pod("lb", node));
     let cluster = Cluster::serve(pods.into(), vec![("node-3", Behaviour::Prints(verdicts.to_string()))]);

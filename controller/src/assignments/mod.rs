@@ -51,7 +51,7 @@ pub struct Assignments {
     /// The statuses to write and the events to publish.
     pub statuses: Statuses,
     /// Whether these assignments are only tried out, and so not logged.
-    is_dry_run: bool,
+    is_preview: bool,
     class: Option<String>,
     config: Option<Arc<Config>>,
     namespaces: BTreeMap<String, Labels>,
@@ -170,8 +170,8 @@ impl Assignments {
     }
 
     /// The assignments that a controller of `class` would arrive at, after all grace periods.
-    pub fn dry_run(class: Option<&str>, cluster: &Cluster, config: &Arc<Config>) -> Self {
-        let mut assignments = Self { is_dry_run: true, ..Self::new(class.map(str::to_owned)) };
+    pub fn preview(class: Option<&str>, cluster: &Cluster, config: &Arc<Config>) -> Self {
+        let mut assignments = Self { is_preview: true, ..Self::new(class.map(str::to_owned)) };
         assignments.disable_grace_periods();
         assignments.update(cluster, config, clock::now());
         assignments
@@ -401,7 +401,7 @@ impl Assignments {
                 warnings::add(key, entry, &desired, config, &self.allocator, outcome);
             });
         }
-        for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning && !self.is_dry_run) {
+        for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning && !self.is_preview) {
             tracing::warn!(service = %key, reason = event.reason.as_str(), "{}", event.message);
         }
         // Keep the entry until the source reports the cleared status: an older state may still arrive.

@@ -21,7 +21,7 @@ pub(super) fn of_pools(
     after: &Resources,
 ) -> Vec<String> {
     let before = parse(&cluster.resources).config;
-    let assignments = Assignments::dry_run(class, cluster, &Arc::new(parse(after).config));
+    let assignments = Assignments::preview(class, cluster, &Arc::new(parse(after).config));
     let after = assignments.allocator();
 
     let (mut in_no_pool, mut moved) = (Vec::new(), Vec::new());
@@ -66,7 +66,7 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
     }
 
     let config = Arc::new(parse(&cluster.resources).config);
-    let mut assignments = Assignments::dry_run(class, cluster, &config);
+    let mut assignments = Assignments::preview(class, cluster, &config);
     if assignments.allocator().addresses(&key) != &*before.ingress {
         return None;
     }

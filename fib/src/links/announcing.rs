@@ -4,7 +4,7 @@ use super::{Kind, Link, Links};
 
 /// A link, with the reason why no address can be announced on it, if there is one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Candidate<'a> {
+pub struct LinkEligibility<'a> {
     /// The link.
     pub link: &'a Link,
     /// Reason why no address can be announced on the link.
@@ -56,8 +56,8 @@ pub enum Exclusion {
 /// All links by index, each with the reason why no address can be announced on it. `excluded` returns whether the
 /// operator excludes the link of a name. Of several reasons the most permanent one is returned: [`Exclusion::Down`] and
 /// [`Exclusion::NoCarrier`] only for links that could announce otherwise.
-pub fn announcing(links: &Links, excluded: impl Fn(&str) -> bool) -> Vec<Candidate<'_>> {
-    links.iter().map(|link| Candidate { link, exclusion: exclusion(links, link, &excluded) }).collect()
+pub fn announcing(links: &Links, excluded: impl Fn(&str) -> bool) -> Vec<LinkEligibility<'_>> {
+    links.iter().map(|link| LinkEligibility { link, exclusion: exclusion(links, link, &excluded) }).collect()
 }
 
 fn exclusion(links: &Links, link: &Link, excluded: &dyn Fn(&str) -> bool) -> Option<Exclusion> {

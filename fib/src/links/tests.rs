@@ -27,9 +27,9 @@ fn table(links: impl IntoIterator<Item = Link>) -> Links {
 /// Name and exclusion of every link, `-` for those that can announce.
 fn exclusions(links: &Links) -> Vec<String> {
     let excluded = |name: &str| name.starts_with("docker");
-    let text = |candidate: Candidate<'_>| {
-        let reason = candidate.exclusion.map_or_else(|| "-".to_owned(), |reason| reason.to_string());
-        format!("{}: {reason}", candidate.link.name)
+    let text = |eligibility: LinkEligibility<'_>| {
+        let reason = eligibility.exclusion.map_or_else(|| "-".to_owned(), |reason| reason.to_string());
+        format!("{}: {reason}", eligibility.link.name)
     };
     announcing(links, excluded).into_iter().map(text).collect()
 }

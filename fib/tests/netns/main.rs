@@ -95,8 +95,8 @@ fn port_that_joins_and_leaves_a_bridge_is_never_lost() {
         lab.ip("link set v0 master br0 up");
         let seen = links.see("enslaved", |links| links.by_name("v0").is_some_and(|link| link.master.is_some())).await;
         let exclusion = |links: &Links, name: &str| {
-            let candidates = announcing(links, |_| false);
-            let found = candidates.into_iter().find(|candidate| candidate.link.name == name);
+            let all = announcing(links, |_| false);
+            let found = all.into_iter().find(|eligibility| eligibility.link.name == name);
             found.expect("it is known").exclusion
         };
         assert_eq!(exclusion(&seen, "v0"), Some(Exclusion::Enslaved { master: "br0".into() }));
@@ -132,9 +132,8 @@ fn kinds_and_sizes_are_followed() {
         let (v0, shim) = (seen.by_name("v0").expect("just seen"), seen.by_name("shim0").expect("just seen"));
         assert_eq!((&v0.kind, v0.mtu), (&Kind::Other("veth".into()), 1500));
         assert_eq!((&shim.kind, shim.parent), (&Kind::MacVlan, Some(v0.index)));
-        let candidates = announcing(&seen, |_| false);
-        let exclusion =
-            candidates.into_iter().find(|candidate| candidate.link.name == "shim0").expect("known").exclusion;
+        let all = announcing(&seen, |_| false);
+        let exclusion = all.into_iter().find(|eligibility| eligibility.link.name == "shim0").expect("known").exclusion;
         assert_eq!(exclusion, Some(Exclusion::SharesSegment { parent: "v0".into() }));
 
         lab.ip("link set v0 mtu 1400");

@@ -6,8 +6,8 @@
 //! too. Any contact with the successor ends the probe.
 //!
 //! **Evidence.** Silence has three causes other than a crash: loss, a fault on this node's side, and a stall of the
-//! successor. The number of pings rules out loss, whatever the time they take. Witnesses rule out a fault of this node:
-//! they are members that it asked to probe, and from which it has received something since. With two witnesses the
+//! successor. The number of pings rules out loss, whatever the time they take. Helpers rule out a fault of this node:
+//! they are members that it asked to probe, and count once it has received something from them. With two such helpers the
 //! successor is down after [`PINGS`] pings, otherwise after 50 % more. The duration of those pings is the longest
 //! tolerated stall ([`Profile::stall_tolerance`](crate::Profile::stall_tolerance)).
 //!
@@ -35,11 +35,11 @@ const MONITORS: usize = 2;
 /// all, and those of the other members, less than once in 10^10 probes.
 const PINGS: u32 = 24;
 
-/// Replaces [`PINGS`] when too few witnesses confirm that this node's own network works.
+/// Replaces [`PINGS`] when too few helpers confirm that this node's own network works.
 const PINGS_UNCONFIRMED: u32 = PINGS + PINGS / 2;
 
-/// Number of witnesses required, if the cluster has that many other members.
-const WITNESSES: usize = 2;
+/// Number of helpers that must answer, if the cluster has that many other members.
+const ANSWERING_HELPERS: usize = 2;
 
 /// The neighbours of this node in the heartbeat ring.
 #[derive(Debug)]
@@ -219,8 +219,8 @@ impl Gossip {
         let mut helpers = self.other_members();
         helpers.retain(|helper| *helper != member.addr);
         let Some(probe) = self.ring.probe(&member, since) else { return };
-        let witnesses = probe.helpers.values().filter(|answered| **answered).count();
-        let confirmed = witnesses >= helpers.len().min(WITNESSES);
+        let answering = probe.helpers.values().filter(|answered| **answered).count();
+        let confirmed = answering >= helpers.len().min(ANSWERING_HELPERS);
         if sent >= if confirmed { PINGS } else { PINGS_UNCONFIRMED } {
             self.counters.checks_failed += 1;
             self.declare_down(now, member);

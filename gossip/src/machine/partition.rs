@@ -176,13 +176,13 @@ impl PartitionDetector {
         absence.lost.filter(|_| absence.back.is_none_or(|back| is_recent(now, back, HEALING_TIME)))
     }
 
-    /// Whether this node has had `member` down since a split into halves that also put `witness` in the other half. The
-    /// witness knows better whether the member is alive, and would take over its addresses if it accepted this node's
+    /// Whether this node has had `member` down since a split into halves that also put `receiver` in the other half. The
+    /// receiver knows better whether the member is alive, and would take over its addresses if it accepted this node's
     /// update.
-    pub(super) fn lost_together(&self, now: Instant, member: SocketAddr, witness: SocketAddr) -> bool {
+    pub(super) fn lost_together(&self, now: Instant, member: SocketAddr, receiver: SocketAddr) -> bool {
         let back = |addr| self.seen.get(&addr).and_then(|absence| absence.back);
-        let both = self.lost_at(now, member).filter(|_| member != witness && self.lost_at(now, witness).is_some());
-        back(member).is_none() && both.is_some_and(|lost| back(witness).is_none_or(|back| lost <= back))
+        let both = self.lost_at(now, member).filter(|_| member != receiver && self.lost_at(now, receiver).is_some());
+        back(member).is_none() && both.is_some_and(|lost| back(receiver).is_none_or(|back| lost <= back))
     }
 
     /// Whether there was no contact with a member at that time.

@@ -22,7 +22,7 @@ use super::bgp::Bgp;
 use super::kubernetes::Defect;
 use super::log::Log;
 use super::machine::{Machine, links};
-use super::process::{DryRunThread, Process, ThreadOutput};
+use super::process::{CheckThread, Process, ThreadOutput};
 use super::router::Routers;
 use super::tcp::{Daemon, Socket, Tcp};
 use super::{KubernetesState, Network, Node};
@@ -226,7 +226,7 @@ impl Simulation {
         let bgp = Bgp::new(seed, machine.had_session);
         let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);
         if makes_dry_runs {
-            process.dry_runs = Some(DryRunThread::new(self.now, seed));
+            process.check_thread = Some(CheckThread::new(self.now, seed));
         }
         process.check(self.defects.entry(node).or_default(), &self.kubernetes);
         self.processes.insert(node, process);
@@ -443,7 +443,7 @@ impl Simulation {
         let probes = self.processes.get(&node).is_some_and(Process::is_probing);
         let answering = if probes { self.answering_ports(node) } else { BTreeSet::new() };
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
-        if let Some(thread) = &mut process.dry_runs {
+        if let Some(thread) = &mut process.check_thread {
             thread.exchange_echoes(node, &self.machines);
         }
         let machine = self.machines.get_mut(&node).unwrap();

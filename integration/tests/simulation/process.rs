@@ -4,8 +4,8 @@
 //! task sees the newest only. The task hands its decisions to the thread as commands. Each hand-over takes time, so either side
 //! may act on state that the other has changed already.
 
+mod check_thread;
 mod checks;
-mod dry_runs;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +23,7 @@ use ferrolb_speaker::LearnedRoutes;
 use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observation, Output as NodeOutput, Phase};
 use ferrolb_speaker::plan::{Announcement, Avoidance, l2_peers};
 
-pub(crate) use self::dry_runs::DryRunThread;
+pub(crate) use self::check_thread::CheckThread;
 use super::bgp::Bgp;
 use super::checker::Invariant;
 use super::distribution::{Distribution, Values};
@@ -72,7 +72,7 @@ pub(crate) struct Process {
     links_changed: bool,
     /// The newest result of the checks, while the task has not seen it.
     checks: Vec<Observation>,
-    pub(crate) dry_runs: Option<DryRunThread>,
+    pub(crate) check_thread: Option<CheckThread>,
     pub(crate) avoidance: Avoidance,
     bgp: Bgp,
     routers: Routers,
@@ -131,7 +131,7 @@ impl Process {
             has_address: true,
             links_changed: true,
             checks: Vec::new(),
-            dry_runs: None,
+            check_thread: None,
             avoidance: Avoidance::default(),
             bgp,
             routers,
@@ -355,7 +355,7 @@ impl Process {
     /// The task's next deadline.
     pub(crate) fn task_due(&self) -> Option<Instant> {
         let mut deadlines = vec![self.node.next_deadline(), self.bgp.next_deadline(), self.routers.next_deadline()];
-        if let Some(thread) = &self.dry_runs {
+        if let Some(thread) = &self.check_thread {
             if thread.report.is_none() {
                 return Some(thread.due);
             }
@@ -405,7 +405,7 @@ impl Process {
         seeds: &[SocketAddr],
         answering: &BTreeSet<(super::Node, u16)>,
     ) -> Vec<Input<'static>> {
-        if self.run_dry_runs(now, machine) {
+        if self.run_checks(now, machine) {
             self.commands.push_back(Input::Seeds(seeds.to_vec()));
             return vec![Input::Seeds(seeds.to_vec())];
         }
@@ -462,7 +462,7 @@ impl Process {
         while let Some(observation) = self.run_drivers(now, &mut machine.kernel) {
             self.observe(now, observation, &mut commands);
         }
-        if self.dry_runs.is_some() {
+        if self.check_thread.is_some() {
             self.run_avoidance();
         }
         machine.had_session |= self.bgp.established().next().is_some();
@@ -571,7 +571,7 @@ impl Process {
                 }
                 NodeOutput::Interfaces(interfaces) => self.announcer.handle(now, l2::Input::Interfaces(interfaces)),
                 NodeOutput::Report(report) => self.statuses.write(now, report),
-                NodeOutput::Checks(checks) => self.announcer.handle(now, l2::Input::Checks(checks)),
+                NodeOutput::LinkChecks(checks) => self.announcer.handle(now, l2::Input::Checks(checks)),
                 NodeOutput::Moved(_) => {}
                 NodeOutput::Handle(input) => self.node.handle(now, input),
             }

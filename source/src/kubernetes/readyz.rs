@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Check {
+pub enum ReadyzResult {
     /// 200.
     Passed,
     /// 401: the server runs, and tells only known users how it is.
@@ -60,7 +60,7 @@ impl Readyz {
     }
 
     /// Asks once.
-    pub async fn check(&mut self) -> Check {
+    pub async fn check(&mut self) -> ReadyzResult {
         let answer = tokio::time::timeout(TIMEOUT, async {
             if self.connection.is_some()
                 && let Ok(check) = self.request().await
@@ -75,11 +75,11 @@ impl Readyz {
         let check = match answer {
             Ok(Ok(check)) => check,
             Ok(Err(error)) => self.of_error(&*error),
-            Err(_elapsed) => Check::Failed(format!("{} has not answered for {TIMEOUT:?}", self.server)),
+            Err(_elapsed) => ReadyzResult::Failed(format!("{} has not answered for {TIMEOUT:?}", self.server)),
         };
 
         // The next connection reads the kubeconfig again, which may have been created or renewed.
-        if !is_answered || (check != Check::Passed && self.file().is_some()) {
+        if !is_answered || (check != ReadyzResult::Passed && self.file().is_some()) {
             self.connection = None;
         }
         check
@@ -139,14 +139,14 @@ impl Readyz {
         Ok(())
     }
 
-    async fn request(&self) -> Result<Check, BoxError> {
+    async fn request(&self) -> Result<ReadyzResult, BoxError> {
         let (client, _) = self.connection.as_ref().ok_or("not connected")?;
         let request = Request::get("/readyz").header(header::HOST, self.server.to_string()).body(Body::empty())?;
         let (head, body) = client.send(request).await?.into_parts();
         Ok(of_response(head.status, &String::from_utf8_lossy(&body.collect_bytes().await?)))
     }
 
-    fn of_error(&self, error: &(dyn Error + 'static)) -> Check {
+    fn of_error(&self, error: &(dyn Error + 'static)) -> ReadyzResult {
         let mut causes = std::iter::successors(Some(error), |&error| error.source());
         let is_closed = |error: &io::Error| {
             // The connector wraps the errors of TLS in another one.
@@ -154,9 +154,9 @@ impl Readyz {
             matches!(inner.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset)
         };
         if causes.any(|cause| cause.downcast_ref().is_some_and(is_closed)) {
-            return Check::Stopped(format!("nothing listens on {}", self.server));
+            return ReadyzResult::Stopped(format!("nothing listens on {}", self.server));
         }
-        Check::Failed(format!("{} cannot be queried: {error}", self.server))
+        ReadyzResult::Failed(format!("{} cannot be queried: {error}", self.server))
     }
 }
 
@@ -169,15 +169,15 @@ async fn usable_config(path: &Path) -> Result<Config, BoxError> {
 }
 
 /// Reads an answer. Each failed check has a line such as `[-]etcd failed: reason withheld` (`k8s.io/apiserver` 0.34, `healthz.go`).
-fn of_response(status: StatusCode, body: &str) -> Check {
+fn of_response(status: StatusCode, body: &str) -> ReadyzResult {
     let failed: Vec<&str> = body.lines().filter_map(|line| line.strip_prefix("[-]")?.split(' ').next()).collect();
     match status {
-        StatusCode::OK => Check::Passed,
-        StatusCode::UNAUTHORIZED => Check::Unauthorized,
-        StatusCode::FORBIDDEN => Check::Forbidden,
-        _ if failed.contains(&"shutdown") => Check::Stopped("it is shutting down".to_owned()),
-        _ if failed.is_empty() => Check::Failed(format!("/readyz answers {status}")),
-        _ => Check::Failed(format!("/readyz fails: {}", ferrolb_text::excerpt(&failed.join(", "), 200))),
+        StatusCode::OK => ReadyzResult::Passed,
+        StatusCode::UNAUTHORIZED => ReadyzResult::Unauthorized,
+        StatusCode::FORBIDDEN => ReadyzResult::Forbidden,
+        _ if failed.contains(&"shutdown") => ReadyzResult::Stopped("it is shutting down".to_owned()),
+        _ if failed.is_empty() => ReadyzResult::Failed(format!("/readyz answers {status}")),
+        _ => ReadyzResult::Failed(format!("/readyz fails: {}", ferrolb_text::excerpt(&failed.join(", "), 200))),
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
         fn fuzz_only_a_failed_shutdown_check_means_stopped(others in "(\\[[-+]\\]etcd[^\n]*\n)*", is_stopping: bool) {
             let last = if is_stopping { "[-]shutdown failed: reason withheld" } else { "[+]shutdown ok" };
             let check = of_response(StatusCode::INTERNAL_SERVER_ERROR, &(others + last));
-            prop_assert!(matches!((&check, is_stopping), (Check::Stopped(_), true) | (Check::Failed(_), false)), "{:?}", check);
+            prop_assert!(matches!((&check, is_stopping), (ReadyzResult::Stopped(_), true) | (ReadyzResult::Failed(_), false)), "{:?}", check);
         }
     }
 }

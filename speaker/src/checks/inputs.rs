@@ -9,7 +9,7 @@ use super::routes::LookUp;
 /// What a round reads of its node.
 #[derive(Clone, Copy)]
 #[expect(missing_debug_implementations, reason = "it holds a function")]
-pub struct Surroundings<'a> {
+pub struct RoundInputs<'a> {
     /// The objects.
     pub cluster: &'a Cluster,
     /// The links.

@@ -11,7 +11,7 @@ mod rounds;
 mod routes;
 mod sick_nodes;
 
-pub use self::inputs::Surroundings;
+pub use self::inputs::RoundInputs;
 pub use self::pod_network::Echoes;
 pub use self::report::{FailedRun, Failure, Report};
 pub use self::rounds::Rounds;

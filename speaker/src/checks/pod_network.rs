@@ -21,14 +21,14 @@ use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
 use super::dry_run::FILTER_INTERVAL;
-use super::inputs::Surroundings;
+use super::inputs::RoundInputs;
 use super::pods::pods_of;
 use super::report::{Report, passes_elsewhere};
 use super::routes::Routes;
 use crate::plan::PROBE_CAUSES;
 
 /// Number of the nodes that are asked.
-const WITNESSES: usize = 3;
+const PROBED_NODES: usize = 3;
 /// Interval of the probes after a miss. Linux sends one such answer a second to each host (`icmp_ratelimit` in `icmp(7)`).
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 const REST_INTERVAL: Duration = Duration::from_secs(3);
@@ -47,8 +47,8 @@ pub type Echoes = BTreeMap<Echo, EchoResult>;
 #[derive(Debug, Default)]
 pub(super) struct PodProbe {
     due: Option<Instant>,
-    /// The witnesses of the running round.
-    witnesses: Vec<Witness>,
+    /// The probed of the running round.
+    probed: Vec<ProbedNode>,
     /// The destinations that were answered at the last pass.
     answered: BTreeSet<IpAddr>,
     /// Their nodes, which learn from this that the pod network reaches them.
@@ -62,12 +62,12 @@ pub(super) struct PodProbe {
     defect: Option<(ImpairmentCause, BTreeSet<NodeName>)>,
     /// Whether a node has answered in the last round, and its pod has not.
     has_silent_pod: bool,
-    /// Chooses among the pods of a witness. It advances with each miss, since an EndpointSlice may name any address.
+    /// Chooses among the pods of a other. It advances with each miss, since an EndpointSlice may name any address.
     turn: usize,
 }
 
 #[derive(Debug)]
-struct Witness {
+struct ProbedNode {
     name: NodeName,
     address: IpAddr,
     destination: IpAddr,
@@ -79,34 +79,34 @@ struct Witness {
 
 impl PodProbe {
     /// The requests that are due, in the order of sending.
-    pub(super) fn begin(&mut self, now: Instant, family: Scope, node: Surroundings<'_>, routes: &Routes) -> Vec<Echo> {
+    pub(super) fn begin(&mut self, now: Instant, family: Scope, node: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
         if Some(now) < self.due {
             return Vec::new();
         }
-        self.witnesses = witnesses(family, node, routes, self.turn);
-        if self.witnesses.is_empty() {
+        self.probed = choose_nodes(family, node, routes, self.turn);
+        if self.probed.is_empty() {
             *self = Self::default();
         }
         self.due = Some(now + INTERVAL);
 
         let mut requests = Vec::new();
-        for witness in &self.witnesses {
-            requests.extend(witness.requests().into_iter().take(if self.misses == 0 { 1 } else { usize::MAX }));
+        for other in &self.probed {
+            requests.extend(other.requests().into_iter().take(if self.misses == 0 { 1 } else { usize::MAX }));
         }
         requests
     }
 
     /// Handles the results of a round. With `may_be_stale`, the pods may be gone.
-    pub(super) fn handle(&mut self, family: Scope, node: Surroundings<'_>, echoes: &Echoes, may_be_stale: bool) {
-        let Surroundings { cluster, view, .. } = node;
-        let witnesses = std::mem::take(&mut self.witnesses);
-        let Some(due) = self.due.filter(|_| !witnesses.is_empty()) else { return };
+    pub(super) fn handle(&mut self, family: Scope, node: RoundInputs<'_>, echoes: &Echoes, may_be_stale: bool) {
+        let RoundInputs { cluster, view, .. } = node;
+        let probed = std::mem::take(&mut self.probed);
+        let Some(due) = self.due.filter(|_| !probed.is_empty()) else { return };
 
-        let answering = witnesses.iter().filter(|witness| witness.is_source_of(witness.results(echoes)[0]));
-        let answered: BTreeSet<IpAddr> = answering.clone().map(|witness| witness.destination).collect();
+        let answering = probed.iter().filter(|other| other.is_source_of(other.results(echoes)[0]));
+        let answered: BTreeSet<IpAddr> = answering.clone().map(|other| other.destination).collect();
         if !answered.is_empty() {
             let due = Some(due + REST_INTERVAL.saturating_sub(INTERVAL));
-            let reached = answering.filter_map(|witness| reaches(cluster, &witness.name, family)).collect();
+            let reached = answering.filter_map(|other| reaches(cluster, &other.name, family)).collect();
             *self = Self { due, answered, reached, turn: self.turn, ..Self::default() };
             return;
         }
@@ -120,11 +120,11 @@ impl PodProbe {
             && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
         let is_silence_explained = may_be_stale || is_reached;
 
-        let defect = self.diagnose(&witnesses, echoes, is_known_to_work);
+        let defect = self.diagnose(&probed, echoes, is_known_to_work);
         if let Some((cause, mut nodes)) =
             defect.filter(|(cause, _)| !is_silence_explained || *cause == ImpairmentCause::SMALL_MTU)
         {
-            // A wrong destination leaves a witness out of one round.
+            // A wrong destination leaves a other out of one round.
             nodes.extend(self.defect.take().into_iter().flat_map(|(_, nodes)| nodes));
             self.defect = Some((cause, nodes));
             self.failures = self.failures.saturating_add(1);
@@ -145,26 +145,26 @@ impl PodProbe {
     /// The defect that a round without a pass points to.
     fn diagnose(
         &mut self,
-        witnesses: &[Witness],
+        probed: &[ProbedNode],
         echoes: &Echoes,
         is_known_to_work: bool,
     ) -> Option<(ImpairmentCause, BTreeSet<NodeName>)> {
         self.has_silent_pod = false;
-        if witnesses.iter().any(|witness| witness.results(echoes)[2] == Some(EchoResult::Reply)) {
+        if probed.iter().any(|other| other.results(echoes)[2] == Some(EchoResult::Reply)) {
             return None;
         }
 
         let mut cause = ImpairmentCause::POD_NETWORK;
         let mut nodes = BTreeSet::new();
-        for witness in witnesses {
-            let [Some(EchoResult::Timeout), small, _, of_node] = witness.results(echoes) else { continue };
-            if witness.is_source_of(small) {
+        for other in probed {
+            let [Some(EchoResult::Timeout), small, _, of_node] = other.results(echoes) else { continue };
+            if other.is_source_of(small) {
                 cause = ImpairmentCause::SMALL_MTU;
-                nodes.insert(witness.name.clone());
+                nodes.insert(other.name.clone());
             } else if small == Some(EchoResult::Timeout) && of_node == Some(EchoResult::Reply) {
-                self.has_silent_pod |= witness.is_pod;
-                if witness.is_pod && is_known_to_work || self.answered.contains(&witness.destination) {
-                    nodes.insert(witness.name.clone());
+                self.has_silent_pod |= other.is_pod;
+                if other.is_pod && is_known_to_work || self.answered.contains(&other.destination) {
+                    nodes.insert(other.name.clone());
                 }
             }
         }
@@ -181,7 +181,7 @@ impl PodProbe {
         // The first miss has no diagnosis.
         if let Some((cause, nodes)) = self.defect.as_ref().filter(|_| self.failures >= BAD_AFTER - 1) {
             report.unreached_nodes.entry(*cause).or_default().extend(nodes.iter().cloned());
-            // With one witness, the defect may be on either side.
+            // With one other, the defect may be on either side.
             if nodes.len() > 1 {
                 report.failures.insert((*cause, family));
             }
@@ -189,7 +189,7 @@ impl PodProbe {
     }
 }
 
-impl Witness {
+impl ProbedNode {
     /// The probe, a small one, and pings to the pod and the node. If the node limits its answers, the first has the best chance.
     const fn requests(&self) -> [Echo; 4] {
         let probe = Echo { destination: self.destination, expires: true, is_large: true };
@@ -218,8 +218,8 @@ fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
 }
 
 /// The members that follow this node by name, and whose pods have a route. Those that fail the probe themselves come last.
-fn witnesses(family: Scope, node: Surroundings<'_>, routes: &Routes, turn: usize) -> Vec<Witness> {
-    let Surroundings { cluster, view, .. } = node;
+fn choose_nodes(family: Scope, node: RoundInputs<'_>, routes: &Routes, turn: usize) -> Vec<ProbedNode> {
+    let RoundInputs { cluster, view, .. } = node;
     let mut members = Vec::new();
     for (name, mut prefixes) in routes.to_pods(family) {
         let (Some(member), Some(facts)) = (view.members.get(name), view.facts.get(name)) else { continue };
@@ -231,8 +231,8 @@ fn witnesses(family: Scope, node: Surroundings<'_>, routes: &Routes, turn: usize
     }
     members.sort_by_key(|(rank, ..)| *rank);
 
-    let mut witnesses = Vec::new();
-    for (_, member, mut sources) in members.into_iter().take(WITNESSES) {
+    let mut probed = Vec::new();
+    for (_, member, mut sources) in members.into_iter().take(PROBED_NODES) {
         let Some(object) = cluster.nodes.get(member.name.as_str()) else { continue };
         let pods = pods_of(cluster, member.name.as_str(), |pod| sources.iter().any(|prefix| prefix.contains(&pod)));
         let pod = pods.get(turn % pods.len().max(1)).copied();
@@ -242,9 +242,9 @@ fn witnesses(family: Scope, node: Surroundings<'_>, routes: &Routes, turn: usize
 
         sources.extend(object.addresses().map(IpNet::from));
         let name = member.name.clone();
-        witnesses.push(Witness { name, address: member.addr.ip(), destination, is_pod: pod.is_some(), sources });
+        probed.push(ProbedNode { name, address: member.addr.ip(), destination, is_pod: pod.is_some(), sources });
     }
-    witnesses
+    probed
 }
 
 #[cfg(test)]

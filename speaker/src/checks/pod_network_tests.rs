@@ -52,7 +52,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
 
     let look_up =
         |to| Some(MatchedRoute { prefix: IpNet::new_assert(to, 24).trunc(), links: Vec::new(), has_gateway: true });
-    let node = Surroundings { cluster: &cluster, links: &Links::default(), view: &view, look_up: &look_up };
+    let node = RoundInputs { cluster: &cluster, links: &Links::default(), view: &view, look_up: &look_up };
     let mut routes = Routes::default();
     routes.set_cluster("n0", &cluster, node.links, &look_up);
 
@@ -74,7 +74,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
 }
 
 #[test]
-fn a_defect_is_named_and_impairs_only_with_two_witnesses() {
+fn a_defect_is_named_and_impairs_only_with_two_probed_nodes() {
     for (network, cause) in [OnlyNodes, OnlySmall].into_iter().zip(PROBE_CAUSES) {
         for others in [1, 2] {
             let (report, _) = run(others, &[(Healthy, 1), (network, 7)]);

@@ -12,8 +12,8 @@ use ferrolb_source::TrafficPolicy;
 use ipnet::IpNet;
 
 use super::dry_run::targets::{self, Targets};
-use super::dry_run::{BATCHES, Circumstances, DryRuns};
-use super::inputs::Surroundings;
+use super::dry_run::{BATCHES, DryRuns, TraceContext};
+use super::inputs::RoundInputs;
 use super::pod_network::{Echoes, PodProbe};
 use super::report::Report;
 use super::routes::Routes;
@@ -54,7 +54,7 @@ impl Rounds {
         &mut self,
         now: Instant,
         options: &Options,
-        node: Surroundings<'_>,
+        node: RoundInputs<'_>,
         tries_services: bool,
         others: Targets,
     ) {
@@ -116,11 +116,11 @@ impl Rounds {
         }
 
         let may_be_stale = Some(now) < self.stale_until;
-        self.runs.handle(now, traces, Circumstances { has_policies, may_be_stale });
+        self.runs.handle(now, traces, TraceContext { has_policies, may_be_stale });
     }
 
     /// The echo requests to send after a round, in this order. Another data plane than kube-proxy's may treat them in any way.
-    pub fn echoes(&mut self, now: Instant, node: Surroundings<'_>) -> Vec<Echo> {
+    pub fn echoes(&mut self, now: Instant, node: RoundInputs<'_>) -> Vec<Echo> {
         if !self.tries_services {
             return Vec::new();
         }
@@ -133,7 +133,7 @@ impl Rounds {
     }
 
     /// Handles the results of those requests.
-    pub fn handle_echoes(&mut self, now: Instant, node: Surroundings<'_>, echoes: &Echoes) {
+    pub fn handle_echoes(&mut self, now: Instant, node: RoundInputs<'_>, echoes: &Echoes) {
         self.sick_nodes.handle(echoes);
         for (&family, probe) in &mut self.probes {
             probe.handle(family, node, echoes, Some(now) < self.stale_until);
@@ -149,7 +149,7 @@ impl Rounds {
     pub fn report(
         &mut self,
         now: Instant,
-        node: Surroundings<'_>,
+        node: RoundInputs<'_>,
         data_plane: Result<(), Obstacle>,
         obstacle: Option<Obstacle>,
     ) -> Report {

@@ -11,7 +11,7 @@ use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, NodeName, Scope,
 use ferrolb_netfilter::echo::{Echo, EchoResult};
 
 use super::dry_run::FILTER_INTERVAL;
-use super::inputs::Surroundings;
+use super::inputs::RoundInputs;
 use super::pod_network::{Echoes, INTERVAL};
 use super::pods::pods_of;
 use super::report::Report;
@@ -78,7 +78,7 @@ impl SickNodes {
     }
 
     /// The pings that are due.
-    pub(super) fn begin(&mut self, now: Instant, node: Surroundings<'_>, routes: &Routes) -> Vec<Echo> {
+    pub(super) fn begin(&mut self, now: Instant, node: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
         let mut requests = Vec::new();
         let due = self.0.iter_mut().filter(|((_, check), suspect)| *check != LOSSY && suspect.is_due(now));
         for ((name, (_, family)), suspect) in due.take(CONCURRENT) {

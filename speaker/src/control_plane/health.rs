@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ferrolb_source::kubernetes::readyz::Check;
+use ferrolb_source::kubernetes::readyz::ReadyzResult;
 
 /// Time after which 403 is the server's policy, and no longer a stage of its first start.
 const FORBIDDEN_FOR: Duration = Duration::from_secs(60);
@@ -21,16 +21,16 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    pub(crate) fn handle(&mut self, now: Instant, check: Check) {
-        self.forbidden_since = (check == Check::Forbidden).then(|| self.forbidden_since.unwrap_or(now));
+    pub(crate) fn handle(&mut self, now: Instant, check: ReadyzResult) {
+        self.forbidden_since = (check == ReadyzResult::Forbidden).then(|| self.forbidden_since.unwrap_or(now));
         let is_policy = self.forbidden_since.is_some_and(|since| since + FORBIDDEN_FOR <= now);
-        self.is_refused = check == Check::Unauthorized || is_policy;
-        self.is_stopped = matches!(check, Check::Stopped(_));
+        self.is_refused = check == ReadyzResult::Unauthorized || is_policy;
+        self.is_stopped = matches!(check, ReadyzResult::Stopped(_));
 
         let failure = match check {
-            Check::Stopped(reason) | Check::Failed(reason) => Some(reason),
-            Check::Forbidden if !is_policy => Some("/readyz answers 403".to_owned()),
-            Check::Passed | Check::Unauthorized | Check::Forbidden => None,
+            ReadyzResult::Stopped(reason) | ReadyzResult::Failed(reason) => Some(reason),
+            ReadyzResult::Forbidden if !is_policy => Some("/readyz answers 403".to_owned()),
+            ReadyzResult::Passed | ReadyzResult::Unauthorized | ReadyzResult::Forbidden => None,
         };
         self.is_ready = failure.is_none();
         if let Some(failure) = failure {
@@ -51,11 +51,11 @@ mod tests {
         let mut results = String::new();
         for check in checks.chars() {
             let check = match check {
-                '+' => Check::Passed,
-                '-' => Check::Failed(String::new()),
-                '1' => Check::Unauthorized,
-                '3' => Check::Forbidden,
-                _ => Check::Stopped(String::new()),
+                '+' => ReadyzResult::Passed,
+                '-' => ReadyzResult::Failed(String::new()),
+                '1' => ReadyzResult::Unauthorized,
+                '3' => ReadyzResult::Forbidden,
+                _ => ReadyzResult::Stopped(String::new()),
             };
             health.handle(now, check);
             results.push(if health.is_ready { 'R' } else { '.' });

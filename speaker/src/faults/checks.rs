@@ -52,7 +52,7 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
             faults.push(Fault::new(code, "Node", me, message));
         }
     }
-    if let Some(report) = &node.checks().dry_runs {
+    if let Some(report) = &node.checks().report {
         of_report(node, report, faults);
     }
 }
@@ -114,7 +114,7 @@ fn details(node: &Node, cause: ImpairmentCause) -> Option<String> {
         return (!families.is_empty()).then(|| format!("this affects {}", families.join(" and ")));
     }
 
-    let report = node.checks().dry_runs.as_ref()?;
+    let report = node.checks().report.as_ref()?;
     if let Some(names) = report.unreached_nodes.get(&cause) {
         return Some(format!("it has probed {}", listed(&names.iter().map(NodeName::as_str).collect::<Vec<_>>())));
     }
@@ -170,7 +170,7 @@ fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
         let message = "its probes through the pod network get no answer, and are not judged";
         add(FaultCode::ChecksLimited, format!("{message}; if the pods of other nodes are out of reach, {OPEN_PORT}"));
     }
-    // One witness is too few for an impairment.
+    // One probed node is too few for an impairment.
     for (cause, names) in report.unreached_nodes.iter().filter(|(_, names)| names.len() == 1) {
         if let (Some((code, remedy)), Some(name)) = (remedy(*cause), names.first()) {
             add(code, format!("{cause}: it has probed only {name}, so the defect may be there; {remedy}"));

@@ -65,7 +65,7 @@ fn no_gossip(node: &Node, name: &str, down: &BTreeSet<&str>) -> &'static str {
 /// The addresses whose living pods are all on other nodes that are sick, by Service, each with a sentence.
 pub(crate) fn with_only_sick_pods(node: &Node) -> BTreeMap<(ObjectKey, IpAddr), String> {
     let mut found = BTreeMap::new();
-    let Some(report) = node.checks().dry_runs.as_ref().filter(|report| !report.sick_nodes.is_empty()) else {
+    let Some(report) = node.checks().report.as_ref().filter(|report| !report.sick_nodes.is_empty()) else {
         return found;
     };
 

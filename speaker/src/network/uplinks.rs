@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ferrolb_config::calico::Remote;
 use ferrolb_config::{AddressRange, Config, Interfaces, Labels, PeerEndpoint};
-use ferrolb_fib::links::{Candidate, Exclusion, Links, announcing};
+use ferrolb_fib::links::{Exclusion, LinkEligibility, Links, announcing};
 use ferrolb_gossip::Scope;
 use ipnet::IpNet;
 
@@ -78,7 +78,7 @@ impl Uplinks {
     }
 
     fn add_names(&mut self, host: &HostLinks) {
-        for Candidate { link, exclusion } in announcing(&host.links, |name| host.excluded.contains(name)) {
+        for LinkEligibility { link, exclusion } in announcing(&host.links, |name| host.excluded.contains(name)) {
             let leads_to_router = self.to_peers.contains(&link.index)
                 || self.routers.iter().any(|(index, _)| *index == link.index)
                 || link.default_metric().is_some();

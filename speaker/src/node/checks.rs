@@ -32,7 +32,7 @@ pub(crate) struct LocalChecks {
     other_speakers: u32,
     failed_settings: BTreeSet<Impairment>,
     /// `None`: there is no result yet.
-    pub(crate) dry_runs: Option<Arc<Report>>,
+    pub(crate) report: Option<Arc<Report>>,
     pub(crate) api_server_failure: Option<String>,
 }
 
@@ -41,7 +41,7 @@ impl LocalChecks {
     #[expect(clippy::wildcard_enum_match_arm, reason = "most observations are no checks")]
     pub(super) fn observe(&mut self, observation: &Observation) -> bool {
         match observation {
-            Observation::DryRuns(report) => self.dry_runs = Some(Arc::clone(report)),
+            Observation::CheckReport(report) => self.report = Some(Arc::clone(report)),
             Observation::ApiServerFailure(failure) => self.api_server_failure.clone_from(failure),
             Observation::FailedSettings(failed) if *failed != self.failed_settings => {
                 self.failed_settings.clone_from(failed);
@@ -132,7 +132,7 @@ impl Node {
         }
         self.checks.spec = spec.clone();
         // Before any plan that is queued, whose probes depend on it.
-        self.outputs.push_front(Output::Checks(spec));
+        self.outputs.push_front(Output::LinkChecks(spec));
         true
     }
 
@@ -177,7 +177,7 @@ impl Node {
             });
         }
 
-        if let Some(report) = &checks.dry_runs {
+        if let Some(report) = &checks.report {
             for &(cause, scope) in &report.failures {
                 // A port counts only once another member has answered. By then this node may have clients to keep.
                 failed.insert(Impairment { cause, scope, is_confirmed: report.is_first && !scope.is_port() });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ferrolb_fib::links::{Candidate, Link, Links, announcing};
+use ferrolb_fib::links::{Link, LinkEligibility, Links, announcing};
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_l2::{Interface, MacAddr};
@@ -31,7 +31,7 @@ pub(super) fn interfaces(
     is_listed: impl Fn(&Link) -> bool,
     is_uplink: impl Fn(&Link) -> bool,
 ) -> Vec<NodeInterface> {
-    let interface = |Candidate { link, exclusion }: Candidate<'_>| {
+    let interface = |LinkEligibility { link, exclusion }: LinkEligibility<'_>| {
         let mac = link.mac.map(MacAddr::from);
         let is_in_vrf = links.vrf_of(link).is_some();
         let usable = match (exclusion, mac) {

@@ -92,7 +92,7 @@ impl LocalLinks {
             | Observation::SessionStatuses(_)
             | Observation::KernelRoutes(_)
             | Observation::Rings(_)
-            | Observation::DryRuns(_)
+            | Observation::CheckReport(_)
             | Observation::ApiServerFailure(_)
             | Observation::FailedSettings(_)
             | Observation::OtherSpeakers(_)

@@ -52,7 +52,7 @@ impl Node {
         let dead: BTreeMap<NodeName, Outage> = outages.map(|(name, _, outage)| (name.clone(), outage)).collect();
 
         let mut all = dead.clone();
-        for (name, scopes) in self.checks.dry_runs.iter().flat_map(|report| &report.sick_nodes) {
+        for (name, scopes) in self.checks.report.iter().flat_map(|report| &report.sick_nodes) {
             all.entry(name.clone()).or_insert(match scopes.first() {
                 Some(Scope::All) => Outage::Lossy,
                 Some(Scope::Prefix(family)) if scopes.len() == 1 => Outage::Sick(Some(Family::of(family.addr()))),

@@ -111,7 +111,7 @@ pub enum Output {
     /// Announce by ARP and NDP on these interfaces.
     Interfaces(Vec<Interface>),
     /// Check these links.
-    Checks(ferrolb_l2::Checks),
+    LinkChecks(ferrolb_l2::Checks),
     /// Write this status object or event.
     Report(Report),
     /// Count this move.

@@ -47,7 +47,7 @@ pub enum Observation {
     /// The settings of single links that drop the requests of clients.
     FailedSettings(BTreeSet<Impairment>),
     /// The results of the dry runs.
-    DryRuns(Arc<checks::Report>),
+    CheckReport(Arc<checks::Report>),
     /// The reason why the API server is not reached; `None`: it is.
     ApiServerFailure(Option<String>),
     /// The number of other speakers on this node that check their links.
@@ -220,7 +220,7 @@ impl Node {
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)
-            | Observation::DryRuns(_)
+            | Observation::CheckReport(_)
             | Observation::ApiServerFailure(_)
             | Observation::FailedSettings(_)
             | Observation::OtherSpeakers(_)

@@ -9,11 +9,11 @@ use ferrolb_gossip::NodeName;
 use super::eligibility::Eligibility;
 use super::priority::{Priority, Scopes, priority};
 use super::subnets::{MemberSubnets, ServiceSubnets};
-use super::{Candidate, Reason, Snapshot};
+use super::{AddressSet, Reason, Snapshot};
 use crate::control_plane::{NAME, NOT_READY};
 
 /// The addresses and their eligible nodes; `None`: this speaker announces Services.
-pub(super) fn candidate(snapshot: &Snapshot) -> Option<Candidate<'_>> {
+pub(super) fn address_set(snapshot: &Snapshot) -> Option<AddressSet<'_>> {
     let addresses = &snapshot.options.control_plane.as_ref()?.addresses;
     let allowed = interfaces(snapshot);
     let subnets = MemberSubnets::new(snapshot).of_service(addresses, &[]);
@@ -36,7 +36,7 @@ pub(super) fn candidate(snapshot: &Snapshot) -> Option<Candidate<'_>> {
     }
 
     let eligibility = Eligibility { no_quorum: minority(snapshot), ..verdicts.into_iter().collect() };
-    Some(Candidate { key: &NAME, addresses, service: None, eligibility: Arc::new(eligibility) })
+    Some(AddressSet { key: &NAME, addresses, service: None, eligibility: Arc::new(eligibility) })
 }
 
 pub(super) fn interfaces(snapshot: &Snapshot) -> Interfaces {

@@ -139,10 +139,10 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
 
 /// Explains the address of the API server; `None`: this speaker announces Services.
 pub fn explain_control_plane(snapshot: &Snapshot) -> Option<Explanation> {
-    let candidate = control_plane::candidate(snapshot)?;
-    let service = candidate.key.to_string();
-    let mut explanation = Explanation { service, addresses: candidate.addresses.to_vec(), ..Explanation::default() };
-    explanation.summary = over_l2(snapshot, &plan(snapshot), candidate.key, &candidate.eligibility, &mut explanation);
+    let set = control_plane::address_set(snapshot)?;
+    let service = set.key.to_string();
+    let mut explanation = Explanation { service, addresses: set.addresses.to_vec(), ..Explanation::default() };
+    explanation.summary = over_l2(snapshot, &plan(snapshot), set.key, &set.eligibility, &mut explanation);
     Some(explanation)
 }
 

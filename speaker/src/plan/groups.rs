@@ -9,11 +9,11 @@ use smallvec::SmallVec;
 
 use super::eligibility::EligibleNodes;
 use super::priority::Failures;
-use super::{Candidate, Reason, Snapshot};
+use super::{AddressSet, Reason, Snapshot};
 
 /// Services with common addresses, in order; rarely more than one.
 #[derive(Debug)]
-pub(super) struct Group<'a>(pub(super) SmallVec<[&'a Candidate<'a>; 1]>);
+pub(super) struct Group<'a>(pub(super) SmallVec<[&'a AddressSet<'a>; 1]>);
 
 /// All groups.
 #[derive(Debug, Default)]
@@ -28,29 +28,29 @@ pub(super) struct Groups<'a> {
 // === impl Groups ===
 
 impl<'a> Groups<'a> {
-    pub(super) fn of(candidates: &'a [Candidate<'a>]) -> Self {
+    pub(super) fn of(sets: &'a [AddressSet<'a>]) -> Self {
         // Services with several addresses first, so that most of those with one address need no entry.
         let mut parents: BTreeMap<IpAddr, IpAddr> = BTreeMap::new();
-        let (several, one): (Vec<_>, Vec<_>) = candidates.iter().partition(|candidate| candidate.addresses.len() > 1);
-        for candidate in several.into_iter().chain(one) {
-            let Some(first) = candidate.addresses.first() else { continue };
-            if candidate.addresses.len() == 1 && !parents.contains_key(first) {
+        let (several, one): (Vec<_>, Vec<_>) = sets.iter().partition(|set| set.addresses.len() > 1);
+        for set in several.into_iter().chain(one) {
+            let Some(first) = set.addresses.first() else { continue };
+            if set.addresses.len() == 1 && !parents.contains_key(first) {
                 continue;
             }
-            let roots = candidate.addresses.iter().filter(|ip| parents.contains_key(ip));
+            let roots = set.addresses.iter().filter(|ip| parents.contains_key(ip));
             let mut roots: Vec<IpAddr> = roots.map(|ip| root(&parents, *ip)).collect();
             roots.push(*first);
             let smallest = roots.iter().min().copied().unwrap_or(*first);
-            for ip in roots.iter().chain(candidate.addresses) {
+            for ip in roots.iter().chain(set.addresses) {
                 parents.insert(*ip, smallest);
             }
         }
-        let claim = |candidate: &'a Candidate<'a>| Some((root(&parents, *candidate.addresses.first()?), candidate));
-        let mut members: Vec<(IpAddr, &Candidate<'_>)> = candidates.iter().filter_map(claim).collect();
+        let claim = |set: &'a AddressSet<'a>| Some((root(&parents, *set.addresses.first()?), set));
+        let mut members: Vec<(IpAddr, &AddressSet<'_>)> = sets.iter().filter_map(claim).collect();
         members.sort_by_key(|(claim, _)| *claim);
-        let group = |members: &[(IpAddr, &'a Candidate<'a>)]| {
+        let group = |members: &[(IpAddr, &'a AddressSet<'a>)]| {
             let (claim, _) = members.first()?;
-            Some((*claim, Group(members.iter().map(|(_, candidate)| *candidate).collect())))
+            Some((*claim, Group(members.iter().map(|(_, set)| *set).collect())))
         };
         // Collected at once: sorted insertion would leave the nodes of the map half empty.
         let by_claim = members.chunk_by(|(a, _), (b, _)| a == b).filter_map(group).collect();
@@ -77,10 +77,10 @@ impl Group<'_> {
     /// The nodes that are eligible for every announceable Service of the group, each with its worst priority; if there are none, those of
     /// the first such Service.
     pub(super) fn eligible(&self) -> Arc<EligibleNodes> {
-        let lists = self.0.iter().map(|candidate| &candidate.eligibility.eligible);
+        let lists = self.0.iter().map(|set| &set.eligibility.eligible);
         let mut lists = lists.filter(|list| !list.is_empty());
         let Some(first) = lists.next() else { return Arc::default() };
-        let ignores_hints = self.0.iter().any(|candidate| candidate.eligibility.ignores_hints);
+        let ignores_hints = self.0.iter().any(|set| set.eligibility.ignores_hints);
         let mut common = Arc::clone(first);
         for list in lists.filter(|list| !Arc::ptr_eq(first, list)) {
             Arc::make_mut(&mut common).retain(|node, priority| {
@@ -97,17 +97,17 @@ impl Group<'_> {
 
     /// Whether no Service of the group lacks a quorum.
     pub(super) fn has_quorum(&self) -> bool {
-        self.0.iter().all(|candidate| candidate.eligibility.no_quorum.is_none())
+        self.0.iter().all(|set| set.eligibility.no_quorum.is_none())
     }
 
     /// Whether this node's kube-proxy may not know a Service yet that the last owner of `vip` still serves.
     pub(super) fn awaits_proxy(&self, snapshot: &Snapshot, vip: IpAddr) -> bool {
         let Snapshot { me, view, cluster, .. } = snapshot;
-        for candidate in self.0.iter().filter(|candidate| snapshot.awaits_proxy(me.as_str(), candidate.key)) {
+        for set in self.0.iter().filter(|set| snapshot.awaits_proxy(me.as_str(), set.key)) {
             let Some(owner) = view.claims.get(&vip).map(|held| &held.claim.owner) else { return false };
-            let mut usable = cluster.endpoints_of(candidate.key).iter().filter(|endpoint| endpoint.usable);
+            let mut usable = cluster.endpoints_of(set.key).iter().filter(|endpoint| endpoint.usable);
             if !view.lost.contains_key(owner)
-                && !snapshot.awaits_proxy(owner.as_str(), candidate.key)
+                && !snapshot.awaits_proxy(owner.as_str(), set.key)
                 && usable.any(|endpoint| endpoint.node.as_deref() == Some(owner.as_str()))
             {
                 return true;
@@ -119,6 +119,6 @@ impl Group<'_> {
     /// Whether a node lacks an interface for a Service of the group.
     pub(super) fn lacks_interface(&self, node: &ferrolb_gossip::NodeName) -> bool {
         let lacks = |verdict: &Result<_, Reason>| matches!(verdict, Err(Reason::NoUsableInterface { .. }));
-        self.0.iter().any(|candidate| candidate.eligibility.nodes.get(node).is_some_and(lacks))
+        self.0.iter().any(|set| set.eligibility.nodes.get(node).is_some_and(lacks))
     }
 }

@@ -174,7 +174,7 @@ pub struct NodePlan {
 
 /// The unit of the election: addresses, and the nodes that may announce them.
 #[derive(Debug)]
-struct Candidate<'a> {
+struct AddressSet<'a> {
     key: &'a ObjectKey,
     addresses: &'a [IpAddr],
     /// The Service, or one of its [`ServiceParts`]; `None`: the addresses are those of the API server.
@@ -193,8 +193,8 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         return NodePlan::without_config(&snapshot.options, &snapshot.cluster);
     };
     let parts = ServiceParts::of(config, snapshot.cluster.services.iter().map(|(key, service)| (key, &**service)));
-    let candidates = if snapshot.config.is_some() { candidates(snapshot, config, &parts) } else { Vec::new() };
-    let groups = Groups::of(&candidates);
+    let sets = if snapshot.config.is_some() { address_sets(snapshot, config, &parts) } else { Vec::new() };
+    let groups = Groups::of(&sets);
     let eligible: Eligible = groups.by_claim.iter().map(|(vip, group)| (*vip, group.eligible())).collect();
     let elections = elect(snapshot, &eligible, ranks);
     let releases = unused_claims(snapshot, &eligible);
@@ -203,7 +203,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         releases,
         owners: elections.iter().filter_map(|(vip, election)| Some((*vip, election.announcer()?.clone()))).collect(),
         // Usually one verdict for each Service.
-        verdicts: Vec::with_capacity(candidates.len()),
+        verdicts: Vec::with_capacity(sets.len()),
         ..NodePlan::default()
     };
     for (vip, group) in &groups.by_claim {
@@ -213,27 +213,27 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     }
     let mut watched = Vec::new();
     plan.pod_networks = Arc::new(sources::pod_networks(snapshot, config));
-    let services = candidates.iter().filter_map(|candidate| Some((candidate.key, candidate.service?)));
+    let services = sets.iter().filter_map(|set| Some((set.key, set.service?)));
     let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, services);
     plan.bgp = BgpPlan { draining: evaluation.draining, waits: router.waits.clone(), ..bgp::export(&router) };
     drop(router);
     let mut bgp_reasons = evaluation.reasons.into_iter();
-    for candidate in &candidates {
-        let by_advertisement = candidate.service.and_then(|_| bgp_reasons.next()?);
-        let Some(claim) = candidate.addresses.first().map(|first| groups.claim_of(*first)) else { continue };
+    for set in &sets {
+        let by_advertisement = set.service.and_then(|_| bgp_reasons.next()?);
+        let Some(claim) = set.addresses.first().map(|first| groups.claim_of(*first)) else { continue };
         let election = elections.get(&claim);
-        let reason = l2_reason(snapshot, candidate, claim, election);
-        for address in candidate.service.map_or(candidate.addresses, |part| &part.ingress) {
-            let over_bgp = plan.bgp.reason(candidate.key, *address, by_advertisement.as_ref());
+        let reason = l2_reason(snapshot, set, claim, election);
+        for address in set.service.map_or(set.addresses, |part| &part.ingress) {
+            let over_bgp = plan.bgp.reason(set.key, *address, by_advertisement.as_ref());
             let verdict = |protocol, reason: &Reason, owner| Verdict {
-                service: candidate.key.clone(),
+                service: set.key.clone(),
                 address: *address,
                 protocol,
                 announce: reason.announces(),
                 reason: reason.clone(),
                 owner,
             };
-            if over_bgp.is_none() || has_l2(config, candidate) {
+            if over_bgp.is_none() || has_l2(config, set) {
                 let owner = election.and_then(Election::announcer).cloned();
                 plan.verdicts.push(verdict(Protocol::Layer2, &reason, owner));
             }
@@ -242,19 +242,18 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
             }
             if reason.announces() {
                 let handing_over = matches!(reason, Reason::HandingOver { .. });
-                plan.l2
-                    .push(Announcement { handing_over, ..announcement(snapshot, config, candidate, *address, claim) });
+                plan.l2.push(Announcement { handing_over, ..announcement(snapshot, config, set, *address, claim) });
             } else if plan.claims.binary_search(&claim).is_ok() && !snapshot.view.claims.contains_key(&claim) {
-                plan.expected.push(announcement(snapshot, config, candidate, *address, claim));
+                plan.expected.push(announcement(snapshot, config, set, *address, claim));
             }
-            if candidate.eligibility.nodes.get(&snapshot.me).is_some_and(Result::is_ok) {
+            if set.eligibility.nodes.get(&snapshot.me).is_some_and(Result::is_ok) {
                 watched.push(*address);
             }
         }
         if reason == Reason::Owner
-            && let Some(sentence) = candidate.eligibility.outside_subnet(&snapshot.view, &snapshot.me)
+            && let Some(sentence) = set.eligibility.outside_subnet(&snapshot.view, &snapshot.me)
         {
-            plan.outside_subnet.insert(candidate.key.clone(), sentence);
+            plan.outside_subnet.insert(set.key.clone(), sentence);
         }
     }
     merge_by_address(&mut plan.l2);
@@ -285,35 +284,35 @@ pub fn first_election(mut snapshot: Snapshot) -> (Snapshot, NodePlan) {
 }
 
 /// Whether a Service with a BGP verdict also has an L2 verdict.
-fn has_l2(config: &Config, candidate: &Candidate<'_>) -> bool {
-    match candidate.eligibility.nowhere {
+fn has_l2(config: &Config, set: &AddressSet<'_>) -> bool {
+    match set.eligibility.nowhere {
         Some(Reason::NotAdvertised { .. }) => false,
         Some(Reason::IpNotAllowed) => !config.l2_advertisements.is_empty(),
         _ => true,
     }
 }
 
-fn candidates<'a>(snapshot: &'a Snapshot, config: &Arc<Config>, parts: &'a ServiceParts) -> Vec<Candidate<'a>> {
+fn address_sets<'a>(snapshot: &'a Snapshot, config: &Arc<Config>, parts: &'a ServiceParts) -> Vec<AddressSet<'a>> {
     let class = snapshot.options.class.as_deref();
     let mut assessor = EligibilityCache::new(snapshot, config);
     let ours = snapshot.cluster.services.iter().filter(|(_, service)| service.is_ours(class));
-    let mut candidates = Vec::new();
+    let mut sets = Vec::new();
     for (key, service) in ours.filter(|(_, service)| !service.ingress.is_empty()) {
         for part in parts.get(key, service) {
             let eligibility = assessor.assess(key, part);
-            candidates.push(Candidate { key, addresses: &service.ingress, service: Some(part), eligibility });
+            sets.push(AddressSet { key, addresses: &service.ingress, service: Some(part), eligibility });
         }
 
         // The addresses of a Service have one owner, unless their pools are for different nodes.
-        if let [.., first, second] = &mut *candidates
+        if let [.., first, second] = &mut *sets
             && first.key == second.key
             && first.eligibility.excludes(&second.eligibility)
         {
             (first.addresses, second.addresses) = service.ingress.split_at(1);
         }
     }
-    candidates.extend(control_plane::candidate(snapshot));
-    candidates
+    sets.extend(control_plane::address_set(snapshot));
+    sets
 }
 
 /// The other announcers of the cluster, for ARP and NDP.
@@ -413,19 +412,19 @@ impl NodePlan {
 }
 
 /// Whether this node announces a Service by L2, and why.
-fn l2_reason(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, election: Option<&Election>) -> Reason {
-    if let Some(reason) = &candidate.eligibility.nowhere {
+fn l2_reason(snapshot: &Snapshot, set: &AddressSet<'_>, claim: IpAddr, election: Option<&Election>) -> Reason {
+    if let Some(reason) = &set.eligibility.nowhere {
         return reason.clone();
     }
     if snapshot.links.gossip_address_gone {
         return Reason::GossipAddressGone;
     }
-    let blocker = candidate.eligibility.blocker(&snapshot.me);
+    let blocker = set.eligibility.blocker(&snapshot.me);
     let Some(election) = election else { return blocker.unwrap_or(Reason::NotAMember) };
     if !snapshot.is_ready() {
         return Reason::NotReady;
     }
-    if let Some(reason) = &candidate.eligibility.no_quorum {
+    if let Some(reason) = &set.eligibility.no_quorum {
         return reason.clone();
     }
     let successor = election.successors.first();
@@ -456,7 +455,7 @@ fn l2_reason(snapshot: &Snapshot, candidate: &Candidate<'_>, claim: IpAddr, elec
 fn announcement(
     snapshot: &Snapshot,
     config: &Config,
-    candidate: &Candidate<'_>,
+    set: &AddressSet<'_>,
     address: IpAddr,
     claim: IpAddr,
 ) -> Announcement {
@@ -465,7 +464,7 @@ fn announcement(
         (Strategy::Balanced, None) => (0, true),
         (Strategy::Metallb, _) => (snapshot.timers.joins, false),
     };
-    let (interfaces, fresh) = match candidate.service {
+    let (interfaces, fresh) = match set.service {
         Some(service) => (eligibility::interfaces(snapshot, config, service), fresh),
         None => (control_plane::interfaces(snapshot), !snapshot.control_plane().is_served),
     };
@@ -476,7 +475,7 @@ fn announcement(
         reasserted,
         fresh: fresh || [address, claim].iter().any(|it| snapshot.timers.in_use.contains(it)),
         handing_over: false,
-        services: [candidate.key.clone()].into(),
+        services: [set.key.clone()].into(),
     }
 }
 

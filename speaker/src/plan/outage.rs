@@ -5,7 +5,7 @@ use ferrolb_source::Family;
 /// The reason to doubt that the pods of another node serve. It needs less evidence than the verdict that its machine is dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
-    /// Gossip has lost the node, and its first check has not ended.
+    /// Gossip has lost the node, and its first burst of probes has not ended.
     Suspected,
     /// The node answers no probe.
     Silent,

@@ -91,43 +91,43 @@ pub enum NodeFault {
 
 /// A Node object with the evidence that it is live.
 #[derive(Debug, Clone, Copy)]
-struct Candidate<'a> {
+struct NodeObject<'a> {
     name: &'a str,
     node: &'a Node,
     liveness: Liveness,
 }
 
 /// The Nodes that list each InternalIP, the most live first.
-type Holders<'a> = BTreeMap<IpAddr, Vec<Candidate<'a>>>;
+type Holders<'a> = BTreeMap<IpAddr, Vec<NodeObject<'a>>>;
 
 // === impl PodNetworks ===
 
 impl PodNetworks {
     /// Compares the Node objects of a snapshot.
     pub fn new(snapshot: &Snapshot) -> Self {
-        let mut candidates = Vec::with_capacity(snapshot.cluster.nodes.len());
+        let mut objects = Vec::with_capacity(snapshot.cluster.nodes.len());
         for (name, node) in &snapshot.cluster.nodes {
-            candidates.push(Candidate { name, node, liveness: snapshot.liveness(name) });
+            objects.push(NodeObject { name, node, liveness: snapshot.liveness(name) });
         }
         // The sort is stable, so the name decides last.
-        candidates.sort_by_key(|each| (Reverse(each.rank()), each.seniority()));
+        objects.sort_by_key(|each| (Reverse(each.rank()), each.seniority()));
 
         let me = snapshot.me.as_str();
-        let holders = holders(&candidates);
+        let holders = holders(&objects);
         let mut nodes = BTreeMap::new();
-        for candidate in &candidates {
-            nodes.insert(candidate.name.to_owned(), choose_addresses(candidate, &holders, me));
+        for object in &objects {
+            nodes.insert(object.name.to_owned(), choose_addresses(object, &holders, me));
         }
 
         // The accepted networks by their first address, with their Nodes.
         let mut accepted = BTreeMap::new();
-        for candidate in &candidates {
-            let Some(node) = nodes.get_mut(candidate.name).filter(|node| !node.is_stale()) else { continue };
-            if candidate.node.pod_cidrs.is_empty() {
+        for object in &objects {
+            let Some(node) = nodes.get_mut(object.name).filter(|node| !node.is_stale()) else { continue };
+            if object.node.pod_cidrs.is_empty() {
                 node.faults.push(NodeFault::NoPodCidr);
             }
-            for network in candidate.node.pod_cidrs.iter().map(IpNet::trunc) {
-                let fault = held_address(network, candidate, node, &holders)
+            for network in object.node.pod_cidrs.iter().map(IpNet::trunc) {
+                let fault = held_address(network, object, node, &holders)
                     .or_else(|| held_gateway(network, snapshot))
                     .or_else(|| overlap(network, &accepted));
                 if let Some(fault) = fault {
@@ -136,7 +136,7 @@ impl PodNetworks {
                 }
                 node.faults.extend(within_connected(network, snapshot));
                 node.networks.push(network);
-                accepted.insert(network.addr(), (network, candidate.name));
+                accepted.insert(network.addr(), (network, object.name));
             }
         }
         Self { me: me.to_owned(), nodes }
@@ -186,9 +186,9 @@ impl PodNode {
     }
 }
 
-// === impl Candidate ===
+// === impl NodeObject ===
 
-impl Candidate<'_> {
+impl NodeObject<'_> {
     /// The liveness without the difference between a member and a Node that is ready: a speaker that comes or goes must move no route.
     fn rank(&self) -> Liveness {
         self.liveness.min(Liveness::Ready)
@@ -202,11 +202,11 @@ impl Candidate<'_> {
     }
 }
 
-fn holders<'a>(candidates: &[Candidate<'a>]) -> Holders<'a> {
+fn holders<'a>(objects: &[NodeObject<'a>]) -> Holders<'a> {
     let mut holders = Holders::new();
-    for candidate in candidates {
-        for address in &candidate.node.internal_ips {
-            holders.entry(*address).or_default().push(*candidate);
+    for object in objects {
+        for address in &object.node.internal_ips {
+            holders.entry(*address).or_default().push(*object);
         }
     }
     for nodes in holders.values_mut() {
@@ -216,21 +216,21 @@ fn holders<'a>(candidates: &[Candidate<'a>]) -> Holders<'a> {
 }
 
 /// The address of a Node in each family: the first InternalIP that no equally live Node has too, else the first.
-fn choose_addresses(candidate: &Candidate<'_>, holders: &Holders<'_>, me: &str) -> PodNode {
-    let others = |address: &IpAddr| holders.get(address).into_iter().flatten().filter(|it| it.name != candidate.name);
-    let is_own = |address: &IpAddr| others(address).next().is_none_or(|other| other.rank() < candidate.rank());
+fn choose_addresses(object: &NodeObject<'_>, holders: &Holders<'_>, me: &str) -> PodNode {
+    let others = |address: &IpAddr| holders.get(address).into_iter().flatten().filter(|it| it.name != object.name);
+    let is_own = |address: &IpAddr| others(address).next().is_none_or(|other| other.rank() < object.rank());
 
     let mut node = PodNode { is_peer: true, ..PodNode::default() };
-    if candidate.node.internal_ips.is_empty() {
+    if object.node.internal_ips.is_empty() {
         node.faults.push(NodeFault::NoInternalIp);
     }
     for family in Family::ALL {
-        let mut listed = candidate.node.internal_ips.iter().filter(|ip| Family::of(&IpNet::from(**ip)) == family);
+        let mut listed = object.node.internal_ips.iter().filter(|ip| Family::of(&IpNet::from(**ip)) == family);
         let first = listed.clone().next();
         let Some(address) = listed.find(|address| is_own(address)).or(first).copied() else { continue };
         let Some(owner) = holders.get(&address).and_then(|nodes| nodes.first()) else { continue };
 
-        if owner.rank() == Liveness::Ready && candidate.rank() < Liveness::Ready {
+        if owner.rank() == Liveness::Ready && object.rank() < Liveness::Ready {
             let faults = vec![NodeFault::Stale { address, other: owner.name.to_owned() }];
             return PodNode { faults, ..PodNode::default() };
         }
@@ -240,7 +240,7 @@ fn choose_addresses(candidate: &Candidate<'_>, holders: &Holders<'_>, me: &str) 
             continue;
         }
         // Nothing shows which of the Nodes has the address, so each keeps its route.
-        if owner.name != candidate.name {
+        if owner.name != object.name {
             node.faults.push(NodeFault::SharedAddress { address, other: owner.name.to_owned() });
             node.is_peer = false;
         }
@@ -250,11 +250,11 @@ fn choose_addresses(candidate: &Candidate<'_>, holders: &Holders<'_>, me: &str) 
 }
 
 /// The fault of a podCIDR that contains the address of a Node.
-fn held_address(network: IpNet, candidate: &Candidate<'_>, node: &PodNode, holders: &Holders<'_>) -> Option<NodeFault> {
+fn held_address(network: IpNet, object: &NodeObject<'_>, node: &PodNode, holders: &Holders<'_>) -> Option<NodeFault> {
     for (address, nodes) in holders.range(network.network()..=network.broadcast()) {
-        for holder in nodes.iter().filter(|holder| holder.rank() >= candidate.rank()) {
+        for holder in nodes.iter().filter(|holder| holder.rank() >= object.rank()) {
             // A kubelet may list the address of the pods' bridge after that of the node.
-            let is_bridge = holder.name == candidate.name && node.next_hop(&network) != Some(*address);
+            let is_bridge = holder.name == object.name && node.next_hop(&network) != Some(*address);
             if !is_bridge {
                 return Some(NodeFault::HoldsAddress {
                     network,

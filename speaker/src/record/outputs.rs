@@ -110,7 +110,7 @@ impl RecordedOutputs {
                 | Output::Bgp(_)
                 | Output::KernelRoutes(_)
                 | Output::Interfaces(_)
-                | Output::Checks(_)
+                | Output::LinkChecks(_)
                 | Output::Report(_)
                 | Output::Handle(_) => {}
             }

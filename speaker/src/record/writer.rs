@@ -130,7 +130,7 @@ impl Entry {
                     | Output::Bgp(_)
                     | Output::KernelRoutes(_)
                     | Output::Interfaces(_)
-                    | Output::Checks(_)
+                    | Output::LinkChecks(_)
                     | Output::Report(_)
                     | Output::Handle(_) => 0,
                 };

@@ -14,7 +14,7 @@ use super::spec::Spec;
 /// Time for gossip and probes to follow a change. TCP retransmits after about 0.2, 0.6 and 1.4 s, so the third retransmission is reset.
 pub const RESET_DELAY: Duration = Duration::from_millis(700);
 /// Time for which a start, a loss or another change is recent. MetalLB takes about as long to move an address from a silent node.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SETTLING_TIME: Duration = Duration::from_secs(5);
 /// Time for which a node that is out of reach is expected back. Kubernetes gives it up after that.
 const AWAITED_FOR: Duration = Duration::from_secs(50);
 /// Time for a port to come back: twice the forward delay of a spanning tree.
@@ -53,7 +53,7 @@ impl Doubt {
     pub(super) const fn reset_delay(self) -> Duration {
         match self {
             Self::LinkDown => LINK_DOWN_DELAY,
-            Self::Starting | Self::MemberLost => PATIENCE,
+            Self::Starting | Self::MemberLost => SETTLING_TIME,
             Self::Partition | Self::Change => RESET_DELAY,
         }
     }
@@ -79,7 +79,7 @@ impl History {
 
     /// The doubt with the longest delay; `None`: the rings are complete.
     pub(super) fn doubt(&self, now: Instant, spec: &Spec) -> Option<Doubt> {
-        let is_recent = |event: Option<Instant>| event.is_some_and(|at| now < at + PATIENCE);
+        let is_recent = |event: Option<Instant>| event.is_some_and(|at| now < at + SETTLING_TIME);
         if spec.local.has_lost_link || Some(now) < self.address_awaited {
             Some(Doubt::LinkDown)
         } else if self.ready.is_none() || is_recent(self.ready) {
@@ -98,6 +98,6 @@ impl History {
     /// The times at which doubts end, past ones too.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> {
         let events = [self.ready, self.changed, self.lost].into_iter().flatten();
-        events.map(|at| at + PATIENCE).chain(self.awaited.values().copied()).chain(self.address_awaited)
+        events.map(|at| at + SETTLING_TIME).chain(self.awaited.values().copied()).chain(self.address_awaited)
     }
 }

@@ -26,7 +26,7 @@ use super::tables::TableThread;
 use super::veth_pair::{VethKeeper, VethPair, VethState};
 use crate::checks::dry_run::INTERVAL;
 use crate::checks::dry_run::targets::Targets;
-use crate::checks::{Report, Rounds, Surroundings};
+use crate::checks::{Report, RoundInputs, Rounds};
 use crate::network::Obstacle;
 use crate::plan::{CheckMode, Options, table_name};
 
@@ -35,7 +35,7 @@ const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
 
 /// What only the main loop knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Knowledge {
+pub(super) struct CheckInputs {
     /// The targets other than Services.
     pub(super) targets: Targets,
     pub(super) lacks_api_server: bool,
@@ -50,8 +50,8 @@ pub(super) struct Handles {
 }
 
 /// A handle of the thread.
-pub(super) struct DryRunThread {
-    knowledge: watch::Sender<Option<Knowledge>>,
+pub(super) struct CheckThread {
+    inputs: watch::Sender<Option<CheckInputs>>,
     /// `None` before the first result, and with `--checks=off`.
     pub(super) report: watch::Receiver<Option<Arc<Report>>>,
     is_on: bool,
@@ -87,18 +87,18 @@ impl Handles {
     }
 
     /// Lends the present state, without holding the locks of its channels.
-    fn read<T>(&self, reader: impl FnOnce(Surroundings<'_>) -> T) -> T {
+    fn read<T>(&self, reader: impl FnOnce(RoundInputs<'_>) -> T) -> T {
         let cluster = Arc::clone(&self.cluster.borrow());
         let links = Arc::clone(&self.links.borrow());
         let view = Arc::clone(&self.view.borrow());
-        reader(Surroundings { cluster: &cluster, links: &links, view: &view, look_up: &route })
+        reader(RoundInputs { cluster: &cluster, links: &links, view: &view, look_up: &route })
     }
 }
 
-impl DryRunThread {
+impl CheckThread {
     /// Starts the thread. The speaker must have the gossip port: before that, table and devices may be those of one that runs.
     pub(super) fn spawn(options: Options, handles: Handles, veth: VethKeeper) -> io::Result<Self> {
-        let (knowledge, known) = watch::channel(None);
+        let (inputs, known) = watch::channel(None);
         let (published, report) = watch::channel(None);
         let is_on = options.checks != CheckMode::Off;
         let links = handles.links.clone();
@@ -114,11 +114,11 @@ impl DryRunThread {
         spawn_thread("dry-run", async move {
             tokio::join!(veth.run(links), worker.run(known, &published));
         })?;
-        Ok(Self { knowledge, report, is_on })
+        Ok(Self { inputs, report, is_on })
     }
 
-    pub(super) fn set(&self, next: Knowledge) {
-        self.knowledge.send_if_modified(|last| last.replace(next.clone()) != Some(next));
+    pub(super) fn set(&self, next: CheckInputs) {
+        self.inputs.send_if_modified(|last| last.replace(next.clone()) != Some(next));
     }
 
     /// Waits for the first result, so that a node that cannot serve draws no traffic.
@@ -130,7 +130,7 @@ impl DryRunThread {
 
     /// Ends the thread, which removes the veth pair once the avoidance has ended too.
     pub(super) async fn end(mut self) {
-        drop(self.knowledge);
+        drop(self.inputs);
         while self.report.changed().await.is_ok() {}
     }
 }
@@ -138,7 +138,7 @@ impl DryRunThread {
 impl Worker {
     async fn run(
         mut self,
-        mut knowledge: watch::Receiver<Option<Knowledge>>,
+        mut inputs: watch::Receiver<Option<CheckInputs>>,
         published: &watch::Sender<Option<Arc<Report>>>,
     ) {
         if self.options.checks == CheckMode::Off {
@@ -146,18 +146,18 @@ impl Worker {
             return;
         }
         self.veth.wait_for(|state| state.pair != Err(Obstacle::Starting)).await.ok();
-        knowledge.wait_for(Option::is_some).await.ok();
+        inputs.wait_for(Option::is_some).await.ok();
 
         self.has_policies = has_network_policies();
 
         let mut last = None;
         loop {
-            let known = knowledge.borrow_and_update().clone().unwrap_or_default();
+            let known = inputs.borrow_and_update().clone().unwrap_or_default();
             let veth = self.veth.borrow().clone();
-            let inputs = (veth.data_plane.is_ok() && veth.pair.is_ok(), known.targets);
-            if last.as_ref() != Some(&inputs) || self.handles.have_changed() {
-                self.set_targets(inputs.clone());
-                last = Some(inputs);
+            let wanted = (veth.data_plane.is_ok() && veth.pair.is_ok(), known.targets);
+            if last.as_ref() != Some(&wanted) || self.handles.have_changed() {
+                self.set_targets(wanted.clone());
+                last = Some(wanted);
             }
 
             let obstacle = self.round(&veth, known.lacks_api_server).await.err().or_else(|| self.blindness());
@@ -174,7 +174,7 @@ impl Worker {
                 let result = send_echo(echo, INTERVAL);
                 echoes.spawn(async move { (echo, result.await) });
             }
-            if tokio::time::timeout(INTERVAL, knowledge.wait_for(|_| false)).await.is_ok() {
+            if tokio::time::timeout(INTERVAL, inputs.wait_for(|_| false)).await.is_ok() {
                 return;
             }
 

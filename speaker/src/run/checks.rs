@@ -3,7 +3,7 @@
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_netfilter::dry_run::Packet;
 
-use super::check_thread::Knowledge;
+use super::check_thread::CheckInputs;
 use super::clock::now;
 use super::speaker::Speaker;
 use crate::checks::dry_run::targets::{self, Target, Targets};
@@ -25,16 +25,16 @@ impl Speaker {
             let networks = pods.networks.iter().filter(|network| links.to_neighbour(network.addr()).is_some());
             targets.extend(networks.copied().filter_map(targets::of_pods));
         }
-        self.dry_runs.set(Knowledge { targets, lacks_api_server: self.api_server_failure.borrow().is_some() });
+        self.check_thread.set(CheckInputs { targets, lacks_api_server: self.api_server_failure.borrow().is_some() });
 
         if let Some(registration) = &self.registration {
             self.node.observe(now(), Observation::OtherSpeakers(registration.others()));
         }
     }
 
-    pub(super) fn observe_dry_runs(&mut self) {
-        if let Some(report) = self.dry_runs.report.borrow_and_update().clone() {
-            self.node.observe(now(), Observation::DryRuns(report));
+    pub(super) fn observe_check_report(&mut self) {
+        if let Some(report) = self.check_thread.report.borrow_and_update().clone() {
+            self.node.observe(now(), Observation::CheckReport(report));
         }
     }
 

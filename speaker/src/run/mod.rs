@@ -48,7 +48,7 @@ use std::time::Duration;
 pub use args::{RunError, SpeakerArgs};
 use avoidance::AvoidanceThread;
 use bgp::BgpSpeaker;
-use check_thread::DryRunThread;
+use check_thread::CheckThread;
 pub use control_plane::{ControlPlaneError, defaults_of_source};
 use daemon_set::DaemonSet;
 use ferrolb_daemon::metrics::WATCH_FAILURES;
@@ -129,10 +129,10 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     rings.load(args, address, first, excluded.clone(), links.clone()).await;
     let ((l2, addresses_seen), gossip) = spawn_real_time(args, address, &cluster_id, profile, &keys)?;
     let handles = check_thread::Handles::new(&source, &gossip, &links, &tables);
-    let (avoidance, dry_runs) = spawn_veth_users(args, address, data_plane, handles, &metrics)?;
+    let (avoidance, check_thread) = spawn_veth_users(args, address, data_plane, handles, &metrics)?;
     let mut speaker = Speaker {
         avoidance,
-        dry_runs,
+        check_thread,
         api_server_failure,
         registration: Registration::new().filter(|_| args.checks != CheckMode::Off),
         node: new_node(args, &gossip).with_address(address).with_excluded_interfaces(excluded),
@@ -200,12 +200,12 @@ fn spawn_veth_users(
     data_plane: data_plane::DataPlaneState,
     handles: check_thread::Handles,
     metrics: &Metrics,
-) -> Result<(AvoidanceThread, DryRunThread), RunError> {
+) -> Result<(AvoidanceThread, CheckThread), RunError> {
     let veth = VethKeeper::new(args, address, data_plane);
     let tables = handles.tables.clone();
     let avoidance = AvoidanceThread::spawn(args, address, tables, metrics.avoidance.clone(), veth.state.subscribe());
-    let dry_runs = DryRunThread::spawn(args.options(), handles, veth);
-    Ok((avoidance.map_err(RunError::Thread)?, dry_runs.map_err(RunError::Thread)?))
+    let check_thread = CheckThread::spawn(args.options(), handles, veth);
+    Ok((avoidance.map_err(RunError::Thread)?, check_thread.map_err(RunError::Thread)?))
 }
 
 fn log_ignored_flags(args: &SpeakerArgs) {

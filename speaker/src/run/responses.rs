@@ -142,7 +142,7 @@ impl Speaker {
 
     /// Adds the ports of a Service whose dry runs pass on no node.
     fn add_dry_runs(&self, key: &ObjectKey, explanation: &mut Explanation) {
-        let runs = self.node.checks().dry_runs.iter().flat_map(|report| &report.failed_runs);
+        let runs = self.node.checks().report.iter().flat_map(|report| &report.failed_runs);
         for run in runs.filter(|run| run.service == *key && !self.node.snapshot().passes_somewhere(run.check())) {
             if self.node.confirmed_failures().any(|found| found.check() == run.check()) {
                 explanation.warnings.push(format!("a dry run passes on no node: {run}"));

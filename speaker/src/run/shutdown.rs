@@ -94,7 +94,7 @@ impl Speaker {
             recorder,
             routes,
             avoidance,
-            dry_runs,
+            check_thread,
             rings,
             tables,
             leftovers,
@@ -112,7 +112,7 @@ impl Speaker {
         }
         drop(reports);
 
-        tokio::time::timeout(END_TIMEOUT, async { tokio::join!(avoidance.end(), dry_runs.end()) }).await.ok();
+        tokio::time::timeout(END_TIMEOUT, async { tokio::join!(avoidance.end(), check_thread.end()) }).await.ok();
 
         let mut uninstalled = match daemon_set {
             Some(daemon_set) => Box::pin(daemon_set.uninstalled()).await,

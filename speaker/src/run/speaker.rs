@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use super::args::{RunError, SpeakerArgs};
 use super::avoidance::{self, AvoidanceThread};
 use super::bgp::BgpSpeaker;
-use super::check_thread::DryRunThread;
+use super::check_thread::CheckThread;
 use super::clock::{WallClock, now, sleep_until};
 use super::control_plane::{self, Endpoint};
 use super::daemon_set::DaemonSet;
@@ -34,7 +34,7 @@ use super::other_speakers::Registration;
 use super::pod_network::PodNetworkThread;
 use super::reachability;
 use super::reports::Queue;
-use super::rings::{Knowledge, RingThread};
+use super::rings::{RingInputs, RingThread};
 use super::routes::Routes;
 use super::stall;
 use super::tables::TableThread;
@@ -75,7 +75,7 @@ pub(super) struct Speaker {
     pub(super) bgp_end: Option<JoinHandle<()>>,
     pub(super) routes: Routes,
     pub(super) avoidance: AvoidanceThread,
-    pub(super) dry_runs: DryRunThread,
+    pub(super) check_thread: CheckThread,
     /// The reason why the API server is not reached.
     pub(super) api_server_failure: watch::Receiver<Option<String>>,
     /// `None` with `--checks=off`.
@@ -140,7 +140,7 @@ impl Speaker {
         let seeds = self.args.seeds(&self.source.cluster.borrow(), self.address);
         self.set_seeds(seeds).await?;
         self.update_checks();
-        self.dry_runs.first_result().await;
+        self.check_thread.first_result().await;
 
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2, self.endpoint.is_some());
         self.begin().await?;
@@ -171,7 +171,7 @@ impl Speaker {
                     self.deliver_addresses().await?;
                 }
                 () = control_plane::changed(&mut self.endpoint) => self.observe_control_plane().await?,
-                Ok(()) = self.dry_runs.report.changed() => self.observe_dry_runs(),
+                Ok(()) = self.check_thread.report.changed() => self.observe_check_report(),
                 Ok(()) = self.api_server_failure.changed() => self.observe_api_server(),
                 Ok(()) = self.api_addresses.changed() => self.observe_api_addresses(),
                 observed = self.bgp.changed() => self.sessions_changed(observed.map_err(RunError::Ended)?),
@@ -215,7 +215,7 @@ impl Speaker {
 
     /// Makes the first plan.
     async fn begin(&mut self) -> Result<(), RunError> {
-        self.observe_dry_runs();
+        self.observe_check_report();
         self.observe_felix();
         self.observe_links();
         self.observe_layer2();
@@ -290,7 +290,7 @@ impl Speaker {
                     self.set_routes();
                 }
                 Output::Interfaces(interfaces) => self.l2.interfaces(interfaces),
-                Output::Checks(checks) => self.l2.checks(checks),
+                Output::LinkChecks(checks) => self.l2.checks(checks),
                 Output::Report(report) => self.reports.push(report),
                 Output::Moved(entry) => self.metrics.moved(&entry),
                 Output::Handle(input) => self.handle(Some(input)),
@@ -336,7 +336,7 @@ impl Speaker {
 
     fn set_avoidance(&self) {
         let reset_after = Some(Duration::from_secs(self.args.reset_after)).filter(|time| !time.is_zero());
-        self.avoidance.set(avoidance::Knowledge {
+        self.avoidance.set(avoidance::AvoidanceInputs {
             is_ready: self.node.snapshot().view.ready,
             outages: self.node.outages(reset_after),
             cluster: Arc::clone(&self.node.snapshot().cluster),
@@ -347,7 +347,7 @@ impl Speaker {
 
     fn set_rings(&self) {
         let snapshot = self.node.snapshot();
-        self.rings.set(Knowledge {
+        self.rings.set(RingInputs {
             view: Arc::clone(&snapshot.view),
             cluster: Arc::clone(&snapshot.cluster),
             plan: Arc::clone(self.node.plan()),

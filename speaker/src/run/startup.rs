@@ -17,7 +17,7 @@ use crate::admin::{PendingRequest, Reply, Request, Response, Status};
 use crate::faults;
 
 /// Time for which requests wait for the main loop. A speaker that reaches its API server has started by then.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUESTS_WAIT_FOR: Duration = Duration::from_secs(2);
 /// Interval at which the text of `/readyz` takes over the last error.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -68,7 +68,7 @@ impl Startup<'_> {
     /// Waits for `result`, which `what` names, and answers requests meanwhile; `None` if the shutdown came first.
     async fn wait_for<T>(&mut self, what: &str, result: impl Future<Output = T>) -> Option<T> {
         let mut result = pin!(result);
-        let mut pause = PATIENCE;
+        let mut pause = REQUESTS_WAIT_FOR;
         let mut answers = false;
         loop {
             let awaited = match self.source.current_failure() {

@@ -265,7 +265,7 @@ fn a_sick_endpoint_is_better_than_a_dead_one() {
 fn no_sick_node_is_avoided_if_more_than_a_third_would_be() {
     let mut scene = Scene::new();
     let report = Report { sick_nodes: [(name("node-c"), [Scope::All].into())].into(), ..Report::default() };
-    scene.node.observe(scene.now, Observation::DryRuns(Arc::new(report)));
+    scene.node.observe(scene.now, Observation::CheckReport(Arc::new(report)));
     assert_eq!(scene.run(1), Some(Outage::Lossy));
 
     scene.lose("node-b");

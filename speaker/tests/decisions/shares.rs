@@ -77,7 +77,7 @@ impl Group {
                 | Output::Bgp(_)
                 | Output::KernelRoutes(_)
                 | Output::Interfaces(_)
-                | Output::Checks(_)
+                | Output::LinkChecks(_)
                 | Output::Report(_)
                 | Output::Handle(_) => None,
             });

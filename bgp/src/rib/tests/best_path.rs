@@ -1,7 +1,7 @@
 //! The best path, rule by rule: each row differs from the row that it beats in one thing only, and by all later rules it would lose.
 
 use super::*;
-use crate::rib::best_path::{Candidate, select};
+use crate::rib::best_path::{CandidatePath, select};
 use crate::wire::{AsPath, AsSegment, NextHop, Origin, SegmentKind};
 
 struct Row {
@@ -26,7 +26,7 @@ fn row(change: impl FnOnce(&mut Attributes, &mut Session)) -> Row {
 
 /// Number of the best row, in whatever order they come.
 fn winner(rows: &[&Row]) -> usize {
-    let candidates = rows.iter().enumerate().map(|(number, row)| Candidate {
+    let candidates = rows.iter().enumerate().map(|(number, row)| CandidatePath {
         resolvable: true,
         failed: false,
         peer: PeerId(u32::try_from(number).unwrap()),

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::rib::best_path::{Candidate, select};
+use crate::rib::best_path::{CandidatePath, select};
 use crate::wire::{AsPath, AsSegment, NextHop, SegmentKind, encode_end_of_rib};
 
 #[derive(Debug, Clone)]
@@ -235,7 +235,7 @@ impl Harness {
             let mut candidates = Vec::new();
             for (learned, (peer, session, ..)) in known.iter().zip(&self.peers) {
                 let paths = learned.iter().filter(|one| one.prefix == prefix && one.rejected.is_none());
-                candidates.extend(paths.map(|one| Candidate {
+                candidates.extend(paths.map(|one| CandidatePath {
                     resolvable: true,
                     failed: one.failure.is_some(),
                     peer: *peer,

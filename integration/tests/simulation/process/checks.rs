@@ -32,7 +32,7 @@ impl Process {
                 Observation::ForwardingOff(families.collect()),
                 Observation::ApiServerFailure(lacks_api_server.then(String::new)),
             ];
-            if let Some(thread) = &mut self.dry_runs {
+            if let Some(thread) = &mut self.check_thread {
                 thread.lacks_api_server = lacks_api_server;
                 self.checks.push(Observation::Rings(Some(RingFacts { reaches_all: true, ..RingFacts::default() })));
             }
@@ -40,10 +40,10 @@ impl Process {
     }
 
     /// Runs the thread of the dry runs. Returns whether the task still waits for the first result.
-    pub(super) fn run_dry_runs(&mut self, now: Instant, machine: &Machine) -> bool {
-        let Some(thread) = &mut self.dry_runs else { return false };
+    pub(super) fn run_checks(&mut self, now: Instant, machine: &Machine) -> bool {
+        let Some(thread) = &mut self.check_thread else { return false };
         let cluster = self.resources.as_ref().map_or(&self.node.snapshot().cluster, |(newer, _)| newer);
-        self.checks.extend(thread.run(now, machine, cluster, &self.gossip.view()).map(Observation::DryRuns));
+        self.checks.extend(thread.run(now, machine, cluster, &self.gossip.view()).map(Observation::CheckReport));
         thread.report.is_none()
     }
 

@@ -28,7 +28,7 @@ const ADMITTED: usize = 256;
 
 /// What a trace does not show.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::checks) struct Circumstances {
+pub(in crate::checks) struct TraceContext {
     /// Whether a program enforces policies in netfilter. These may refuse the invented client anywhere, so filters are not judged.
     pub(in crate::checks) has_policies: bool,
     /// Whether kube-proxy may know newer Services and endpoints than the speaker.
@@ -141,7 +141,7 @@ impl Entry {
     }
 
     /// Handles the trace of a packet; `None`: the table has not seen it.
-    pub(super) fn handle(&mut self, now: Instant, packet: Packet, trace: Option<Trace>, known: Circumstances) {
+    pub(super) fn handle(&mut self, now: Instant, packet: Packet, trace: Option<Trace>, known: TraceContext) {
         self.tried = Some(now);
         self.packets = self.packets.saturating_sub(1);
         self.former.retain(|(_, until)| now < *until);
@@ -164,7 +164,7 @@ impl Entry {
         }
     }
 
-    fn fail_translation(&mut self, now: Instant, failure: Verdict, known: Circumstances) {
+    fn fail_translation(&mut self, now: Instant, failure: Verdict, known: TraceContext) {
         self.packets = 0;
         if now < self.since {
             self.due = Some(now + INTERVAL);

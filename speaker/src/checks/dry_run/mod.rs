@@ -17,7 +17,7 @@ use ferrolb_gossip::{Check, ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
 use ferrolb_source::ObjectKey;
 
-pub(super) use self::entry::Circumstances;
+pub(super) use self::entry::TraceContext;
 use self::entry::{Entry, SETTLES_IN, fails};
 use self::targets::{Target, Targets};
 use super::report::{self, FailedRun, MAX_PORTS, Report};
@@ -88,7 +88,7 @@ impl DryRuns {
     }
 
     /// Handles the traces of a batch.
-    pub(super) fn handle(&mut self, now: Instant, traces: &[(Packet, Option<Trace>)], known: Circumstances) {
+    pub(super) fn handle(&mut self, now: Instant, traces: &[(Packet, Option<Trace>)], known: TraceContext) {
         let mut has_failed = false;
         let mut translates_again = false;
         let mut passes_again = false;

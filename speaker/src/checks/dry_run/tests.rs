@@ -19,7 +19,7 @@ struct Fixture {
     runs: DryRuns,
     now: Instant,
     view: View,
-    known: Circumstances,
+    known: TraceContext,
     /// The packets that a filter has dropped.
     drops: usize,
 }
@@ -63,7 +63,7 @@ impl Fixture {
     fn new(services: u8, pods: &[u8]) -> Self {
         let view = View::new(identity(0));
         let mut fixture =
-            Self { runs: DryRuns::default(), now: Instant::now(), view, known: Circumstances::default(), drops: 0 };
+            Self { runs: DryRuns::default(), now: Instant::now(), view, known: TraceContext::default(), drops: 0 };
         fixture.set_pods(services, pods);
         fixture
     }

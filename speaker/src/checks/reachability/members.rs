@@ -1,4 +1,4 @@
-//! The members of gossip: whether each answers probes, and when it is checked next.
+//! The members of gossip: whether each answers probes, and when it is probed next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -6,25 +6,25 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
 
-use super::check::ProbeResult;
+use super::burst::ProbeResult;
 
-/// Least time between two checks of a member at rest.
+/// Least time between two bursts of a member at rest.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The pauses after unanswered checks, before a member counts as silent. Their sum is longer than the time for which a crashed node stays
+/// The pauses after unanswered bursts, before a member counts as silent. Their sum is longer than the time for which a crashed node stays
 /// a member with the slowest profile of gossip.
 const RETRIES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
-/// Least time between two checks from one queue at rest.
+/// Least time between two bursts from one queue at rest.
 const PAUSE: Duration = Duration::from_secs(5);
-/// The same after a check with an unexpected result. Each check may take an ARP request, whose rate switches limit.
+/// The same after a burst with an unexpected result. Each burst may take an ARP request, whose rate switches limit.
 const PAUSE_AFTER_CHANGE: Duration = Duration::from_millis(250);
-/// The same for members in doubt. Gossip sends facts to a new member directly, so its check needs no further ARP request.
+/// The same for members in doubt. Gossip sends facts to a new member directly, so its burst needs no further ARP request.
 const SHORT_PAUSE: Duration = Duration::from_millis(20);
 
-/// The other members. Each is in one queue, unless its check is running.
+/// The other members. Each is in one queue, unless its burst is running.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
     nodes: BTreeMap<NodeName, Member>,
-    /// New members, and those that have just missed a check.
+    /// New members, and those that have just missed a burst.
     in_doubt: Queue,
     answering: Queue,
     silent: Queue,
@@ -35,13 +35,13 @@ pub(super) struct Member {
     pub(super) address: SocketAddr,
     /// Whether the node has answered, and has not counted as silent since.
     pub(super) answers: bool,
-    /// Number of checks since the last answer.
+    /// Number of bursts since the last answer.
     unanswered: usize,
     /// Its time in its queue.
     due: Instant,
 }
 
-/// Members by the earliest time of their next check.
+/// Members by the earliest time of their next burst.
 #[derive(Debug, Clone, Default)]
 struct Queue {
     waiting: BTreeSet<(Instant, NodeName)>,
@@ -86,7 +86,7 @@ impl Members {
         missing
     }
 
-    /// The next member to check.
+    /// The next member to probe.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(NodeName, SocketAddr)> {
         for (queue, pause) in
             [(&mut self.in_doubt, SHORT_PAUSE), (&mut self.answering, PAUSE), (&mut self.silent, PAUSE)]
@@ -101,10 +101,10 @@ impl Members {
         None
     }
 
-    /// Handles the result of a check.
+    /// Handles the result of a burst.
     ///
     /// Firewalls tend to change on all nodes at once. So a member that leaves its queue shortens the pause before the next one.
-    pub(super) fn checked(&mut self, now: Instant, name: &NodeName, result: ProbeResult) {
+    pub(super) fn end_burst(&mut self, now: Instant, name: &NodeName, result: ProbeResult) {
         let Some(member) = self.nodes.get_mut(name) else { return };
         if result == ProbeResult::Answered {
             if member.is_silent() {

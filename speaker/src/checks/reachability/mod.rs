@@ -1,7 +1,7 @@
 //! The verdict on the machine of each other node. Uses no clock and no sockets.
 //!
 //! Gossip knows only whether a speaker runs. When a member is gone, probes show whether its kernel still answers. Silence means death only
-//! if the node answered while it was a member, since a firewall may drop all probes. So each member is checked when it joins, and
+//! if the node answered while it was a member, since a firewall may drop all probes. So each member is probed when it joins, and
 //! afterwards in turn with the others, at a rate that does not depend on their number.
 //!
 //! A node that is cut off cannot tell that from the death of all others. Whatever acts on a verdict needs its own guard against that case.
@@ -9,7 +9,7 @@
 //! The node's Lease cannot replace the probes: it is renewed only every 10 s, and until then a failed speaker and a failed node look alike.
 
 mod boots;
-mod check;
+mod burst;
 mod members;
 
 use std::collections::BTreeMap;
@@ -19,16 +19,16 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::{NodeName, View};
 
 use self::boots::Boots;
-use self::check::Checks;
-pub use self::check::{Probe, ProbeResult};
+use self::burst::Bursts;
+pub use self::burst::{Probe, ProbeResult};
 use self::members::Members;
 use crate::plan::Outage;
 
-/// Interval of checks of a node that has left gossip, and of changes to [`Unreachable::checked`].
+/// Interval of bursts of a node that has left gossip, and of changes to [`Unreachable::checked`].
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval of checks of a dead node: the routes to its pods return with the first answer. Also longer than that of the rings' probes.
+/// Interval of bursts of a dead node: the routes to its pods return with the first answer. Also longer than that of the rings' probes.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Time between the first checks of two nodes that were never members. Each may take an ARP request, whose rate switches limit.
+/// Time between the first bursts of two nodes that were never members. Each may take an ARP request, whose rate switches limit.
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node that has left gossip is probed, unless it is [kept](Prober::keep); by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ pub enum MachineState {
     WithoutSpeaker,
     /// The speaker is gone, and the kernel has stopped answering.
     Dead(Unreachable),
-    /// The node is no member, and nothing more is known: it is silent as it was before, its first check has not ended, or it has been
+    /// The node is no member, and nothing more is known: it is silent as it was before, its first burst has not ended, or it has been
     /// gone for over a minute.
     Unverifiable,
 }
@@ -52,9 +52,9 @@ pub enum MachineState {
 pub struct Unreachable {
     /// The address that is silent: the one that the node had in gossip.
     pub address: IpAddr,
-    /// End of the first silent check.
+    /// End of the first silent burst.
     pub since: Instant,
-    /// End of a recent silent check. It changes every 5 s, since each change is written to the API server.
+    /// End of a recent silent burst. It changes every 5 s, since each change is written to the API server.
     pub checked: Instant,
 }
 
@@ -64,7 +64,7 @@ pub struct Prober {
     members: Members,
     former: BTreeMap<NodeName, FormerMember>,
     boots: Boots,
-    checks: Checks,
+    bursts: Bursts,
 }
 
 /// A node that has left gossip, perhaps before this speaker started.
@@ -74,13 +74,13 @@ struct FormerMember {
     /// Whether the node answered as a member. Later answers promise nothing: they may be ICMP errors, whose rate Linux limits.
     answers: bool,
     state: MachineState,
-    /// `None`: a check is running.
-    next_check: Option<Instant>,
+    /// `None`: a burst is running.
+    next_burst: Option<Instant>,
     /// Time until which a death is reported; `None`: that time is over, or the node was never a member.
     reported_until: Option<Instant>,
     forget_at: Instant,
     outage: Option<Outage>,
-    /// The time for which checks have found the node dead, and the end of the last one.
+    /// The time for which bursts have found the node dead, and the end of the last one.
     dead_for: Option<(Duration, Instant)>,
 }
 
@@ -103,7 +103,7 @@ impl Prober {
 
     fn follow_membership(&mut self, now: Instant, view: &View) {
         for (name, member) in self.members.remove_missing(view) {
-            self.checks.cancel(&name);
+            self.bursts.cancel(&name);
             let suspicion = view.lost.contains_key(&name).then_some(Outage::Suspected);
             let former = FormerMember {
                 answers: member.answers,
@@ -124,7 +124,7 @@ impl Prober {
 
                 // The restart of a speaker changes no firewall.
                 let answers = former.is_some_and(|node| node.answers && node.address == address);
-                self.checks.cancel(name);
+                self.bursts.cancel(name);
                 self.members.add(now, name, address, answers);
             }
         }
@@ -158,10 +158,10 @@ impl Prober {
     /// That proves life. It does not prove that this machine's probes are answered, since it may have taken the tunnel.
     pub fn ring_answered(&mut self, now: Instant, address: IpAddr) {
         for (name, node) in self.former.iter_mut().filter(|(_, node)| node.address.ip() == address) {
-            self.checks.cancel(name);
+            self.bursts.cancel(name);
             node.answered();
             node.dead_for = None;
-            node.next_check = Some(now + SHORT_INTERVAL);
+            node.next_burst = Some(now + SHORT_INTERVAL);
         }
     }
 
@@ -180,35 +180,35 @@ impl Prober {
         }
 
         // Nodes that are known to be dead must not delay the verdict on another.
-        let due = self.former.iter_mut().filter(|(_, node)| node.next_check.is_some_and(|at| at <= now));
-        if self.checks.has_room()
-            && let Some((name, node)) = due.min_by_key(|(_, node)| (node.silence().is_some(), node.next_check))
+        let due = self.former.iter_mut().filter(|(_, node)| node.next_burst.is_some_and(|at| at <= now));
+        if self.bursts.has_room()
+            && let Some((name, node)) = due.min_by_key(|(_, node)| (node.silence().is_some(), node.next_burst))
         {
-            node.next_check = None;
-            self.checks.start(now, name.clone(), node.address, false);
+            node.next_burst = None;
+            self.bursts.start(now, name.clone(), node.address, false);
         } else if let Some((name, address)) = self.members.take_due(now) {
-            self.checks.start(now, name, address, true);
+            self.bursts.start(now, name, address, true);
         }
 
-        self.checks.poll(now)
+        self.bursts.poll(now)
     }
 
     /// Handles the result of a probe.
     pub fn result(&mut self, now: Instant, probe: &Probe, result: ProbeResult) {
-        let Some(result) = self.checks.result(probe, result) else { return };
+        let Some(result) = self.bursts.result(probe, result) else { return };
         match self.former.get_mut(&probe.node) {
-            Some(node) => node.checked(now, result),
-            None => self.members.checked(now, &probe.node, result),
+            Some(node) => node.end_burst(now, result),
+            None => self.members.end_burst(now, &probe.node, result),
         }
     }
 
     /// Time at which to call [`poll`](Self::poll) again if nothing happens before; `None`: never.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let has_room = self.checks.has_room();
-        let due = self.former.values().filter_map(|node| node.next_check.filter(|_| has_room));
+        let has_room = self.bursts.has_room();
+        let due = self.former.values().filter_map(|node| node.next_burst.filter(|_| has_room));
         let ends = self.former.values().map(|node| node.reported_until.unwrap_or(node.forget_at));
         let booted = self.boots.next_deadline();
-        due.chain(ends).chain(booted).chain(self.members.next_deadline()).chain(self.checks.next_deadline()).min()
+        due.chain(ends).chain(booted).chain(self.members.next_deadline()).chain(self.bursts.next_deadline()).min()
     }
 
     /// The verdict on another node.
@@ -247,14 +247,14 @@ impl Prober {
 // === impl FormerMember ===
 
 impl FormerMember {
-    fn new(first_check: Instant, address: SocketAddr) -> Self {
+    fn new(first_burst: Instant, address: SocketAddr) -> Self {
         Self {
             address,
             answers: false,
             state: MachineState::Unverifiable,
-            next_check: Some(first_check),
+            next_burst: Some(first_burst),
             reported_until: None,
-            forget_at: first_check + FORGET_AFTER,
+            forget_at: first_burst + FORGET_AFTER,
             outage: None,
             dead_for: None,
         }
@@ -273,7 +273,7 @@ impl FormerMember {
         };
     }
 
-    fn checked(&mut self, now: Instant, result: ProbeResult) {
+    fn end_burst(&mut self, now: Instant, result: ProbeResult) {
         let dead_before = self.dead_for.take();
         let mut interval = GONE_INTERVAL;
         match result {
@@ -308,7 +308,7 @@ impl FormerMember {
             }
             ProbeResult::Failed => interval = SHORT_INTERVAL,
         }
-        self.next_check = Some(now + interval);
+        self.next_burst = Some(now + interval);
     }
 }
 

@@ -242,7 +242,7 @@ fn ports_are_tried_only_after_a_ping_and_those_of_the_speaker_only_when_it_is_go
 }
 
 #[test]
-fn many_former_members_are_checked_a_few_at_a_time() {
+fn many_former_members_are_probed_a_few_at_a_time() {
     let mut scene = Scene::new(161);
     scene.run(SECOND * 10, Answered);
     for node in 1..=160 {
@@ -292,7 +292,7 @@ fn a_change_of_all_firewalls_is_noticed_sooner_than_in_turn() {
 /// `SEED` chooses another run, and `FUZZ_SECONDS=60` runs for that time.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "how long to run")]
-fn fuzzed_inputs_make_no_node_dead_without_evidence_and_leave_none_unchecked() {
+fn fuzzed_inputs_make_no_node_dead_without_evidence_and_leave_none_unprobed() {
     let first: u64 = std::env::var("SEED").map_or(0, |seed| seed.parse().unwrap());
     let seconds = std::env::var("FUZZ_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
     let began = Instant::now();

@@ -207,7 +207,7 @@ impl Sessions {
             | Observation::LinksToPeers(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)
-            | Observation::DryRuns(_)
+            | Observation::CheckReport(_)
             | Observation::ApiServerFailure(_)
             | Observation::FailedSettings(_)
             | Observation::OtherSpeakers(_)

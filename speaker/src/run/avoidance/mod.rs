@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-pub(super) use self::worker::Knowledge;
+pub(super) use self::worker::AvoidanceInputs;
 use self::worker::Worker;
 use super::args::SpeakerArgs;
 use super::host::spawn_thread;
@@ -28,7 +28,7 @@ use crate::metrics::AvoidanceMetrics;
 /// A handle of the thread.
 #[derive(Debug)]
 pub(super) struct AvoidanceThread {
-    knowledge: watch::Sender<Knowledge>,
+    inputs: watch::Sender<AvoidanceInputs>,
     pub(super) state: watch::Receiver<AvoidanceState>,
     pub(super) resets: Resets,
 }
@@ -42,18 +42,18 @@ impl AvoidanceThread {
         metrics: AvoidanceMetrics,
         veth: watch::Receiver<VethState>,
     ) -> io::Result<Self> {
-        let knowledge = watch::Sender::default();
+        let inputs = watch::Sender::default();
         let worker = Worker::new(args, gossip, tables, metrics, veth);
         let state = worker.state.subscribe();
         let resets = worker.resets.clone();
 
-        spawn_thread("avoidance", worker.run(knowledge.subscribe()))?;
-        Ok(Self { knowledge, state, resets })
+        spawn_thread("avoidance", worker.run(inputs.subscribe()))?;
+        Ok(Self { inputs, state, resets })
     }
 
     /// Passes on what the speaker knows. Without an outage, changes of the cluster do not wake the thread.
-    pub(super) fn set(&self, next: Knowledge) {
-        self.knowledge.send_if_modified(|last| {
+    pub(super) fn set(&self, next: AvoidanceInputs) {
+        self.inputs.send_if_modified(|last| {
             let is_same = last.is_ready == next.is_ready
                 && last.outages == next.outages
                 && Arc::ptr_eq(&last.network, &next.network)
@@ -65,7 +65,7 @@ impl AvoidanceThread {
 
     /// Ends the thread, which removes its table.
     pub(super) async fn end(mut self) {
-        drop(self.knowledge);
+        drop(self.inputs);
         while self.state.changed().await.is_ok() {}
     }
 }

@@ -39,7 +39,7 @@ impl Repeats {
         self.missing = 0;
     }
 
-    pub(super) fn stands_back(&self, now: Instant) -> bool {
+    pub(super) fn is_suspended(&self, now: Instant) -> bool {
         self.lost_at.is_some_and(|at| now < at + RETRY_AFTER)
     }
 
@@ -62,9 +62,9 @@ mod tests {
         }
 
         repeats.rest();
-        assert!(!repeats.counted(now, LOSSES, 0) && repeats.counted(now, 0, 0) && repeats.stands_back(now));
+        assert!(!repeats.counted(now, LOSSES, 0) && repeats.counted(now, 0, 0) && repeats.is_suspended(now));
         let later = now + RETRY_AFTER;
-        assert!(!repeats.stands_back(later) && repeats.were_lost(later));
+        assert!(!repeats.is_suspended(later) && repeats.were_lost(later));
         repeats.counted(later, 1, 1);
         assert!(!repeats.were_lost(later));
     }

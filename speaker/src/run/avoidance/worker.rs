@@ -37,7 +37,7 @@ const FIRST_PROBES: Duration = Duration::from_secs(2);
 
 /// What the speaker knows. The thread finds the endpoints itself, so that no takeover waits for that.
 #[derive(Debug, Clone, Default)]
-pub(in crate::run) struct Knowledge {
+pub(in crate::run) struct AvoidanceInputs {
     pub(in crate::run) is_ready: bool,
     pub(in crate::run) outages: BTreeMap<NodeName, Outage>,
     pub(in crate::run) cluster: Arc<Cluster>,
@@ -101,26 +101,26 @@ impl Worker {
     }
 
     /// Runs until the speaker drops its handle.
-    pub(super) async fn run(mut self, mut knowledge: watch::Receiver<Knowledge>) {
+    pub(super) async fn run(mut self, mut inputs: watch::Receiver<AvoidanceInputs>) {
         self.resets.clear().await.ok();
         let mut is_running = self.options.avoid_endpoints != AvoidanceScope::None
-            && knowledge.wait_for(|known| !known.network.links.is_empty()).await.is_ok();
+            && inputs.wait_for(|known| !known.network.links.is_empty()).await.is_ok();
         while is_running {
-            let known = knowledge.borrow_and_update().clone();
+            let known = inputs.borrow_and_update().clone();
             self.check(&known);
             self.apply(known).await;
-            is_running = self.wait(&mut knowledge, now() + CHECK_INTERVAL).await;
+            is_running = self.wait(&mut inputs, now() + CHECK_INTERVAL).await;
         }
 
         self.write(Tables::new()).await.ok();
     }
 
     /// Waits until the table may have to change. Returns `false` if the speaker has ended.
-    async fn wait(&mut self, knowledge: &mut watch::Receiver<Knowledge>, next_check: Instant) -> bool {
+    async fn wait(&mut self, inputs: &mut watch::Receiver<AvoidanceInputs>, next_check: Instant) -> bool {
         loop {
             let has_table = self.written.as_ref().is_some_and(|tables| !tables.is_empty());
             tokio::select! {
-                changed = knowledge.changed() => return changed.is_ok(),
+                changed = inputs.changed() => return changed.is_ok(),
                 Ok(()) = self.veth.changed() => return true,
                 () = sleep_until(Some(next_check)) => return true,
                 () = tokio::time::sleep(COUNT_INTERVAL), if has_table => if self.count() { return true },
@@ -132,7 +132,7 @@ impl Worker {
     }
 
     /// Follows the veth pair and the interfaces.
-    fn check(&mut self, known: &Knowledge) {
+    fn check(&mut self, known: &AvoidanceInputs) {
         if known.is_ready {
             self.ready_since.get_or_insert_with(now);
         }
@@ -153,14 +153,14 @@ impl Worker {
     }
 
     /// Writes the table, ends connections, and publishes the state.
-    async fn apply(&mut self, known: Knowledge) {
+    async fn apply(&mut self, known: AvoidanceInputs) {
         self.count();
         let before = Arc::clone(&self.state.borrow().avoidance);
         let mut avoidance = Avoidance::default();
         if self.repeater.is_ok() {
             avoidance = Avoidance::new(&self.options, &known.cluster, &known.outages, &before);
         }
-        for (family, _) in self.repeats.iter().filter(|(_, (.., repeats))| repeats.stands_back(now())) {
+        for (family, _) in self.repeats.iter().filter(|(_, (.., repeats))| repeats.is_suspended(now())) {
             avoidance.avoided.retain(|address| Family::of(*address) != *family);
         }
 
@@ -183,7 +183,7 @@ impl Worker {
         self.publish(avoidance);
     }
 
-    fn rules(&self, known: &Knowledge, avoidance: &Avoidance) -> Rules {
+    fn rules(&self, known: &AvoidanceInputs, avoidance: &Avoidance) -> Rules {
         let links = &known.network.links;
         let return_path = known.tables.return_path.as_ref().filter(|path| !path.gateways.is_empty());
         Rules {

@@ -18,7 +18,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(super) use self::kernel::{Writers, failed, tunnel_device};
 use self::worker::Worker;
-pub(super) use self::worker::{Knowledge, Settings, State};
+pub(super) use self::worker::{RingInputs, Settings, State};
 use super::args::SpeakerArgs;
 use super::data_plane::DataPlaneState;
 use super::host::spawn_thread;
@@ -34,7 +34,7 @@ const ANSWERS: usize = 64;
 /// A handle of the thread.
 #[derive(Debug)]
 pub(super) struct RingThread {
-    knowledge: watch::Sender<Option<Knowledge>>,
+    inputs: watch::Sender<Option<RingInputs>>,
     pub(super) state: watch::Receiver<State>,
     /// What fails while the rings go on with their last rules.
     pub(super) failure: watch::Receiver<Option<Obstacle>>,
@@ -51,17 +51,17 @@ impl RingThread {
     /// # Errors
     /// The thread cannot be created.
     pub(super) fn spawn(settings: Settings, writers: Writers) -> io::Result<Self> {
-        let knowledge = watch::Sender::new(None);
+        let inputs = watch::Sender::new(None);
         let (answered, answers) = mpsc::channel(ANSWERS);
         let data_plane = settings.data_plane.clone();
-        let worker = Worker::new(settings, writers.clone(), knowledge.subscribe(), answered);
+        let worker = Worker::new(settings, writers.clone(), inputs.subscribe(), answered);
         let state = worker.state.subscribe();
         let failure = worker.failure.subscribe();
 
         let end = CancellationToken::new();
         let run = end.clone().run_until_cancelled_owned(worker.run());
         spawn_thread("rings", async { run.await.unwrap_or_default() })?;
-        Ok(Self { knowledge, state, failure, answers, data_plane, writers, end: end.drop_guard() })
+        Ok(Self { inputs, state, failure, answers, data_plane, writers, end: end.drop_guard() })
     }
 
     /// Waits for the first rules, before gossip and BGP start. Without them the node would reset every connection that moves to it.
@@ -86,7 +86,7 @@ impl RingThread {
             let snapshot = Snapshot { view, ..offline };
             let host = HostLinks { links, excluded, ..HostLinks::default() };
             let network = Arc::new(Network::new(&snapshot, &host, &Network::default()));
-            self.set(Knowledge { view: snapshot.view, cluster: snapshot.cluster, plan, network });
+            self.set(RingInputs { view: snapshot.view, cluster: snapshot.cluster, plan, network });
             self.state.clone().wait_for(|state| *state != Err(Obstacle::Starting)).await.ok();
         };
         tokio::time::timeout(START_TIMEOUT, load).await.ok();
@@ -102,10 +102,10 @@ impl RingThread {
     }
 
     /// Passes on what the speaker knows.
-    pub(super) fn set(&self, knowledge: Knowledge) {
-        self.knowledge.send_if_modified(|before| {
-            let is_same = before.as_ref().is_some_and(|before| before.is_same(&knowledge));
-            *before = Some(knowledge);
+    pub(super) fn set(&self, inputs: RingInputs) {
+        self.inputs.send_if_modified(|before| {
+            let is_same = before.as_ref().is_some_and(|before| before.is_same(&inputs));
+            *before = Some(inputs);
             !is_same
         });
     }
@@ -113,7 +113,7 @@ impl RingThread {
     /// Ends the thread and removes the tunnel's device. Returns what removes its policy rules.
     pub(super) async fn uninstall(self) -> Option<TunnelRoutes> {
         drop(self.end);
-        self.knowledge.closed().await;
+        self.inputs.closed().await;
         self.writers.remove_tunnel().ok()
     }
 }

@@ -46,7 +46,7 @@ pub(in crate::run) struct Settings {
 
 /// What the speaker knows. The thread derives the [`Spec`] itself, since that takes time.
 #[derive(Debug, Clone)]
-pub(in crate::run) struct Knowledge {
+pub(in crate::run) struct RingInputs {
     pub(in crate::run) view: Arc<View>,
     pub(in crate::run) cluster: Arc<Cluster>,
     pub(in crate::run) plan: Arc<NodePlan>,
@@ -56,7 +56,7 @@ pub(in crate::run) struct Knowledge {
 /// The state of the thread.
 pub(super) struct Worker {
     settings: Settings,
-    knowledge: watch::Receiver<Option<Knowledge>>,
+    inputs: watch::Receiver<Option<RingInputs>>,
     writers: Writers,
     answers: mpsc::Sender<IpAddr>,
     pub(super) state: watch::Sender<State>,
@@ -80,9 +80,9 @@ impl Settings {
     }
 }
 
-// === impl Knowledge ===
+// === impl RingInputs ===
 
-impl Knowledge {
+impl RingInputs {
     /// Whether the spec is the same. A change of the cluster matters only through the plan, unless half of the nodes are lost.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.view, &other.view)
@@ -98,14 +98,14 @@ impl Worker {
     pub(super) fn new(
         settings: Settings,
         writers: Writers,
-        knowledge: watch::Receiver<Option<Knowledge>>,
+        inputs: watch::Receiver<Option<RingInputs>>,
         answers: mpsc::Sender<IpAddr>,
     ) -> Self {
         Self {
             settings,
             writers,
             answers,
-            knowledge,
+            inputs,
             state: watch::Sender::new(Err(Obstacle::Starting)),
             failure: watch::Sender::new(None),
             links: Arc::default(),
@@ -140,7 +140,7 @@ impl Worker {
             }
 
             tokio::time::sleep(CHECK_INTERVAL).await;
-            self.knowledge.mark_changed();
+            self.inputs.mark_changed();
         }
     }
 
@@ -175,7 +175,7 @@ impl Worker {
             // With a node that publishes no port, all nodes use the direct paths.
             let tunnel_port = self.settings.tunnel_port.filter(|_| taken_port.is_none());
             if tunnel_port != rings.spec().local.tunnel_port {
-                self.knowledge.mark_changed();
+                self.inputs.mark_changed();
             }
 
             // Answers come before deadlines, so that a busy machine takes no node for silent.
@@ -229,9 +229,9 @@ impl Worker {
 
     /// Waits for the next spec. May be cancelled.
     async fn next_spec(&mut self) -> Spec {
-        while self.knowledge.changed().await.is_ok() {
-            let knowledge = self.knowledge.borrow_and_update().clone();
-            let Some(Knowledge { view, cluster, plan, network }) = knowledge else { continue };
+        while self.inputs.changed().await.is_ok() {
+            let inputs = self.inputs.borrow_and_update().clone();
+            let Some(RingInputs { view, cluster, plan, network }) = inputs else { continue };
             self.links = Arc::clone(&network.links);
             if let Some(local) = network.local.clone() {
                 let local = LocalNode { tunnel_port: self.settings.tunnel_port, ..local };

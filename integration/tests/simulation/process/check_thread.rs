@@ -9,7 +9,7 @@ use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
 use ferrolb_speaker::checks::dry_run::INTERVAL;
 use ferrolb_speaker::checks::dry_run::targets::Targets;
-use ferrolb_speaker::checks::{Echoes, Report, Rounds, Surroundings};
+use ferrolb_speaker::checks::{Echoes, Report, RoundInputs, Rounds};
 use ferrolb_speaker::network::Obstacle;
 use ferrolb_speaker::plan::Options;
 use rand::SeedableRng as _;
@@ -19,7 +19,7 @@ use rand::seq::IndexedRandom as _;
 use crate::Node;
 use crate::machine::Machine;
 
-pub(crate) struct DryRunThread {
+pub(crate) struct CheckThread {
     rounds: Rounds,
     /// The source of kube-proxy's choices.
     rng: StdRng,
@@ -34,7 +34,7 @@ pub(crate) struct DryRunThread {
     echoes: Echoes,
 }
 
-impl DryRunThread {
+impl CheckThread {
     pub(crate) fn new(now: Instant, seed: u64) -> Self {
         Self {
             rounds: Rounds::default(),
@@ -73,7 +73,7 @@ impl DryRunThread {
 
         let plane = &machine.data_plane;
         let node =
-            Surroundings { cluster, links: machine.kernel.links(), view, look_up: &|address| plane.route(address) };
+            RoundInputs { cluster, links: machine.kernel.links(), view, look_up: &|address| plane.route(address) };
         self.rounds.handle_echoes(now, node, &std::mem::take(&mut self.echoes));
         if !Arc::ptr_eq(&self.cluster, cluster) || plane.has_rules && !self.has_found_proxy {
             self.cluster = Arc::clone(cluster);

@@ -1,6 +1,6 @@
-//! Checks: up to three probes of one node, which end at the first answer.
+//! Bursts: up to three probes of one node, which end at the first answer.
 //!
-//! The probes overlap, so that a check tolerates both two lost probes and a round trip of nearly its whole duration.
+//! The probes overlap, so that a burst tolerates both two lost probes and a round trip of nearly its whole duration.
 //!
 //! ```text
 //! 0 ms       100        200        300
@@ -19,11 +19,11 @@ use ferrolb_gossip::NodeName;
 
 /// The kubelet's port, which a firewall that drops pings is the most likely to allow. No listener is needed.
 const KUBELET_PORT: u16 = 10250;
-/// Number of probes of a check.
+/// Number of probes of a burst.
 const PROBES: u8 = 3;
 /// Time between two probes, and after the last: longer than a round trip in a cluster.
 const SPACING: Duration = Duration::from_millis(100);
-/// Maximum number of concurrent checks of former members; each takes up to nine sockets. Further checks wait.
+/// Maximum number of concurrent bursts of former members; each takes up to nine sockets. Further bursts wait.
 const MAX_CONCURRENT: usize = 16;
 
 /// An ICMP echo request to a node, and one packet to each of some ports. An answer to any of them counts.
@@ -35,8 +35,8 @@ pub struct Probe {
     pub address: SocketAddr,
     /// Whether the node is a member. Its speaker then sends packets by itself, which are no answers.
     pub is_member: bool,
-    /// Number of the check, and of the probe within it.
-    check: u64,
+    /// Number of the burst, and of the probe within it.
+    burst: u64,
     attempt: u8,
 }
 
@@ -53,15 +53,15 @@ pub enum ProbeResult {
     Failed,
 }
 
-/// The running checks, at most one of each node.
+/// The running bursts, at most one of each node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Checks {
-    running: BTreeMap<NodeName, Check>,
+pub(super) struct Bursts {
+    running: BTreeMap<NodeName, Burst>,
     started: u64,
 }
 
 #[derive(Debug, Clone)]
-struct Check {
+struct Burst {
     /// The next probe, and its time; `None`: all are sent.
     probe: Probe,
     due: Option<Instant>,
@@ -74,7 +74,7 @@ struct Check {
 // === impl Probe ===
 
 impl Probe {
-    /// The TCP ports to send a SYN to. A firewall may have changed since a node's last check as a member, so a former member is also
+    /// The TCP ports to send a SYN to. A firewall may have changed since a node's last burst as a member, so a former member is also
     /// probed at the ports that its speaker has used.
     pub const fn tcp_ports(&self) -> &'static [u16] {
         match (self.attempt, self.is_member) {
@@ -95,53 +95,53 @@ impl Probe {
     }
 }
 
-// === impl Checks ===
+// === impl Bursts ===
 
-impl Checks {
-    /// Whether the check of another former member may start. Those of members are limited by their rate.
+impl Bursts {
+    /// Whether the burst of another former member may start. Those of members are limited by their rate.
     pub(super) fn has_room(&self) -> bool {
-        self.running.values().filter(|check| !check.probe.is_member).count() < MAX_CONCURRENT
+        self.running.values().filter(|burst| !burst.probe.is_member).count() < MAX_CONCURRENT
     }
 
     pub(super) fn start(&mut self, now: Instant, node: NodeName, address: SocketAddr, is_member: bool) {
         self.started += 1;
-        let probe = Probe { node: node.clone(), address, is_member, check: self.started, attempt: 0 };
+        let probe = Probe { node: node.clone(), address, is_member, burst: self.started, attempt: 0 };
         self.running.insert(
             node,
-            Check { probe, due: Some(now), unanswered: BTreeSet::new(), has_failed: false, is_one_way: false },
+            Burst { probe, due: Some(now), unanswered: BTreeSet::new(), has_failed: false, is_one_way: false },
         );
     }
 
-    /// Ends a node's check. The results of its probes are then ignored.
+    /// Ends a node's burst. The results of its probes are then ignored.
     pub(super) fn cancel(&mut self, node: &NodeName) {
         self.running.remove(node);
     }
 
     pub(super) fn poll(&mut self, now: Instant) -> Option<Probe> {
-        let check = self.running.values_mut().find(|check| check.due.is_some_and(|at| at <= now))?;
-        let probe = check.probe.clone();
-        check.probe.attempt += 1;
-        check.due = (check.probe.attempt < PROBES).then_some(now + SPACING);
+        let burst = self.running.values_mut().find(|burst| burst.due.is_some_and(|at| at <= now))?;
+        let probe = burst.probe.clone();
+        burst.probe.attempt += 1;
+        burst.due = (burst.probe.attempt < PROBES).then_some(now + SPACING);
         Some(probe)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.running.values().filter_map(|check| check.due).min()
+        self.running.values().filter_map(|burst| burst.due).min()
     }
 
-    /// Handles the result of a probe. Returns that of its check, if the check ends with it.
+    /// Handles the result of a probe. Returns that of its burst, if the burst ends with it.
     pub(super) fn result(&mut self, probe: &Probe, mut result: ProbeResult) -> Option<ProbeResult> {
-        let check = self.running.get_mut(&probe.node).filter(|check| check.probe.check == probe.check)?;
+        let burst = self.running.get_mut(&probe.node).filter(|burst| burst.probe.burst == probe.burst)?;
         if result != ProbeResult::Answered {
-            check.has_failed |= result == ProbeResult::Failed;
-            check.is_one_way |= result == ProbeResult::OneWay;
-            check.unanswered.insert(probe.attempt);
-            if check.unanswered.len() < PROBES.into() {
+            burst.has_failed |= result == ProbeResult::Failed;
+            burst.is_one_way |= result == ProbeResult::OneWay;
+            burst.unanswered.insert(probe.attempt);
+            if burst.unanswered.len() < PROBES.into() {
                 return None;
             }
-            if check.is_one_way {
+            if burst.is_one_way {
                 result = ProbeResult::OneWay;
-            } else if check.has_failed {
+            } else if burst.has_failed {
                 result = ProbeResult::Failed;
             }
         }

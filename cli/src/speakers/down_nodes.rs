@@ -18,24 +18,24 @@ use super::pods::Speaker;
 /// Time that each node has in any case, since it may be cut off only from the other nodes. Also the pause between two questions.
 const GRACE: Duration = Duration::from_millis(500);
 /// Number of speakers that are asked. Some may be down themselves.
-const WITNESSES: usize = 3;
+const POLLED_SPEAKERS: usize = 3;
 
 /// The speakers that are asked which nodes are down, and their verdicts.
 #[derive(Default)]
-pub(super) struct Witnesses {
+pub(super) struct DownNodePoller {
     speakers: Vec<Speaker>,
     /// Number of all speakers of the cluster.
     cluster_size: usize,
     down: watch::Sender<DownNodes>,
 }
 
-impl Witnesses {
+impl DownNodePoller {
     /// Chooses from all parts of a list, since neighbours in it often share a rack.
     pub(super) fn among(speakers: &[Speaker]) -> Self {
         let running: Vec<_> = speakers.iter().filter(|it| it.unavailable.is_none() && !it.node_not_ready).collect();
-        let step = (running.len() / WITNESSES).max(1);
+        let step = (running.len() / POLLED_SPEAKERS).max(1);
         Self {
-            speakers: running.into_iter().step_by(step).take(WITNESSES).cloned().collect(),
+            speakers: running.into_iter().step_by(step).take(POLLED_SPEAKERS).cloned().collect(),
             cluster_size: speakers.len(),
             ..Self::default()
         }
@@ -49,7 +49,7 @@ impl Witnesses {
                 // Releases before 0.5.0 lack the command.
                 let Ok(answer) = exec(client, speaker, command, timeout).await else { return };
                 let Ok(down) = DownNodes::deserialize(answer) else { return };
-                // A witness that misses most nodes may be cut off itself.
+                // A speaker that misses most nodes may be cut off itself.
                 if down.0.len() * 2 <= self.cluster_size {
                     self.down.send_modify(|known| *known = DownNodes::merge([&*known, &down]));
                 }
@@ -59,7 +59,7 @@ impl Witnesses {
         std::future::pending().await
     }
 
-    /// The answer of a node, unless a witness says before that the node is down.
+    /// The answer of a node, unless a speaker says before that the node is down.
     pub(super) async fn unless_down(
         &self,
         node: &str,

@@ -1,4 +1,5 @@
-//! The witnesses that show whether an uplink works.
+//! The check of the links that this node depends on. `ferrolb_l2` sends ARP or NDP requests to *witnesses*: the link's gateway and a few
+//! other nodes. This module chooses them, and turns the [`LinkHealth`] of all links into passes and failures.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,7 +29,7 @@ pub(crate) struct Uplink<'a> {
     pub(crate) scopes: &'a BTreeSet<Scope>,
 }
 
-/// The check of a link, by ARP if that has a gateway to ask or NDP has none; `None`: the link has no witness.
+/// The witnesses of a link; `None`: it has none. They are asked by ARP, unless only IPv6 has a gateway or witnesses.
 pub(crate) fn check(uplinks: &Uplinks, link: &Link, snapshot: &Snapshot) -> Option<CheckedLink> {
     let checks = own_addresses(link, snapshot).into_iter().map(|source| check_from(uplinks, source, link, snapshot));
     let checks = checks.filter(|check| check.gateway.is_some() || !check.nodes.is_empty());
@@ -56,11 +57,11 @@ fn check_from(uplinks: &Uplinks, source: IpAddr, link: &Link, snapshot: &Snapsho
         failed_nodes += usize::from(snapshot.impairments(name).iter().any(|found| silences.contains(&found.cause)));
         members.push((has(ImpairmentCause::LINK_DEAD), name < me, address));
     }
-    // Each node asks those that follow it by name, so none is asked by many.
+    // Each node asks the nodes that follow it by name, which spreads the requests evenly.
     members.sort_by_key(|(is_dead, precedes, _)| (*is_dead, *precedes));
     let mut nodes: Vec<IpAddr> = members.into_iter().map(|(.., address)| address).collect();
 
-    // A node that has lost all members finds out whether only their gossip is missing.
+    // A node that has lost all members asks their kernels, to find out whether its link is dead or only their speakers are gone.
     let lost = view.lost.values().filter_map(|lost| lost.facts.addresses.iter().copied().find(is_neighbour));
     let mut askers = nodes.len() + lost.clone().count() + 1;
     if view.members.len() <= 1 {
@@ -92,7 +93,7 @@ pub(crate) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
     addresses
 }
 
-/// Adds the failed checks of links, and returns those that pass on all other links.
+/// Adds the failures of single links. Returns the checks that pass on every link where they run and do not fail.
 pub(crate) fn link_results(uplinks: &[Uplink<'_>], failed: &mut BTreeSet<Impairment>) -> BTreeSet<Check> {
     let all = [Scope::All].into();
     let mut passes = BTreeSet::new();

@@ -1,4 +1,16 @@
-//! The checks.
+//! The checks by which a speaker judges its own node and the others. None uses a clock or a socket. `docs/develop/architecture.md` has
+//! the table of all checks, and follows a result to a move.
+//!
+//! | check | question |
+//! |---|---|
+//! | [`dry_run`] | Would this node's kube-proxy and firewall serve a client? |
+//! | `routes` | Does this node have the routes to pods and to distant clients that other nodes have? |
+//! | `pod_network` | Do packets from this node reach the pods of other nodes? |
+//! | `sick_nodes` | Do the pods of an impaired member still answer? |
+//! | `links` | Do neighbours answer on each link that this node depends on? |
+//! | [`reachability`] | Does the machine of a node that has left gossip still run? |
+//!
+//! The first four run on the thread `checks`. [`Rounds`] schedules them, and collects their results in a [`Report`].
 
 pub mod dry_run;
 mod inputs;
@@ -11,7 +23,7 @@ mod rounds;
 mod routes;
 mod sick_nodes;
 
-pub use self::inputs::RoundInputs;
-pub use self::pod_network::Echoes;
+pub use self::inputs::{ROUND_INTERVAL, RoundInputs};
+pub use self::pods::Echoes;
 pub use self::report::{FailedRun, Failure, Report};
 pub use self::rounds::Rounds;

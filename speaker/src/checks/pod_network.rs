@@ -1,17 +1,20 @@
-//! The probe through the pod network, in one address family.
+//! The probe through the pod network, in one address family. It finds a closed VXLAN port, for example, or an MTU that is too small.
 //!
 //! A large echo request with TTL 1 goes to a pod on each of three other nodes. It takes the real route and tunnel, and that node's kernel
-//! answers "time exceeded". So no pod receives it, and no NetworkPolicy applies. One answer is a pass.
+//! answers "time exceeded". So no pod receives it, and no NetworkPolicy applies. One answer is a pass, and a round without any is a *miss*.
 //!
-//! Silence may be a firewall's doing. After a miss, three more requests tell the causes apart:
+//! A miss may be the doing of a firewall that drops only ICMP. So the following rounds add three requests that tell the causes apart:
 //!
 //! | answered | conclusion |
 //! |---|---|
 //! | a ping to the pod | only the probe is filtered: no result |
-//! | a small probe | the MTU is too small |
-//! | only a ping to the node | the pod network is broken, if probes are known to work in this cluster, and none reaches this node |
+//! | a small probe | `SMALL_MTU` |
+//! | only a ping to the node | `POD_NETWORK`, if probes are known to work in this cluster, and no other node's probe reaches this one |
+//! | nothing | the other node is out of reach altogether: no result |
+//!
+//! The check fails after four rounds with a defect, if that concerns at least two other nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
@@ -20,188 +23,258 @@ use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
-use super::dry_run::FILTER_INTERVAL;
-use super::inputs::RoundInputs;
-use super::pods::pods_of;
+use super::inputs::{FILTER_INTERVAL, RoundInputs};
+use super::pods::{ECHO_INTERVAL, Echoes, pods_of};
 use super::report::{Report, passes_elsewhere};
 use super::routes::Routes;
 use crate::plan::PROBE_CAUSES;
 
-/// Number of the nodes that are asked.
+/// Number of the nodes that are probed in a round.
 const PROBED_NODES: usize = 3;
-/// Interval of the probes after a miss. Linux sends one such answer a second to each host (`icmp_ratelimit` in `icmp(7)`).
-pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of the probes while they are answered.
 const REST_INTERVAL: Duration = Duration::from_secs(3);
-/// Misses in a row that end a pass, and those that are a failure.
-const UNKNOWN_AFTER: usize = 2;
-const BAD_AFTER: usize = 5;
-
-/// The impairments that explain the silence of a member.
+/// Misses in a row that end a pass.
+const UNKNOWN_AFTER: u32 = 2;
+/// Misses in a row that are a failure if they show a defect. The first of them shows none, since it lacks the further requests.
+const FAILED_AFTER: u32 = 5;
+/// The impairments that explain why a member answers no probe.
 const SILENCING: [ImpairmentCause; 3] =
     [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::NO_POD_ROUTES, ImpairmentCause::LINK_LOSSY];
 
-/// The requests of a round, with their results.
-pub type Echoes = BTreeMap<Echo, EchoResult>;
-
-/// The state machine.
+/// The probe of one family.
 #[derive(Debug, Default)]
 pub(super) struct PodProbe {
+    state: State,
+    /// Time of the next round; `None`: at once.
     due: Option<Instant>,
-    /// The probed of the running round.
+    /// The nodes of the running round.
     probed: Vec<ProbedNode>,
     /// The destinations that were answered at the last pass.
     answered: BTreeSet<IpAddr>,
-    /// Their nodes, which learn from this that the pod network reaches them.
+    /// A pass for the node of each. Such a node learns from gossip that the pod network reaches it.
     reached: Vec<Check>,
-    /// Rounds since the last pass.
-    misses: usize,
-    /// Those that point to a defect, and the rounds since the last of these.
-    failures: usize,
-    inconclusive: usize,
-    /// The last defect, with the nodes whose pods were not reached in those rounds.
-    defect: Option<(ImpairmentCause, BTreeSet<NodeName>)>,
-    /// Whether a node has answered in the last round, and its pod has not.
-    has_silent_pod: bool,
-    /// Chooses among the pods of a other. It advances with each miss, since an EndpointSlice may name any address.
+    /// Chooses among the pods of a node. It advances with each miss, since an EndpointSlice may name a wrong address.
     turn: usize,
 }
 
+/// The state of the probe.
+#[derive(Debug, Default)]
+enum State {
+    /// The last round has passed, or none has ended yet.
+    #[default]
+    AtRest,
+    /// Probes get no answer, and each round looks for the cause.
+    Diagnosing {
+        /// Number of the rounds since the last pass.
+        misses: u32,
+        /// The defect that some of them have shown.
+        defect: Option<Defect>,
+        /// Number of the latest rounds that have shown none.
+        inconclusive: u32,
+    },
+    /// Several rounds in a row have shown no defect. There is no result, and rounds become rarer, since a firewall may log them.
+    Inconclusive {
+        /// Number of the rounds in this state, each of which doubles the interval.
+        rounds: u32,
+        /// Whether a node has answered a ping in the last round, while its pod has answered nothing. `status` remarks on that.
+        has_silent_pod: bool,
+    },
+}
+
+/// A defect of the pod network.
+#[derive(Debug)]
+struct Defect {
+    cause: ImpairmentCause,
+    /// The nodes whose pods were not reached.
+    nodes: BTreeSet<NodeName>,
+    /// Number of the rounds that have shown a defect.
+    rounds: u32,
+}
+
+/// Another node that is probed.
 #[derive(Debug)]
 struct ProbedNode {
     name: NodeName,
     address: IpAddr,
+    /// A pod of the node, or else an unused address of its podCIDR.
     destination: IpAddr,
-    /// Whether the destination is a pod. The node may route an unused address of its podCIDR to a blackhole.
+    /// Whether the destination is a pod. Silence at an unused address proves less, since the node may route that to a blackhole.
     is_pod: bool,
-    /// The sources of its answers. Any other is a router.
+    /// The addresses from which the node may answer. An answer from any other is a router's.
     sources: Vec<IpNet>,
 }
 
+/// The results of the requests to one node; `None`: the request was not sent.
+#[derive(Debug, Clone, Copy)]
+struct Answers {
+    probe: Option<EchoResult>,
+    small_probe: Option<EchoResult>,
+    pod: Option<EchoResult>,
+    node: Option<EchoResult>,
+}
+
+// === impl PodProbe ===
+
 impl PodProbe {
     /// The requests that are due, in the order of sending.
-    pub(super) fn begin(&mut self, now: Instant, family: Scope, node: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
-        if Some(now) < self.due {
+    pub(super) fn begin(&mut self, now: Instant, family: Scope, inputs: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
+        if self.due.is_some_and(|due| now < due) {
             return Vec::new();
         }
-        self.probed = choose_nodes(family, node, routes, self.turn);
+        self.probed = choose_nodes(family, inputs, routes, self.turn);
         if self.probed.is_empty() {
             *self = Self::default();
         }
-        self.due = Some(now + INTERVAL);
+        self.due = Some(now + ECHO_INTERVAL);
 
         let mut requests = Vec::new();
         for other in &self.probed {
-            requests.extend(other.requests().into_iter().take(if self.misses == 0 { 1 } else { usize::MAX }));
+            let [probe, further @ ..] = other.requests();
+            requests.push(probe);
+            if !matches!(self.state, State::AtRest) {
+                requests.extend(further);
+            }
         }
         requests
     }
 
-    /// Handles the results of a round. With `may_be_stale`, the pods may be gone.
-    pub(super) fn handle(&mut self, family: Scope, node: RoundInputs<'_>, echoes: &Echoes, may_be_stale: bool) {
-        let RoundInputs { cluster, view, .. } = node;
+    /// Handles the results of a round. With `may_be_stale`, the pods may be gone without the speaker's knowledge.
+    pub(super) fn handle(&mut self, family: Scope, inputs: RoundInputs<'_>, echoes: &Echoes, may_be_stale: bool) {
+        let RoundInputs { cluster, view, .. } = inputs;
         let probed = std::mem::take(&mut self.probed);
-        let Some(due) = self.due.filter(|_| !probed.is_empty()) else { return };
-
-        let answering = probed.iter().filter(|other| other.is_source_of(other.results(echoes)[0]));
-        let answered: BTreeSet<IpAddr> = answering.clone().map(|other| other.destination).collect();
-        if !answered.is_empty() {
-            let due = Some(due + REST_INTERVAL.saturating_sub(INTERVAL));
-            let reached = answering.filter_map(|other| reaches(cluster, &other.name, family)).collect();
-            *self = Self { due, answered, reached, turn: self.turn, ..Self::default() };
+        let Some(due) = self.due else { return };
+        if probed.is_empty() {
             return;
         }
 
-        self.misses = self.misses.saturating_add(1);
+        let answering: Vec<_> = probed.iter().filter(|other| other.has_sent(other.answers(echoes).probe)).collect();
+        if !answering.is_empty() {
+            self.state = State::AtRest;
+            self.due = Some(due + REST_INTERVAL.saturating_sub(ECHO_INTERVAL));
+            self.answered = answering.iter().map(|other| other.destination).collect();
+            self.reached = answering.iter().filter_map(|other| reaches(cluster, &other.name, family)).collect();
+            return;
+        }
+
         self.turn = self.turn.wrapping_add(1);
+        let misses = self.state.misses().saturating_add(1);
         let is_known_to_work =
             !self.answered.is_empty() || passes_elsewhere(view, (ImpairmentCause::POD_NETWORK, family));
-        // By the last miss, the other members have probed again.
-        let is_reached = self.misses >= BAD_AFTER
-            && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
-        let is_silence_explained = may_be_stale || is_reached;
+        let (mut defect, has_silent_pod) = self.diagnose(&probed, echoes, is_known_to_work);
 
-        let defect = self.diagnose(&probed, echoes, is_known_to_work);
-        if let Some((cause, mut nodes)) =
-            defect.filter(|(cause, _)| !is_silence_explained || *cause == ImpairmentCause::SMALL_MTU)
-        {
-            // A wrong destination leaves a other out of one round.
-            nodes.extend(self.defect.take().into_iter().flat_map(|(_, nodes)| nodes));
-            self.defect = Some((cause, nodes));
-            self.failures = self.failures.saturating_add(1);
-            self.inconclusive = 0;
-            return;
+        // If the probes of another member get their answers from this node, the pod network works both ways, and only this node's own
+        // answers are filtered. That pass is fresh only once the other members have had time to probe again.
+        let is_reached = misses >= FAILED_AFTER
+            && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
+        if may_be_stale || is_reached {
+            defect.take_if(|defect| defect.cause == ImpairmentCause::POD_NETWORK);
         }
 
-        self.inconclusive = self.inconclusive.saturating_add(1);
-        if self.inconclusive >= BAD_AFTER {
-            self.failures = 0;
-            self.defect = None;
-            // Longer with each round, since a firewall may log what it drops.
-            let rounds = u32::try_from(self.inconclusive - BAD_AFTER).unwrap_or(u32::MAX);
-            self.due = Some(due + INTERVAL.saturating_mul(2_u32.saturating_pow(rounds)).min(FILTER_INTERVAL));
+        self.state = std::mem::take(&mut self.state).after_miss(misses, defect, has_silent_pod);
+        if let State::Inconclusive { rounds, .. } = self.state {
+            self.due = Some(due + ECHO_INTERVAL.saturating_mul(2_u32.saturating_pow(rounds)).min(FILTER_INTERVAL));
         }
     }
 
-    /// The defect that a round without a pass points to.
-    fn diagnose(
-        &mut self,
-        probed: &[ProbedNode],
-        echoes: &Echoes,
-        is_known_to_work: bool,
-    ) -> Option<(ImpairmentCause, BTreeSet<NodeName>)> {
-        self.has_silent_pod = false;
-        if probed.iter().any(|other| other.results(echoes)[2] == Some(EchoResult::Reply)) {
-            return None;
-        }
-
-        let mut cause = ImpairmentCause::POD_NETWORK;
-        let mut nodes = BTreeSet::new();
+    /// The defect that a miss shows by the table above, and whether a node has answered while its pod has not.
+    fn diagnose(&self, probed: &[ProbedNode], echoes: &Echoes, is_known_to_work: bool) -> (Option<Defect>, bool) {
+        let mut defect = Defect { cause: ImpairmentCause::POD_NETWORK, nodes: BTreeSet::new(), rounds: 1 };
+        let mut has_silent_pod = false;
         for other in probed {
-            let [Some(EchoResult::Timeout), small, _, of_node] = other.results(echoes) else { continue };
-            if other.is_source_of(small) {
-                cause = ImpairmentCause::SMALL_MTU;
-                nodes.insert(other.name.clone());
-            } else if small == Some(EchoResult::Timeout) && of_node == Some(EchoResult::Reply) {
-                self.has_silent_pod |= other.is_pod;
+            let Answers { probe, small_probe, pod, node } = other.answers(echoes);
+            if pod == Some(EchoResult::Reply) {
+                return (None, false);
+            }
+            if probe != Some(EchoResult::Timeout) {
+                continue;
+            }
+
+            if other.has_sent(small_probe) {
+                defect.cause = ImpairmentCause::SMALL_MTU;
+                defect.nodes.insert(other.name.clone());
+            } else if small_probe == Some(EchoResult::Timeout) && node == Some(EchoResult::Reply) {
+                has_silent_pod |= other.is_pod;
                 if other.is_pod && is_known_to_work || self.answered.contains(&other.destination) {
-                    nodes.insert(other.name.clone());
+                    defect.nodes.insert(other.name.clone());
                 }
             }
         }
-        (!nodes.is_empty()).then_some((cause, nodes))
+        ((!defect.nodes.is_empty()).then_some(defect), has_silent_pod)
     }
 
+    /// Adds the result to a report.
     pub(super) fn report(&self, family: Scope, report: &mut Report) {
-        if !self.answered.is_empty() && self.misses < UNKNOWN_AFTER {
+        if !self.answered.is_empty() && self.state.misses() < UNKNOWN_AFTER {
             report.passes.extend(PROBE_CAUSES.map(|cause| (cause, family)));
             report.passes.extend(&self.reached);
         }
-        report.is_probe_unanswered |= self.has_silent_pod && self.inconclusive >= BAD_AFTER;
 
-        // The first miss has no diagnosis.
-        if let Some((cause, nodes)) = self.defect.as_ref().filter(|_| self.failures >= BAD_AFTER - 1) {
-            report.unreached_nodes.entry(*cause).or_default().extend(nodes.iter().cloned());
-            // With one other, the defect may be on either side.
-            if nodes.len() > 1 {
-                report.failures.insert((*cause, family));
+        match &self.state {
+            State::Diagnosing { defect: Some(defect), .. } if defect.rounds >= FAILED_AFTER - 1 => {
+                report.unreached_nodes.entry(defect.cause).or_default().extend(defect.nodes.iter().cloned());
+                // If only one node is out of reach, the defect may be on that node.
+                if defect.nodes.len() > 1 {
+                    report.failures.insert((defect.cause, family));
+                }
+            }
+            State::Inconclusive { has_silent_pod, .. } => report.is_probe_unanswered |= has_silent_pod,
+            State::AtRest | State::Diagnosing { .. } => {}
+        }
+    }
+}
+
+// === impl State ===
+
+impl State {
+    /// Number of the rounds since the last pass, as far as it matters.
+    const fn misses(&self) -> u32 {
+        match self {
+            Self::AtRest => 0,
+            Self::Diagnosing { misses, .. } => *misses,
+            Self::Inconclusive { .. } => FAILED_AFTER,
+        }
+    }
+
+    /// The state after a miss that has shown the defect `found`, or none.
+    fn after_miss(self, misses: u32, found: Option<Defect>, has_silent_pod: bool) -> Self {
+        match (self, found) {
+            (Self::Diagnosing { defect: Some(mut defect), .. }, Some(found)) => {
+                // The nodes add up, since a wrong destination leaves a node out of one round.
+                defect.nodes.extend(found.nodes);
+                defect.cause = found.cause;
+                defect.rounds = defect.rounds.saturating_add(1);
+                Self::Diagnosing { misses, defect: Some(defect), inconclusive: 0 }
+            }
+            (_, Some(found)) => Self::Diagnosing { misses, defect: Some(found), inconclusive: 0 },
+            (Self::AtRest, None) => Self::Diagnosing { misses, defect: None, inconclusive: 1 },
+            (Self::Diagnosing { defect, inconclusive, .. }, None) if inconclusive + 1 < FAILED_AFTER => {
+                Self::Diagnosing { misses, defect, inconclusive: inconclusive + 1 }
+            }
+            (Self::Diagnosing { .. }, None) => Self::Inconclusive { rounds: 0, has_silent_pod },
+            (Self::Inconclusive { rounds, .. }, None) => {
+                Self::Inconclusive { rounds: rounds.saturating_add(1), has_silent_pod }
             }
         }
     }
 }
 
+// === impl ProbedNode ===
+
 impl ProbedNode {
-    /// The probe, a small one, and pings to the pod and the node. If the node limits its answers, the first has the best chance.
+    /// The requests in the order of [`Answers`]. The probe comes first, since the node may limit the rate of its answers.
     const fn requests(&self) -> [Echo; 4] {
         let probe = Echo { destination: self.destination, expires: true, is_large: true };
         let to_node = Echo { destination: self.address, expires: false, is_large: false };
         [probe, Echo { is_large: false, ..probe }, Echo { expires: false, ..probe }, to_node]
     }
 
-    fn results(&self, echoes: &Echoes) -> [Option<EchoResult>; 4] {
-        self.requests().map(|request| echoes.get(&request).copied())
+    fn answers(&self, echoes: &Echoes) -> Answers {
+        let [probe, small_probe, pod, node] = self.requests().map(|request| echoes.get(&request).copied());
+        Answers { probe, small_probe, pod, node }
     }
 
-    fn is_source_of(&self, result: Option<EchoResult>) -> bool {
+    /// Whether the result of a probe is an answer of this node.
+    fn has_sent(&self, result: Option<EchoResult>) -> bool {
         match result {
             Some(EchoResult::TimeExceeded(source)) => self.sources.iter().any(|prefix| prefix.contains(&source)),
             // The destination is an address of the node itself.
@@ -211,15 +284,15 @@ impl ProbedNode {
     }
 }
 
-/// The pass of a probe to one node.
+/// The pass that says that a probe has reached one node.
 fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
     let address = cluster.nodes.get(name.as_str())?.addresses().find(|address| family.contains(*address))?;
     Some((ImpairmentCause::POD_NETWORK, Scope::Prefix(address.into())))
 }
 
-/// The members that follow this node by name, and whose pods have a route. Those that fail the probe themselves come last.
-fn choose_nodes(family: Scope, node: RoundInputs<'_>, routes: &Routes, turn: usize) -> Vec<ProbedNode> {
-    let RoundInputs { cluster, view, .. } = node;
+/// The members that follow this node by name, and whose pods have a route. Members that fail the probe themselves come last.
+fn choose_nodes(family: Scope, inputs: RoundInputs<'_>, routes: &Routes, turn: usize) -> Vec<ProbedNode> {
+    let RoundInputs { cluster, view, .. } = inputs;
     let mut members = Vec::new();
     for (name, mut prefixes) in routes.to_pods(family) {
         let (Some(member), Some(facts)) = (view.members.get(name), view.facts.get(name)) else { continue };
@@ -236,7 +309,7 @@ fn choose_nodes(family: Scope, node: RoundInputs<'_>, routes: &Routes, turn: usi
         let Some(object) = cluster.nodes.get(member.name.as_str()) else { continue };
         let pods = pods_of(cluster, member.name.as_str(), |pod| sources.iter().any(|prefix| prefix.contains(&pod)));
         let pod = pods.get(turn % pods.len().max(1)).copied();
-        // The last address is the last that a pod gets.
+        // Pods get their addresses in ascending order, so the last address is most likely unused.
         let unused = object.pod_cidrs.iter().find(|it| sources.contains(it)).and_then(|it| it.hosts().next_back());
         let Some(destination) = pod.or(unused) else { continue };
 

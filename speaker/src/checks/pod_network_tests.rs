@@ -65,7 +65,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
             probe.begin(now, family, node, &routes).into_iter().map(|it| (it, network.result(it))).collect();
         probe.handle(family, node, &echoes, false);
         requests += echoes.len();
-        now += INTERVAL;
+        now += ECHO_INTERVAL;
     }
 
     let mut report = Report::default();

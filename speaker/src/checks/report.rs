@@ -1,4 +1,4 @@
-//! The results of the dry runs and of the check of routes.
+//! The results of a round of checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,38 +12,39 @@ use thiserror::Error;
 
 use crate::network::Obstacle;
 
-/// Number of the ports that a node names as failed, and of those that it names as passed.
-pub(super) const MAX_PORTS: usize = 64;
-
-/// The results at one moment.
+/// The results after a round. Only `passes` and `failures` rank the node. A check that is in neither has no result.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The reason why Services are not tried.
-    pub obstacle: Option<Obstacle>,
     /// The checks that pass.
     pub passes: BTreeSet<Check>,
     /// The checks that fail.
     pub failures: BTreeSet<Check>,
-    /// The details of those that concern one port.
-    pub failed_runs: Vec<FailedRun>,
-    /// Whether these are the first results, so that the node has no clients to keep.
+    /// Whether these are the first results. The node has no clients to keep yet, so its failures are confirmed at once.
     pub is_first: bool,
-    /// Whether a filter drops a packet, and that is no result.
+
+    /// The reason why the node makes no dry runs of Services.
+    pub obstacle: Option<Obstacle>,
+    /// The ports whose dry runs fail.
+    pub failed_runs: Vec<FailedRun>,
+    /// Whether a filter drops a dry run, perhaps on purpose, so that the filter has no result.
     pub is_refused: bool,
-    /// The podCIDRs that the firewall closes.
+    /// The podCIDRs of this node that its firewall closes.
     pub filtered_pods: Vec<IpNet>,
-    /// The routes to the pods of two other nodes, in each family.
-    pub pod_routes: BTreeSet<IpNet>,
-    /// The nodes whose endpoints have no route, while those of others have.
-    pub unrouted_nodes: BTreeSet<Arc<str>>,
-    /// The nodes that the probe through the pod network does not reach, by the cause.
-    pub unreached_nodes: BTreeMap<ImpairmentCause, BTreeSet<NodeName>>,
-    /// Whether that probe gets no answer, and that is no result.
-    pub is_probe_unanswered: bool,
-    /// The members whose pods are out of reach, with the families. [`Scope::All`] includes the host's network.
-    pub sick_nodes: BTreeMap<NodeName, BTreeSet<Scope>>,
     /// The Services with the policy `Local` whose first pod on this node is new, and known to kube-proxy.
     pub newly_translated: BTreeSet<ObjectKey>,
+
+    /// The routes to the pods of two other nodes, in each family. The other members compare theirs with these.
+    pub pod_routes: BTreeSet<IpNet>,
+    /// The nodes to whose endpoints this node has no route, while it has routes to those of others.
+    pub unrouted_nodes: BTreeSet<Arc<str>>,
+
+    /// The nodes that the probe through the pod network does not reach, by the cause.
+    pub unreached_nodes: BTreeMap<ImpairmentCause, BTreeSet<NodeName>>,
+    /// Whether that probe gets no answer, perhaps because of a filter, so that it has no result.
+    pub is_probe_unanswered: bool,
+
+    /// The members whose pods are out of reach, with the families. [`Scope::All`] includes the host's network.
+    pub sick_nodes: BTreeMap<NodeName, BTreeSet<Scope>>,
 }
 
 /// A port that fails. Prints as a sentence.
@@ -73,44 +74,11 @@ pub enum Failure {
 
 impl Report {
     /// Adds the result of a check for something that some clusters do without. Its lack is a failure only if another member has it.
-    pub fn compare(&mut self, check: Check, is_present: bool, view: &View) {
+    pub(super) fn compare(&mut self, check: Check, is_present: bool, view: &View) {
         if is_present {
             self.passes.insert(check);
         } else if passes_elsewhere(view, check) {
             self.failures.insert(check);
-        }
-    }
-
-    /// Adds the failed ports, each with its family. `working` are the steps that some port of a family passes.
-    pub(super) fn add_failures(
-        &mut self,
-        mut failed: Vec<(Scope, FailedRun)>,
-        working: &BTreeSet<Check>,
-        is_starting: bool,
-        view: &View,
-    ) {
-        self.passes.extend(working);
-
-        // Namespaces and families take turns, so that none takes all places.
-        let mut counts = BTreeMap::<_, usize>::new();
-        failed.sort_by_cached_key(|(family, run)| {
-            let count = counts.entry((*family, Arc::clone(&run.service.namespace))).or_default();
-            *count += 1;
-            *count
-        });
-
-        for (family, run) in failed.into_iter().take(MAX_PORTS) {
-            // No Service can cause both: nothing passes here, and the same port passes there. A speaker that starts must not draw
-            // traffic while it waits for that answer.
-            let of_family = (run.check().0, family);
-            if !working.contains(&of_family) && (is_starting || passes_elsewhere(view, run.check())) {
-                self.failures.insert(of_family);
-            } else if matches!(run.failure, Failure::NoEndpoint(_)) {
-                // kube-proxy translates, and may be as slow on all nodes.
-                self.passes.insert(of_family);
-            }
-            self.failures.insert(run.check());
-            self.failed_runs.push(run);
         }
     }
 }
@@ -131,10 +99,12 @@ impl fmt::Display for FailedRun {
     }
 }
 
+/// The facts of the other members.
 pub(super) fn other_facts(view: &View) -> impl Iterator<Item = &Arc<Facts>> {
     view.facts.iter().filter(|(name, _)| **name != view.me.name).map(|(_, facts)| facts)
 }
 
+/// Whether another member publishes a pass of a check.
 pub(super) fn passes_elsewhere(view: &View, check: Check) -> bool {
     other_facts(view).any(|facts| facts.passes.as_ref().is_some_and(|passes| passes.contains(&check)))
 }

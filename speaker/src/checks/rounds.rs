@@ -1,4 +1,9 @@
-//! The rounds of a node: which targets it has, and what the dry runs and the routes add up to. The driver only sends the packets.
+//! The rounds of the checks that share a thread. The thread only sends packets, and calls these methods in each round:
+//!
+//! 1. [`Rounds::set_targets`], if the cluster or the links have changed;
+//! 2. [`Rounds::begin`], then [`Rounds::batch`] and [`Rounds::handle`] until the dry runs have no packet left;
+//! 3. [`Rounds::report`], whose result goes to the [`Node`](crate::Node);
+//! 4. [`Rounds::echoes`], and [`Rounds::handle_echoes`] at the end of the interval.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,27 +19,30 @@ use ipnet::IpNet;
 use super::dry_run::targets::{self, Targets};
 use super::dry_run::{BATCHES, DryRuns, TraceContext};
 use super::inputs::RoundInputs;
-use super::pod_network::{Echoes, PodProbe};
+use super::pod_network::PodProbe;
+use super::pods::Echoes;
 use super::report::Report;
 use super::routes::Routes;
 use super::sick_nodes::SickNodes;
 use crate::network::Obstacle;
 use crate::plan::Options;
 
-/// Time for the watches to resume after the API server has returned, without that in which a failure is confirmed.
+/// Time for which endpoints count as stale after the API server has returned. With the time in which a failure is confirmed, that is
+/// enough for the watches to resume.
 const WATCHES_WITHIN: Duration = Duration::from_secs(3);
-/// Unseen rounds after which the node counts as not checked. A table or device that another program removes is back sooner.
+/// Rounds in a row whose packets vanish, after which the dry runs have no result. A table or device that another program has removed is
+/// repaired sooner.
 const BLIND_AFTER: u32 = 4;
 
-/// The state machine.
+/// The state of the checks that run in rounds.
 #[derive(Debug, Default)]
 pub struct Rounds {
-    runs: DryRuns,
+    dry_runs: DryRuns,
     routes: Routes,
     /// The probe of each announced family.
     probes: BTreeMap<Scope, PodProbe>,
     sick_nodes: SickNodes,
-    /// The families of all addresses, tried or not.
+    /// The families of all addresses that the cluster announces.
     announced: BTreeSet<Scope>,
     /// The families that have had a target.
     families: BTreeSet<Family>,
@@ -42,9 +50,11 @@ pub struct Rounds {
     unseen: BTreeMap<Family, u32>,
     /// The number of batches in this round.
     batches: usize,
+    /// Whether the node has kube-proxy, and a veth pair for dry runs. Without them, no Service is tried and no echo request is sent.
     tries_services: bool,
-    /// Whether a result was compared with the other members' since the speaker or kube-proxy has started.
+    /// Whether a report was made with the results of the other members at hand, since the speaker or kube-proxy has started.
     has_compared: bool,
+    /// Time until which the speaker may have missed changes of endpoints.
     stale_until: Option<Instant>,
 }
 
@@ -54,35 +64,38 @@ impl Rounds {
         &mut self,
         now: Instant,
         options: &Options,
-        node: RoundInputs<'_>,
+        inputs: RoundInputs<'_>,
         tries_services: bool,
         others: Targets,
     ) {
         if self.tries_services != tries_services {
             self.tries_services = tries_services;
-            self.runs = DryRuns::default();
-            self.has_compared &= !tries_services;
+            self.dry_runs = DryRuns::default();
+            if tries_services {
+                self.has_compared = false;
+            }
         }
 
-        let me = node.view.me.name.as_str();
+        let me = inputs.view.me.name.as_str();
         let class = options.class.as_deref();
         let mut targets = Targets::new();
         if tries_services {
-            targets = targets::of_services(node.cluster, class, me);
+            targets = targets::of_services(inputs.cluster, class, me);
             // A plain host serves the addresses on its interfaces itself.
-            let local: BTreeSet<IpAddr> = node.links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
+            let local: BTreeSet<IpAddr> =
+                inputs.links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
             targets.retain(|packet, _| !local.contains(&packet.destination));
         }
         targets.extend(others);
         self.families.extend(targets.keys().map(|packet| Family::of(packet.destination)));
-        self.runs.set_targets(now, targets);
+        self.dry_runs.set_targets(now, targets);
 
-        let services = node.cluster.services.values().filter(|service| service.is_ours(class));
+        let services = inputs.cluster.services.values().filter(|service| service.is_ours(class));
         let of_control_plane = options.control_plane.iter().flat_map(|own| &own.addresses);
         let addresses = services.flat_map(|service| &service.ingress).chain(of_control_plane);
         self.announced = addresses.copied().map(Scope::family_of).collect();
         self.probes.retain(|family, _| tries_services && self.announced.contains(family));
-        self.routes.set_cluster(me, node.cluster, node.links, node.look_up);
+        self.routes.set_cluster(me, inputs.cluster, inputs.links, inputs.look_up);
     }
 
     /// The families that need a table.
@@ -96,13 +109,13 @@ impl Rounds {
             self.stale_until = Some(now + WATCHES_WITHIN);
         }
         self.batches = 0;
-        self.runs.begin_round(now, view);
+        self.dry_runs.begin_round(now, view);
     }
 
     /// The next packets; `None`: the round is over.
     pub fn batch(&mut self, has_policies: bool) -> Option<Vec<Packet>> {
         self.batches += 1;
-        let packets = self.runs.batch(has_policies);
+        let packets = self.dry_runs.batch(has_policies);
         (self.batches <= BATCHES && !packets.is_empty()).then_some(packets)
     }
 
@@ -112,60 +125,70 @@ impl Rounds {
             traces.iter().map(|(packet, trace)| (Family::of(packet.destination), trace.is_some())).collect();
         for (family, is_seen) in is_seen {
             let rounds = self.unseen.entry(family).or_default();
-            *rounds = if is_seen { 0 } else { rounds.saturating_add((self.batches == 1).into()) };
+            if is_seen {
+                *rounds = 0;
+            } else if self.batches == 1 {
+                *rounds = rounds.saturating_add(1);
+            }
         }
 
-        let may_be_stale = Some(now) < self.stale_until;
-        self.runs.handle(now, traces, TraceContext { has_policies, may_be_stale });
+        let may_be_stale = self.may_be_stale(now);
+        self.dry_runs.handle(now, traces, TraceContext { has_policies, may_be_stale });
     }
 
-    /// The echo requests to send after a round, in this order. Another data plane than kube-proxy's may treat them in any way.
-    pub fn echoes(&mut self, now: Instant, node: RoundInputs<'_>) -> Vec<Echo> {
+    /// The echo requests to send after a round, in this order. Without kube-proxy there are none, since it is unknown how another data
+    /// plane treats them.
+    pub fn echoes(&mut self, now: Instant, inputs: RoundInputs<'_>) -> Vec<Echo> {
         if !self.tries_services {
             return Vec::new();
         }
 
-        let mut requests = self.sick_nodes.begin(now, node, &self.routes);
+        let mut requests = self.sick_nodes.begin(now, inputs, &self.routes);
         for &family in &self.announced {
-            requests.extend(self.probes.entry(family).or_default().begin(now, family, node, &self.routes));
+            requests.extend(self.probes.entry(family).or_default().begin(now, family, inputs, &self.routes));
         }
         requests
     }
 
     /// Handles the results of those requests.
-    pub fn handle_echoes(&mut self, now: Instant, node: RoundInputs<'_>, echoes: &Echoes) {
+    pub fn handle_echoes(&mut self, now: Instant, inputs: RoundInputs<'_>, echoes: &Echoes) {
         self.sick_nodes.handle(echoes);
+        let may_be_stale = self.may_be_stale(now);
         for (&family, probe) in &mut self.probes {
-            probe.handle(family, node, echoes, Some(now) < self.stale_until);
+            probe.handle(family, inputs, echoes, may_be_stale);
         }
     }
 
-    /// A family whose packets vanish before the first rule. It must not look as if they had passed.
+    fn may_be_stale(&self, now: Instant) -> bool {
+        self.stale_until.is_some_and(|until| now < until)
+    }
+
+    /// A family whose dry runs vanish before they meet the first rule. Its last results must not stand, so that is an [`Obstacle`].
     pub fn unseen_family(&self) -> Option<Family> {
         self.unseen.iter().find(|(_, rounds)| **rounds >= BLIND_AFTER).map(|(family, _)| *family)
     }
 
-    /// All results. Dry runs that have met an `obstacle` have none.
+    /// All results. `data_plane` says whether kube-proxy serves the node. Dry runs that have met an `obstacle` have no result.
     pub fn report(
         &mut self,
         now: Instant,
-        node: RoundInputs<'_>,
+        inputs: RoundInputs<'_>,
         data_plane: Result<(), Obstacle>,
         obstacle: Option<Obstacle>,
     ) -> Report {
         let mut report = Report { is_first: !self.has_compared, ..Report::default() };
-        self.has_compared |= node.view.ready;
+        self.has_compared |= inputs.view.ready;
         if self.tries_services || data_plane == Err(Obstacle::UnknownDataPlane) {
-            report.compare((ImpairmentCause::NO_PROXY, Scope::All), self.tries_services, node.view);
+            report.compare((ImpairmentCause::NO_PROXY, Scope::All), self.tries_services, inputs.view);
         }
 
-        self.routes.refresh(node.cluster, node.links, node.look_up);
-        self.routes.report(&self.announced, node.view, node.look_up, &mut report);
+        self.routes.refresh(inputs.cluster, inputs.links, inputs.look_up);
+        self.routes.report(&self.announced, inputs.view, inputs.look_up, &mut report);
         if obstacle.is_none() {
-            self.runs.report(now, node.view, &mut report);
+            self.dry_runs.report(now, inputs.view, &mut report);
         }
-        for key in self.runs.newly_translated(now) {
-            if node.cluster.services.get(key).is_some_and(|service| service.traffic_policy == TrafficPolicy::Local) {
+        for key in self.dry_runs.newly_translated(now) {
+            if inputs.cluster.services.get(key).is_some_and(|service| service.traffic_policy == TrafficPolicy::Local) {
                 report.newly_translated.insert(key.clone());
             }
         }
@@ -173,7 +196,7 @@ impl Rounds {
         for (&family, probe) in &self.probes {
             probe.report(family, &mut report);
         }
-        self.sick_nodes.report(node.view, &mut report);
+        self.sick_nodes.report(inputs.view, &mut report);
         Report { obstacle: data_plane.err().or(obstacle), ..report }
     }
 }

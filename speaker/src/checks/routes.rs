@@ -1,48 +1,52 @@
 //! The check of the routes to pods and to distant clients. It sends no packet, so it works on every data plane.
 //!
-//! In some networks the routers know the pods, and some have no router. So a route is missed only if another member has it. Pods are found
-//! by podCIDRs and by endpoints, since some network plugins ignore the former.
+//! A node needs no routes to pods if its router has them, and no default route if all clients are on its links. So the lack of a route is a
+//! failure only if another member has that route. The check looks up *samples*: an address of each podCIDR, and some endpoints, since
+//! some network plugins ignore podCIDRs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use ferrolb_fib::links::Links;
-use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::{Facts, ImpairmentCause, Scope, View};
 use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
+use super::inputs::LookUp;
 use super::report::{Report, other_facts};
 
 /// Addresses whose routes stand for those to distant clients (AS112, RFC 7534). No list of bogons has them, and nothing is sent to them.
 const FAR: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 175, 48, 1)), IpAddr::V6(Ipv6Addr::new(0x2620, 0x4f, 0x8000, 0, 0, 0, 0, 1))];
-/// Host bits of a block of endpoints, for which one of them stands. That is the size of Calico's blocks.
+/// Host bits of a block, which is the size that Calico uses. One endpoint is the sample for all endpoints in its block.
 const BLOCK_BITS: u8 = 6;
 /// Samples of each kind that are looked up in a round.
 const LOOKUPS: usize = 2;
 
-/// The state machine.
+/// The last known routes to the pods of the other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    /// In order, each with its route.
+    /// The samples in order, each with its route.
     samples: Vec<(Sample, Route)>,
     pod_cidrs: BTreeSet<IpNet>,
     /// The first address of each Node.
     node_addresses: BTreeMap<String, IpAddr>,
-    rounds: usize,
+    /// Chooses the samples of the next round.
+    turn: usize,
 }
 
 /// An address of the pods of another node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Sample {
     family: Scope,
+    /// Whether the address is that of an endpoint. Otherwise it is of a podCIDR.
     is_endpoint: bool,
     node: Arc<str>,
     address: IpAddr,
 }
 
+/// The kind of route that leads to a sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Route {
     /// A route that was made for pods.
@@ -52,9 +56,6 @@ enum Route {
     /// No route, or the default route.
     Missing,
 }
-
-/// The kernel's choice of a route.
-pub(super) type LookUp<'a> = &'a dyn Fn(IpAddr) -> Option<MatchedRoute>;
 
 impl Routes {
     /// Follows the Nodes and endpoints.
@@ -89,9 +90,9 @@ impl Routes {
 
     /// Looks up some samples in turn, and all if one has changed.
     pub(super) fn refresh(&mut self, cluster: &Cluster, links: &Links, look_up: LookUp<'_>) {
-        self.rounds = self.rounds.wrapping_add(LOOKUPS);
+        self.turn = self.turn.wrapping_add(LOOKUPS);
         let kinds = self.samples.chunk_by(|(a, _), (b, _)| (a.family, a.is_endpoint) == (b.family, b.is_endpoint));
-        let mut turns = kinds.flat_map(|kind| kind.iter().cycle().skip(self.rounds % kind.len()).take(LOOKUPS));
+        let mut turns = kinds.flat_map(|kind| kind.iter().cycle().skip(self.turn % kind.len()).take(LOOKUPS));
         if turns.any(|(sample, route)| sample.route(cluster, links, look_up) != *route) {
             for (sample, route) in &mut self.samples {
                 *route = sample.route(cluster, links, look_up);
@@ -99,7 +100,7 @@ impl Routes {
         }
     }
 
-    /// The routes to the pods of each node. Where one leads to its podCIDR, endpoints add none.
+    /// The routes to the pods of each node. The routes to its endpoints count only if no route leads to its podCIDR.
     pub(super) fn to_pods(&self, family: Scope) -> BTreeMap<&str, Vec<IpNet>> {
         let mut routes = BTreeMap::<&str, Vec<IpNet>>::new();
         let mut with_pod_cidr = BTreeSet::new();
@@ -130,7 +131,7 @@ impl Routes {
         let check = (ImpairmentCause::NO_POD_ROUTES, family);
         let of_others = other_facts(view).flat_map(|facts| &facts.pod_routes);
         let of_others: BTreeSet<&IpNet> = of_others.filter(|prefix| family.contains(prefix.addr())).collect();
-        // A tenant may write endpoints. They prove nothing where the network plugin follows the podCIDRs.
+        // A tenant may write any address into its endpoints. So they are ignored where the others' routes show that podCIDRs are in use.
         let has_pod_cidrs = !of_others.is_empty() && of_others.iter().all(|prefix| self.pod_cidrs.contains(prefix));
 
         let mut samples = self.samples.iter().filter(|(sample, _)| sample.family == family);
@@ -142,7 +143,7 @@ impl Routes {
         }
 
         if !routed.is_empty() {
-            // Of two, one leads to a third node for every reader.
+            // Publish two routes, so that each other node finds one that does not lead to its own pods.
             report.pod_routes.extend(routed.values().take(2));
             report.passes.insert(check);
             for (sample, _) in samples.filter(|(sample, route)| sample.is_endpoint && *route == Route::Missing) {
@@ -153,11 +154,13 @@ impl Routes {
             return;
         }
 
+        // No node has routes to pods, so the routers know them.
         if of_others.is_empty() {
             return;
         }
 
-        // A route that all nodes lack is the fault of the pods' node. Two members have no third that could tell.
+        // This node has no route to any pod. It fails if another member has a route that this node lacks: if all members lack a route,
+        // the node with those pods is at fault. With two members there is no third one to compare with, so the missing route suffices.
         let is_missed = samples.any(|(sample, route)| {
             let is_of_only_peer =
                 view.members.len() == 2 && view.facts.get(&*sample.node).is_some_and(|it| !it.draining);
@@ -168,8 +171,8 @@ impl Routes {
         results.insert(check);
     }
 
-    /// Whether a member has a route to a sample that this node needs too. A route within another subnet shows nothing, since this node's
-    /// router may know the pods.
+    /// Whether a member has a route to a sample that this node needs too. A route between two nodes of another subnet does not count,
+    /// since this node may reach those pods through its router.
     fn shows_route(&self, facts: &Facts, sample: &Sample, me: &str) -> bool {
         if !facts.pod_routes.iter().any(|prefix| prefix.contains(&sample.address)) {
             return false;

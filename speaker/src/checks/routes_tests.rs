@@ -1,5 +1,6 @@
 //! Tests of the check of routes, on a kernel that is a function.
 
+use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::Identity;
 use ferrolb_source::{Endpoint, Node, ObjectKey};
 

@@ -1,4 +1,4 @@
-//! The members whose pods are out of reach.
+//! The check for *sick* nodes: impaired members whose pods are out of reach. New connections avoid those pods.
 //!
 //! An impairment alone does not show that: a firewall may drop only dry runs, and a router may stand in for lost routes. So the pods of
 //! an impaired member are pinged, and stay in use if they answer. Silence alone shows nothing either, since policies drop pings.
@@ -10,10 +10,8 @@ use std::time::Instant;
 use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, NodeName, Scope, View};
 use ferrolb_netfilter::echo::{Echo, EchoResult};
 
-use super::dry_run::FILTER_INTERVAL;
-use super::inputs::RoundInputs;
-use super::pod_network::{Echoes, INTERVAL};
-use super::pods::pods_of;
+use super::inputs::{FILTER_INTERVAL, RoundInputs};
+use super::pods::{ECHO_INTERVAL, Echoes, pods_of};
 use super::report::Report;
 use super::routes::Routes;
 
@@ -25,28 +23,42 @@ const CAUSES: [ImpairmentCause; 5] = [
     ImpairmentCause::POD_NETWORK,
     ImpairmentCause::SMALL_MTU,
 ];
-/// Losses on the link of gossip. Some pings would pass, so none is sent.
+/// Losses on the link of gossip. They make a node sick without pings, some of which would get through.
 const LOSSY: Check = (ImpairmentCause::LINK_LOSSY, Scope::All);
-/// Pings that a silent pod has missed.
+/// Number of the pings in a series. A pod that misses all of them is silent.
 const PINGS: u8 = 3;
-/// Number of the suspects that are pinged in one round.
+/// Number of the impairments for which pings are sent in one round.
 const CONCURRENT: usize = 4;
 
-/// The state machine.
+/// The impairments of other members that may concern their pods.
 #[derive(Debug, Default)]
-pub(super) struct SickNodes(BTreeMap<(NodeName, Check), Suspect>);
+pub(super) struct SickNodes(BTreeMap<(NodeName, Check), Observed>);
 
-/// An impairment of another member, until its hold-down ends.
+/// An impairment of another member, with the pings to that member's pods.
 #[derive(Debug, Default)]
-struct Suspect {
-    /// Whether it was confirmed while this node passed the check.
-    is_to_blame: bool,
-    is_confirmed: bool,
+struct Observed {
+    phase: Phase,
+    /// Whether a pod has missed all pings of the last series.
     is_silent: bool,
+    /// Time of the next ping; `None`: at once.
     due: Option<Instant>,
     /// The pods that have missed all pings of the running series, and the number of those pings.
     pods: Vec<IpAddr>,
     pings: u8,
+}
+
+/// The phase of another member's impairment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    /// The member has not confirmed the failure. Pings begin already, so that their result is there in time.
+    #[default]
+    Unconfirmed,
+    /// The failure is confirmed, but this node has not passed the same check. The silence of the pods may be this node's own fault.
+    Uncompared,
+    /// The failure is confirmed, and this node has passed the check. The member is sick if its pods are silent.
+    Blamed,
+    /// The failure has ended after that. No ping is sent, and the last result stands until the member's hold-down ends.
+    Recovering,
 }
 
 impl SickNodes {
@@ -56,68 +68,79 @@ impl SickNodes {
         let Some(own) = view.facts.get(&view.me.name) else { return };
 
         for (name, facts) in &view.facts {
-            for found in facts.impairments.iter().flatten().filter(|found| is_suspicious(found, own)) {
+            for found in facts.impairments.iter().flatten().filter(|found| may_concern_pods(found, own)) {
                 let key = (name.clone(), found.check());
-                let mut suspect = before.remove(&key).unwrap_or_default();
-                // The pods may have answered between two failures.
-                if found.is_confirmed && !suspect.is_confirmed && !suspect.is_silent {
-                    suspect.due = None;
-                }
-                suspect.is_confirmed = found.is_confirmed;
+                let mut observed = before.remove(&key).unwrap_or_default();
+                observed.follow(found, own);
 
-                let mut passes = own.passes.iter().flatten();
-                suspect.is_to_blame |= found.is_confirmed
-                    && passes.any(|check| [found.check(), (found.cause, Scope::All)].contains(check));
-
-                if suspect.is_to_blame && (suspect.is_silent || found.check() == LOSSY) {
+                let is_blamed = matches!(observed.phase, Phase::Blamed | Phase::Recovering);
+                if is_blamed && (observed.is_silent || found.check() == LOSSY) {
                     report.sick_nodes.entry(name.clone()).or_default().insert(found.scope);
                 }
-                self.0.insert(key, suspect);
+                self.0.insert(key, observed);
             }
         }
     }
 
     /// The pings that are due.
-    pub(super) fn begin(&mut self, now: Instant, node: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
+    pub(super) fn begin(&mut self, now: Instant, inputs: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
         let mut requests = Vec::new();
-        let due = self.0.iter_mut().filter(|((_, check), suspect)| *check != LOSSY && suspect.is_due(now));
-        for ((name, (_, family)), suspect) in due.take(CONCURRENT) {
-            if suspect.pings == 0 {
-                // Where routers know the pods, only the slices say which are the node's.
+        let due = self.0.iter_mut().filter(|((_, check), observed)| *check != LOSSY && observed.is_due(now));
+        for ((name, (_, family)), observed) in due.take(CONCURRENT) {
+            if observed.pings == 0 {
+                // A tenant may list any address as a pod of that node, so the routes decide. Without routes, only the slices can tell.
                 let prefixes = routes.to_pods(*family).remove(name.as_str());
-                suspect.pods = pods_of(node.cluster, name.as_str(), |pod| match &prefixes {
+                observed.pods = pods_of(inputs.cluster, name.as_str(), |pod| match &prefixes {
                     Some(prefixes) => prefixes.iter().any(|prefix| prefix.contains(&pod)),
                     None => family.contains(pod),
                 });
             }
-            suspect.pings += 1;
-            suspect.due = Some(now + if suspect.pings < PINGS { INTERVAL } else { FILTER_INTERVAL });
-            requests.extend(suspect.pods.iter().copied().map(ping));
+            observed.pings += 1;
+            observed.due = Some(now + if observed.pings < PINGS { ECHO_INTERVAL } else { FILTER_INTERVAL });
+            requests.extend(observed.pods.iter().copied().map(ping));
         }
         requests
     }
 
     /// Handles the results of a round. One silent pod is enough, since another namespace may list any address that answers.
     pub(super) fn handle(&mut self, echoes: &Echoes) {
-        for suspect in self.0.values_mut() {
-            suspect.pods.retain(|pod| echoes.get(&ping(*pod)) != Some(&EchoResult::Reply));
-            if suspect.pings >= PINGS {
-                suspect.is_silent = !suspect.pods.is_empty();
-                suspect.pings = 0;
+        for observed in self.0.values_mut() {
+            observed.pods.retain(|pod| echoes.get(&ping(*pod)) != Some(&EchoResult::Reply));
+            if observed.pings >= PINGS {
+                observed.is_silent = !observed.pods.is_empty();
+                observed.pings = 0;
             }
         }
     }
 }
 
-impl Suspect {
-    /// Whether a ping is due. The last result stands during the hold-down.
+impl Observed {
+    /// Follows the impairment, and compares it with this node's `own` results.
+    fn follow(&mut self, found: &Impairment, own: &Facts) {
+        // The pods may have answered only because the defect had paused. So a confirmation repeats the pings at once.
+        let was_confirmed = matches!(self.phase, Phase::Uncompared | Phase::Blamed);
+        if found.is_confirmed && !was_confirmed && !self.is_silent {
+            self.due = None;
+        }
+
+        let mut passes = own.passes.iter().flatten();
+        let passes_here = passes.any(|check| [found.check(), (found.cause, Scope::All)].contains(check));
+        self.phase = match (self.phase, found.is_confirmed) {
+            (Phase::Blamed | Phase::Recovering, true) => Phase::Blamed,
+            (Phase::Blamed | Phase::Recovering, false) => Phase::Recovering,
+            (Phase::Unconfirmed | Phase::Uncompared, true) if passes_here => Phase::Blamed,
+            (Phase::Unconfirmed | Phase::Uncompared, true) => Phase::Uncompared,
+            (Phase::Unconfirmed | Phase::Uncompared, false) => Phase::Unconfirmed,
+        };
+    }
+
     fn is_due(&self, now: Instant) -> bool {
-        self.due <= Some(now) && (self.is_confirmed || !self.is_to_blame)
+        self.phase != Phase::Recovering && self.due.is_none_or(|due| due <= now)
     }
 }
 
-/// Whether an impairment may concern pods, and is not among this node's `own`.
-fn is_suspicious(found: &Impairment, own: &Facts) -> bool {
+/// Whether an impairment may cut off pods, and is not among this node's `own`.
+fn may_concern_pods(found: &Impairment, own: &Facts) -> bool {
     let is_of_family = matches!(found.scope, Scope::Prefix(prefix) if prefix.prefix_len() == 0);
     (found.check() == LOSSY || is_of_family && CAUSES.contains(&found.cause))
         && own.impairments.iter().flatten().all(|own| own.check() != found.check())

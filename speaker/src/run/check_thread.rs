@@ -1,4 +1,4 @@
-//! The thread that makes the [dry runs](crate::checks::dry_run), and keeps their veth pair.
+//! The thread that sends the packets of the [`Rounds`], and keeps the veth pair of the dry runs.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,9 +24,8 @@ use super::host::spawn_thread;
 use super::rings::failed;
 use super::tables::TableThread;
 use super::veth_pair::{VethKeeper, VethPair, VethState};
-use crate::checks::dry_run::INTERVAL;
 use crate::checks::dry_run::targets::Targets;
-use crate::checks::{Report, RoundInputs, Rounds};
+use crate::checks::{ROUND_INTERVAL, Report, RoundInputs, Rounds};
 use crate::network::Obstacle;
 use crate::plan::{CheckMode, Options, table_name};
 
@@ -111,7 +110,7 @@ impl CheckThread {
             has_policies: false,
         };
 
-        spawn_thread("dry-run", async move {
+        spawn_thread("checks", async move {
             tokio::join!(veth.run(links), worker.run(known, &published));
         })?;
         Ok(Self { inputs, report, is_on })
@@ -163,7 +162,7 @@ impl Worker {
             let obstacle = self.round(&veth, known.lacks_api_server).await.err().or_else(|| self.blindness());
             if published.borrow().is_none() && self.handles.cluster.borrow().nodes.len() > 1 {
                 // The first result depends on those of the other members.
-                tokio::time::timeout(INTERVAL, self.handles.view.wait_for(|view| view.ready)).await.ok();
+                tokio::time::timeout(ROUND_INTERVAL, self.handles.view.wait_for(|view| view.ready)).await.ok();
             }
 
             let report = Arc::new(self.handles.read(|node| self.rounds.report(now(), node, veth.data_plane, obstacle)));
@@ -171,10 +170,10 @@ impl Worker {
 
             let mut echoes = JoinSet::new();
             for echo in self.handles.read(|node| self.rounds.echoes(now(), node)) {
-                let result = send_echo(echo, INTERVAL);
+                let result = send_echo(echo, ROUND_INTERVAL);
                 echoes.spawn(async move { (echo, result.await) });
             }
-            if tokio::time::timeout(INTERVAL, inputs.wait_for(|_| false)).await.is_ok() {
+            if tokio::time::timeout(ROUND_INTERVAL, inputs.wait_for(|_| false)).await.is_ok() {
                 return;
             }
 

@@ -1,4 +1,4 @@
-//! The thread of the dry runs, on the model of a data plane.
+//! The thread of the checks, on the model of a data plane.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,9 +7,8 @@ use std::time::Instant;
 use ferrolb_gossip::View;
 use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
-use ferrolb_speaker::checks::dry_run::INTERVAL;
 use ferrolb_speaker::checks::dry_run::targets::Targets;
-use ferrolb_speaker::checks::{Echoes, Report, RoundInputs, Rounds};
+use ferrolb_speaker::checks::{Echoes, ROUND_INTERVAL, Report, RoundInputs, Rounds};
 use ferrolb_speaker::network::Obstacle;
 use ferrolb_speaker::plan::Options;
 use rand::SeedableRng as _;
@@ -39,7 +38,7 @@ impl CheckThread {
         Self {
             rounds: Rounds::default(),
             rng: StdRng::seed_from_u64(seed),
-            due: now + INTERVAL,
+            due: now + ROUND_INTERVAL,
             report: None,
             lacks_api_server: false,
             cluster: Arc::default(),
@@ -69,7 +68,7 @@ impl CheckThread {
         if now < self.due && (self.report.is_some() || !view.ready) {
             return None;
         }
-        self.due = now + INTERVAL;
+        self.due = now + ROUND_INTERVAL;
 
         let plane = &machine.data_plane;
         let node =

@@ -1,6 +1,6 @@
 //! The packets of dry runs, and where each should go.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -33,6 +33,11 @@ pub enum Target {
 impl Target {
     pub(super) fn endpoints(&self) -> &[Endpoint] {
         if let Self::Service(_, endpoints) = self { endpoints } else { &[] }
+    }
+
+    /// Whether an endpoint is on one of these nodes.
+    pub(super) fn has_endpoint_on(&self, nodes: &BTreeSet<Arc<str>>) -> bool {
+        self.endpoints().iter().filter_map(|endpoint| endpoint.node.as_ref()).any(|node| nodes.contains(node))
     }
 
     /// The Service and the port that the target's packet stands for; `None`: it is no client's.
@@ -71,7 +76,7 @@ pub fn of_services(cluster: &Cluster, class: Option<&str>, me: &str) -> Targets 
     targets
 }
 
-/// A packet between the last addresses of a podCIDR, which are the last that pods get.
+/// A packet between the two last addresses of a podCIDR. They are most likely unused, since pods get theirs in ascending order.
 pub fn of_pods(network: IpNet) -> Option<(Packet, Target)> {
     let mut hosts = network.hosts().rev();
     let packet = Packet {

@@ -3,14 +3,15 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_gossip::{Facts, Identity, Impairment};
+use ferrolb_gossip::{Facts, Identity, Impairment, Scope};
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_source::{Endpoint, ObjectKey};
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::targets::Target;
 use super::*;
-use crate::checks::Failure;
+use crate::checks::{Failure, ROUND_INTERVAL, Report};
 
 const TRANSLATION: ImpairmentCause = ImpairmentCause::NOT_TRANSLATED;
 const MINUTE: usize = 120;
@@ -19,7 +20,7 @@ struct Fixture {
     runs: DryRuns,
     now: Instant,
     view: View,
-    known: TraceContext,
+    context: TraceContext,
     /// The packets that a filter has dropped.
     drops: usize,
 }
@@ -63,7 +64,7 @@ impl Fixture {
     fn new(services: u8, pods: &[u8]) -> Self {
         let view = View::new(identity(0));
         let mut fixture =
-            Self { runs: DryRuns::default(), now: Instant::now(), view, known: TraceContext::default(), drops: 0 };
+            Self { runs: DryRuns::default(), now: Instant::now(), view, context: TraceContext::default(), drops: 0 };
         fixture.set_pods(services, pods);
         fixture
     }
@@ -86,16 +87,16 @@ impl Fixture {
             self.runs.begin_round(self.now, &self.view);
             for _ in 0..BATCHES {
                 let mut traces = Vec::new();
-                for packet in self.runs.batch(self.known.has_policies) {
+                for packet in self.runs.batch(self.context.has_policies) {
                     let mut trace = kernel(packet);
                     trace.stage = trace.stage.min(packet.last_stage);
-                    self.drops += usize::from(fails(verdict::filter(trace)));
+                    self.drops += usize::from(matches!(trace.stage, Stage::Arrived | Stage::Routed));
                     traces.push((packet, Some(trace)));
                 }
-                self.runs.handle(self.now, &traces, self.known);
+                self.runs.handle(self.now, &traces, self.context);
                 sent += traces.len();
             }
-            self.now += INTERVAL;
+            self.now += ROUND_INTERVAL;
         }
         sent
     }
@@ -170,7 +171,7 @@ fn a_filter_fails_only_if_it_has_passed_before_and_no_program_enforces_policies(
             let closed =
                 |packet| if is_early { untranslated(packet, Stage::Arrived) } else { to_pod(0, Stage::Routed) };
             let mut fixture = Fixture::new(8, &[0]);
-            fixture.known.has_policies = has_policies;
+            fixture.context.has_policies = has_policies;
             fixture.run(has_passed.into(), |_| to_pod(0, Stage::Passed));
             fixture.run(20, closed);
             assert_eq!(fixture.failures().len(), if has_passed && !has_policies { 8 } else { 0 });

@@ -168,23 +168,6 @@ impl RecordedPlan {
         plan
     }
 
-    /// This plan with the verdicts of `recorded` for the addresses in service ranges, for which releases up to 0.2.0 have no BGP verdict.
-    pub(super) fn with_range_verdicts_of(&self, recorded: &Self) -> Self {
-        let mut plan = self.clone();
-        for (over_bgp, verdict) in &self.verdicts {
-            if !["coveredByRoute", "noCoveringRoute"].contains(&verdict.code.as_str()) {
-                continue;
-            }
-            for key in [over_bgp, over_bgp.trim_end_matches(" bgp")] {
-                match recorded.verdicts.get(key) {
-                    Some(verdict) => plan.verdicts.insert(key.to_owned(), verdict.clone()),
-                    None => plan.verdicts.remove(key),
-                };
-            }
-        }
-        plan
-    }
-
     /// The entries in which a plan of this build differs from the recorded one, a line for each.
     pub(super) fn differences(&self, ours: &Self) -> Vec<String> {
         if self == ours {

@@ -232,7 +232,9 @@ impl Player {
         let mut differences = Vec::new();
         if let Some(comparison) = continued.filter(|comparison| comparison.differences.is_empty()) {
             let ours = Start::new(&comparison.node.checkpoint(), comparison.node.plan(), comparison.node.next_time());
-            if encode(&Line::Start(Box::new(ours))).map_err(|source| self.invalid(source))? != text {
+            // The text of another release may have fields that this build ignores.
+            let encoded = |start: &Start| encode(start).map_err(|source| self.invalid(source));
+            if encoded(&ours)? != encoded(&start)? {
                 differences.push("the state here differs from the state at the end of the previous file".to_owned());
             }
         }
@@ -364,19 +366,13 @@ impl Comparison {
         for (what, recorded, ours) in lists.into_iter().filter(|(_, recorded, ours)| recorded != ours) {
             found.push(format!("{what}: recorded {recorded:?}, this build {ours:?}"));
         }
-        // Release 0.1.0 has no deadline for releasing addresses for balance. A decision that follows from a deadline
-        // still shows as a difference, at the first input after it.
-        if recorded.next != ours.next && self.header.format > OLDEST_FORMAT {
+        if recorded.next != ours.next {
             let text = |next: Option<Time>| next.map_or_else(|| "nothing".to_owned(), |at| self.time(at).to_string());
             let (recorded, ours) = (text(recorded.next), text(ours.next));
             found.push(format!("next deadline: recorded {recorded}, this build {ours}"));
         }
         if recorded.plan.is_some() || ours.plan.is_some() {
-            let plan_differences = if ["0.1.0", "0.2.0"].contains(&self.header.version.as_str()) {
-                self.recorded.differences(&self.ours.with_range_verdicts_of(&self.recorded))
-            } else {
-                self.recorded.differences(&self.ours)
-            };
+            let plan_differences = self.recorded.differences(&self.ours);
             found.extend(plan_differences.iter().filter(|line| !self.differences.contains(line)).cloned());
             self.differences = plan_differences;
         }

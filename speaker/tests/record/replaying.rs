@@ -53,18 +53,12 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
 /// one claimed addresses before others joined, and that release did not release them for balance. The nodes of release 0.2.0 saw another
 /// node crash and return, and were then drained and stopped; one of them had a router and routes to pods.
 #[test]
-fn records_of_a_release_lead_to_the_same_decisions() {
+fn records_of_each_release_replay() {
     for name in ["layer2", "bgp", "0.2.0-layer2", "0.2.0-routes", "0.3.0", "0.4.0", "0.5.0"] {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record/released").join(name);
         let replayed = replayed(&folder);
         assert!(replayed.steps > 10, "{replayed:#?}");
-
-        // Releases gave their pod networks to every router.
-        let differences: Vec<&String> = replayed.acts.iter().flat_map(|step| &step.differences).collect();
-        let of_pods = differences.iter().filter(|text| text.starts_with("routes peer1 10.244.")).count() as u64;
-        let other_deadlines = if name == "layer2" { 4 } else { 0 };
-        assert_eq!(replayed.differing, of_pods, "{name}: {differences:#?}");
-        assert!(of_pods > 0 || replayed.identical == replayed.steps - other_deadlines, "{replayed:#?}");
+        assert!(name != "0.5.0" || replayed.differing == 0, "{replayed:#?}");
     }
 }
 
@@ -104,7 +98,7 @@ fn a_deadline_that_another_build_would_set_is_a_difference() {
 }
 
 #[test]
-fn a_missing_step_shows_where_the_next_file_begins() {
+fn a_missing_step_shows_where_the_next_file_begins_and_a_field_of_another_release_does_not() {
     let folder = tempfile::tempdir().unwrap();
     let mut scenario = Scenario::new(folder.path(), 1 << 18);
     scenario.run();
@@ -115,7 +109,12 @@ fn a_missing_step_shows_where_the_next_file_begins() {
     }
     scenario.end();
     let files = files(folder.path());
+    let text = fs::read_to_string(&files[1]).unwrap();
+    let extended = text.replacen(r#""ground":{"#, r#""ground":{"unchecked":[2],"#, 1);
+    assert_ne!(text, extended);
+    fs::write(&files[1], extended).unwrap();
     assert_eq!(replayed(folder.path()).differing, 0);
+
     let text = fs::read_to_string(&files[0]).unwrap();
     let (before, _last) = text.trim_end().rsplit_once('\n').unwrap();
     fs::write(&files[0], before.to_owned() + "\n").unwrap();

@@ -8,8 +8,6 @@
 
 mod batch;
 mod compact;
-#[cfg(test)]
-mod compat_tests;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -119,7 +117,7 @@ pub(crate) struct Digest {
     pub(crate) state: [u8; 16],
     /// The receiver should answer with its own digest when it differs.
     pub(crate) answer: bool,
-    /// Hash of all facts. Travels as a TLV item; versions without facts send none.
+    /// Hash of all facts. Travels as a TLV item; an answer has none.
     #[serde(skip)]
     pub(crate) facts: Option<u64>,
 }

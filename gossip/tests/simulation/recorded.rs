@@ -1,5 +1,4 @@
-//! Recorded datagrams of other versions, stored under `tests/data`: a rolling update mixes versions, and each must
-//! decode the other.
+//! Recorded datagrams of the last release, stored under `tests/data`: a rolling update mixes its speakers with these.
 //!
 //! `WIRE=5 cargo test -p ferrolb-gossip --test simulation record -- --ignored` stores the datagrams of the present
 //! build as `tests/data/wire-5.txt`; do that before the wire format grows, never again afterwards.
@@ -34,7 +33,7 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Each fact that release 0.5.0 publishes. `wire-4.txt` is the recording of that release.
+/// Each fact of release 0.5.0 that is still read. `wire-4.txt` is the recording of that release.
 fn facts_of_0_5() -> Facts {
     let address = IpAddr::from([10, 0, 0, 1]);
     let impairment = |cause| Impairment { cause, scope: Scope::Tcp(vip(1), 80), is_confirmed: true };
@@ -55,7 +54,6 @@ fn facts_of_0_5() -> Facts {
         passes: Some([(ImpairmentCause::FORWARDING_OFF, Scope::All)].into()),
         pod_routes: ["10.244.2.0/24".parse().unwrap()].into(),
         awaits_felix: true,
-        unchecked: [ImpairmentCause::LINK_LOSSY].into(),
         addresses: [address].into(),
         in_use: [vip(5)].into(),
         control_plane: [vip(6)].into(),
@@ -186,18 +184,11 @@ fn replay(version: u32) -> (Vec<String>, Vec<String>, Gossip) {
 }
 
 #[test]
-fn recorded_datagrams_of_other_versions_give_the_same_view() {
-    for version in [1, 2, 3, 4] {
-        let (recorded, found, gossip) = replay(version);
-        assert_eq!(found, recorded, "wire {version}");
-        let counters = gossip.counters();
-        assert_eq!((counters.malformed, counters.foreign_key, counters.forged, counters.unknown_kind), (0, 0, 0, 0));
-        assert_eq!(gossip.view().facts.is_empty(), version == 1, "the first version has none");
-    }
-}
-
-#[test]
-fn each_fact_of_the_last_release_is_read_as_it_was_published() {
-    let (_, _, gossip) = replay(4);
+fn the_datagrams_of_the_last_release_give_the_same_view_and_each_fact() {
+    let (recorded, found, gossip) = replay(4);
+    assert_eq!(found, recorded);
     assert_eq!(*gossip.view().facts[&Node(1).name()], facts_of_0_5());
+
+    let counters = gossip.counters();
+    assert_eq!((counters.malformed, counters.foreign_key, counters.forged, counters.unknown_kind), (0, 0, 0, 0));
 }

@@ -37,14 +37,13 @@ const SUBNETS: u8 = 7;
 /// "confirmed", then the scope. That is a prefix as in [`SUBNETS`], or a zero byte for all addresses, or 1 for TCP or 2 for UDP with two
 /// bytes of the port and a host prefix.
 const IMPAIRMENTS: u8 = 8;
-/// Tag of the checks without a result: one byte for each.
-const UNCHECKED: u8 = 9;
+// Release 0.5.0 still sends tag 9, so that number must get no other meaning.
 /// Tags of the node's own addresses, and of those that other hosts use: host prefixes as in [`SUBNETS`].
 const ADDRESSES: u8 = 10;
 const IN_USE: u8 = 11;
 /// Tag of the API server's addresses, in the same form.
 const CONTROL_PLANE: u8 = 12;
-/// Tag of further impairments. Release 0.4.0 must not see them, since it would take their addresses without having passed.
+/// Tag of all impairments but that of an API server, in the form of [`IMPAIRMENTS`].
 const MORE_IMPAIRMENTS: u8 = 13;
 /// Tag of the passes: one item, also for none. They have the form of impairments, without the flags.
 const PASSES: u8 = 14;
@@ -61,7 +60,7 @@ const KEEPS_ADVERTISEMENT: u8 = 18;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum MeshState {
-    /// At least one is established, or the node's version does not say.
+    /// At least one is established.
     #[default]
     Up,
     /// The node should have some, and has none.
@@ -80,8 +79,6 @@ pub struct BgpFamilies {
 }
 
 /// Facts of a node: its own report to all others. Valid until the node restarts.
-///
-/// A node of a version without facts publishes none; that is different from facts without interfaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     /// MAC addresses of the interfaces on which the node can announce now, by name. At most [`Facts::MAX_INTERFACES`],
@@ -99,13 +96,13 @@ pub struct Facts {
     /// `None`: the node keeps no connections when addresses move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ring: Option<RingFacts>,
-    /// The subnets of the interfaces, at most [`Facts::MAX_SUBNETS`]; `None`: the node's version does not say.
+    /// The subnets of the interfaces, at most [`Facts::MAX_SUBNETS`]; `None`: the node has more, or does not know them yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnets: Option<BTreeSet<IpNet>>,
-    /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not know this fact.
+    /// The impairments, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: a record of a release up to 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairments: Option<BTreeSet<Impairment>>,
-    /// The checks that pass, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: the node's version does not say.
+    /// The checks that pass, at most [`Facts::MAX_IMPAIRMENTS`]; `None`: a record of a release up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passes: Option<BTreeSet<Check>>,
     /// Some of the node's routes to the pods of other nodes; at most [`Facts::MAX_ADDRESSES`].
@@ -120,16 +117,13 @@ pub struct Facts {
     /// Whether the node keeps the last complete state of a BGP advertisement whose Community is missing. A restart loses its routes.
     #[serde(default, rename = "keepsAdvertisement", skip_serializing_if = "std::ops::Not::not")]
     pub keeps_advertisement: bool,
-    /// The checks for which release 0.4.0 moves no address to the node. That release takes all others for passed.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unchecked: BTreeSet<ImpairmentCause>,
     /// The node's addresses, by which other members check their links; at most [`Facts::MAX_ADDRESSES`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub addresses: BTreeSet<IpAddr>,
     /// The addresses that the node owns and leaves to a host outside the cluster; at most [`Facts::MAX_ADDRESSES`].
     #[serde(default, rename = "inUse", skip_serializing_if = "BTreeSet::is_empty")]
     pub in_use: BTreeSet<IpAddr>,
-    /// The addresses of the API server that the node was given; empty for a speaker of Services, or of an earlier version.
+    /// The addresses of the API server that the node was given; empty for a speaker of Services.
     #[serde(default, rename = "controlPlane", skip_serializing_if = "BTreeSet::is_empty")]
     pub control_plane: BTreeSet<IpAddr>,
     /// Version of the program, truncated to [`Facts::MAX_VERSION_LEN`] bytes.
@@ -185,7 +179,6 @@ impl Facts {
         self.ring = self.ring.map(RingFacts::bounded);
         self.subnets = self.subnets.filter(|subnets| subnets.len() <= Self::MAX_SUBNETS);
         self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
-        self.unchecked = self.unchecked.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.passes = self.passes.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
         self.pod_routes = self.pod_routes.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
@@ -260,10 +253,6 @@ impl Facts {
         if self.keeps_advertisement {
             tlv::write(&mut out, KEEPS_ADVERTISEMENT, &[]);
         }
-        if !self.unchecked.is_empty() {
-            let causes: Vec<u8> = self.unchecked.iter().map(|cause| cause.0).collect();
-            tlv::write(&mut out, UNCHECKED, &causes);
-        }
         for (tag, addresses) in
             [(ADDRESSES, &self.addresses), (IN_USE, &self.in_use), (CONTROL_PLANE, &self.control_plane)]
         {
@@ -305,7 +294,6 @@ impl Facts {
                 AWAITS_FELIX => facts.awaits_felix = true,
                 BOOT_ID => facts.boot_id = item.first_chunk().copied().map(u32::from_be_bytes),
                 KEEPS_ADVERTISEMENT => facts.keeps_advertisement = true,
-                UNCHECKED => facts.unchecked = item.iter().copied().map(ImpairmentCause).collect(),
                 ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
                 CONTROL_PLANE => facts.control_plane = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
@@ -422,7 +410,6 @@ mod tests {
             awaits_felix: true,
             boot_id: Some(7),
             keeps_advertisement: true,
-            unchecked: [ImpairmentCause::LINK_LOSSY].into(),
             addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
             in_use: [[10, 0, 0, 2].into()].into(),
             control_plane: [[10, 0, 0, 3].into()].into(),
@@ -443,14 +430,6 @@ mod tests {
         let unknown_cause_flags_and_end = [200, 0, 5, 0xff, 4, 8, 10, 77];
         let bytes = [[8, 0, 14].as_slice(), &unknown_scope, &unknown_cause_flags_and_end].concat();
         assert_eq!(Facts::decode(&bytes).impairments, Some([impairment((200, [10, 0, 0, 0].into(), 8, true))].into()));
-    }
-
-    #[test]
-    fn release_0_4_sees_no_impairment_but_that_of_an_api_server() {
-        let [not_ready, forwarding] = [1, 2].map(|cause| impairment((cause, [0; 4].into(), 0, true)));
-        let bytes = Facts { impairments: Some([not_ready, forwarding].into()), ..facts() }.encode();
-        let (_, item) = tlv::items(&bytes).find(|(tag, _)| *tag == 8).unwrap();
-        assert_eq!(item, encode_impairments(&[not_ready]));
     }
 
     #[test]
@@ -495,7 +474,6 @@ mod tests {
             awaits_felix: true,
             boot_id: Some(7),
             keeps_advertisement: true,
-            unchecked: (0..100).map(ImpairmentCause).collect(),
             control_plane: [ipv6].into(),
             addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
             in_use: (0..100_u8).map(|number| [number; 16].into()).collect(),

@@ -59,7 +59,7 @@ impl ImpairmentCause {
     pub const FORWARDING_OFF: Self = Self(2);
     /// No neighbour answers on a link.
     pub const LINK_DEAD: Self = Self(3);
-    /// kube-proxy does not translate a packet to an endpoint. Release 0.4.0 gives this number to every failure of a dry run.
+    /// kube-proxy does not translate a packet to an endpoint.
     pub const NOT_TRANSLATED: Self = Self(4);
     /// Strict reverse path filtering drops the requests that need a return path.
     pub const REVERSE_PATH: Self = Self(5);

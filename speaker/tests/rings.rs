@@ -41,7 +41,7 @@ struct Machine {
 
 enum Speaker {
     Running(Box<Rings>, RingFacts),
-    /// A version without rings.
+    /// A speaker that keeps no connections.
     Old,
     /// The speaker has left gossip, or was declared down.
     Absent {

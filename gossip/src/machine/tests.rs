@@ -270,7 +270,7 @@ fn only_members_that_announce_support_get_compact_headers() {
     let now = origin();
     let (mut gossip, mut peer) = machine(now);
     let me = gossip.me.clone();
-    // A member of an earlier version announces no support, however many pings it sends.
+    // Pings alone announce no support, however many a member sends.
     for _ in 0..3 {
         send(now, &mut gossip, &mut peer, &Message::Swim(ping(&me, &[0, 0])));
         let messages = sent(now, &mut gossip, &mut peer);

@@ -78,10 +78,8 @@ fn run(seed: u64, ailment: Ailment) -> Result<Option<Duration>, String> {
     });
     let nodes = simulation.kubernetes.nodes().clone();
     let is_steady = !matches!(ailment, Ailment::Deaf | Ailment::Loss(_));
-    let is_mixed = is_steady && seed % 5 == 3;
     let is_common = (is_steady || ailment == Ailment::Loss(0.1)) && seed % 5 == 4;
     simulation.kubernetes.has_data_plane = true;
-    simulation.kubernetes.outdated.extend(is_mixed.then_some(Node(0)));
     for node in &nodes {
         simulation.start_process(*node, 0);
     }
@@ -114,7 +112,7 @@ fn run(seed: u64, ailment: Ailment) -> Result<Option<Duration>, String> {
             pass(&mut simulation, STEP);
         }
     }
-    if !is_mixed && !is_common && simulation.neighbours.values().any(|node| *node == sick) {
+    if !is_common && simulation.neighbours.values().any(|node| *node == sick) {
         return Err(format!("{sick} of {} nodes keeps an address", nodes.len()));
     }
 
@@ -129,13 +127,13 @@ fn run(seed: u64, ailment: Ailment) -> Result<Option<Duration>, String> {
         }
         watch(&mut simulation, 12, &mut left)?;
     }
-    let needless = left.iter().find(|(_, node)| is_mixed || is_common || *node != sick);
+    let needless = left.iter().find(|(_, node)| is_common || *node != sick);
     let time = (!is_steady && !is_common).then(|| simulation.elapsed().saturating_sub(began));
     needless.map_or(Ok(time), |(address, node)| Err(format!("{address} has left {node}")))
 }
 
 #[test]
-fn addresses_leave_a_sick_node_once_and_stay_if_all_are_sick_or_a_speaker_is_outdated() {
+fn addresses_leave_a_sick_node_once_and_stay_if_all_are_sick() {
     let count = from_environment("SICK_SEEDS").unwrap_or(35);
     let results = on_all_cores(count, |seed| {
         let ailment = AILMENTS[usize::try_from(seed).unwrap() % AILMENTS.len()];

@@ -77,7 +77,7 @@ pub(crate) struct KubernetesState {
     pub(crate) has_pod_cidrs: bool,
     /// The speakers' gossip profile.
     pub(crate) profile: Profile,
-    /// The nodes whose speakers make no checks, publish no impairments and avoid no endpoints, like those of release 0.3.0.
+    /// The nodes whose speakers make no checks, publish no impairments and avoid no endpoints.
     pub(crate) outdated: BTreeSet<Node>,
 }
 

@@ -264,7 +264,7 @@ fault_codes! {
     /// Remedy: Check the node for packet loss and overloaded CPUs. Remove a CPU limit from the speaker, or choose a slower
     /// [profile](operations.md#profiles).
     Flapping: Fault, 0;
-    /// A check could not run, for example because a permission is missing. Also reported for speakers older than 0.3.0, which report no
+    /// A check could not run, for example because a permission is missing. Also reported for support bundles older than 0.3.0, which have no
     /// faults.
     ///
     /// Remedy: Supply what the message names: a permission, the module `tcp_diag`, or `--readyz-kubeconfig`. Finish an upgrade or a

@@ -70,10 +70,8 @@ fn bgp_pools_in_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) {
 fn pools_outside_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     let of_members = subnets::in_elections(snapshot);
-    let has_older_member = subnets::has_older_member(&snapshot.view);
     let is_ranked = |ad: &L2Advertisement| {
-        subnets::count_for(ad, has_older_member)
-            && snapshot.node(&snapshot.me).is_none_or(|me| ad.weight(&me.labels) == 0)
+        subnets::count_for(ad) && snapshot.node(&snapshot.me).is_none_or(|me| ad.weight(&me.labels) == 0)
     };
 
     for pool in config.pools.values() {

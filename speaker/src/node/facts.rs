@@ -1,6 +1,6 @@
 //! What this node publishes through gossip.
 
-use ferrolb_gossip::{self as gossip, Facts, ImpairmentCause};
+use ferrolb_gossip::{self as gossip, Facts};
 
 use super::{Node, Output};
 use crate::plan::{appears_draining, awaits_felix};
@@ -15,7 +15,7 @@ impl Node {
         let Some(interfaces) = self.snapshot.links.with_macs() else { return };
         let facts = Facts {
             interfaces,
-            // Speakers of every version rank a draining node last for layer 2.
+            // The other speakers rank a draining node last for layer 2.
             draining: self.snapshot.is_drained()
                 || awaits_felix(&self.snapshot)
                 || appears_draining(&self.snapshot, &self.snapshot.me),
@@ -25,10 +25,6 @@ impl Node {
             awaits_felix: awaits_felix(&self.snapshot),
             boot_id: self.boot_id,
             keeps_advertisement: self.configuration.config().is_some_and(|config| config.keeps_advertisement),
-            // Release 0.4.0 would leave all its addresses to the first node that is upgraded.
-            unchecked: (ImpairmentCause::FORWARDING_OFF.0..=ImpairmentCause::API_SERVER_UNREACHABLE.0)
-                .map(ImpairmentCause)
-                .collect(),
             addresses: self.snapshot.links.witness_addresses.clone(),
             in_use: self.snapshot.links.in_use.clone(),
             control_plane: self.snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).copied().collect(),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ferrolb_bgp::driver::PeerConfig;
 use ferrolb_bgp::session::State;
 use ferrolb_fib::plan::Owner;
-use ferrolb_gossip::{Facts, MeshState};
+use ferrolb_gossip::MeshState;
 
 use super::Node;
 use crate::plan::{PeerType, Wait, lacks_mesh_password};
@@ -53,7 +53,7 @@ impl Node {
 
         let view = &self.snapshot.view;
         let mut members = self.sessions_by_node();
-        let state = |node: &str| view.facts.get(node).map_or(MeshState::Up, |facts| mesh_state_of(facts));
+        let state = |node: &str| view.facts.get(node).map_or(MeshState::Up, |facts| facts.mesh);
         // While an update changes the source of the sessions, the old speakers may have none.
         members.retain(|node, _| view.members.contains_key(*node) && state(node) != MeshState::Off);
         let has_any = members.values().any(|sessions| sessions.was_established);
@@ -167,9 +167,4 @@ impl Node {
         }
         nodes
     }
-}
-
-/// The state of a member's sessions with other nodes. Version 0.1 has none, and does not say so.
-fn mesh_state_of(facts: &Facts) -> MeshState {
-    if facts.version.starts_with("0.1.") { MeshState::Off } else { facts.mesh }
 }

@@ -44,7 +44,7 @@ pub(super) fn interfaces(snapshot: &Snapshot) -> Interfaces {
     name.map_or(Interfaces::All, |name| Interfaces::Named(Arc::new([name].into())))
 }
 
-/// Whether a member of the control plane is unready in its present role. Release 0.3.0 knows that only as the fact `draining`.
+/// Whether a member of the control plane is unready in its present role. It then publishes the fact `draining` too.
 pub(crate) fn appears_draining(snapshot: &Snapshot, name: &NodeName) -> bool {
     let Some(control_plane) = &snapshot.options.control_plane else { return false };
     let is_owner = snapshot.view.owner(control_plane.first()) == Some(name);

@@ -78,9 +78,7 @@ pub(super) fn priority(
 
     let mut priority = Priority::default();
     for found in snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&found.check())) {
-        // Release 0.4.0 would take an address back from a draining node, whose passes it cannot read.
-        let is_understood = snapshot.passes(name).is_some() || found.cause == ImpairmentCause::API_SERVER_NOT_READY;
-        let is_proof = is_understood && Evidence::of(found.cause) == Evidence::Proof;
+        let is_proof = Evidence::of(found.cause) == Evidence::Proof;
         let failures = if is_proof { &mut priority.proofs } else { &mut priority.hints };
 
         let all = Causes::of(found.cause);
@@ -209,13 +207,9 @@ impl Priority {
 // === impl Scopes ===
 
 impl Scopes {
-    /// The scopes that count. While a member does not know impairments, it would take the addresses back. Only the readiness of API servers
-    /// counts then, which such a member knows by another name.
+    /// The scopes that count. The readiness of API servers always does.
     pub(super) fn of_members(snapshot: &Snapshot) -> Self {
-        // Every release publishes facts. A member without any has just joined, which must not undo a hand-over.
-        let is_understood = snapshot.view.facts.values().all(|facts| facts.impairments.is_some());
-        let do_all_count =
-            is_understood && snapshot.options.checks.is_move() && snapshot.options.strategy == Strategy::Balanced;
+        let do_all_count = snapshot.options.checks.is_move() && snapshot.options.strategy == Strategy::Balanced;
 
         let mut scopes = Self::default();
         for impairment in snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name)) {

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
 use ferrolb_fib::return_path::Gateways;
-use ferrolb_gossip::{Check, Identity, Impairment, ImpairmentCause, NodeName, Scope, View};
+use ferrolb_gossip::{Check, Identity, Impairment, NodeName, Scope, View};
 use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -130,9 +130,6 @@ pub struct LinkState {
     /// The checks that pass at this moment, unless they are among the failed ones.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub passes: BTreeSet<Check>,
-    /// The checks without a result in a record of release 0.4.0. A replay must be able to write its lines again.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unchecked: BTreeSet<ImpairmentCause>,
     /// Some routes to the pods of other nodes, with which the other members compare theirs.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pod_routes: BTreeSet<IpNet>,
@@ -299,20 +296,20 @@ impl Snapshot {
         };
         match known {
             Some(impairments) => impairments,
-            // The speaker has not checked yet, or it or its record is of release 0.3.0.
+            // The speaker has not checked yet, or the record is of release 0.3.0.
             None if self.options.control_plane.is_some() && !is_ready => &UNREADY,
             None => &NONE,
         }
     }
 
-    /// The passes of a member; `None`: its release publishes none.
+    /// The passes of a member; `None`: its facts have not arrived.
     pub(crate) fn passes(&self, name: &NodeName) -> Option<&BTreeSet<Check>> {
         if *name == self.me { Some(&self.links.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
     }
 
     /// Whether a check passes on a member, unless that has an impairment.
     pub(crate) fn has_passed(&self, name: &NodeName, (cause, scope): Check) -> bool {
-        // In every release, an API server is not ready until it has passed.
+        // An API server is not ready until it has passed.
         cause == NOT_READY.cause
             || self.passes(name).is_some_and(|all| all.contains(&(cause, scope)) || all.contains(&(cause, Scope::All)))
     }

@@ -15,7 +15,6 @@ use super::strategy::Strategy;
 pub(super) struct MemberSubnets {
     all: BTreeSet<IpNet>,
     lengths: BTreeSet<u8>,
-    has_older_member: bool,
 }
 
 /// For each address of a Service, the subnets of members that contain it. An address without any is left out.
@@ -31,19 +30,14 @@ pub(crate) fn of_members(view: &View) -> Option<BTreeSet<IpNet>> {
     Some(all)
 }
 
-/// The subnets that count in elections. None do until all members publish theirs: an older speaker would take the addresses back.
+/// The subnets that count in elections. None do until all members publish theirs.
 pub(crate) fn in_elections(snapshot: &Snapshot) -> BTreeSet<IpNet> {
     of_members(&snapshot.view).filter(|_| snapshot.options.strategy == Strategy::Balanced).unwrap_or_default()
 }
 
-/// Whether subnets count for an advertisement. They do not if it names interfaces, nor beside a speaker of 0.3.0 if it prefers nodes.
-pub(crate) fn count_for(advertisement: &L2Advertisement, has_older_member: bool) -> bool {
-    advertisement.interfaces == Interfaces::All && (advertisement.preferences.is_empty() || !has_older_member)
-}
-
-/// Whether a member is older than 0.4.0, the first version to publish impairments.
-pub(crate) fn has_older_member(view: &View) -> bool {
-    view.facts.values().any(|facts| facts.impairments.is_none())
+/// Whether subnets count for an advertisement. They do not if it names interfaces.
+pub(crate) fn count_for(advertisement: &L2Advertisement) -> bool {
+    advertisement.interfaces == Interfaces::All
 }
 
 fn of_member<'a>(view: &'a View, name: &NodeName) -> Option<&'a BTreeSet<IpNet>> {
@@ -55,16 +49,12 @@ fn of_member<'a>(view: &'a View, name: &NodeName) -> Option<&'a BTreeSet<IpNet>>
 impl MemberSubnets {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
         let all = in_elections(snapshot);
-        Self {
-            lengths: all.iter().map(IpNet::prefix_len).collect(),
-            all,
-            has_older_member: has_older_member(&snapshot.view),
-        }
+        Self { lengths: all.iter().map(IpNet::prefix_len).collect(), all }
     }
 
     pub(super) fn of_service(&self, addresses: &[IpAddr], advertisements: &[&L2Advertisement]) -> ServiceSubnets {
         let mut found = ServiceSubnets::default();
-        if !advertisements.iter().all(|ad| count_for(ad, self.has_older_member)) {
+        if !advertisements.iter().all(|ad| count_for(ad)) {
             return found;
         }
 

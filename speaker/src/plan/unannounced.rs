@@ -107,7 +107,7 @@ fn is_sent_in_network(
         return false;
     }
     for member in snapshot.view.members.keys().filter(|member| **member != snapshot.me) {
-        // A node of an earlier version reports nothing.
+        // The facts of a member that has just joined may be missing.
         let Some(facts) = snapshot.view.facts.get(member) else { return true };
         if facts.established.values().any(|families| carries(*families, address)) {
             return true;

@@ -109,13 +109,12 @@ fn an_impaired_owner_yields_to_a_healthy_node_even_if_that_is_drained() {
 
 #[test]
 fn nothing_moves_where_an_impairment_does_not_count_or_no_node_is_better() {
-    let cases: [fn(&mut World); 5] = [
+    let cases: [fn(&mut World); 4] = [
         |world| *world = owned_by_impaired_node(HELD_DOWN),
         |world| {
             *world = owned_by_impaired_node(Impairment { scope: Scope::Prefix("::/0".parse().unwrap()), ..CONFIRMED });
         },
         |world| world.timers.impairments = [HELD_DOWN].into(),
-        |world| facts(world, "node-a").impairments = None,
         |world| world.options.strategy = Strategy::Metallb,
     ];
     for (number, change) in cases.into_iter().enumerate() {
@@ -206,16 +205,15 @@ fn only_a_pass_of_the_same_port_attracts_and_a_port_that_fails_everywhere_hides_
     fn port(number: u16) -> Impairment {
         Impairment { cause: ImpairmentCause::NOT_TRANSLATED, scope: Scope::Tcp(vip(), number), is_confirmed: true }
     }
-    fn with_passes(world: &mut World, passes: Option<Scope>) {
+    fn with_passes(world: &mut World, passed: Scope) {
         world.timers.impairments.insert(port(80));
-        facts(world, "node-a").passes = None;
-        facts(world, "node-c").passes = passes.map(|scope| [(ImpairmentCause::NOT_TRANSLATED, scope)].into());
+        facts(world, "node-a").passes = Some([].into());
+        facts(world, "node-c").passes = Some([(ImpairmentCause::NOT_TRANSLATED, passed)].into());
     }
 
     let spare = [Some(port(9100)); 3];
-    assert_eq!(moves(spare, |world| with_passes(world, Some(port(80).scope))), [true; 2]);
-    assert_eq!(moves(spare, |world| with_passes(world, Some(Scope::family_of(vip())))), [false; 2]);
-    assert_eq!(moves([None, Some(CONFIRMED), None], |world| with_passes(world, None)), [false; 2], "release 0.4.0");
+    assert_eq!(moves(spare, |world| with_passes(world, port(80).scope)), [true; 2]);
+    assert_eq!(moves(spare, |world| with_passes(world, Scope::family_of(vip()))), [false; 2]);
 }
 
 #[test]
@@ -277,7 +275,7 @@ fn forwarding_impairs_only_a_node_that_has_to_forward() {
 }
 
 #[test]
-fn the_facts_and_records_of_release_0_3_tell_whether_an_api_server_is_ready() {
+fn a_record_of_release_0_3_tells_whether_an_api_server_is_ready() {
     let mut world = control_plane();
     world.claim("node-b", 1);
     facts(&mut world, "node-b").impairments = None;
@@ -292,7 +290,7 @@ fn the_facts_and_records_of_release_0_3_tell_whether_an_api_server_is_ready() {
 }
 
 #[test]
-fn release_0_3_sees_an_unready_standby_as_draining_sooner_than_an_unready_owner() {
+fn an_unready_standby_appears_draining_sooner_than_an_unready_owner() {
     for (owner, is_confirmed, draining) in [("node-b", false, true), ("node-a", false, false), ("node-a", true, true)] {
         let mut world = control_plane();
         world.claim(owner, 1);

@@ -145,7 +145,7 @@ fn a_new_speaker_does_not_wait_for_sessions_that_no_speaker_could_have() {
     assert_eq!(node.awaited_sessions(), None, "node-c has a session with no node");
 
     world.view.facts.insert(name("node-b"), Arc::new(Facts { mesh: MeshState::Off, ..Facts::default() }));
-    world.view.facts.insert(name("node-c"), Arc::new(Facts { version: "0.1.0".to_owned(), ..Facts::default() }));
+    world.view.facts.insert(name("node-c"), Arc::new(Facts { mesh: MeshState::Off, ..Facts::default() }));
     assert_eq!(speaker(&world).awaited_sessions(), None, "the others are not configured for sessions");
 }
 

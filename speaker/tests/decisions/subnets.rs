@@ -38,13 +38,12 @@ fn a_node_inside_takes_over_and_keeps_the_address_although_it_is_drained() {
 
 #[test]
 fn nothing_moves_where_subnets_do_not_count_or_do_not_differ() {
-    let cases: [fn(&mut World); 6] = [
+    let cases: [fn(&mut World); 5] = [
         |world| set_subnet(world, "node-a", None),
         |world| set_subnet(world, "node-b", Some("10.0.0.0/8")),
         |world| set_subnet(world, "node-c", Some("10.2.0.0/24")),
         |world| world.options.strategy = Strategy::Metallb,
         |world| world.l2("interfaces: [eth0]"),
-        |world| world.l2("preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {a: b}}}]"),
     ];
     for (number, change) in cases.into_iter().enumerate() {
         let mut world = owned_from_outside();
@@ -92,9 +91,6 @@ fn a_shared_address_goes_to_a_node_in_the_subnets_of_all_its_services_whatever_t
 #[test]
 fn a_preferred_node_is_exempt_and_the_others_are_still_ranked() {
     let mut world = owned_from_outside();
-    for facts in world.view.facts.values_mut() {
-        Arc::make_mut(facts).impairments = Some([].into());
-    }
     world.l2("preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {a: b}}}]");
     assert_eq!(world.plan("node-c").claims, [vip()]);
 

@@ -71,14 +71,13 @@ impl Process {
         }
     }
 
-    /// A speaker without checks stands for one of release 0.3.0, which publishes none of their facts.
+    /// Removes the results of checks from the facts of a speaker without checks.
     pub(super) fn in_own_version(&self, mut input: Input<'static>) -> Input<'static> {
-        if let Input::Publish(Facts { impairments, passes, unchecked, addresses, .. }) = &mut input
+        if let Input::Publish(Facts { impairments, passes, addresses, .. }) = &mut input
             && self.node.snapshot().options.checks == CheckMode::Off
         {
             *impairments = None;
             *passes = None;
-            unchecked.clear();
             addresses.clear();
         }
         input

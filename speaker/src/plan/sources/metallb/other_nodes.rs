@@ -156,7 +156,7 @@ impl<'a> OtherNodes<'a> {
         let peers = peers.filter(|peer| peer.covers_node(&node.labels) && (facts.is_some() || peer.is_complete()));
         let families = |peer: &Arc<Peer>| {
             let reported = facts.map(|facts| facts.established.get(&peer.name).copied().unwrap_or_default());
-            // A node of an earlier version reports nothing.
+            // The facts of a member that has just joined may be missing.
             let established =
                 reported.map_or(AddressFamilies::ALL, |on| AddressFamilies { ipv4: on.ipv4, ipv6: on.ipv6 });
             AddressFamilies::of_session(peer).intersection(established)

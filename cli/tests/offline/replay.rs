@@ -41,17 +41,17 @@ fn what_is_no_record_of_this_build_is_bad_input_and_says_why() {
 }
 
 #[test]
-fn a_record_of_the_release_has_no_difference_and_the_json_of_the_release() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("speaker/tests/record/released/layer2");
+fn the_json_has_the_fields_of_the_first_release() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/0.1.0/bgp");
     let mut command = Command::new(env!("CARGO_BIN_EXE_ferrolb"));
     let output = command.arg("replay").arg(folder).args(["--output", "json"]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let mut printed: Value = serde_json::from_slice(&output.stdout).unwrap();
     let steps = printed["acts"].take();
-    assert_eq!(printed, json!({"steps": 46, "differing": 0, "lost": 0, "acts": null}));
-    let first_input = json!({
-        "time": "2026-12-22T04:46:35.893524514Z", "place": "record-00000001.jsonl:3",
-        "told": ["interfaces that can announce: eth0"], "decided": [], "differences": [],
+    assert_eq!(printed, json!({"steps": 12, "differing": 0, "lost": 0, "acts": null}));
+    let step = json!({
+        "time": "2026-12-22T06:21:55.845532456Z", "place": "record-00000001.jsonl:4",
+        "told": ["interfaces that can announce: d0, d1"], "decided": [], "differences": [],
     });
-    assert_eq!(steps[1], first_input);
+    assert_eq!(steps[2], step);
 }

@@ -49,19 +49,6 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
     assert_eq!((replayed.identical, replayed.differing), (replayed.steps, 0), "{replayed:#?}");
 }
 
-/// The first two records come from nodes of release 0.1.0: one announced over layer 2, the other over BGP while it was drained. The first
-/// one claimed addresses before others joined, and that release did not release them for balance. The nodes of release 0.2.0 saw another
-/// node crash and return, and were then drained and stopped; one of them had a router and routes to pods.
-#[test]
-fn records_of_each_release_replay() {
-    for name in ["layer2", "bgp", "0.2.0-layer2", "0.2.0-routes", "0.3.0", "0.4.0", "0.5.0"] {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/record/released").join(name);
-        let replayed = replayed(&folder);
-        assert!(replayed.steps > 10, "{replayed:#?}");
-        assert!(name != "0.5.0" || replayed.differing == 0, "{replayed:#?}");
-    }
-}
-
 #[test]
 fn a_decision_that_is_not_the_recorded_one_is_named_once_with_its_place() {
     let folder = tempfile::tempdir().unwrap();

@@ -93,15 +93,6 @@ pub(crate) fn connect(socket: &Path, request: &str) -> std::io::Result<UnixStrea
     Ok(stream)
 }
 
-/// The meaning of a speaker's rejection. Releases up to 0.2.0 answer a later request with the error of their parser.
-pub(crate) fn rejection(message: String) -> String {
-    if message.contains(": unknown variant `") {
-        "the speaker is too old for this request; upgrade it".to_owned()
-    } else {
-        message
-    }
-}
-
 /// The meaning of an error of the socket.
 pub(crate) fn failure(socket: &Path, error: &std::io::Error) -> Failure {
     let path = socket.display();
@@ -135,7 +126,7 @@ fn send(socket: &Path, request: &Request) -> Result<(Value, BufReader<UnixStream
     }
     match serde_json::from_str(&line) {
         Ok(Response::Ok(value)) => Ok((value, reader)),
-        Ok(Response::Error(message)) => Err(Failure::BadInput(rejection(message))),
+        Ok(Response::Error(message)) => Err(Failure::BadInput(message)),
         Ok(Response::Unavailable(message)) => Err(Failure::Failed(message)),
         Err(_) if line.is_empty() => Err(Failure::Failed(format!(
             "the speaker at {} has not answered: it hangs, or is stopping",

@@ -29,8 +29,6 @@ pub(crate) async fn of_pod(
     timeout: Duration,
 ) -> Result<String, String> {
     let command = ["metrics".to_owned(), format!("--port={port}")];
-    let answer = exec(client, pod, &command, timeout).await;
-    // The usage that an older version prints is of no use here.
-    let answer = answer.map_err(|error| error.message().lines().next().unwrap_or_default().to_owned())?;
+    let answer = exec(client, pod, &command, timeout).await.map_err(|error| error.message().to_owned())?;
     serde_json::from_value(answer).map_err(|error| error.to_string())
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::earlier_moves;
 use crate::output::{Failure, Printer, list_cell, remark, table};
-use crate::speakers::{Answers, ExecError, Speakers};
+use crate::speakers::{Answers, Speakers};
 
 /// The meaning of a gap.
 pub(crate) const GAP_DEFINITION: &str =
@@ -19,11 +19,6 @@ pub(crate) const GAP_DEFINITION: &str =
 /// The API server or a speaker does not answer.
 pub fn moves(speakers: Speakers<'_>, printer: Printer) -> Result<(), Failure> {
     let mut answers = speakers.ask(&Request::Moves)?;
-    for answer in &mut answers.all {
-        if let Err(ExecError::Refused(_)) = answer.result {
-            answer.result = Err(ExecError::Failed("its speaker is older than 0.3.0 and keeps no journal".to_owned()));
-        }
-    }
     if let Speakers::Cluster(args, _) = speakers {
         match earlier_moves::read(args) {
             Ok(earlier) => add_earlier(&mut answers, &earlier),

@@ -141,9 +141,6 @@ fn ask(speakers: Speakers<'_>, node: &str, reset: bool) -> Result<Drain, Failure
         Ok(drain) => {
             Err(Failure::BadInput(format!("this is {}; use `kubectl ferrolb` to wait for {node}", drain.node)))
         }
-        Err(error) if error.message().contains("unrecognized subcommand") => {
-            Err(Failure::BadInput(format!("the speaker of {node} is too old for this command; upgrade it")))
-        }
         Err(error) => Err(Failure::Failed(error.message().to_owned())),
     }
 }

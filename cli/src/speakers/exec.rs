@@ -61,8 +61,7 @@ impl Relay {
         Ok(Self { process, requests, responses: BufReader::new(responses), ended })
     }
 
-    /// Sends a line and returns the next line, with the relay for further use. [`ExecError::Refused`]: the pod has an earlier version,
-    /// which lacks the command.
+    /// Sends a line and returns the next line, with the relay for further use.
     pub(crate) async fn exchange(mut self, request: &str) -> Result<(Self, String), ExecError> {
         let mut line = String::new();
         let exchange = async {

@@ -20,7 +20,7 @@ use crate::speakers::ExecError;
 
 /// Pause between two requests to a speaker.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Pause after an error, and between expensive requests: the list of pods, and requests to a speaker of an earlier version.
+/// Pause after an error, and between two lists of the pods.
 const SLOW_INTERVAL: Duration = Duration::from_secs(3);
 /// Pause between two checks, which list all Services.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);

@@ -12,9 +12,8 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 
-use crate::admin_socket::rejection;
 use crate::bundle::SavedBundle;
-use crate::speakers::{ExecError, MAX_ANSWER, Relay, Speaker, command, exec};
+use crate::speakers::{ExecError, MAX_ANSWER, Relay, Speaker};
 
 /// The way to a speaker's answers.
 pub(super) enum Link {
@@ -36,13 +35,10 @@ impl Link {
         if let Self::Pod { speaker, .. } = self { Some(speaker) } else { None }
     }
 
-    /// The overview. For a bundle or an earlier version it is assembled from other answers, and has no revision.
+    /// The overview. For a bundle it is assembled from other answers, and has no revision.
     pub(super) async fn overview(&self, known: String, all: bool, timeout: Duration) -> Result<Overview, ExecError> {
         if !matches!(self, Self::Bundle { .. }) {
-            match self.ask(&Request::Overview { known, all }, timeout).await {
-                Err(ExecError::Refused(_)) => {}
-                result => return result,
-            }
+            return self.ask(&Request::Overview { known, all }, timeout).await;
         }
 
         let mut status: Status = self.ask(&Request::Status, timeout).await?;
@@ -63,27 +59,21 @@ impl Link {
     }
 
     pub(super) async fn ask<T: DeserializeOwned>(&self, request: &Request, timeout: Duration) -> Result<T, ExecError> {
-        let answer = tokio::time::timeout(timeout, self.exchange(request, timeout)).await;
+        let answer = tokio::time::timeout(timeout, self.exchange(request)).await;
         answer.unwrap_or_else(|_elapsed| Err(ExecError::timed_out(timeout)))
     }
 
-    async fn exchange<T: DeserializeOwned>(&self, request: &Request, timeout: Duration) -> Result<T, ExecError> {
+    async fn exchange<T: DeserializeOwned>(&self, request: &Request) -> Result<T, ExecError> {
         let text = serde_json::to_string(request)? + "\n";
         let line = match self {
             Self::Bundle { bundle, folder } => return bundle.answer(folder, request),
             Self::Socket(path) => through_socket(path, &text).await?,
-            Self::Pod { client, speaker, relay } => match through_relay(client, speaker, relay, &text).await {
-                // An earlier version needs one command for each request.
-                Err(ExecError::Refused(_)) if !matches!(request, Request::Overview { .. }) => {
-                    return Ok(T::deserialize(exec(client, speaker, &command(request), timeout).await?)?);
-                }
-                result => result?,
-            },
+            Self::Pod { client, speaker, relay } => through_relay(client, speaker, relay, &text).await?,
         };
 
         match serde_json::from_str(&line)? {
             Response::Ok(answer) => Ok(answer),
-            Response::Error(message) => Err(ExecError::Refused(rejection(message))),
+            Response::Error(message) => Err(ExecError::Refused(message)),
             Response::Unavailable(message) => Err(ExecError::Failed(message)),
         }
     }

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 
 use super::agent::AGENT;
-use super::inventory::{Compat, Inventory, has_left_bird};
+use super::inventory::{Inventory, has_left_bird};
 use super::plan::Steps;
 use super::{Calico, bird};
 use crate::migrate::objects::is_node_ready;
@@ -40,17 +40,9 @@ impl Cluster<'_> {
             ));
         };
 
-        let answer = match exec(self.client, &speaker(&pod), &["bgp", "takeover"].map(str::to_owned), ANSWER_TIMEOUT)
+        let answer = exec(self.client, &speaker(&pod), &["bgp", "takeover"].map(str::to_owned), ANSWER_TIMEOUT)
             .await
-        {
-            Ok(answer) => answer,
-            Err(error) if error.message().contains("unrecognized subcommand") => {
-                return Err(ExecError::Refused(
-                    "its speaker is older than this command; upgrade ferrolb first".to_owned(),
-                ));
-            }
-            Err(error) => return Err(ExecError::Failed(format!("its speaker does not answer: {}", error.message()))),
-        };
+            .map_err(|error| ExecError::Failed(format!("its speaker does not answer: {}", error.message())))?;
         let mut state: Takeover =
             serde_json::from_value(answer).map_err(|error| ExecError::Failed(error.to_string()))?;
         if !is_ready(&pod) && state.problems.is_empty() {
@@ -123,20 +115,6 @@ impl Cluster<'_> {
                 steps.notes.extend(state.notes.iter().map(|note| format!("{node}: {note}")));
             }
             steps.nodes.push(node);
-        }
-    }
-
-    /// Finds the speakers that would not give BIRD its port.
-    pub(super) async fn check_rollback(self, steps: &mut Steps) {
-        if self.inventory.compat() != Compat::AllNodes {
-            return;
-        }
-        let states: Vec<_> =
-            stream::iter(&steps.nodes).map(|node| self.state(node)).buffered(CONCURRENCY).collect().await;
-        for (node, state) in steps.nodes.iter().zip(states) {
-            if let Err(ExecError::Refused(reason)) = state {
-                steps.problems.push(format!("{node}: {reason}"));
-            }
         }
     }
 

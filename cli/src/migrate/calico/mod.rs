@@ -121,7 +121,6 @@ impl Calico {
             {
                 steps.problems.extend(configuration.differing_secrets);
             }
-            cluster.check_rollback(&mut steps).await;
             steps.plan(inventory, None, "BIRD starts, and takes its sessions and routes back")
         } else {
             let configuration = configuration?;

@@ -93,8 +93,7 @@ pub(super) fn properties(pairs: &[(&str, Markup)]) -> Markup {
 pub(super) fn answered<T>(answer: &Result<T, ExecError>, view: impl FnOnce(&T) -> Markup) -> Markup {
     match answer {
         Ok(answer) => view(answer),
-        // An earlier version prints its whole usage.
-        Err(error) => html! { p { (badge(Health::Unknown, error.message().lines().next().unwrap_or_default())) } },
+        Err(error) => html! { p { (badge(Health::Unknown, error.message())) } },
     }
 }
 

@@ -59,11 +59,8 @@ data:
   {{ $prefix }}routeDistribution: |
     {{- if not $routes.enabled }}
     enabled: false
-    {{- else if kindIs "bool" $routes.podNetwork.enabled }}
-    {{- set (deepCopy $routes) "podNetwork" (omit $routes.podNetwork "acceptUnenforcedPolicies") | toYaml | nindent 4 }}
     {{- else }}
-    {{- /* Speakers of 0.2.0 refuse an unknown key. */}}
-    {{- omit $routes "podNetwork" | toYaml | nindent 4 }}
+    {{- set (deepCopy $routes) "podNetwork" (omit $routes.podNetwork "acceptUnenforcedPolicies") | toYaml | nindent 4 }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -188,7 +188,7 @@ spec:
             - name: FERROLB_CNI_BIN_DIR
               value: {{ $routes.podNetwork.cniBinDir | quote }}
             {{- end }}
-            {{- /* A variable, which an older image ignores. With a key file of the user's own, the Secret does not count. */}}
+            {{- /* With a key file of the user's own, the Secret does not count. */}}
             {{- if and $routes.enabled (not (regexMatch "-gossip-key-file|-ml-secret-key-path" (include "ferrolb.extraArgs" $own))) }}
             # The speaker may start before the Secret exists, and a kubelet fills the volume only about once a minute.
             - name: FERROLB_GOSSIP_SECRET

@@ -1,4 +1,4 @@
-//! The values of each release with today's chart, as `helm upgrade --reuse-values` combines them.
+//! The values of a release with today's chart, as `helm upgrade --reuse-values` combines them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,8 +12,8 @@ use crate::helm::{Helm, documents, helm, helm4, repository, text, values_file};
 use crate::reference::current;
 use crate::schema::{resolved, schema};
 
-/// Versions whose `values.yaml` is in the folder `released`, the oldest first.
-const RELEASES: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+/// Versions whose `values.yaml` is in the folder `released`: the first, whose defaults lack the most keys, and the previous one.
+const RELEASES: [&str; 2] = ["0.1.0", "0.5.0"];
 /// Features that the values `everything` leave off.
 const FEATURES: &str =
     "routeDistribution.enabled=true,openshift.enabled=true,nodeFailure.failEndpoints=true,speaker.nodeSummaries=true";

@@ -65,15 +65,15 @@ conformance: setup ## Run Kubernetes' own tests of load balancers (PROTOCOL=laye
 	@$(LAB) cluster check
 	TEST_TIME_LIMIT=7200 $(RUN) --test cluster -- --ignored conformance::$(PROTOCOL)
 
-# The chart and the image of each release. The cluster's tests upgrade from them, and are skipped without them.
+# The chart and the image of the previous release. The cluster's tests upgrade from them, and are skipped without them.
 BUILT_RELEASES = $(or $(FERROLB_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ferrolb)/released
 # A folder counts if it has a release's chart, and not by its name alone.
 RELEASED = $(abspath $(addsuffix /../..,$(firstword $(wildcard $(addsuffix /*/ferrolb-*.tgz,../released ../*/released $(BUILT_RELEASES))))))
 ifneq ($(RELEASED),)
 export FERROLB_RELEASED ?= $(RELEASED)
 endif
-released: setup ## Build the earlier releases from their commits, once per user, for the tests that upgrade from them (VERSIONS=0.3.0: only some)
-	@lab/released.sh $(BUILT_RELEASES) $(VERSIONS)
+released: setup ## Build the previous release from its commit, once per user, for the tests that upgrade from it
+	@lab/released.sh $(BUILT_RELEASES)
 
 # Crates with a file that differs from where this branch left its upstream, or from the last commit where it has none.
 CHANGED = $(sort $(foreach file,$(shell git diff --name-only "$$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)"; \

@@ -17,11 +17,11 @@ jobs:
       matrix:
         tier: ${{ fromJSON(inputs.tiers || '["ci"]') }}
     runs-on: ubuntu-24.04
-    # With an empty cache, Kubernetes and the earlier releases are built first.
+    # With an empty cache, Kubernetes and the previous release are built first.
     timeout-minutes: ${{ inputs.tiers && 360 || 150 }}
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      # Earlier releases are built from their commits.
+      # The previous release is built from its commit.
       with: {persist-credentials: false, fetch-depth: 0}
     - if: matrix.tier != 'test'
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0

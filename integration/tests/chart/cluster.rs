@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ferrolb_api::crds;
 use ferrolb_lab::apiserver::{self, ControlPlane, Options};
-use ferrolb_lab::releases::NOT_AT_HAND;
+use ferrolb_lab::releases::Release;
 use serde_json::Value;
 
 use crate::helm::{Helm, Rendered, documents, helm, helm4, repository, values_file};
@@ -490,11 +490,9 @@ async fn each_guarded_value_is_refused_if_forgotten_and_removed_on_purpose() {
 
 #[tokio::test]
 async fn each_guarded_value_of_a_release_without_a_record_is_refused_if_forgotten() {
-    let Ok(folder) = std::env::var("FERROLB_RELEASED") else { return ferrolb_lab::skip(NOT_AT_HAND) };
-    let mut files = std::fs::read_dir(Path::new(&folder).join("0.5.0")).unwrap().map(|entry| entry.unwrap().path());
-    let chart = files.find(|path| path.extension() == Some("tgz".as_ref())).unwrap();
+    let Some(release) = Release::previous() else { return };
     for helm in [helm(), helm4()] {
-        forget_and_remove_each_value(helm, &chart).await;
+        forget_and_remove_each_value(helm, &release.chart).await;
     }
 }
 

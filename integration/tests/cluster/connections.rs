@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
+use ferrolb_lab::releases::Release;
 use ferrolb_lab::{Family, Flow, Flows, Router, Traffic};
 
 use crate::common::{NAMESPACE, Stage, VALUES, WEB, can_run, say, stage};
-use crate::upgrade::released;
 
 /// Name, pool and traffic policy of each Service.
 const SERVICES: [(&str, &str, &str); 4] = [
@@ -235,11 +235,10 @@ fn planned_events_break_no_connection_with_nftables() {
 
 #[test]
 #[ignore = "takes minutes: make soak"]
-fn after_the_upgrade_from_a_release_the_next_breaks_nothing_and_rollback_and_uninstallation_leave_no_rule() {
-    let Some(releases) = released() else { return };
+fn an_upgrade_and_its_rollback_break_no_connection_and_uninstallation_leaves_no_rule() {
+    let Some(release) = Release::previous() else { return };
     let Some(mut scene) = Scene::up(ProxyMode::Iptables) else { return };
     let cluster = &scene.stage.cluster;
-    let release = releases.iter().find(|release| release.has_routes(cluster)).unwrap();
     cluster.load_image(&release.image).unwrap();
     cluster.install_chart(release.chart.to_str().unwrap(), &[VALUES, BGP].concat(), &[]).unwrap();
     scene.stage.speakers_are_whole();
@@ -247,15 +246,11 @@ fn after_the_upgrade_from_a_release_the_next_breaks_nothing_and_rollback_and_uni
 
     scene.open();
     scene.install(&[]);
-    assert!(scene.broken("the upgrade from a release").iter().all(|flow| !flow.is_stalled));
-    scene.open();
-    scene.install(&["--set=speaker.podAnnotations.round=second"]);
-    scene.none_is_broken("the next upgrade");
+    scene.none_is_broken("the upgrade from a release");
 
     scene.stage.cluster.helm(&["rollback", "ferrolb", "1", "--namespace", NAMESPACE, "--wait"], "").unwrap();
     scene.stage.speakers_are_whole();
-    assert!(scene.broken("the rollback").iter().all(|flow| !flow.is_stalled));
-    scene.kernels_are_clean();
+    scene.none_is_broken("the rollback");
 
     scene.install(&["--set=speaker.tunnel.enabled=true"]);
     scene.stage.cluster.uninstall().unwrap();

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
 use ferrolb_lab::cluster::{Cluster, Options, web};
+use ferrolb_lab::releases::Release;
 use ferrolb_lab::{Family, apiserver};
 
 use crate::cni::POD_NETWORK;
@@ -55,7 +56,7 @@ fn services_survive_an_upgrade_moves_and_a_crash_beside_flannels_vxlan() {
     let options = Options { family: Family::Dual, flannel: true, ..Options::default() };
     let stage = Stage::new(Cluster::up(&options).unwrap());
 
-    let newest = upgrade::released().and_then(|mut releases| releases.pop());
+    let newest = Release::previous();
     if let Some(release) = &newest {
         stage.cluster.load_image(&release.image).unwrap();
         stage.cluster.install_chart(release.chart.to_str().unwrap(), VALUES, &[]).unwrap();

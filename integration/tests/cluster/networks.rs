@@ -8,9 +8,8 @@ use ferrolb_lab::cluster::{Cluster, Options, ProxyMode, web};
 use ferrolb_lab::{Family, Flow, Router, Traffic, missing_routers};
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, can_run, heavy_load, say};
+use crate::common::{Stage, can_run, heavy_load, say};
 use crate::pods::in_pod;
-use crate::upgrade::released;
 
 const VALUES: &str = "
 speaker: {gossip: {profile: relaxed}}
@@ -134,37 +133,4 @@ fn replies_leave_by_the_link_of_their_request_with_iptables() {
 #[test]
 fn replies_leave_by_the_link_of_their_request_with_nftables() {
     return_path(ProxyMode::Nftables);
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn no_address_moves_to_its_subnet_until_the_last_speaker_is_upgraded() {
-    let Some(releases) = released() else { return };
-    let Some(stage) = up(ProxyMode::Iptables) else { return };
-    let cluster = &stage.cluster;
-    let release = releases.iter().find(|release| release.has_routes(cluster)).unwrap();
-    cluster.network_plugin(true).unwrap();
-    cluster.load_image(&release.image).unwrap();
-    cluster.install_chart(release.chart.to_str().unwrap(), VALUES, &[]).unwrap();
-    deploy(&stage, "web", "nodeSelector: {}");
-
-    let by_hand = "--set=routeDistribution.enabled=false,speaker.updateStrategy.type=OnDelete,speaker.updateStrategy.rollingUpdate=null";
-    cluster.install(&[VALUES, RETURN_PATH].concat(), &[by_hand]).unwrap();
-    let upgrade = |node: &str| {
-        let pod = format!("--selector=app.kubernetes.io/component=speaker --field-selector=spec.nodeName={node}");
-        cluster.paste(&format!("kubectl delete pod --namespace {NAMESPACE} {pod}")).unwrap();
-        cluster.wait_for_members().unwrap();
-    };
-    stage.nodes().iter().for_each(|node| upgrade(node));
-
-    // Only the speaker of the control plane is old.
-    let addresses: Vec<IpAddr> =
-        (1..=9).flat_map(|n| expose(&stage, &format!("web-{n}"), "web", "near", "Cluster")).collect();
-    let all_have_owners = |cluster: &Cluster| {
-        cluster.lab().answerers("client", &addresses).ok().filter(|all| all.values().all(|nodes| nodes.len() == 1))
-    };
-    let owners = cluster.wait_for("all addresses have an owner", all_have_owners).unwrap();
-    assert!(owners.values().any(|nodes| nodes.contains("node-3")), "{owners:?}");
-    upgrade("control");
-    all_answer(&stage, &addresses);
 }

@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 
 use ferrolb_lab::cluster::{Cluster, Options, web};
+use ferrolb_lab::releases::Release;
 use ferrolb_lab::{Family, Router};
 use serde_json::{Value, json};
 
 use crate::common::{NAMESPACE, Stage, WEB, can_run, heavy_load, say};
 use crate::pods::without_loss;
 use crate::routes::shell;
-use crate::upgrade::{released, versions};
+use crate::upgrade::versions;
 
 const PASSWORD: &str = "0123:of-the-values";
 /// The subnet of each node: its number and the router's in it, and the number of host bits.
@@ -94,7 +95,7 @@ fn config_maps_have_password(cluster: &Cluster) -> bool {
 
 #[test]
 fn an_upgrade_from_0_5_0_resets_no_session_for_a_password_and_parts_no_pods_behind_a_router() {
-    let Some(releases) = released() else { return };
+    let Some(release) = Release::previous() else { return };
     if !can_run() {
         return;
     }
@@ -102,8 +103,6 @@ fn an_upgrade_from_0_5_0_resets_no_session_for_a_password_and_parts_no_pods_behi
     let options = Options { nodes: 2, family: Family::Dual, routers: vec![Router::Frr; 2], ..Options::default() };
     let stage = &Stage::new(Cluster::up(&options).unwrap());
     let cluster = &stage.cluster;
-    let is_0_5_0 = |chart: &str| cluster.helm(&["show", "chart", chart], "").unwrap().contains("\nversion: 0.5.0");
-    let release = releases.iter().find(|release| is_0_5_0(release.chart.to_str().unwrap())).unwrap();
     let old_chart = release.chart.to_str().unwrap();
 
     split_network(stage);

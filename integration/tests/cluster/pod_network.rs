@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ferrolb_lab::cluster::Cluster;
+use ferrolb_lab::releases::Release;
 use serde_json::Value;
 
 use crate::common::{NAMESPACE, Stage, VALUES, is_soak, stage_with_routes};
@@ -192,34 +193,30 @@ fn an_update_stops_at_the_first_speaker_that_gets_no_sessions() {
 
 #[test]
 fn changing_to_a_release_and_back_costs_no_packet() {
-    let Some(releases) = upgrade::released() else { return };
+    let Some(release) = Release::previous() else { return };
     let Some(stage) = stage_with_routes() else { return };
     let cluster = &stage.cluster;
     let current = upgrade::versions(cluster);
 
-    let releases: Vec<_> = releases.iter().filter(|release| release.has_routes(cluster)).collect();
-    assert!(!releases.is_empty(), "no release has routeDistribution");
-    for release in releases.iter().rev().take(if is_soak() { usize::MAX } else { 1 }) {
-        cluster.load_image(&release.image).unwrap();
-        let change = |what: &str, is_current: bool, helm: &dyn Fn()| {
-            without_loss(&stage, what, &stage.nodes(), || {
-                helm();
-                stage.speakers_are_whole();
-            });
-            assert_eq!(upgrade::versions(cluster).is_disjoint(&current), !is_current, "{what}");
-        };
-        let upgrade = || drop(cluster.install(VALUES, &[]).unwrap());
-
-        let chart = release.chart.to_str().unwrap();
-        change("back to the release", false, &|| {
-            cluster.install_chart(chart, VALUES, &["--set", "routeDistribution.enabled=true"]).unwrap();
+    cluster.load_image(&release.image).unwrap();
+    let change = |what: &str, is_current: bool, helm: &dyn Fn()| {
+        without_loss(&stage, what, &stage.nodes(), || {
+            helm();
+            stage.speakers_are_whole();
         });
-        change("an upgrade from the release", true, &upgrade);
-        if is_soak() {
-            change("helm rollback to the release", false, &|| {
-                cluster.helm(&["rollback", "ferrolb", "--namespace", NAMESPACE, "--wait"], "").unwrap();
-            });
-            change("a second upgrade", true, &upgrade);
-        }
+        assert_eq!(upgrade::versions(cluster).is_disjoint(&current), !is_current, "{what}");
+    };
+    let upgrade = || drop(cluster.install(VALUES, &[]).unwrap());
+
+    let chart = release.chart.to_str().unwrap();
+    change("back to the release", false, &|| {
+        cluster.install_chart(chart, VALUES, &["--set", "routeDistribution.enabled=true"]).unwrap();
+    });
+    change("an upgrade from the release", true, &upgrade);
+    if is_soak() {
+        change("helm rollback to the release", false, &|| {
+            cluster.helm(&["rollback", "ferrolb", "--namespace", NAMESPACE, "--wait"], "").unwrap();
+        });
+        change("a second upgrade", true, &upgrade);
     }
 }

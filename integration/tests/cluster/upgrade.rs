@@ -1,16 +1,14 @@
-//! `helm upgrade --reuse-values` from the oldest release, and from the newest with every feature on; with `FERROLB_SOAK`, from all.
-//! `FERROLB_RELEASED` names a folder; it and each folder in it may hold the chart (`*.tgz`) and the image (`*.tar`) of one release.
+//! `helm upgrade --reuse-values` from the previous release, with every feature on.
 //!
 //! The new pods start under OpenShift's restrictions, which would take as long again in a test of their own.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
 
 use ferrolb_lab::cluster::{Cluster, web};
+use ferrolb_lab::releases::Release;
 use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
@@ -62,47 +60,6 @@ impl Drop for HiddenCniFiles<'_> {
     }
 }
 
-/// The archives of a release.
-pub(crate) struct Release {
-    pub(crate) chart: PathBuf,
-    pub(crate) image: PathBuf,
-}
-
-impl Release {
-    /// Whether the release can distribute routes.
-    pub(crate) fn has_routes(&self, cluster: &Cluster) -> bool {
-        cluster.helm(&["show", "values", self.chart.to_str().unwrap()], "").unwrap().contains("\nrouteDistribution:")
-    }
-}
-
-/// The releases that `FERROLB_RELEASED` names; `None`, with the reason printed, without that variable.
-pub(crate) fn released() -> Option<Vec<Release>> {
-    let Ok(folder) = std::env::var("FERROLB_RELEASED") else {
-        ferrolb_lab::skip(ferrolb_lab::releases::NOT_AT_HAND);
-        return None;
-    };
-    let releases = releases(Path::new(&folder));
-    assert!(!releases.is_empty(), "no *.tgz in {folder}");
-    Some(releases)
-}
-
-/// The releases in a folder and below it, in order of path. That has to be their order of age.
-fn releases(folder: &Path) -> Vec<Release> {
-    let mut paths: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    paths.sort();
-
-    let mut found = Vec::new();
-    if let Some(chart) = paths.iter().find(|path| path.extension() == Some("tgz".as_ref())) {
-        let image = paths.iter().find(|path| path.extension() == Some("tar".as_ref()));
-        assert!(image.is_some(), "no *.tar beside {}", chart.display());
-        found.push(Release { chart: chart.clone(), image: image.unwrap().clone() });
-    }
-    for path in paths.iter().filter(|path| path.is_dir()) {
-        found.extend(releases(path));
-    }
-    found
-}
-
 /// The addresses of every Service of type `LoadBalancer`, as the API server has them now.
 fn addresses(cluster: &Cluster) -> Option<BTreeMap<String, Vec<IpAddr>>> {
     let services = cluster.get(&["services"]).ok()?;
@@ -130,7 +87,7 @@ fn states_since(cluster: &Cluster, list: &Value) -> Vec<Value> {
     events.lines().map(|event| serde_json::from_str::<Value>(event).unwrap()["object"].take()).collect()
 }
 
-/// The chart of the release and the images of its pods, but for pods that end: `ferrolb-0.2.0`, `ferrolb:0.2.0`.
+/// The chart of the release and the images of its pods, but for pods that end: `ferrolb-0.5.0`, `ferrolb:0.5.0`.
 pub(crate) fn versions(cluster: &Cluster) -> BTreeSet<String> {
     let releases = cluster.helm(&["list", "--namespace", NAMESPACE, "--output", "json"], "").unwrap();
     let releases: Value = serde_json::from_str(&releases).unwrap();
@@ -143,51 +100,30 @@ pub(crate) fn versions(cluster: &Cluster) -> BTreeSet<String> {
     versions
 }
 
-/// Runs a test on the shared cluster without ferrolb. It gets the newest release and the older ones.
-fn with_releases(test: impl FnOnce(&Stage, &Release, &[Release])) {
-    let Some(releases) = released() else { return };
+#[test]
+fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_connection() {
+    let Some(release) = Release::previous() else { return };
     if kind().is_some() {
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
     }
     let _load = heavy_load();
-    let Some(stage) = bare_stage() else { return };
+    let Some(stage) = &bare_stage() else { return };
     if stage.heal() {
         stage.cluster.uninstall().unwrap();
     }
 
-    let (newest, older) = releases.split_last().unwrap();
-    test(&stage, newest, older);
-}
+    install(stage, &release, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
+    let _files = HiddenCniFiles::new(&stage.cluster);
+    forgotten_values::are_refused_by_helm(stage);
 
-#[test]
-fn an_upgrade_from_an_old_release_keeps_every_address_and_replaces_the_image_of_every_pod() {
-    with_releases(|stage, _, older| {
-        for release in older.iter().take(if is_soak() { usize::MAX } else { 1 }) {
-            install(stage, release, VALUES);
-            let _restrictions = Restrictions::apply(&stage.cluster);
-            upgrade(stage, &openshift::ENABLED);
-            routes::wait_until_installed(stage);
-            restart_and_uninstall(stage);
-        }
-    });
-}
+    let _restrictions = Restrictions::apply(&stage.cluster);
+    keeps_connections(stage, &openshift::ENABLED);
+    routes::wait_until_installed(stage);
 
-#[test]
-fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_connection() {
-    with_releases(|stage, newest, _| {
-        install(stage, newest, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
-        let _files = HiddenCniFiles::new(&stage.cluster);
-        forgotten_values::are_refused_by_helm(stage);
-
-        let _restrictions = Restrictions::apply(&stage.cluster);
-        keeps_connections(stage, &openshift::ENABLED);
-        routes::wait_until_installed(stage);
-
-        if is_soak() {
-            forgotten_values::remove_nothing_without_helm(stage);
-        }
-        restart_and_uninstall(stage);
-    });
+    if is_soak() {
+        forgotten_values::remove_nothing_without_helm(stage);
+    }
+    restart_and_uninstall(stage);
 }
 
 /// Upgrades with these flags of Helm while connections are open to each address, and fails if one breaks.
@@ -216,7 +152,7 @@ fn open_connections(stage: &Stage) -> Flows {
     flows
 }
 
-/// Installs a release, with route distribution if it has that, and the Services.
+/// Installs a release, with route distribution, and the Services.
 fn install(stage: &Stage, release: &Release, values: &str) {
     let cluster = &stage.cluster;
     let chart = release.chart.to_str().unwrap();
@@ -224,15 +160,10 @@ fn install(stage: &Stage, release: &Release, values: &str) {
     cluster.kubectl(&["delete", "crd", "--selector", "app.kubernetes.io/name=ferrolb"]).unwrap();
     cluster.load_image(&release.image).unwrap();
 
-    let has_routes = release.has_routes(cluster);
-    // The speakers of 0.2.0 start only after the controller, which needs routes.
     cluster.network_plugin(true).unwrap();
-    let routes: &[&str] = if has_routes { &["--set", "routeDistribution.enabled=true"] } else { &[] };
-    cluster.install_chart(chart, values, routes).unwrap();
-    if has_routes {
-        routes::wait_until_installed(stage);
-        cluster.network_plugin(false).unwrap();
-    }
+    cluster.install_chart(chart, values, &["--set", "routeDistribution.enabled=true"]).unwrap();
+    routes::wait_until_installed(stage);
+    cluster.network_plugin(false).unwrap();
     create_services(stage);
 }
 

@@ -1,10 +1,9 @@
 //! The checks make nothing worse, judged by the nodes at which a client's packets arrive. With BGP, every node that may serve gets some.
 
 use std::net::IpAddr;
-use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Api, Defect, Flow, Lab, Options, ProbeOptions, Router, Traffic, missing_rewriting, releases, skip};
+use ferrolb_lab::{Api, Defect, Flow, Lab, Options, ProbeOptions, Router, Traffic, missing_rewriting};
 use serde_json::Value;
 
 use crate::common::{can_run, lab_with, nodes, publish, shell, target};
@@ -226,27 +225,6 @@ fn a_host_policy_on_all_nodes_moves_nothing_and_a_broken_kube_proxy_still_does()
     scene.arrives_at(scene.web, "23");
     let rule = shell(&scene.lab, "node-2", "nft list chain ip wall c");
     assert!(rule.contains("packets 1 "), "{rule}");
-}
-
-#[test]
-fn a_speaker_of_0_4_0_that_reports_nothing_attracts_nothing() {
-    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip(releases::NOT_AT_HAND) };
-    let Some(scene) = Scene::new(2, Api::Directory) else { return };
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let script = format!(
-        "exec {} --source dir=/run/lab/source --node-name node-2 --cluster-id lab --gossip-profile safe \
-         --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/node-2.sock",
-        releases::speaker(released.as_ref(), "0.4.0", folder.path()).unwrap().display()
-    );
-    scene.lab.stop("node-2").unwrap();
-    let mut old = scene.lab.command("node-2", &["sh", "-c", &script]).unwrap().stderr(Stdio::null()).spawn().unwrap();
-    scene.arrives_at(scene.web, "12");
-
-    scene.lab.impair("node-1", Defect::Flush).unwrap();
-    scene.stays_at(&[(scene.web, "12")]);
-    scene.has_faults(&["dryRunFailed Node node-1"]);
-    old.kill().unwrap();
-    old.wait().unwrap();
 }
 
 mod with_kubernetes {

@@ -10,7 +10,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
 
-use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting, releases, skip};
+use ferrolb_lab::releases::Release;
+use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting};
 use serde_json::Value;
 
 use crate::common::{WEB, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
@@ -344,14 +345,14 @@ fn a_node_without_rules_gets_no_probe_that_it_would_pass_to_its_router() {
 }
 
 #[test]
-fn connections_survive_moves_to_and_from_a_speaker_of_0_3_0() {
-    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip(releases::NOT_AT_HAND) };
+fn connections_survive_moves_to_and_from_a_speaker_of_the_previous_release() {
+    let Some(release) = Release::previous() else { return };
     let Some(mut scene) = Scene::new(2, &[]) else { return };
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let script = format!(
         "exec {} --source dir=/run/lab/source --node-name node-2 --keep-connections --cluster-id lab --gossip-profile relaxed \
          --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/node-2.sock",
-        releases::speaker(released.as_ref(), "0.3.0", folder.path()).unwrap().display()
+        release.speaker(folder.path()).unwrap().display()
     );
     scene.lab.stop("node-2").unwrap();
     shell(&scene.lab, "node-2", "nft 'delete table ip ferrolb-rings; delete table ip6 ferrolb-rings'");

@@ -7,7 +7,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ferrolb_lab::control_plane::{ADDRESSES, ControlPlane, NODES, PORT};
-use ferrolb_lab::{apiserver, missing_requirements, releases, skip};
+use ferrolb_lab::releases::Release;
+use ferrolb_lab::{apiserver, missing_requirements, skip};
 
 use crate::common::binary;
 
@@ -301,11 +302,11 @@ fn owners_that_started_apart_find_each_other() {
 }
 
 #[test]
-fn speakers_of_0_3_0_and_of_this_version_share_the_address() {
-    let Some(released) = std::env::var_os("FERROLB_RELEASED") else { return skip(releases::NOT_AT_HAND) };
+fn speakers_of_the_previous_release_and_of_this_version_share_the_address() {
+    let Some(release) = Release::previous() else { return };
     let Some(plane) = up(2) else { return };
     let folder = tempfile::tempdir().unwrap();
-    let old = releases::speaker(released.as_ref(), "0.3.0", folder.path()).unwrap();
+    let old = release.speaker(folder.path()).unwrap();
     plane.start_speaker_from(&old, "node-1", "").unwrap();
     plane.owner_among(&["node-1"]).unwrap();
 

@@ -14,6 +14,8 @@ pub const KEEP_UDP_FLOWS: &str = "ferrolb.io/keep-udp-flows";
 pub const ALLOCATED_FROM_POOL: &str = "metallb.io/ip-allocated-from-pool";
 /// Written by the controller: the addresses that the Service had before, and may get back.
 pub const PREVIOUS_IPS: &str = "ferrolb.io/previous-ips";
+/// Written on an Event: the facts of its message, as JSON.
+pub const EVENT_DETAILS: &str = "ferrolb.io/details";
 
 /// Prefix of the deprecated annotations, which still apply where the new one is absent.
 pub const LEGACY_PREFIX: &str = "metallb.universe.tf/";

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ferrolb_api::EventReason;
+use ferrolb_api::annotations::EVENT_DETAILS;
 use ferrolb_source::ingress;
 use ferrolb_speaker::admin::Move;
-use ferrolb_speaker::node::MoveCause;
+use ferrolb_speaker::node::MoveDetails;
 use k8s_openapi::api::core::v1::{Event, Service};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -51,11 +52,10 @@ fn merged(mut moves: Vec<Move>) -> Vec<Move> {
     moves
 }
 
-/// Reads `announcing from node "b" with protocol "layer2" (moved from a, which failed; 0.31 s)`.
+/// The move that an event reports; `None`: the event has no details, as that of an address without a previous owner.
 fn of_event(event: &Event, address: IpAddr) -> Option<Move> {
-    let (announcement, origin) = event.message.as_ref()?.strip_suffix(')')?.split_once(" (moved from ")?;
-    let (from, cause) = origin.split_once(", ")?;
-    let (clause, gap) = cause.split_once("; ").unwrap_or((cause, ""));
+    let MoveDetails { from, to, cause, gap_seconds } =
+        serde_json::from_str(event.annotations().get(EVENT_DETAILS)?).ok()?;
     let time = event.first_timestamp.as_ref()?.0;
     let service = &event.involved_object;
     Some(Move {
@@ -63,40 +63,40 @@ fn of_event(event: &Event, address: IpAddr) -> Option<Move> {
         address,
         services: vec![format!("{}/{}", service.namespace.as_ref()?, service.name.as_ref()?)],
         epoch: 0,
-        from: from.to_owned(),
-        to: announcement.split('"').nth(1)?.to_owned(),
-        cause: MoveCause::ALL.into_iter().find(|cause| cause.clause() == clause).unwrap_or(MoveCause::Other),
+        from,
+        to,
+        cause,
         last_contact: None,
         down: None,
         vacated: None,
         claim: time,
         first_frame: time,
-        gap_seconds: gap.strip_suffix(" s").and_then(|seconds| seconds.parse().ok()),
+        gap_seconds,
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use ferrolb_speaker::node::MoveCause;
     use serde_json::json;
 
     use super::*;
 
-    proptest! {
-        #[test]
-        fn an_event_gives_the_nodes_the_cause_and_the_gap(
-            from in "[a-z0-9.-]{1,20}", cause in prop::sample::select(&MoveCause::ALL[..]), gap: Option<u8>
-        ) {
-            let end = gap.map(|gap| format!("; {gap}.00 s")).unwrap_or_default();
-            let event = json!({
-                "message": format!("announcing from node \"b\" with protocol \"layer2\" (moved from {from}, {}{end})", cause.clause()),
-                "firstTimestamp": "2026-01-01T00:00:00Z",
-                "involvedObject": { "namespace": "default", "name": "web" },
-            });
-            let moved = of_event(&serde_json::from_value(event).unwrap(), [192, 0, 2, 1].into()).unwrap();
-            let shared = merged(vec![moved.clone(), Move { services: vec!["default/db".to_owned()], ..moved.clone() }]);
-            prop_assert!(shared.len() == 1 && shared[0].services == ["default/web", "default/db"]);
-            prop_assert_eq!((moved.from, &*moved.to, moved.cause, moved.gap_seconds), (from, "b", cause, gap.map(f64::from)));
-        }
+    #[test]
+    fn an_event_gives_the_nodes_the_cause_and_the_gap_in_any_wording() {
+        let details = json!({"from": "a", "to": "b", "cause": "crash", "gapSeconds": 0.25});
+        let event = json!({
+            "metadata": { "annotations": { EVENT_DETAILS: details.to_string() } },
+            "message": "any words",
+            "firstTimestamp": "2026-01-01T00:00:00Z",
+            "involvedObject": { "namespace": "default", "name": "web" },
+        });
+        let moved = of_event(&serde_json::from_value(event).unwrap(), [192, 0, 2, 1].into()).unwrap();
+        let shared = merged(vec![moved.clone(), Move { services: vec!["default/db".to_owned()], ..moved.clone() }]);
+        assert!(shared.len() == 1 && shared[0].services == ["default/web", "default/db"]);
+        assert_eq!(
+            (&*moved.from, &*moved.to, moved.cause, moved.gap_seconds),
+            ("a", "b", MoveCause::Crash, Some(0.25))
+        );
     }
 }

@@ -67,7 +67,7 @@ fn add_pending_reason(speakers: Speakers<'_>, answers: &mut Answers) {
     let mut reasons = None;
     for answer in answers.all.iter_mut().filter_map(|answer| answer.result.as_mut().ok()) {
         let Ok(mut status) = ServiceStatus::deserialize(&*answer) else { continue };
-        if status.explanation.summary.starts_with(Explanation::PENDING) {
+        if status.explanation.pending {
             let reason = reasons.get_or_insert_with(|| PendingReasons::read(speakers)).of(&status.explanation.service);
             status.explanation.summary = format!("{}: {reason}", Explanation::PENDING);
             *answer = json!(status);
@@ -138,9 +138,10 @@ fn view(answers: &Answers<ServiceStatus>, more_warnings: &[String], printer: Pri
 /// The warnings of all speakers, and the addresses that every speaker considers unannounced unless the summary has the reason.
 pub(crate) fn warnings(explanation: &Explanation, summary: &str, all: &[(&str, &Explanation)]) -> BTreeSet<String> {
     let mut warnings: BTreeSet<String> = all.iter().flat_map(|(_, other)| other.warnings.clone()).collect();
+    let cause = explanation.cause.as_ref().filter(|_| summary == explanation.summary);
     for (address, reason) in &explanation.unannounced {
         let is_agreed = all.iter().all(|(_, other)| other.pool.is_none() || other.unannounced.contains_key(address));
-        if is_agreed && !summary.contains(reason) {
+        if is_agreed && cause != Some(reason) {
             warnings.insert(format!("no node announces {address}: {reason}"));
         }
     }
@@ -270,6 +271,15 @@ mod tests {
 
         let text = view(&cluster([("a", Ok(half)), ("b", Ok(explanation(None, "announced over BGP")))]), &[], printer);
         assert!(!text.contains("Warning"), "{text}");
+    }
+
+    #[test]
+    fn the_cause_of_the_summary_is_no_warning_in_any_wording() {
+        let mut answer = explanation(None, "it lacks pods");
+        answer["cause"] = json!("no endpoints");
+        answer["unannounced"] = json!({"192.0.2.1": "no endpoints", "fd00::1": "no session"});
+        let text = rows(&view(&cluster([("a", Ok(answer))]), &[], Printer::new(Format::Table)));
+        assert_eq!(text[..2], ["default/web: it lacks pods", "Warning: no node announces fd00::1: no session"]);
     }
 
     #[test]

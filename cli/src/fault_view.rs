@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use ferrolb_speaker::admin::{Fault, FaultCode, Status};
-use ferrolb_speaker::node::CONNECTS_FROM;
 
 use crate::faults::ClusterFault;
 use crate::output::{Printer, counted, table};
@@ -88,8 +87,8 @@ pub(crate) fn remedies(faults: &[ClusterFault]) -> String {
 
 /// The manual's remedy, with its links as plain text; `None`: the code is of a later version.
 fn remedy(code: FaultCode) -> Option<String> {
-    let (_, remedy) = code.definition().meaning.split_once(" Remedy: ")?;
-    Some(remedy.replace("](", " (docs/").replace('[', ""))
+    let remedy = code.definition().remedy.trim();
+    (code != FaultCode::Other).then(|| remedy.replace("](", " (docs/").replace('[', ""))
 }
 
 /// The faults in their order, with one entry for those that differ only in the Node, or in its source address.
@@ -97,7 +96,7 @@ pub(crate) fn by_cause<'a>(faults: impl IntoIterator<Item = &'a ClusterFault>) -
     let mut groups: BTreeMap<_, (usize, Vec<&ClusterFault>)> = BTreeMap::new();
     let mut without_pods = BTreeSet::new();
     for (position, each) in faults.into_iter().enumerate() {
-        let Fault { code, object, address, message } = &each.fault;
+        let Fault { code, object, address, message, summary, sources } = &each.fault;
         // A Service that has lost its pods needs no second row.
         if *code == FaultCode::EndpointsDown {
             without_pods.insert(object);
@@ -106,8 +105,8 @@ pub(crate) fn by_cause<'a>(faults: impl IntoIterator<Item = &'a ClusterFault>) -
         }
 
         let object = if each.fault.name_of("Node").is_some() { "Node" } else { object };
-        let cause = message.split(CONNECTS_FROM).next();
-        groups.entry((code, object, address, cause)).or_insert((position, Vec::new())).1.push(each);
+        let cause = summary.as_ref().filter(|_| !sources.is_empty()).unwrap_or(message);
+        groups.entry((code, object, address, cause, sources.is_empty())).or_insert((position, Vec::new())).1.push(each);
     }
 
     let ordered: BTreeMap<_, _> = groups.into_values().collect();
@@ -121,16 +120,17 @@ fn joined(group: &[&ClusterFault]) -> Option<ClusterFault> {
     let mut nodes = BTreeSet::new();
     for each in group {
         names.extend(each.fault.name_of("Node").map(str::to_owned));
-        sources.extend(each.fault.message.split(CONNECTS_FROM).nth(1).map(str::to_owned));
+        sources.insert(each.fault.sources.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or "));
         nodes.extend(each.nodes.iter().cloned());
     }
 
     if names.len() > 1 {
         fault.object = format!("Nodes {}", listed(&names));
     }
-    if sources.len() > 1 {
-        let (cause, _) = fault.message.split_once(CONNECTS_FROM)?;
-        fault.message = format!("{cause}the nodes connect from {}", listed(&sources));
+    if let Some(summary) = &fault.summary
+        && sources.len() > 1
+    {
+        fault.message = format!("{summary}; the nodes connect from {}", listed(&sources));
     }
     Some(ClusterFault { fault, nodes })
 }

@@ -36,11 +36,11 @@ pub(crate) enum Relevance {
 }
 
 impl Relevance {
-    /// The weight of a verdict whose reason begins with its code.
-    pub(crate) fn of(announce: bool, reason: &str) -> Self {
+    /// The weight of a verdict, by the code of its reason.
+    pub(crate) fn of(announce: bool, code: &str) -> Self {
         if announce {
             Self::Eligible
-        } else if reason.starts_with(Reason::NodeLabeledExcludeBalancers.code()) {
+        } else if code == Reason::NodeLabeledExcludeBalancers.code() {
             Self::Excluded
         } else {
             Self::Ineligible
@@ -100,18 +100,16 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
     without_summaries(merged)
 }
 
-/// Removes what other nodes know about a node's fault from gossip, if the next row has the same with details.
-fn without_summaries(sorted: Vec<ClusterFault>) -> Vec<ClusterFault> {
-    let mut kept: Vec<ClusterFault> = Vec::new();
-    for next in sorted {
-        let Fault { code, object, message, .. } = &next.fault;
-        kept.pop_if(|last| {
-            let is_same = (last.fault.code, &last.fault.object) == (*code, object);
-            is_same && next.nodes.is_empty() && message.starts_with(&format!("{}: ", last.fault.message))
-        });
-        kept.push(next);
+/// Removes what other nodes know about a node's fault from gossip, if the node itself reports it with details.
+fn without_summaries(mut faults: Vec<ClusterFault>) -> Vec<ClusterFault> {
+    let mut summaries = BTreeSet::new();
+    for ClusterFault { fault, .. } in faults.iter().filter(|each| each.nodes.is_empty()) {
+        summaries.extend(fault.summary.clone().map(|summary| (fault.code, fault.object.clone(), summary)));
     }
-    kept
+    faults.retain(|ClusterFault { fault, .. }| {
+        fault.summary.is_some() || !summaries.contains(&(fault.code, fault.object.clone(), fault.message.clone()))
+    });
+    faults
 }
 
 /// Each remark of the answers once, in order.
@@ -155,7 +153,7 @@ fn unannounced_everywhere(
     let mut relevance = BTreeMap::new();
     for (node, verdict) in answers.rows(|status| &status.services) {
         let highest = relevance.entry((node, Some(verdict.address))).or_insert(Relevance::Excluded);
-        *highest = Relevance::of(verdict.announce, &verdict.reason).max(*highest);
+        *highest = Relevance::of(verdict.announce, verdict.code()).max(*highest);
     }
 
     // The reason may differ from node to node.
@@ -233,6 +231,13 @@ mod tests {
         json!({"code": code, "object": object, "message": message})
     }
 
+    fn refused(node: &str, wording: &str) -> Value {
+        let mut fault = fault("sessionDown", "BGPPeer tor", &format!("refused{wording} fd00::{node}"));
+        fault["summary"] = json!("refused");
+        fault["sources"] = json!([format!("fd00::{node}")]);
+        fault
+    }
+
     fn lines(answers: &Answers<Status>) -> Vec<String> {
         let table = fault_view::faults(&merge(answers, true), &Coverage::Cluster, Printer::new(Format::Table));
         rows(&table).into_iter().skip(1).collect()
@@ -251,7 +256,7 @@ mod tests {
     #[test]
     fn a_cause_that_all_nodes_share_has_one_row() {
         let answers = cluster(["a", "b"].map(|node| {
-            let session = fault("sessionDown", "BGPPeer tor", &format!("refused; the node connects from fd00::{node}"));
+            let session = refused(node, "; the node connects from");
             (node, ready(&[session, fault("kernelSetting", &format!("Node {node}"), "forwarding is off")]))
         }));
         assert_eq!(
@@ -337,10 +342,47 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_check_has_one_row_with_the_details_if_the_node_answers() {
-        let says = |message: &str| ready(&[fault("linkFailed", "Node a", message)]);
-        assert_eq!(lines(&cluster([("a", says("dead: eth0")), ("b", says("dead"))])), ["linkFailed Node a dead: eth0"]);
-        assert_eq!(lines(&cluster([("b", says("dead"))])), ["linkFailed Node a dead (seen on b)"]);
+    fn a_failed_check_has_one_row_with_the_details_in_any_wording_if_the_node_answers() {
+        let gossip = || ready(&[fault("linkFailed", "Node a", "dead")]);
+        for message in ["dead: eth0", "eth0 has no carrier"] {
+            let own = json!({"code": "linkFailed", "object": "Node a", "message": message, "summary": "dead"});
+            let answers = cluster([("a", ready(&[own])), ("b", gossip())]);
+            assert_eq!(lines(&answers), [format!("linkFailed Node a {message}")]);
+        }
+        assert_eq!(lines(&cluster([("b", gossip())])), ["linkFailed Node a dead (seen on b)"]);
+    }
+
+    #[test]
+    fn the_wording_of_a_message_does_not_change_its_group() {
+        let answers = cluster([("a", ready(&[refused("a", ", from")])), ("b", ready(&[refused("b", " for")]))]);
+        let row = "sessionDown BGPPeer tor refused; the nodes connect from fd00::a, fd00::b (seen on a, b)";
+        assert_eq!(lines(&answers), [row]);
+    }
+
+    #[test]
+    fn different_details_of_one_check_have_a_row_each() {
+        let answers = cluster(["a", "b"].map(|node| {
+            let mut own = fault("linkFailed", &format!("Node {node}"), &format!("dead: eth-{node}"));
+            own["summary"] = json!("dead");
+            (node, ready(&[own]))
+        }));
+        assert_eq!(lines(&answers), ["linkFailed Node a dead: eth-a", "linkFailed Node b dead: eth-b"]);
+    }
+
+    #[test]
+    fn faults_without_a_summary_are_shown_whole() {
+        let session = fault("sessionDown", "BGPPeer tor", "refused; the node connects from fd00::a");
+        let older = ready(&[session, fault("linkFailed", "Node a", "dead: eth0")]);
+        let newer = ready(&[refused("b", "; the node connects from"), fault("linkFailed", "Node a", "dead")]);
+        assert_eq!(
+            lines(&cluster([("a", older), ("b", newer)])),
+            [
+                "linkFailed Node a dead (seen on b)",
+                "linkFailed Node a dead: eth0",
+                "sessionDown BGPPeer tor refused; the node connects from fd00::a (seen on a)",
+                "sessionDown BGPPeer tor refused; the node connects from fd00::b (seen on b)"
+            ]
+        );
     }
 
     #[test]

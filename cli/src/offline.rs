@@ -141,12 +141,11 @@ pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, pr
 }
 
 /// Whether a problem is only that a password's Secret is kept elsewhere.
-fn is_absent_secret(Problem { class, field, value, .. }: &Problem, cluster: &Cluster) -> bool {
+fn is_absent_secret(problem: &Problem, cluster: &Cluster) -> bool {
+    let value = &problem.value;
     let Resources { secrets, calico_secrets, .. } = &*cluster.resources;
     let is_present = secrets.contains_key(value) || calico_secrets.0.keys().any(|(_, name)| name == value);
-    *class == Class::MissingReference
-        && (field.contains("passwordSecret") || field.contains("secretKeyRef"))
-        && !is_present
+    problem.is_missing_password() && !is_present
 }
 
 /// Warns of Services that the controller could not serve.
@@ -154,8 +153,7 @@ fn warn_of_requests(cluster: &Cluster, config: &Config, class: Option<&str>) {
     let assignments = Assignments::preview(class, cluster, &Arc::new(config.clone()));
     for key in cluster.services.keys() {
         if let Some(failure) = assignments.failure(key) {
-            let prefix = format!("Failed to allocate IP for \"{key}\": ");
-            remark(format_args!("warning: Service {key} cannot be served: {}", failure.trim_start_matches(&prefix)));
+            remark(format_args!("warning: Service {key} cannot be served: {}", failure.detail));
         }
     }
 }

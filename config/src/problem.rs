@@ -173,6 +173,22 @@ impl Problem {
         self.class == Class::Invalid || self.error_summary.is_some()
     }
 
+    /// Whether the problem is a missing Secret with a password, or a missing key in it.
+    pub fn is_missing_password(&self) -> bool {
+        self.class == Class::MissingReference
+            && (self.field.contains("passwordSecret") || self.field.contains("secretKeyRef"))
+    }
+
+    /// The field, its value and the message.
+    pub fn without_object(&self) -> String {
+        let Self { field, value, message, .. } = self;
+        match (field.is_empty(), value.is_empty()) {
+            (true, _) => message.clone(),
+            (false, true) => format!("{field}: {message}"),
+            (false, false) => format!("{field} = {value}: {message}"),
+        }
+    }
+
     /// The same problem, as a field that is valid and has no effect.
     #[must_use]
     pub(crate) fn without_effect(self) -> Self {
@@ -182,12 +198,6 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { object, field, value, message, .. } = self;
-        write!(f, "{object}: ")?;
-        match (field.is_empty(), value.is_empty()) {
-            (true, _) => write!(f, "{message}"),
-            (false, true) => write!(f, "{field}: {message}"),
-            (false, false) => write!(f, "{field} = {value}: {message}"),
-        }
+        write!(f, "{}: {}", self.object, self.without_object())
     }
 }

@@ -21,6 +21,9 @@ pub struct Event {
     pub object: ObjectRef,
     /// Component that reports it, such as `ferrolb-controller`.
     pub source: &'static str,
+    /// The facts of the message as JSON, which the API server stores as an annotation.
+    #[serde(skip)]
+    pub details: Option<Box<str>>,
 }
 
 /// Kubernetes' two types of event.

@@ -29,6 +29,7 @@ pub(crate) struct Comparison {
     plan: NodePlan,
     status: Arc<Status>,
     problems: Vec<String>,
+    lacks_only_secrets: bool,
     is_speaking: bool,
 }
 
@@ -46,10 +47,13 @@ impl Comparison {
             problems.push("the speaker does not follow Calico's resources yet".to_owned());
         }
 
+        let secrets = node.problems().iter().filter(|problem| problem.is_error() && problem.is_missing_password());
+        let lacks_only_secrets = !problems.is_empty() && secrets.count() == problems.len();
+
         let status = Arc::clone(node.sessions().status());
         let kernel = &node.plan().kernel;
         let is_speaking = kernel.owner == Owner::Ferrolb && kernel.take_over_from_bird;
-        Self { plan: plan::plan(&snapshot), snapshot, status, problems, is_speaking }
+        Self { plan: plan::plan(&snapshot), snapshot, status, problems, lacks_only_secrets, is_speaking }
     }
 
     /// The ports on which this node and its peers speak BGP.
@@ -81,6 +85,7 @@ impl Comparison {
         let mut takeover = Takeover {
             daemon,
             problems: self.problems.clone(),
+            lacks_only_secrets: self.lacks_only_secrets,
             notes: Vec::new(),
             peers,
             routes: self.routes(bird, own),

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use ferrolb_api::EventReason;
-use ferrolb_source::EventType;
+use ferrolb_source::{EventType, ObjectKey};
 use smallvec::SmallVec;
 
 /// An event of a Service, without the Service.
@@ -13,8 +13,19 @@ pub struct ServiceEvent {
     pub event_type: EventType,
     /// `reason` of the event.
     pub reason: EventReason,
-    /// `message` of the event, a sentence.
-    pub message: Box<str>,
+    /// What has happened, as a sentence.
+    pub detail: Box<str>,
+}
+
+impl ServiceEvent {
+    /// `message` of the event. That of a failed allocation begins with MetalLB's words.
+    pub fn message(&self, key: &ObjectKey) -> String {
+        if self.reason == EventReason::AllocationFailed {
+            format!("Failed to allocate IP for \"{key}\": {}", self.detail)
+        } else {
+            self.detail.to_string()
+        }
+    }
 }
 
 /// A hash of each event's reason and cause. Messages do not count: their numbers and names change while a cause lasts.
@@ -75,7 +86,7 @@ impl Outcome {
         (reason, cause).hash(&mut hasher);
         let fingerprint = hasher.finish();
         if !self.known.contains(&fingerprint) && !self.fingerprints.contains(&fingerprint) {
-            self.events.push(ServiceEvent { event_type, reason, message: message().into_boxed_str() });
+            self.events.push(ServiceEvent { event_type, reason, detail: message().into_boxed_str() });
         }
         self.fingerprints.push(fingerprint);
     }

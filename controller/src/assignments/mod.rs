@@ -178,9 +178,9 @@ impl Assignments {
     }
 
     /// The reason why a Service lacks an address, or why its request is not served.
-    pub fn failure(&self, key: &ObjectKey) -> Option<&str> {
+    pub fn failure(&self, key: &ObjectKey) -> Option<&ServiceEvent> {
         let (_, warning) = self.statuses.get(key)?.reminder.as_deref()?;
-        Some(&warning.message)
+        Some(warning)
     }
 
     /// Stores the configuration and the namespaces, and returns the extent of their change.
@@ -402,7 +402,7 @@ impl Assignments {
             });
         }
         for event in outcome.events.iter().filter(|event| event.event_type == EventType::Warning && !self.is_preview) {
-            tracing::warn!(service = %key, reason = event.reason.as_str(), "{}", event.message);
+            tracing::warn!(service = %key, reason = event.reason.as_str(), "{}", event.message(key));
         }
         // Keep the entry until the source reports the cleared status: an older state may still arrive.
         let is_cleaned_up =

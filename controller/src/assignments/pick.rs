@@ -110,7 +110,7 @@ impl AllocationFailure {
             _ => outcome.fail(
                 EventReason::AllocationFailed,
                 (self, holder.is_some(), allocator.keeps_vanished()),
-                || format!("Failed to allocate IP for \"{}\": {}", requester.key, message()),
+                message,
             ),
         }
     }

@@ -140,8 +140,8 @@ impl Statuses {
     }
 
     fn report_unwritten(&mut self, key: &Arc<ObjectKey>, ips: &[IpAddr], reason: &str) {
-        let message = format!("Failed to update the status of \"{key}\" to {}: {reason}", list(ips)).into();
-        let event = ServiceEvent { event_type: EventType::Warning, reason: EventReason::UpdateStatusFailed, message };
+        let detail = format!("Failed to update the status of \"{key}\" to {}: {reason}", list(ips)).into();
+        let event = ServiceEvent { event_type: EventType::Warning, reason: EventReason::UpdateStatusFailed, detail };
         self.events.push((Arc::clone(key), event));
     }
 
@@ -156,7 +156,7 @@ impl Statuses {
         let event = ServiceEvent {
             event_type: EventType::Warning,
             reason: EventReason::StatusOverwritten,
-            message: message.into(),
+            detail: message.into(),
         };
         self.events.push((Arc::clone(key), event));
     }

@@ -238,7 +238,7 @@ impl FailureController {
         let message = format!("{votes} of {speakers} speakers reach neither its speaker nor its address; {outcome}");
         tracing::warn!(node, reason = reason.as_str(), message);
         let object = ObjectRef::new("Node", "", node.as_str());
-        let event = Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT };
+        let event = Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT, details: None };
         if let Err(error) = self.context.writer.event(&event) {
             tracing::debug!(error = ferrolb_daemon::error_chain(&error), "Kubernetes event not published");
         }

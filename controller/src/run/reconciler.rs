@@ -181,7 +181,7 @@ impl Reconciler {
 
     fn warn_unserved(&mut self, now: Instant) {
         for (key, event) in self.unserved.take_due(now) {
-            self.events.push(self.service_event(&key, event));
+            self.events.push(self.service_event(&key, &event));
         }
     }
 
@@ -247,6 +247,7 @@ impl Reconciler {
                 message: problem.to_string(),
                 object: problem.object.clone(),
                 source: COMPONENT,
+                details: None,
             });
         }
         self.reported.clone_from(&all);
@@ -441,17 +442,18 @@ impl Reconciler {
     pub(super) fn take_events(&mut self) -> Vec<Event> {
         let mut events = std::mem::take(&mut self.events);
         let of_services = self.assignments.statuses.take_events();
-        events.extend(of_services.into_iter().map(|(key, event)| self.service_event(&key, event)));
+        events.extend(of_services.into_iter().map(|(key, event)| self.service_event(&key, &event)));
         events
     }
 
     /// The event of a Service. A failed allocation names the object for which the newest configuration is refused, but none of
     /// its values: they belong to another namespace.
-    fn service_event(&self, key: &ObjectKey, ServiceEvent { event_type, reason, message }: ServiceEvent) -> Event {
+    fn service_event(&self, key: &ObjectKey, event: &ServiceEvent) -> Event {
         /// Shared by thousands of events.
         static SERVICE: LazyLock<Arc<str>> = LazyLock::new(|| Arc::from("Service"));
 
-        let mut message = message.into_string();
+        let ServiceEvent { event_type, reason, .. } = *event;
+        let mut message = event.message(key);
         if let Some(Problem { object, .. }) = self.errors().first().filter(|_| reason == EventReason::AllocationFailed)
         {
             message = format!(
@@ -464,6 +466,6 @@ impl Reconciler {
             namespace: Arc::clone(&key.namespace),
             name: Arc::clone(&key.name),
         };
-        Event { event_type, reason, message, object, source: COMPONENT }
+        Event { event_type, reason, message, object, source: COMPONENT, details: None }
     }
 }

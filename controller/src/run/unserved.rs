@@ -30,10 +30,10 @@ impl Unserved {
         let mut events = Vec::new();
         for ((key, _), due) in self.0.iter_mut().filter(|(_, due)| **due <= now) {
             *due = now + REMIND_AFTER;
-            let message = format!("Failed to allocate IP for \"{key}\": no configuration is active").into();
+            let detail = "no configuration is active".into();
             events.push((
                 key.clone(),
-                ServiceEvent { event_type: EventType::Warning, reason: EventReason::AllocationFailed, message },
+                ServiceEvent { event_type: EventType::Warning, reason: EventReason::AllocationFailed, detail },
             ));
         }
         events

@@ -70,7 +70,7 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
     if assignments.allocator().addresses(&key) != &*before.ingress {
         return None;
     }
-    let known = assignments.failure(&key).map(str::to_owned);
+    let known = assignments.failure(&key).map(|event| event.message(&key));
     let mut lost = before.ingress.clone();
     lost.retain(|ip| after.cluster_families.contains(&Family::of(*ip)));
     let is_requested = after.requested_addresses() != before.requested_addresses()
@@ -82,11 +82,11 @@ pub(super) fn of_edit(cluster: &Cluster, class: Option<&str>, edited: &core::Ser
     let addresses = assignments.allocator().addresses(&key);
     lost.retain(|ip| Family::of(*ip).among(addresses).is_none_or(|new| new != *ip && !is_requested));
 
-    match assignments.failure(&key) {
+    match assignments.failure(&key).map(|event| event.message(&key)) {
         Some(cause) if !lost.is_empty() => {
             Some(format!("Service {key} loses {} and gets no other address: {cause}", join(&lost)))
         }
-        Some(cause) if known.as_deref() != Some(cause) => Some(format!("Service {key}: {cause}")),
+        Some(cause) if known.as_ref() != Some(&cause) => Some(format!("Service {key}: {cause}")),
         None if !lost.is_empty() => {
             Some(format!("Service {key} moves from {} to {}", join(&before.ingress), join(addresses)))
         }

@@ -15,7 +15,7 @@ fn the_first_service_gets_the_first_address_of_the_pool() {
     let changes = world.update();
     assert_eq!(world.ips("web"), "10.10.52.0");
     assert_eq!(changes.reasons(), ["IPAllocated"]);
-    assert_eq!(&*changes.events[0].1.message, "Assigned IP [\"10.10.52.0\"]");
+    assert_eq!(&*changes.events[0].1.detail, "Assigned IP [\"10.10.52.0\"]");
     assert_eq!(world.update(), Changes::default(), "a second look changes nothing");
 }
 
@@ -46,7 +46,7 @@ fn a_full_pool_is_reported_once_and_serves_as_soon_as_an_address_is_free() {
     let changes = world.update();
     assert_eq!(changes.reasons(), ["AllocationFailed", "IPAllocated"], "the second one waits for the status");
     assert_eq!(
-        &*changes.events[0].1.message,
+        changes.events[0].1.message(&changes.events[0].0),
         "Failed to allocate IP for \"default/second\": no available IPs: pool \"default\": 1 of its 1 IPv4 addresses are in use; held by default/first"
     );
     world.put("third", V4);
@@ -109,7 +109,7 @@ fn requests_for_addresses_and_pools_are_honoured_or_denied_with_the_reason() {
     ] {
         world.put("asker", &asks(annotations, spec));
         let changes = world.update();
-        let message = &changes.events.last().unwrap_or_else(|| panic!("{annotations}: no event")).1.message;
+        let message = &changes.events.last().unwrap_or_else(|| panic!("{annotations}: no event")).1.detail;
         assert!(message.contains(expected), "{annotations} {spec}: {message}");
         world.remove("asker");
         world.update();
@@ -145,7 +145,7 @@ fn dual_stack_takes_both_from_one_pool_or_says_why_not() {
     let changes = world.update();
     assert_eq!(world.ips("require"), "10.0.1.0 fd00::");
     assert!(world.ips("single").is_empty());
-    assert!(changes.events.iter().any(|(_, event)| event.message.contains("needs ipFamilyPolicy")));
+    assert!(changes.events.iter().any(|(_, event)| event.detail.contains("needs ipFamilyPolicy")));
     assert_eq!(world.ips("v6"), "fd00::1");
 
     world.pools(&[("a4", "addresses: [10.0.1.0/24]")]);

@@ -153,9 +153,8 @@ impl World {
             assert!(round < 4, "it flaps: {:?}", self.events);
             let Changes { writes, events } = self.update();
             let events = events.into_iter();
-            self.events.extend(
-                events.map(|(key, event)| (key.name.to_string(), event.reason.as_str(), event.message.into_string())),
-            );
+            self.events
+                .extend(events.map(|(key, event)| (key.name.to_string(), event.reason.as_str(), event.message(&key))));
             if writes.is_empty() {
                 break;
             }

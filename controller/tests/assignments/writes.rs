@@ -425,7 +425,7 @@ fn a_service_that_waits_for_the_refused_status_of_another_has_an_event() {
         let events = statuses.take_events();
         assert_eq!(events.len(), expected, "{events:?}");
         for (key, event) in events {
-            assert!(&*key.name == "next" && event.message.contains("still in the status of another"), "{event:?}");
+            assert!(&*key.name == "next" && event.detail.contains("still in the status of another"), "{event:?}");
         }
     }
 }

@@ -70,8 +70,7 @@ fn the_reference_of_faults_is_current() {
     for &code in FaultCode::ALL {
         assert_eq!(serde_json::to_value(code).unwrap(), code.to_string());
         let row = code.definition();
-        let (meaning, remedy) = row.meaning.trim().split_once(" Remedy: ").unwrap_or_default();
-        assert!(!remedy.is_empty(), "the comment of {code} has no paragraph `Remedy: ...`");
+        let (meaning, remedy) = (row.meaning.trim(), row.remedy.trim());
 
         if code.is_fault() {
             let alert = alert(code).map_or_else(|| "none".to_owned(), |name| format!("`{name}`"));

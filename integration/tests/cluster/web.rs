@@ -55,6 +55,21 @@ fn the_page_follows_a_replaced_speaker_and_a_bundle_shows_its_move() {
     stage.cluster.paste(&script).unwrap();
 
     stage.speakers_are_whole();
-    let moves = String::from_utf8(stage.cluster.ferrolb(&["moves"]).unwrap().stdout).unwrap();
-    assert!(moves.lines().any(|row| [WEB, &owner, "update", "none"].iter().all(|cell| row.contains(cell))), "{moves}");
+    let successor_in_moves = || {
+        let moves = String::from_utf8(stage.cluster.ferrolb(&["moves"]).unwrap().stdout).unwrap();
+        let mut rows = moves.lines().rev().map(|row| row.split_whitespace().collect::<Vec<_>>());
+        let successor = rows.find_map(|row| match row[..] {
+            [_, _, services, from, to, "update", "none"] if services.contains(WEB) && from == owner => Some(to),
+            _ => None,
+        });
+        successor.expect(&moves).to_owned()
+    };
+    let successor = successor_in_moves();
+
+    // The journal ends with its speaker, and the event remains.
+    let on_node = format!("--field-selector=spec.nodeName={successor}");
+    let speakers = "--selector=app.kubernetes.io/component=speaker";
+    stage.cluster.kubectl(&["delete", "pod", "--namespace", NAMESPACE, speakers, &on_node]).unwrap();
+    stage.speakers_are_whole();
+    assert_eq!(successor_in_moves(), successor);
 }

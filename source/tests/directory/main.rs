@@ -304,6 +304,7 @@ async fn status_files_are_as_the_contract_says() {
         message: "Assigned IP [\"10.10.52.0\"]".into(),
         object,
         source: "test",
+        details: None,
     };
     writer.event(&event).unwrap();
     writer.event(&event).unwrap();

@@ -6,6 +6,8 @@ use ferrolb_bgp::driver::{self, MessageRecord};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::node::SessionError;
+
 /// One of the two tables of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,6 +64,9 @@ pub struct BgpPeer {
     pub established: u64,
     /// The last error, also while the session is up again.
     pub last_error: Option<String>,
+    /// The parts of `last_error`, for the speaker's own faults.
+    #[serde(skip)]
+    pub error: Option<SessionError>,
     /// Time of the last error, RFC 3339.
     pub last_error_at: Option<String>,
     /// Error that prevents the session at present.

@@ -20,12 +20,19 @@ pub struct Fault {
     pub address: Option<IpAddr>,
     /// The fault and its remedy, as a sentence. Speakers that see the same fault use the same words.
     pub message: String,
+    /// The message without the details that only the reporting node knows; `None`: the message has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
+    /// The addresses from which the reporting node connects to a router, if the message names them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<IpAddr>,
 }
 
 impl Fault {
     /// A fault that concerns no single address. `name` includes the namespace, if the object has one.
     pub fn new(code: FaultCode, kind: &str, name: impl std::fmt::Display, message: impl Into<String>) -> Self {
-        Self { code, object: format!("{kind} {name}"), address: None, message: message.into() }
+        let object = format!("{kind} {name}");
+        Self { code, object, address: None, message: message.into(), summary: None, sources: Vec::new() }
     }
 
     /// The name of the object, if it is of this kind.
@@ -37,8 +44,7 @@ impl Fault {
 impl From<&Problem> for Fault {
     fn from(problem: &Problem) -> Self {
         let object = problem.object.to_string();
-        let text = problem.to_string();
-        let message = text.strip_prefix(&format!("{object}: ")).unwrap_or(&text).to_owned();
-        Self { code: FaultCode::Configuration, object, address: None, message }
+        let message = problem.without_object();
+        Self { code: FaultCode::Configuration, object, address: None, message, summary: None, sources: Vec::new() }
     }
 }

@@ -113,6 +113,11 @@ pub struct AddressStatus {
 }
 
 impl AddressStatus {
+    /// The code of the reason.
+    pub fn code(&self) -> &str {
+        self.reason.split(':').next().unwrap_or_default()
+    }
+
     /// The sentence that the address is announced by a node that may not serve it.
     pub fn harm(&self, node: &str) -> Option<String> {
         Some(format!("clients may fail at {node}: {}", self.impairment.as_ref()?))

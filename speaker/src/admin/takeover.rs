@@ -14,6 +14,9 @@ pub struct Takeover {
     pub daemon: Daemon,
     /// Reasons why the speaker cannot take over, such as a route or a session that would be lost.
     pub problems: Vec<String>,
+    /// Whether there are problems, and all are missing Secrets with passwords.
+    #[serde(default)]
+    pub lacks_only_secrets: bool,
     /// Differences that cost no packet.
     pub notes: Vec<String>,
     /// The peers of the plan.

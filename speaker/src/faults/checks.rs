@@ -42,19 +42,22 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
                 own.insert(cause);
             } else if cause != ImpairmentCause::NO_POD_ROUTES || !are_routes_explained {
                 let details = details(node, cause).map(|text| text + "; ").unwrap_or_default();
-                faults.push(Fault::new(code, "Node", me, format!("{cause}: {details}{remedy}")));
+                faults.push(with_details(code, me, cause, &format!("{details}{remedy}")));
             }
         }
     }
 
     for uplink in node.uplinks() {
-        if let Some((code, message)) = of_link(node, &uplink, &own) {
-            faults.push(Fault::new(code, "Node", me, message));
-        }
+        faults.extend(of_link(node, &uplink, &own));
     }
     if let Some(report) = &node.checks().report {
         of_report(node, report, faults);
     }
+}
+
+/// The fault of a check that this node fails. Its summary is the message of the other nodes.
+fn with_details(code: FaultCode, me: &NodeName, cause: ImpairmentCause, details: &str) -> Fault {
+    Fault { summary: Some(cause.to_string()), ..Fault::new(code, "Node", me, format!("{cause}: {details}")) }
 }
 
 /// The members that fail each check by their own fault.
@@ -130,7 +133,7 @@ fn of_link(
     node: &Node,
     Uplink { link, check, health, is_for_gossip, scopes }: &Uplink<'_>,
     own: &BTreeSet<ImpairmentCause>,
-) -> Option<(FaultCode, String)> {
+) -> Option<Fault> {
     let name = &link.name;
     let is_dead = health.answers == CheckResult::Bad || *is_for_gossip && node.links().layer2().is_cut_off;
     let (cause, details) = if is_dead && !link.carrier {
@@ -148,7 +151,8 @@ fn of_link(
         return None;
     };
     let (code, remedy) = remedy(cause)?;
-    (is_dead || own.contains(&cause)).then(|| (code, format!("{cause}: {details}; {remedy}")))
+    (is_dead || own.contains(&cause))
+        .then(|| with_details(code, &node.snapshot().me, cause, &format!("{details}; {remedy}")))
 }
 
 fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
@@ -173,13 +177,15 @@ fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
     // One probed node is too few for an impairment.
     for (cause, names) in report.unreached_nodes.iter().filter(|(_, names)| names.len() == 1) {
         if let (Some((code, remedy)), Some(name)) = (remedy(*cause), names.first()) {
-            add(code, format!("{cause}: it has probed only {name}, so the defect may be there; {remedy}"));
+            let details = format!("it has probed only {name}, so the defect may be there; {remedy}");
+            faults.push(with_details(code, &snapshot.me, *cause, &details));
         }
     }
 
     for network in &report.filtered_pods {
         let remedy = "accept the pods' traffic in its FORWARD chain, as docs/network.md shows";
-        add(FaultCode::PodNetwork, format!("the firewall drops packets to the pods in {network}; {remedy}"));
+        let message = format!("the firewall drops packets to the pods in {network}; {remedy}");
+        faults.push(Fault::new(FaultCode::PodNetwork, "Node", &snapshot.me, message));
     }
 
     // ferrolb knows the causes for its own routes. The pods of a node in another subnet may be known to the router.

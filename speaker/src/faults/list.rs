@@ -129,10 +129,13 @@ impl FaultList {
 
 /// Removes the first entry that has the code, object and address of `fault`.
 fn remove_with_any_message(entries: &mut BTreeMap<Fault, Entry>, fault: &Fault) -> Option<Entry> {
-    let lowest = Fault { message: String::new(), ..fault.clone() };
+    let lowest = Fault { message: String::new(), summary: None, sources: Vec::new(), ..fault.clone() };
     let (next, _) = entries.range(lowest..).next()?;
-    let wanted = Fault { message: next.message.clone(), ..fault.clone() };
-    entries.remove(&wanted)
+    if (next.code, &next.object, next.address) != (fault.code, &fault.object, fault.address) {
+        return None;
+    }
+    let next = next.clone();
+    entries.remove(&next)
 }
 
 /// The first faults of each code. The last of them has the number of those that are left out.
@@ -165,5 +168,5 @@ fn event(fault: &Fault, snapshot: &Snapshot) -> Option<Event> {
             let node = fault.name_of("Node").filter(|_| sender == Sender::First).unwrap_or(me);
             (ObjectRef::new("Node", "", node), format!("{}: {}", fault.object, fault.message))
         };
-    Some(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT })
+    Some(Event { event_type: EventType::Warning, reason, message, object, source: COMPONENT, details: None })
 }

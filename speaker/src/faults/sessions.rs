@@ -69,8 +69,15 @@ fn of_peer(peer: &BgpPeer) -> Option<Fault> {
             let message = format!("the BGP session with it is down{cause}");
             Fault::new(FaultCode::SessionDown, "Node", node, message)
         } else {
-            let message = format!("the session with {} is down{cause}", peer.remote);
-            Fault::new(FaultCode::SessionDown, "BGPPeer", &peer.name, message)
+            let down = format!("the session with {} is down", peer.remote);
+            let mut fault = Fault::new(FaultCode::SessionDown, "BGPPeer", &peer.name, format!("{down}{cause}"));
+            if let (None, Some(error)) = (&peer.problem, &peer.error)
+                && !error.sources.is_empty()
+            {
+                fault.summary = Some(format!("{down}: {}", error.cause));
+                fault.sources.clone_from(&error.sources);
+            }
+            fault
         });
     }
 

@@ -72,6 +72,20 @@ pub struct JournalEntry {
     pub first_frame: Time,
 }
 
+/// The facts of a move in the event `nodeAssigned`, which outlasts the journal.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MoveDetails {
+    /// The previous owner.
+    pub from: String,
+    /// The new owner.
+    pub to: String,
+    /// The cause.
+    pub cause: MoveCause,
+    /// See [`JournalEntry::gap`].
+    pub gap_seconds: Option<f64>,
+}
+
 /// The moves of this node. A move is claimed, then waits for its first frame, and then is complete.
 #[derive(Debug, Default)]
 pub struct Journal {
@@ -89,19 +103,6 @@ pub struct Journal {
 // === impl MoveCause ===
 
 impl MoveCause {
-    /// The causes of this version.
-    pub const ALL: [Self; 9] = [
-        Self::Crash,
-        Self::Drain,
-        Self::Impaired,
-        Self::Update,
-        Self::Conflict,
-        Self::Preference,
-        Self::Balance,
-        Self::Ineligible,
-        Self::Terminating,
-    ];
-
     /// The cause as one word.
     pub const fn name(self) -> &'static str {
         match self {

@@ -44,6 +44,12 @@ pub struct Explanation {
     pub epoch: u64,
     /// The result in one sentence.
     pub summary: String,
+    /// The reason that the summary gives why the Service is not announced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// Whether the Service waits for the controller to assign it an address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
     /// Every node, in order of name.
     pub nodes: Vec<NodeVerdict>,
     /// Whether and how this node advertises the Service over BGP; `None`: no BGPAdvertisement is for the pool.
@@ -63,6 +69,12 @@ pub struct Explanation {
 impl Explanation {
     /// The [`summary`](Self::summary) of a Service without an address, to which the command line adds the reason.
     pub const PENDING: &str = "the controller has not assigned it an address";
+
+    /// Sets the summary of a Service that no node announces at present.
+    pub(crate) fn set_unannounced(&mut self, reason: String) {
+        self.summary = format!("not announced from any node right now: {reason}");
+        self.cause = Some(reason);
+    }
 }
 
 /// The warning for a Service with `sessionAffinity: ClientIP` and BGP.
@@ -107,7 +119,10 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
                 service.class.as_deref().unwrap_or_default()
             )
         }
-        _ if service.ingress.is_empty() => Explanation::PENDING.to_owned(),
+        _ if service.ingress.is_empty() => {
+            explanation.pending = true;
+            Explanation::PENDING.to_owned()
+        }
         None => "this speaker has no active configuration".to_owned(),
         Some(config) => {
             let mut pools: Vec<&str> =
@@ -123,7 +138,10 @@ pub fn explain(snapshot: &Snapshot, key: &ObjectKey) -> Option<Explanation> {
                 explanation.warnings.push(SESSION_AFFINITY.to_owned());
             }
             match &explanation.bgp {
-                Some(over_bgp) if explanation.advertisements.is_empty() => over_bgp.summary.clone(),
+                Some(over_bgp) if explanation.advertisements.is_empty() => {
+                    explanation.cause = (!over_bgp.announce).then(|| over_bgp.reason.clone());
+                    over_bgp.summary.clone()
+                }
                 _ => {
                     let mut cache = EligibilityCache::new(snapshot, config);
                     let parts = ServiceParts::of(config, [(key, &**service)]);
@@ -155,6 +173,7 @@ fn over_l2(
     explanation: &mut Explanation,
 ) -> String {
     if let Some(reason) = &eligibility.nowhere {
+        explanation.cause = Some(reason.to_string());
         return format!("not announced from any node: {reason}");
     }
     let mine = plan.verdicts.iter().find(|v| v.protocol == Protocol::Layer2 && v.service == *key);
@@ -167,7 +186,10 @@ fn over_l2(
     names.sort_unstable();
     names.dedup();
     explanation.nodes = names.iter().map(|node| verdict(snapshot, node, eligibility, owner)).collect();
-    let Some(verdict) = mine else { return format!("not announced from any node: {}", Reason::NoEligibleNode) };
+    let Some(verdict) = mine else {
+        explanation.cause = Some(Reason::NoEligibleNode.to_string());
+        return format!("not announced from any node: {}", Reason::NoEligibleNode);
+    };
     match owner {
         Some(owner) if *owner != snapshot.me || verdict.announce => {
             let preemption = explanation.addresses.first().and_then(|first| plan.preemptions.get(first));
@@ -190,7 +212,10 @@ fn over_l2(
             format!("announced from {owner}; {until}")
         }
         None if verdict.announce => format!("announced from here: {}", verdict.reason),
-        Some(_) | None => format!("not announced from any node right now: {}", verdict.reason),
+        Some(_) | None => {
+            explanation.set_unannounced(verdict.reason.to_string());
+            explanation.summary.clone()
+        }
     }
 }
 

@@ -99,12 +99,12 @@ impl Speaker {
             && !explanation.nodes.is_empty()
             && let Some(reason) = explanation.unannounced.values().next()
         {
-            explanation.summary = format!("not announced from any node right now: {reason}");
+            explanation.set_unannounced(reason.clone());
         }
         if explanation.owner.as_ref() == Some(&self.args.node_name)
             && let Some(reason) = explanation.addresses.iter().find_map(|address| faults::in_use(&self.node, *address))
         {
-            explanation.summary = format!("not announced from any node right now: {reason}");
+            explanation.set_unannounced(reason.to_string());
             for verdict in explanation.nodes.iter_mut().filter(|verdict| verdict.node == self.args.node_name) {
                 verdict.reason = reason.to_string();
             }
@@ -192,6 +192,7 @@ impl Speaker {
         for fault in self.faults.iter().filter(|fault| fault.code == FaultCode::EndpointsDown) {
             if fault.name_of("Service") == Some(&explanation.service) {
                 explanation.summary.clone_from(&fault.message);
+                (explanation.cause, explanation.pending) = (None, false);
             }
         }
     }

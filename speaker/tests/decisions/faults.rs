@@ -172,6 +172,21 @@ fn sessions_with_routers_with_nodes_and_of_bfd_are_different_faults() {
 }
 
 #[test]
+fn the_fault_of_a_session_has_its_source_addresses_apart_from_its_cause() {
+    let sources = vec![[192, 0, 2, 1].into(), [192, 0, 2, 2].into()];
+    let error = ferrolb_speaker::node::SessionError { cause: "refused".to_owned(), sources: sources.clone() };
+    let peer = BgpPeer {
+        remote: "tor".to_owned(),
+        last_error: Some(error.to_string()),
+        error: Some(error),
+        ..BgpPeer::default()
+    };
+    let fault = faults::of_sessions(&Bgp { peers: vec![peer], ..Bgp::default() }).remove(0);
+    assert_eq!(fault.message, "the session with tor is down: refused; the node connects from 192.0.2.1 or 192.0.2.2");
+    assert_eq!((fault.summary.as_deref(), fault.sources), (Some("the session with tor is down: refused"), sources));
+}
+
+#[test]
 fn a_router_without_bfd_is_a_remark_if_it_gets_services_from_any_source() {
     let remark = |world: &World, bfd, hold_time, stale_time| {
         let session = Some(BgpSession { hold_time, stale_time, ..BgpSession::default() });

@@ -103,10 +103,7 @@ impl Cluster<'_> {
             }
             if self.is_starting(&node).await {
                 steps.notes.push(format!("{node}: its BIRD is starting; the node is compared before it moves"));
-            } else if copies_secrets
-                && !state.problems.is_empty()
-                && state.problems.iter().all(|problem| problem.contains("Secret"))
-            {
+            } else if copies_secrets && state.lacks_only_secrets {
                 steps.notes.push(format!(
                     "{node}: its speaker lacks the Secrets; to compare it now, first run --apply --only-secrets"
                 ));

@@ -118,11 +118,11 @@ pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> boo
 
 /// The object of a fault, as a link if it has a page.
 pub(super) fn object_link(fault: &Fault) -> Markup {
-    let page = match fault.object.split_once(' ') {
-        Some(("Service", name)) => Page::Service(name.to_owned()),
-        Some(("Node", name)) => Page::Node(name.to_owned()),
+    let page = match ["Service", "Node", "BGPPeer"].map(|kind| fault.name_of(kind)) {
+        [Some(name), ..] => Page::Service(name.to_owned()),
+        [_, Some(name), _] => Page::Node(name.to_owned()),
         // With a namespace it is the resource, which may have no session.
-        Some(("BGPPeer", name)) if !name.contains('/') => Page::Router(name.to_owned()),
+        [.., Some(name)] if !name.contains('/') => Page::Router(name.to_owned()),
         _ => return html! { (fault.object) },
     };
     html! { a href=(page) { (fault.object) } }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolb_api::annotations::EVENT_DETAILS;
 use ferrolb_config::Kind;
 use k8s_openapi::api::core::v1::{Event as CoreEvent, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -154,6 +155,7 @@ fn core_event(event: &Event, cluster: &Cluster) -> Option<CoreEvent> {
             // Named as by client-go: unique, and prefixed with the object's name.
             name: Some(event_name(&object.name, now)),
             namespace: Some(namespace.to_owned()),
+            annotations: event.details.as_deref().map(|json| [(EVENT_DETAILS.to_owned(), json.to_owned())].into()),
             ..ObjectMeta::default()
         },
         involved_object: ObjectReference {
@@ -229,9 +231,11 @@ mod tests {
             message: "eth0: set it".to_owned(),
             object: ferrolb_config::ObjectRef::new("Node", "", "n1"),
             source: "ferrolb-speaker",
+            details: Some("{}".into()),
         };
         let made = core_event(&event, &Cluster::default()).unwrap();
         assert_eq!(made.metadata.namespace.as_deref(), Some("default"));
+        assert_eq!(made.metadata.annotations.unwrap()[EVENT_DETAILS], "{}");
         assert_eq!((made.involved_object.namespace, made.involved_object.uid.as_deref()), (None, Some("n1")));
     }
 

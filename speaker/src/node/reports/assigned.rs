@@ -7,7 +7,8 @@ use std::sync::Arc;
 use ferrolb_api::EventReason;
 use ferrolb_source::{EventType, Protocol};
 
-use super::{JournalEntry, Report, Reports, Time};
+use super::{JournalEntry, Report, Reports, Time, service_event};
+use crate::node::journal::MoveDetails;
 
 impl Reports {
     /// Sets the addresses that wait for their first frame, and adds the moves that were completed.
@@ -53,11 +54,21 @@ impl Reports {
     pub(super) fn poll_assigned(&mut self) -> Option<Report> {
         let key = self.assigned.pop_front()?;
         let moved = self.services.get_mut(&key).and_then(|entry| entry.moved.take());
-        let origin = moved.map(|moved| format!(" (moved {moved})")).unwrap_or_default();
+        let origin = moved.as_ref().map(|moved| format!(" (moved {moved})")).unwrap_or_default();
 
         let (service, protocol) = key;
         let message = format!("announcing from node \"{}\" with protocol \"{}\"{origin}", self.node, protocol.name());
-        self.event(EventType::Normal, EventReason::NodeAssigned, message, &service);
+        let mut event = service_event(EventType::Normal, EventReason::NodeAssigned, message, &service);
+        if let Some(moved) = moved {
+            let details = MoveDetails {
+                from: moved.from.to_string(),
+                to: self.node.to_string(),
+                cause: moved.cause,
+                gap_seconds: moved.gap().map(|gap| gap.as_secs_f64()),
+            };
+            event.details = serde_json::to_string(&details).ok().map(String::into_boxed_str);
+        }
+        self.send(event);
         self.outputs.pop_front()
     }
 }

@@ -48,6 +48,6 @@ impl Reports {
         };
         tracing::info!(reason = reason.as_str(), "{message}");
         let object = ObjectRef::new("Node", "", &**node);
-        self.send(Event { event_type: EventType::Normal, reason, message, object, source: COMPONENT });
+        self.send(Event { event_type: EventType::Normal, reason, message, object, source: COMPONENT, details: None });
     }
 }

@@ -403,14 +403,19 @@ impl Reports {
     }
 
     fn event(&mut self, event_type: EventType, reason: EventReason, message: String, service: &ObjectKey) {
-        tracing::info!(service = %service, reason = reason.as_str(), "{message}");
-        let object = ObjectRef::new("Service", &*service.namespace, &*service.name);
-        self.send(Event { event_type, reason, message, object, source: COMPONENT });
+        self.send(service_event(event_type, reason, message, service));
     }
 
     fn send(&mut self, event: Event) {
         self.outputs.push_back(Report::Event(event));
     }
+}
+
+/// Logs an event of a Service, and returns it.
+fn service_event(event_type: EventType, reason: EventReason, message: String, service: &ObjectKey) -> Event {
+    tracing::info!(service = %service, reason = reason.as_str(), "{message}");
+    let object = ObjectRef::new("Service", &*service.namespace, &*service.name);
+    Event { event_type, reason, message, object, source: COMPONENT, details: None }
 }
 
 /// The desired status of every Service that a plan announces.

@@ -8,6 +8,7 @@
 
 mod bfd;
 mod config;
+mod error;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,13 +27,11 @@ use ipnet::IpNet;
 
 use self::config::LocalNode;
 pub use self::config::uptime;
+pub use self::error::SessionError;
 use super::observation::Observation;
 use super::time::Time;
 use super::{Input, Output};
 use crate::plan::{Identity, NodePlan, PeerType, Session, Snapshot};
-
-/// The words before the node's own addresses, with which the error of a session with a router ends.
-pub const CONNECTS_FROM: &str = "the node connects from ";
 
 /// Longest time that BFD waits for BGP to come up: a router in BFD strict mode waits for BFD first.
 const BFD_START_DELAY: Duration = Duration::from_secs(5);
@@ -470,7 +469,7 @@ impl Sessions {
     }
 
     /// The last error of a peer's session, with the source addresses towards a router, and the remedy where the error does not name it.
-    pub fn last_error(&self, peer: &PeerConfig) -> Option<String> {
+    pub fn last_error(&self, peer: &PeerConfig) -> Option<SessionError> {
         let status = self.status.peers.get(&peer.name)?;
         let reason = &status.session.last_error.as_ref()?.reason;
         let mut clauses = vec![reason.to_string()];
@@ -482,11 +481,11 @@ impl Sessions {
         }
         clauses.extend(config::remedy_for_refused_open(&peer.session, reason));
 
-        let sources: Vec<String> = status.sources.candidates.iter().map(IpAddr::to_string).collect();
-        if self.is_router(&peer.name) && status.session.session.is_none() && !sources.is_empty() {
-            clauses.push(format!("{CONNECTS_FROM}{}", sources.join(" or ")));
+        let mut sources = Vec::new();
+        if self.is_router(&peer.name) && status.session.session.is_none() {
+            sources.extend(status.sources.candidates.iter().copied());
         }
-        Some(clauses.join("; "))
+        Some(SessionError { cause: clauses.join("; "), sources })
     }
 
     /// Number of other nodes that are peers, and of those with an Established session.

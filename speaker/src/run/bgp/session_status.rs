@@ -54,7 +54,7 @@ impl BgpSpeaker {
                 address: label(config),
                 state: state.to_owned(),
                 since: Some(Time(change.at)),
-                last_error: problem.or_else(|| sessions.last_error(config)),
+                last_error: problem.or_else(|| sessions.last_error(config).map(|error| error.to_string())),
                 families: families(config, peer),
                 bfd: sessions.bfd_status_of(&config.name).map(|bfd| bfd.status.state.to_string()),
             };

@@ -75,6 +75,7 @@ fn peer(sessions: &Sessions, config: &PeerConfig, clock: Clock) -> BgpPeer {
     let session = of.and_then(|peer| peer.session.session.as_ref());
     let last = of.and_then(|peer| peer.session.last_error.as_ref());
     let bfd_status = sessions.bfd_status_of(&config.name);
+    let error = sessions.last_error(config);
     BgpPeer {
         name: config.name.to_string(),
         node: sessions.node_of(&config.name).map(ToString::to_string),
@@ -86,7 +87,8 @@ fn peer(sessions: &Sessions, config: &PeerConfig, clock: Clock) -> BgpPeer {
         state: of.map(|peer| peer.session.state).unwrap_or_default().to_string(),
         since: of.and_then(|peer| peer.session.since).map(|since| clock.text(since)),
         established: of.map_or(0, |peer| peer.session.established),
-        last_error: sessions.last_error(config),
+        last_error: error.as_ref().map(ToString::to_string),
+        error,
         last_error_at: last.map(|error| clock.text(error.at)),
         problem: of.and_then(|peer| peer.problem.as_ref()).map(ToString::to_string),
         session: session.map(|session| negotiated(session)),

@@ -85,19 +85,10 @@ mod tests {
         };
         Explanation {
             service: "default/web".to_owned(),
-            addresses: Vec::new(),
-            pool: None,
-            advertisements: Vec::new(),
             endpoints: (1, 1),
-            shared_with: Vec::new(),
-            warnings: Vec::new(),
-            unannounced: std::collections::BTreeMap::new(),
-            owner: None,
-            only_node: None,
-            epoch: 0,
             summary: "as planned".to_owned(),
-            nodes: Vec::new(),
             bgp: Some(over_bgp),
+            ..Explanation::default()
         }
     }
 

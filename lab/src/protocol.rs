@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use ferrolb_config::duration;
 use serde::{Deserialize, Serialize};
 
 use crate::binaries::Binaries;
@@ -131,7 +132,7 @@ pub enum Fault {
         /// The node.
         node: String,
         /// Resume the speaker after this time; default: not before `resume`.
-        #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+        #[arg(long = "for", value_name = "DURATION", value_parser = duration::parse)]
         duration: Option<Duration>,
     },
     /// Resume a paused speaker (SIGCONT).
@@ -200,20 +201,6 @@ impl FromStr for Groups {
             group.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
         };
         Ok(Self(text.split('|').map(names).filter(|group| !group.is_empty()).collect()))
-    }
-}
-
-/// A duration with its unit: 5s, 2ms, 500us, 1m.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_none| format!("`{text}` does not begin with a number"))?;
-    match unit {
-        "us" => Ok(Duration::from_micros(number)),
-        "ms" => Ok(Duration::from_millis(number)),
-        "s" => Ok(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs).ok_or_else(|| "too long".to_owned()),
-        _ => Err(format!("`{text}` needs one of the units us, ms, s, m")),
     }
 }
 
@@ -439,16 +426,6 @@ mod tests {
         let groups = |text: &str| text.parse::<Groups>().unwrap().0;
         assert_eq!(groups("node-1,client|node-2, gateway"), [vec!["node-1", "client"], vec!["node-2", "gateway"]]);
         assert!(groups("").is_empty() && groups("|,").is_empty());
-    }
-
-    #[test]
-    fn durations_are_read_with_their_units() {
-        assert_eq!(duration("2ms"), Ok(Duration::from_millis(2)));
-        assert_eq!(duration("1m"), Ok(Duration::from_secs(60)));
-        assert_eq!(duration("1500us"), Ok(Duration::from_micros(1500)));
-        for wrong in ["", "5", "s", "-1s", "1h", "99999999999999999999s"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use ferrolb_source::Cluster;
 use ferrolb_speaker::plan::{Strategy, assumed_release, competing_pools, distributes_routes, has_peers, unused_source};
 use ferrolb_speaker::{NodePlan, Snapshot};
+use strsim::levenshtein;
 
 use crate::output::{Failure, remark};
 
@@ -26,20 +27,13 @@ fn no_such_node(cluster: &Cluster, name: &str) -> String {
     let wanted = name.to_lowercase();
     let mut names: Vec<&str> = cluster.nodes.keys().map(String::as_str).collect();
     // The host names count first, since the domain is often left out or added.
-    names.sort_by_cached_key(|name| (distance(host_name(name), host_name(&wanted)), distance(name, &wanted)));
+    names.sort_by_cached_key(|name| (levenshtein(host_name(name), host_name(&wanted)), levenshtein(name, &wanted)));
     names.truncate(SUGGESTED);
     format!("there is no Node {name:?}; the nearest names are {}", names.join(", "))
 }
 
 fn host_name(name: &str) -> &str {
     name.split('.').next().unwrap_or(name)
-}
-
-/// Number of bytes of the longer name that are between the common beginning and the common end of two names.
-fn distance(a: &str, b: &str) -> usize {
-    let prefix = a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
-    let suffix = a.bytes().rev().zip(b.bytes().rev()).take_while(|(a, b)| a == b).count();
-    a.len().max(b.len()) - (prefix + suffix).min(a.len()).min(b.len())
 }
 
 /// Sentences about what is in the manifests and has no row in the plan.

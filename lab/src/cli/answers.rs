@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
+use ferrolb_config::duration;
 
 use crate::error::{Error, system};
 use crate::lab::Lab;
 use crate::observer;
-use crate::protocol::duration;
 use crate::report::{Format, print, print_json};
 
 /// Arguments of `lab answers`.
@@ -24,7 +24,7 @@ pub(super) struct AnswersArguments {
     #[arg(long, default_value = "client")]
     from: String,
     /// For how long answers are collected.
-    #[arg(long = "for", value_name = "DURATION", default_value = "300ms", value_parser = duration)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "300ms", value_parser = duration::parse)]
     duration: Duration,
     /// Format of the output.
     #[arg(long, value_enum, default_value_t)]
@@ -37,7 +37,7 @@ pub(super) struct AskHere {
     addresses: Vec<IpAddr>,
     #[arg(long)]
     number: u8,
-    #[arg(long = "for", value_parser = duration)]
+    #[arg(long = "for", value_parser = duration::parse)]
     duration: Duration,
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use ferrolb_config::duration;
 use tokio::io::AsyncReadExt;
 
 use super::common::exec;
@@ -14,7 +15,6 @@ use crate::layout::SWITCH;
 use crate::namespaces::{self, PORT_LEDGER};
 use crate::probe::ports::Reservation;
 use crate::probe::{self, ProbeLine, ProbeOptions, ProbeReport, Reset, leftovers};
-use crate::protocol::duration;
 use crate::report::{Format, print, print_json};
 use crate::up::stdin_pipe;
 
@@ -24,7 +24,7 @@ pub(super) struct ProbeArguments {
     #[command(flatten)]
     options: ProbeOptions,
     /// Interval of progress reports.
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     progress: Option<Duration>,
     /// Format of the output.
     #[arg(long, value_enum, default_value_t)]

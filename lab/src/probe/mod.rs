@@ -22,12 +22,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use ferrolb_config::duration;
 use serde::{Deserialize, Serialize};
 
 pub use self::nodes::NodeAddress;
 use self::ports::MOST_PER_RUN;
 pub(crate) use self::run::run;
-use crate::protocol::duration;
 use crate::report::Connections;
 
 /// Options of a probe.
@@ -36,13 +36,13 @@ pub struct ProbeOptions {
     /// Address and port to connect to.
     pub target: SocketAddr,
     /// Duration of the run. `duration / every` is at most 60,000: no source port is used twice.
-    #[arg(long = "for", value_name = "DURATION", default_value = "5s", value_parser = duration)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     pub duration: Duration,
     /// Time between two connections.
-    #[arg(long, value_name = "DURATION", default_value = "2ms", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "2ms", value_parser = duration::parse)]
     pub every: Duration,
     /// Deadline of each connection.
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     pub timeout: Duration,
     /// Ask each backend for its name.
     #[arg(long)]

@@ -202,6 +202,37 @@ mod tests {
     }
 
     #[test]
+    fn stored_text_keeps_its_value() {
+        for text in ["12e3456", "0X1F", "010", "1_000", "yes", "off", "65000:100", "12:30", "2024-01-02"] {
+            assert_eq!(document(&format!("a: {text}")).unwrap()["a"], text);
+        }
+        // Parsers of YAML 1.2 refuse these, or read other values.
+        for (text, value) in [
+            ("a: |\n  no final line break", "no final line break"),
+            ("a: '{\n  \"b\": 1\n}'\n", "{ \"b\": 1 }"),
+            ("a: \"b\"#comment\n", "b"),
+            ("a: 'b\u{2028}  c'\n", "b\u{2028}c"),
+        ] {
+            assert_eq!(document(text).unwrap()["a"], value);
+        }
+        assert_eq!(document("a: [\n\t1\n]\n").unwrap(), serde_json::json!({"a": [1]}));
+    }
+
+    #[test]
+    fn no_error_shows_a_value() {
+        let long_list = "- {a: 1}\n".repeat(30_000);
+        for value in ["7777777777777777777777", "-7777777777777777777777", "@777", "*777", "!777", "'777", "777: a"] {
+            for before in ["", &long_list] {
+                let message = refused(&format!("{before}- password: {value}\n"));
+                assert!(!message.contains("777") && !message.contains('@'), "{message}");
+            }
+        }
+        let message = refused("a: 1\npassword: !!int hunter2\n");
+        assert!(message.contains("tag (!!) at line 2") && !message.contains("hunter"), "{message}");
+        assert!(refused("password: !hunter2\n").contains("tags (!)"));
+    }
+
+    #[test]
     fn a_text_beyond_a_limit_is_refused_before_it_is_parsed() {
         let objects = |count| "- {a: {b: 1}}\n".repeat(count);
         for (head, count) in [("", MAX_OBJECTS), ("apiVersion: v1\nkind: List\nitems:\n", MAX_OBJECTS - 1)] {

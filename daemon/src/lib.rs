@@ -17,7 +17,6 @@ pub mod flags;
 mod http;
 mod local_metrics;
 mod log_limit;
-mod log_queue;
 mod logging;
 pub mod metrics;
 mod observable_counter;

@@ -2,23 +2,50 @@
 //! else.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
-use std::io::{IsTerminal, Write, stderr};
-use std::sync::{Arc, OnceLock};
+use std::io::{self, IsTerminal, Write, stderr};
+use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use parking_lot::{Condvar, Mutex};
+use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::log_limit::LimitedLines;
-use crate::log_queue::LogQueue;
 
 /// Longest time for which the end of the process waits for the last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Lines for stderr, once logging has started.
-static QUEUE: OnceLock<Arc<LogQueue>> = OnceLock::new();
+/// Capacity of the queue in lines: about 1 MiB of usual ones. Lines that do not fit are lost and counted.
+const CAPACITY: usize = 4096;
+/// Entry of the queue that ends a [`flush`], and is not written.
+const FLUSH_MARK: &[u8] = b"\0";
+
+/// Lines for stderr, once logging has started. The guard is never dropped: with a full queue it would print on stdout, which may block too.
+static QUEUE: OnceLock<(NonBlocking, WorkerGuard)> = OnceLock::new();
+/// Number of flush marks that have not reached [`Output`].
+static PENDING_FLUSHES: Mutex<usize> = Mutex::new(0);
+static FLUSHED: Condvar = Condvar::new();
+
+/// Stderr, as the end of the queue.
+struct Output;
+
+impl Write for Output {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if line != FLUSH_MARK {
+            return stderr().write(line);
+        }
+        *PENDING_FLUSHES.lock() -= 1;
+        FLUSHED.notify_all();
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// Log level, with the names of MetalLB's flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -53,9 +80,9 @@ pub fn init(level: LogLevel, name: &str, version: &str) {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::None => LevelFilter::OFF,
     };
-    let Some(queue) = start_writer() else { return };
+    let (queue, _) = QUEUE.get_or_init(start_writer);
     let filter = EnvFilter::builder().with_default_directive(default.into()).from_env_lossy();
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || LimitedLines(queue));
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || LimitedLines(queue.clone()));
     let started = if stderr().is_terminal() {
         builder.with_target(false).try_init()
     } else {
@@ -66,20 +93,9 @@ pub fn init(level: LogLevel, name: &str, version: &str) {
     }
 }
 
-/// Starts the thread that writes to stderr. `None` if it runs already or cannot be created.
-fn start_writer() -> Option<&'static LogQueue> {
-    if QUEUE.get().is_some() {
-        return None;
-    }
-    let queue = Arc::new(LogQueue::default());
-    let lines = Arc::clone(&queue);
-    let write = move || {
-        loop {
-            lines.write_next(stderr(), |lost| tracing::warn!(lost, "log lines were lost: stderr was not read in time"));
-        }
-    };
-    thread::Builder::new().name("log".to_owned()).spawn(write).ok()?;
-    QUEUE.set(queue).ok()?;
+/// Starts the thread that writes to stderr, and sends the messages of panics through its queue.
+fn start_writer() -> (NonBlocking, WorkerGuard) {
+    let queue = NonBlockingBuilder::default().buffered_lines_limit(CAPACITY).thread_name("log").finish(Output);
     std::panic::set_hook(Box::new(|panic| {
         let (thread, backtrace) = (thread::current(), Backtrace::capture());
         let mut text = format!("thread '{}' {panic}\n", thread.name().unwrap_or_default());
@@ -88,14 +104,14 @@ fn start_writer() -> Option<&'static LogQueue> {
         }
         print(&text);
     }));
-    QUEUE.get().map(Arc::as_ref)
+    queue
 }
 
 /// Writes whole lines to stderr, after any queued log lines. Returns after 500 ms if stderr is blocked.
 pub(crate) fn print(text: &str) {
     // If stderr is closed, the text is lost.
     drop(match QUEUE.get() {
-        Some(queue) => (&**queue).write_all(text.as_bytes()),
+        Some((queue, _)) => queue.clone().write_all(text.as_bytes()),
         None => stderr().write_all(text.as_bytes()),
     });
     flush();
@@ -103,12 +119,15 @@ pub(crate) fn print(text: &str) {
 
 /// Waits until all lines of the log are written, at most for 500 ms. Call it before the process exits.
 pub(crate) fn flush() {
-    if let Some(queue) = QUEUE.get() {
-        queue.flush(FLUSH_TIMEOUT);
-    }
+    let Some((queue, _)) = QUEUE.get() else { return };
+    let mut pending = PENDING_FLUSHES.lock();
+    *pending += 1;
+    // If the queue is full, the mark is lost, and the wait takes the whole time.
+    drop(queue.clone().write_all(FLUSH_MARK));
+    FLUSHED.wait_while_for(&mut pending, |pending| *pending > 0, FLUSH_TIMEOUT);
 }
 
 /// Number of log lines that were lost because stderr was not read in time.
 pub(crate) fn lost() -> u64 {
-    QUEUE.get().map_or(0, |queue| queue.lost())
+    QUEUE.get().map_or(0, |(queue, _)| queue.error_counter().dropped_lines() as u64)
 }

@@ -36,6 +36,9 @@ pub enum KeyError {
     /// The text is not base64 in the standard alphabet (RFC 4648 section 4).
     #[error("the key is not base64; expected base64 of 32 bytes, for example from `head -c 32 /dev/urandom | base64`")]
     NotBase64,
+    /// The text has a zero byte.
+    #[error("the key has a zero byte, as UTF-16 without a byte order mark has; save it as base64 in UTF-8")]
+    ZeroByte,
     /// The decoded key has another length.
     #[error(
         "the key has {found} bytes after base64 decoding; expected 32, for example from `head -c 32 /dev/urandom | base64`"
@@ -94,6 +97,9 @@ impl Key {
         let text = text.trim();
         if text.is_empty() {
             return Err(KeyError::Empty);
+        }
+        if text.contains('\0') {
+            return Err(KeyError::ZeroByte);
         }
         let Ok(bytes) = BASE64.decode(text) else { return Err(KeyError::NotBase64) };
         let found = bytes.len();

@@ -184,6 +184,10 @@ fn a_key_file_is_read_and_errors_name_it_without_its_content() {
         std::fs::write(file.path(), saved).unwrap();
         assert_eq!(KeyRing::from_file(file.path()).unwrap().len(), 1);
     }
+    let unmarked = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(unmarked.path(), &utf16[2..]).unwrap();
+    let error = KeyRing::from_file(unmarked.path()).unwrap_err();
+    assert!(error.source().and_then(|line| line.source()).unwrap().to_string().contains("UTF-16"), "{error:?}");
 
     let mut broken = tempfile::NamedTempFile::new().unwrap();
     writeln!(broken, "correct horse battery staple").unwrap();

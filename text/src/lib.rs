@@ -2,7 +2,7 @@
 //!
 //! | Noun | What it is | From |
 //! | --- | --- | --- |
-//! | [`read`], [`decode`] | the text of a file in any encoding of Unicode, without byte order marks, with `\n` as line break | YAML 1.2.2, section 5.2 |
+//! | [`read`], [`decode`] | the text of a file in UTF-8 or UTF-16, without byte order marks, with `\n` as line break | YAML 1.2.2, section 5.2 |
 //! | [`yaml::documents`], [`yaml::parts`] | values in YAML or JSON, or which line is wrong and why | YAML 1.2.2 |
 //! | [`Confusable`] | a character that looks like another one, or is invisible | Unicode Technical Standard 39 |
 

@@ -251,6 +251,8 @@ pub(crate) enum SecretError {
     NoPassword(String),
     #[error("Secret {0:?}: {1}")]
     TooLong(String, String),
+    #[error("Secret {0:?}: the password has a zero byte, as UTF-16 without a byte order mark has; store it as UTF-8")]
+    ZeroByte(String),
 }
 
 // === impl SecretError ===
@@ -267,7 +269,7 @@ impl SecretError {
                 )
             }
             Self::NoPassword(name) => format!("password not specified in the secret {namespace:?}/{name:?}"),
-            Self::TooLong(..) => self.to_string(),
+            Self::TooLong(..) | Self::ZeroByte(_) => self.to_string(),
         };
         format!("parsing peer {peer} {why}\nfailed to parse peer {peer} password secret")
     }
@@ -282,6 +284,7 @@ pub(crate) fn secret_password(name: &str, secrets: &BTreeMap<String, SecretInfo>
             Err(SecretError::Type(name, secret_type.clone()))
         }
         Some(SecretInfo { has_password: false, .. }) => Err(SecretError::NoPassword(name)),
+        Some(SecretInfo { password, .. }) if password.expose().contains('\0') => Err(SecretError::ZeroByte(name)),
         Some(SecretInfo { password, .. }) => match too_long(password.expose()) {
             Some(message) => Err(SecretError::TooLong(name, message)),
             None => Ok(Password::Secret { name, key: "password".into(), text: password.clone() }),

@@ -107,6 +107,7 @@ fn options_of_peers_are_validated_field_by_field() {
             "passwordSecret: {name: keyless}",
             Missing("spec.passwordSecret.name", "password not specified in the secret"),
         ),
+        ("passwordSecret: {name: utf16}", Missing("spec.passwordSecret.name", "UTF-16 without a byte order mark")),
         ("bfdProfile: fast", Accepted),
         ("bfdProfile: later", Missing("spec.bfdProfile", "peer p referencing non existing bfd profile later")),
         ("vrf: red, disableMP: true, dualStackAddressFamily: true, enableGracefulRestart: true", Accepted),
@@ -116,6 +117,7 @@ fn options_of_peers_are_validated_field_by_field() {
         let around = secret("auth", "kubernetes.io/basic-auth", "password: aHVudGVyMg==")
             + &secret("opaque", "Opaque", "password: aHVudGVyMg==")
             + &secret("keyless", "kubernetes.io/basic-auth", "username: eA==")
+            + &secret("utf16", "kubernetes.io/basic-auth", r#"password: "a\0b\0""#).replace("\ndata:", "\nstringData:")
             + &object("BFDProfile", "fast", "{}");
         check(&(around + &peer("p", &format!("{VALID}, {fields}"))), verdict);
     }

@@ -22,10 +22,10 @@ pub enum IdentityError {
     #[error("the certificate is not PEM")]
     Certificate(#[source] pem::Error),
     /// PEM without a certificate.
-    #[error("the PEM text has no certificate")]
+    #[error("the PEM text has no certificate, or is not UTF-8")]
     NoCertificate,
     /// Not PEM, or PEM without a key.
-    #[error("the private key is not PEM")]
+    #[error("the private key is not PEM in UTF-8")]
     Key(#[source] pem::Error),
     /// Key of an unknown type, damaged, or of another certificate.
     #[error("the private key cannot be used with the certificate")]

@@ -45,7 +45,7 @@ A second SIGTERM stops the process immediately.
 
 These rules apply to every file that ferrolb reads: manifests, values, key files, certificates and records.
 
-- Files must be UTF-8 or UTF-16, with any line endings. For other encodings, the error names the line and the byte.
+- Files must be UTF-8, or UTF-16 with a byte order mark, with any line endings. For other encodings, the error names the line and the byte.
 - Copy-and-paste mistakes are rejected if they change the meaning, and the error suggests a correction. This covers tabs as indentation,
   typographic dashes and quotes, no-break spaces, Markdown fences, and leading zeros in IPv4 addresses.
 - In a manifest directory, ferrolb reads `*.yaml`, `*.yml` and `*.json`. It reports similar names, such as `pool.yaml.txt`, as ignored.

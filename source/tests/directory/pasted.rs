@@ -77,7 +77,6 @@ fn a_file_means_the_same_however_it_was_saved() {
         windows.clone().into_bytes(),
         utf16(&windows, u16::to_le_bytes),
         utf16(&windows, u16::to_be_bytes),
-        utf16(MANIFESTS, u16::to_le_bytes),
         MANIFESTS.replace('\n', "\r").into_bytes(),
         MANIFESTS.replace("---", "\u{feff}---").into_bytes(),
     ] {

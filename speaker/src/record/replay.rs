@@ -199,6 +199,10 @@ impl Player {
     }
 
     fn header(&self, text: &[u8]) -> Result<Header, ReplayError> {
+        if text.contains(&0) {
+            let source = io::Error::other(ferrolb_text::EncodingError::Zero(self.line));
+            return Err(ReplayError::Unreadable { path: self.path.clone(), source });
+        }
         // A header of another format may have other fields.
         let header: Value = self.parse(text)?;
         match header.get("format").and_then(Value::as_u64) {

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use ferrolb_gossip::ImpairmentCause;
 
-/// The checks, the gravest first, each with its weight and the seconds for which it must fail. In that time the other nodes find out
-/// whether they fail too.
+/// The checks, the gravest first, each with its weight and the seconds for which it must fail until the failure is confirmed. In that
+/// time the other nodes find out whether they fail too.
 const CHECKS: [(ImpairmentCause, Evidence, u64); 14] = [
     (ImpairmentCause::API_SERVER_NOT_READY, Evidence::Proof, 5),
     (ImpairmentCause::FORWARDING_OFF, Evidence::Proof, 5),
@@ -37,12 +37,12 @@ pub(crate) enum Evidence {
     Proof,
     /// The node may still serve. At most half of the nodes yield, and none to a node that drains or whose pods all terminate.
     Hint,
-    /// A hint that nodes reach at very different times, and have no result before. A node without one counts among those that fail.
+    /// A hint whose measurement takes long, and ends at very different times on different nodes. A node that has no result yet may fail too.
     GradualHint,
 }
 
 impl Evidence {
-    /// The weight of a check. One of a later version is a hint.
+    /// The weight of a check. A check of a later version is a hint.
     pub(crate) fn of(cause: ImpairmentCause) -> Self {
         CHECKS.get(row(cause)).map_or(Self::Hint, |(_, evidence, _)| *evidence)
     }
@@ -53,12 +53,12 @@ pub(crate) fn confirm_after(cause: ImpairmentCause) -> Duration {
     CHECKS.get(row(cause)).map_or(Duration::ZERO, |(.., seconds)| Duration::from_secs(*seconds))
 }
 
-/// The position of a check in the table. Those of later versions follow by their numbers, and count as one from 31 on.
+/// The position of a check in the table. An unknown check follows at its own number, and all from 31 on count as one.
 fn row(cause: ImpairmentCause) -> usize {
-    CHECKS.iter().position(|(known, ..)| *known == cause).unwrap_or(usize::from(cause.0).clamp(CHECKS.len(), 31))
+    CHECKS.iter().position(|(known, ..)| *known == cause).unwrap_or(usize::from(cause.0).clamp(CHECKS.len() + 1, 31))
 }
 
-/// A set of checks. Of two sets, the one with the gravest check that the other lacks is the greater.
+/// A set of checks, with the gravest in the highest bit. So of two sets, the one with the gravest check that the other lacks is the greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Causes(u32);
 
@@ -72,12 +72,33 @@ impl Causes {
         Some(CHECKS.get(usize::from(row)).map_or(ImpairmentCause(row), |(cause, ..)| *cause))
     }
 
+    /// The checks, the gravest first.
+    pub(super) fn iter(self) -> impl Iterator<Item = ImpairmentCause> {
+        std::iter::successors(self.gravest(), move |cause| self.milder_than(*cause).gravest())
+    }
+
+    pub(super) fn milder_than(self, cause: ImpairmentCause) -> Self {
+        Self(self.0 & (Self::of(cause).0 - 1))
+    }
+
+    pub(super) fn are_all_milder_than(self, cause: ImpairmentCause) -> bool {
+        self.milder_than(cause) == self
+    }
+
+    pub(super) fn contains(self, cause: ImpairmentCause) -> bool {
+        Self::of(cause).is_subset(self)
+    }
+
     pub(super) const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
     pub(super) const fn is_subset(self, other: Self) -> bool {
-        self.without(other).0 == 0
+        self.without(other).is_empty()
+    }
+
+    pub(super) const fn is_empty(self) -> bool {
+        self.0 == 0
     }
 }
 

@@ -10,7 +10,8 @@ use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
 use super::packet_rules::are_all_ports_kept;
-use super::priority::{Priority, Scopes, common_hints, priority};
+use super::priority::{Priority, Scopes, priority};
+use super::common_hints::common_hints;
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
 

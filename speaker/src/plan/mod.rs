@@ -13,6 +13,7 @@ mod avoidance_scope;
 mod bgp;
 mod causes;
 mod check_mode;
+mod common_hints;
 mod control_plane;
 mod election;
 mod eligibility;

@@ -1,4 +1,8 @@
 //! The ranking of a node for an address. The election, BGP's draining, explanations and the journal all read it.
+//!
+//! Two questions have separate answers. [`Priority::yields_to`] says whether an owner gives its address up to another node, which needs
+//! a confirmed failure or a drain. The order of [`Priority`] then chooses among the nodes that may take an address, and prefers a node for
+//! any small reason.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,18 +15,22 @@ use super::causes::{Causes, Evidence, PROBE_CAUSES};
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
 
-/// The priority of an eligible node; the smallest wins. Among nodes of equal priority rank and load decide.
+/// The priority of an eligible node as a successor. The fields are compared in their order, and the smallest priority wins. Among nodes of
+/// equal priority, rank and load decide.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a criterion of its own")]
 pub(super) struct Priority {
     /// Number of the Service's addresses that are outside the node's subnets, and inside those of another member.
     pub(super) outside: u8,
+    /// The failed checks that prove that the node cannot serve.
     pub(super) proofs: Failures,
+    /// The node is cordoned or tainted.
     pub(super) draining: bool,
     /// The node was declared down repeatedly in the last minutes.
     pub(super) flapping: bool,
     /// All endpoints on the node are terminating, with `externalTrafficPolicy: Local`.
     pub(super) terminating: bool,
+    /// The failed checks that only suggest a defect.
     pub(super) hints: Failures,
     /// The sum of the weights of all preferences for the node.
     pub(super) preference: Reverse<i32>,
@@ -35,8 +43,10 @@ pub(super) struct Priority {
 /// The impairments of one weight.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Failures {
+    /// The checks that have failed for long enough to move addresses.
     confirmed: Causes,
-    all: Causes,
+    /// The same, and those in their hold-down: they have only just begun to fail, or have only just recovered.
+    pub(super) all: Causes,
 }
 
 /// The reason why an eligible node ranks below others.
@@ -97,31 +107,6 @@ pub(super) fn priority(
     Ok(priority)
 }
 
-/// The hints that move nothing among the eligible nodes of an address, since more than half of them fail.
-pub(super) fn common_hints(nodes: &(impl Iterator<Item = Priority> + Clone)) -> Causes {
-    let is_majority = |count| count * 2 > nodes.clone().count();
-    let all = nodes.clone().fold(Causes::default(), |all, node| all | node.hints.all);
-
-    let mut common = Causes::default();
-    let mut rest = all;
-    while let Some(cause) = rest.gravest() {
-        let hint = Causes::of(cause);
-        let is_gradual = Evidence::of(cause) == Evidence::GradualHint;
-        let fails = |node: &Priority| hint.is_subset(node.hints.all) || is_gradual && hint.is_subset(node.unchecked);
-        if is_majority(nodes.clone().filter(fails).count()) {
-            common = common | hint;
-            // The few nodes that pass it may be the only ones that serve, so they stay despite lesser hints.
-            for node in nodes.clone().filter(|node| !hint.is_subset(node.hints.all | node.unchecked)) {
-                common = common | node.hints.all.without(all.without(rest));
-            }
-        }
-        rest = rest.without(hint);
-    }
-
-    // Several minorities may be a majority.
-    if is_majority(nodes.clone().filter(|node| !node.hints.all.is_subset(common)).count()) { all } else { common }
-}
-
 impl Failures {
     fn union(self, other: Self) -> Self {
         Self { confirmed: self.confirmed | other.confirmed, all: self.all | other.all }
@@ -139,6 +124,11 @@ impl Priority {
     /// The causes of all impairments, confirmed or not.
     pub(super) fn held_down(self) -> Causes {
         self.proofs.all | self.hints.all
+    }
+
+    /// The checks that the node does not pass: they fail, are held down or have no result. A check that fails on no member is left out.
+    pub(super) fn not_passed(self) -> Causes {
+        self.held_down() | self.unchecked
     }
 
     /// The priority as if the node had passed these hints.
@@ -162,29 +152,33 @@ impl Priority {
     }
 
     /// The deciding reason why a node that announces an address leaves it to `other`; `None`: the node keeps the address.
+    ///
+    /// No address can move in a circle: each move goes to a node that passes a graver check, or leaves a draining or terminating node for
+    /// one that passes no fewer checks. So some node always keeps the address.
     pub(super) fn yields_to(self, other: Self) -> Option<Demotion> {
         if self.outside != other.outside {
             return (self.outside > other.outside).then_some(Demotion::OutsideSubnet);
         }
 
-        // A hold-down begins before its impairment is confirmed, and ends later. So a fault of both nodes moves nothing, although they
-        // notice it at different times.
-        let own = self.held_down() | self.unchecked;
-        let others = other.held_down() | other.unchecked;
-        let reasons = if other.draining || other.terminating { self.proofs.confirmed } else { self.impaired() };
-        if let Some(cause) = reasons.without(others).gravest()
-            && others.without(own) < Causes::of(cause)
+        // A node that is about to stop serving takes an address only from one that has proved unable to serve.
+        let confirmed = if other.draining || other.terminating { self.proofs.confirmed } else { self.impaired() };
+
+        // The failure must be confirmed here, and the other node must pass that check and be out of its hold-down. A hold-down begins
+        // before the confirmation and ends after the repair. So a fault of both nodes moves nothing, even if one notices it later.
+        let passed_only_here = other.not_passed().without(self.not_passed());
+        if let Some(cause) = confirmed.without(other.not_passed()).gravest()
+            && passed_only_here.are_all_milder_than(cause)
         {
             return Some(Demotion::Impaired(cause));
         }
 
-        // Every move lowers that set or leaves a draining or terminating node, so there is no circle, and some node yields to no other.
-        let is_no_worse = others.is_subset(own) && other.impaired().is_subset(self.impaired() | self.unchecked);
+        // Without a failure to escape from, an address moves only to a node whose checks are at least as good.
+        let is_no_worse = passed_only_here.is_empty() && other.impaired().is_subset(self.impaired() | self.unchecked);
         if self.draining != other.draining {
             return (is_no_worse && self.draining).then_some(Demotion::Draining);
         }
 
-        // The pods' grace period is for their open connections.
+        // Terminating pods still serve their open connections, so the address stays if a move would reset those.
         let keeps_connections = !self.resets && !other.resets;
         (is_no_worse && keeps_connections && self.terminating && !other.terminating).then_some(Demotion::Terminating)
     }

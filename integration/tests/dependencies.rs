@@ -195,8 +195,16 @@ fn module(file: &Path) -> PathBuf {
 /// The modules and items that the product code of a file imports from its own crate, as paths.
 fn imported(file: &Path, text: &str) -> Vec<PathBuf> {
     let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let mut statements: Vec<&str> =
+        product.split("\nuse ").skip(1).map(|rest| rest.split(';').next().unwrap()).collect();
+    // A path may also stand in a re-export or in the code.
+    for line in product.lines().filter(|line| !line.starts_with("use ") && !line.trim().starts_with("//")) {
+        let paths = line.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
+        statements.extend(paths.filter(|path| path.starts_with("crate::")));
+    }
+
     let mut found = Vec::new();
-    for statement in product.split("\nuse ").skip(1).map(|rest| rest.split(';').next().unwrap()) {
+    for statement in statements {
         let (path, list) = statement.split_once('{').unwrap_or((statement, "self"));
         let mut base = module(file);
         for segment in path.split("::") {
@@ -256,15 +264,55 @@ fn no_files_import_each_other_in_a_circle() {
         }
     }
 
-    // A file is in no circle if it imports no remaining one, or none imports it.
+    let circle = in_circles(imports);
+    assert!(circle.is_empty(), "these files are in a circle: {circle:#?}");
+}
+
+/// The part of a graph of imports that forms circles. A module is in none if it imports no remaining one, or none imports it.
+fn in_circles<T: Ord + Clone>(mut imports: BTreeMap<T, BTreeSet<T>>) -> BTreeMap<T, BTreeSet<T>> {
     loop {
-        let used = imports.values().flatten().filter(|file| imports.contains_key(*file));
-        let remaining: BTreeSet<&PathBuf> = used.copied().collect();
+        let used = imports.values().flatten().filter(|module| imports.contains_key(*module));
+        let remaining: BTreeSet<T> = used.cloned().collect();
         let before = imports.len();
-        imports.retain(|file, used| remaining.contains(file) && !used.is_disjoint(&remaining));
+        imports.retain(|module, used| remaining.contains(module) && !used.is_disjoint(&remaining));
         if imports.len() == before {
-            break;
+            return imports;
         }
     }
-    assert!(imports.is_empty(), "these files are in a circle: {imports:#?}");
+}
+
+#[test]
+fn no_folders_of_the_speaker_import_each_other_in_a_circle() {
+    let src = root().join("speaker/src");
+    let lib = std::fs::read_to_string(src.join("lib.rs")).unwrap();
+    let mut files = Vec::new();
+    sources(&src, &mut files);
+    files.retain(|file| !file.ends_with("lib.rs") && !file.to_str().unwrap().ends_with("tests.rs"));
+
+    // `crate::Node` is `crate::node::Node`.
+    let mut exported = BTreeMap::new();
+    for (folder, names) in lib.lines().filter_map(|line| line.strip_prefix("pub use ")?.split_once("::")) {
+        exported.extend(names.split(['{', '}', ',', ' ', ';']).map(|name| (src.join(name), src.join(folder))));
+    }
+
+    let mut imports: BTreeMap<PathBuf, BTreeSet<PathBuf>> = BTreeMap::new();
+    for file in &files {
+        let text = std::fs::read_to_string(file).unwrap();
+        for path in imported(file, &text) {
+            let path = exported.get(&path).unwrap_or(&path);
+            // The two siblings that contain the file and what it imports. At the top, a single file counts as a folder.
+            let parent = file.ancestors().find(|parent| path.starts_with(parent)).unwrap();
+            let sibling = |path: &Path| path.ancestors().find(|it| it.parent() == Some(parent)).map(module);
+            if let (Some(from), Some(to)) = (sibling(file), sibling(path))
+                && from != to
+                && (parent == src || from.is_dir() && to.is_dir())
+            {
+                imports.entry(from).or_default().insert(to);
+            }
+        }
+    }
+
+    assert!(imports[&src.join("checks")].contains(&src.join("plan")), "imports are not found: {imports:#?}");
+    let circle = in_circles(imports);
+    assert!(circle.is_empty(), "these folders are in a circle: {circle:#?}");
 }

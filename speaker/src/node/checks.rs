@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Uplinks ─> the announcer ─> LinkHealth ─┐
-//! dry runs, the API server, sysctls ──────┴─> LinkState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
+//! the Report, the API server, sysctls ────┴─> LinkState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
 //! ```
 
 use std::collections::BTreeSet;
@@ -20,18 +20,18 @@ use crate::checks::links::{self, Uplink, link_results, own_addresses};
 use crate::network::Network;
 use crate::plan::{CheckMode, LinkState, Strategy, l2_peers};
 
-/// The checks that always have a result.
+/// The checks that always have a result, so that they pass unless they fail.
 const CERTAIN: [ImpairmentCause; 3] =
     [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::REVERSE_PATH, ImpairmentCause::API_SERVER_UNREACHABLE];
 
 /// What is checked, and the last results other than those of links.
 #[derive(Debug, Default)]
 pub(crate) struct LocalChecks {
-    /// The last order to the announcer.
+    /// The links and witnesses that the announcer was last given.
     spec: Checks,
     other_speakers: u32,
     failed_settings: BTreeSet<Impairment>,
-    /// `None`: there is no result yet.
+    /// The last results of the thread `checks`; `None`: there are none yet.
     pub(crate) report: Option<Arc<Report>>,
     pub(crate) api_server_failure: Option<String>,
 }
@@ -73,7 +73,8 @@ impl Node {
             let is_for_gossip = self.network.uplinks.gossip == Some(*index);
             let mut health = check.and(self.links.layer2().links.get(index).copied()).unwrap_or_default();
 
-            // Linux keeps the routes of a link without carrier. Another interface in its subnet would announce, and no reply would leave.
+            // A link without carrier is dead if another interface shares its subnet. That interface would announce the addresses, but
+            // Linux keeps the routes of the first link, so the replies to clients would never leave.
             let has_stand_in =
                 || self.links.usable().any(|other| link.subnets().any(|own| other.routes.contains_key(&own.trunc())));
             if link.up
@@ -131,18 +132,19 @@ impl Node {
             return false;
         }
         self.checks.spec = spec.clone();
-        // Before any plan that is queued, whose probes depend on it.
+        // This goes before any queued plan, since the announcer's probes for that plan's addresses depend on the witnesses.
         self.outputs.push_front(Output::LinkChecks(spec));
         true
     }
 
-    /// Tells the announcer if a change of the impairments concerns it.
+    /// Updates the announcer if a change of the impairments changes when it yields.
     pub(super) fn follow_impairments(&mut self) {
         if self.yielding() != self.checks.spec.yielding && !self.links.all().is_empty() {
             self.follow_witnesses();
         }
     }
 
+    /// The case in which this node leaves its addresses to nodes that gossip does not reach.
     fn yielding(&self) -> Yielding {
         let snapshot = &self.snapshot;
         let is_alone = snapshot.view.members.len() <= 1 && snapshot.options.strategy == Strategy::Balanced;
@@ -159,7 +161,7 @@ impl Node {
         }
     }
 
-    /// Adds the results of the checks to the state of the links.
+    /// Adds the failures and passes of all checks to the state of the host.
     pub(super) fn add_results(&self, state: &mut LinkState) {
         let Self { snapshot, checks, .. } = self;
         let failed = state.failed_checks.get_or_insert_default();
@@ -179,7 +181,7 @@ impl Node {
 
         if let Some(report) = &checks.report {
             for &(cause, scope) in &report.failures {
-                // A port counts only once another member has answered. By then this node may have clients to keep.
+                // The failure of a port is never confirmed at once: the other members must first try that port too.
                 failed.insert(Impairment { cause, scope, is_confirmed: report.is_first && !scope.is_port() });
             }
             state.passes.extend(&report.passes);

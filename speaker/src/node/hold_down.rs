@@ -6,8 +6,9 @@
 //! confirmed                ├─────────┤                the node hands over to one that is not held down
 //! ```
 //!
-//! The margins on both sides keep a fault of all nodes from moving anything. The second grows with each relapse, which slows down a fault
-//! that follows an address from node to node.
+//! Nodes notice a common fault, and its repair, at slightly different times. The margins before and after the confirmation cover that
+//! difference, so such a fault moves nothing. The second margin doubles with each relapse, which slows down a fault that follows an
+//! address from node to node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,16 +41,16 @@ struct CheckHistory {
     fails: bool,
     /// Time at which the impairment is confirmed if the check fails, and at which it ends otherwise.
     deadline: Time,
-    /// Number of confirmed failures that have ended, and that another member has not had.
+    /// Number of earlier failures that were this node's own. Each doubles the hold-down.
     recoveries: u32,
-    /// Whether another member has passed the check while the present failure was confirmed. A node that has lost all members fails
-    /// many checks, and none of them counts.
+    /// Whether the present failure is this node's own: another member has passed the check while the failure was confirmed. `None`: not so
+    /// far. `Some(false)`: the node has lost all members during the failure. It then fails many checks, and none counts as a relapse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     is_own: Option<bool>,
     /// Whether the check has not passed since the speaker's start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_booting: bool,
-    /// Whether the failure is only reported. The other members never see it confirmed, and still compare their results with it.
+    /// Whether the failure is only reported, as with `--checks=report`. It is published, but never as confirmed, so it moves nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_passive: bool,
 }
@@ -69,7 +70,7 @@ impl HoldDown {
         self.0.retain(|check| check.fails || now < check.deadline + FORGET_AFTER);
         for failure in &failures {
             if !self.0.iter().any(|check| check.is_of(failure)) {
-                // A speaker that starts has no clients to keep, and should attract none.
+                // A speaker that starts has no clients to keep, and should attract none. So its failures are confirmed at once.
                 let deadline = if snapshot.is_ready() || failure.scope.is_port() {
                     now + confirm_after(failure.cause)
                 } else {
@@ -108,7 +109,7 @@ impl HoldDown {
             impairments.push(Impairment { is_confirmed: impairment.is_confirmed && !is_passive, ..*impairment });
         }
 
-        // The other members learn only so many, and have to rank this node as it does itself.
+        // Gossip carries a limited number of impairments. This node keeps no more, so that it ranks itself as the other members do.
         impairments.sort_by_key(|impairment| (impairment.scope.is_port(), !impairment.is_confirmed));
         impairments.into_iter().take(Facts::MAX_IMPAIRMENTS).collect()
     }
@@ -123,8 +124,8 @@ impl HoldDown {
     }
 }
 
-/// Whether a failed check matters on this node. Forwarding does not in a family without Services, nor on a plain host, which has their
-/// addresses on an interface and serves them itself.
+/// Whether a failed check matters on this node. Disabled forwarding is harmless in a family without Services, and on a plain host, which
+/// has their addresses on an interface and serves them itself.
 fn harms_clients(snapshot: &Snapshot, failure: &Impairment) -> bool {
     if failure.cause != ImpairmentCause::FORWARDING_OFF {
         return true;

@@ -81,7 +81,7 @@ impl Node {
     /// Handles the result of a probe.
     pub fn probed(&mut self, now: Instant, probe: &Probe, result: ProbeResult) {
         self.prober.result(now, probe, result);
-        // Without the API server, a dead node keeps its endpoints for any time.
+        // Probes go on while a dead node has endpoints. Without the API server, that may be for any time.
         if matches!(self.prober.state(probe.node.as_str()), MachineState::Dead(_))
             && self.nodes_with_endpoints().any(|name| name == probe.node.as_str())
         {
@@ -133,7 +133,7 @@ impl Node {
             self.follow_links();
             self.outputs.extend(self.sessions.take_outputs());
         }
-        // The controller has the Node's Lease as its guard.
+        // The report needs no majority here, since the controller also checks the Node's Lease.
         self.reports.health(self.prober.unreachable());
 
         if !self.has_majority() {

@@ -9,9 +9,9 @@ use ferrolb_config::{Config, Interfaces, L2Advertisement, PartitionPolicy, Pool,
 use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
+use super::common_hints::common_hints;
 use super::packet_rules::are_all_ports_kept;
 use super::priority::{Priority, Scopes, priority};
-use super::common_hints::common_hints;
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
 

@@ -1,8 +1,8 @@
 //! The verdict on the machine of each other node. Uses no clock and no sockets.
 //!
-//! Gossip knows only whether a speaker runs. When a member is gone, probes show whether its kernel still answers. Silence means death only
-//! if the node answered while it was a member, since a firewall may drop all probes. So each member is probed when it joins, and
-//! afterwards in turn with the others, at a rate that does not depend on their number.
+//! Gossip knows only whether a speaker runs. When a member is gone, a *burst* of probes shows whether its kernel still answers. Silence
+//! means death only if the node answered while it was a member, since a firewall may drop all probes. So each member is probed when it
+//! joins, and afterwards in turn with the others, at a rate that does not depend on their number.
 //!
 //! A node that is cut off cannot tell that from the death of all others. Whatever acts on a verdict needs its own guard against that case.
 //!
@@ -24,9 +24,10 @@ pub use self::burst::{Probe, ProbeResult};
 use self::members::Members;
 use crate::plan::Outage;
 
-/// Interval of bursts of a node that has left gossip, and of changes to [`Unreachable::checked`].
+/// Interval of bursts to a node that has left gossip, and of changes to [`Unreachable::checked`].
 const GONE_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval of bursts of a dead node: the routes to its pods return with the first answer. Also longer than that of the rings' probes.
+/// Interval of bursts to a dead node, since the routes to its pods return with the first answer. It is longer than the interval of the
+/// rings' probes, so a node that answers those gets no burst.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between the first bursts of two nodes that were never members. Each may take an ARP request, whose rate switches limit.
 const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
@@ -264,7 +265,7 @@ impl FormerMember {
         if let MachineState::Dead(silence) = self.state { Some(silence) } else { None }
     }
 
-    /// A node that was silent may have booted. Only its speaker can say.
+    /// Handles an answer. A node that was silent counts as booting, until its speaker shows by the boot ID whether it has rebooted.
     fn answered(&mut self) {
         self.state = MachineState::WithoutSpeaker;
         self.outage = match self.outage {
@@ -283,7 +284,8 @@ impl FormerMember {
                     self.forget_at = now;
                 }
             }
-            // A new firewall rule looks the same, and leaves the pods reachable. So their routes and connections stay.
+            // The node sends, but does not answer. A new firewall rule may cause that and leave the pods reachable, so the node is not
+            // dead: its pods are avoided, and their routes and connections stay.
             ProbeResult::OneWay => {
                 self.state = MachineState::WithoutSpeaker;
                 self.outage = Some(Outage::Silent);
@@ -298,7 +300,7 @@ impl FormerMember {
                 self.outage = Some(Outage::Silent);
                 interval = SHORT_INTERVAL;
 
-                // A stall of this node proves nothing about the other.
+                // A long gap between two bursts means that this node has stalled, and does not count as time for which the other was dead.
                 let (sum, last) = dead_before.unwrap_or((Duration::ZERO, now));
                 self.dead_for = Some((sum + (now - last).min(2 * SHORT_INTERVAL), now));
             }

@@ -10,8 +10,8 @@ use ferrolb_netfilter::ring::MAX_MEMBERS;
 use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, is_terminating};
-use crate::plan::priority::{Failures, Priority, Scopes, priority};
 use crate::plan::common_hints::common_hints;
+use crate::plan::priority::{Failures, Priority, Scopes, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
 use crate::plan::subnets::ServiceSubnets;
 use crate::plan::{Demotion, Snapshot};

@@ -5,7 +5,7 @@
 //! | [`Node`] | the state machine of this node: an [`Input`](node::Input) leads to [`Output`](node::Output)s | |
 //! | [`Observation`](node::Observation) | state reported by the kernel and the drivers; inputs are derived from it | |
 //! | [`Report`](node::Report) | a status object or an event that the node writes | Kubernetes |
-//! | [`Snapshot`] | everything that the node knows at one moment, with [`LinkState`](plan::LinkState) and [`TimerState`](plan::TimerState) | |
+//! | [`Snapshot`] | everything that the node knows at one moment, with [`HostState`](plan::HostState) and [`TimerState`](plan::TimerState) | |
 //! | [`NodePlan`] | what the node announces and claims, with a [`Reason`] for each address; made by [`plan::plan`] and nothing else | |
 //! | [`Announcement`](plan::Announcement) | an address that the node announces by ARP or NDP | RFC 826, RFC 4861 |
 //! | owner, successor, [`Preemption`](plan::Preemption) | the node that announces an address; the one that claims it next; a planned change of owner | VRRP (RFC 9568) |

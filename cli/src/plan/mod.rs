@@ -91,8 +91,8 @@ pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: P
 fn trial(snapshot: &mut Snapshot, plan: &mut NodePlan, hypothetical: &Hypothetical) -> Result<Trial, Failure> {
     // No router may take a part of a connected network.
     let connected = hypothetical.foreign.iter().filter(|route| route.origin == ForeignOrigin::Connected);
-    snapshot.links.networks.extend(connected.map(|route| route.prefix));
-    if !snapshot.links.networks.is_empty() {
+    snapshot.host.networks.extend(connected.map(|route| route.prefix));
+    if !snapshot.host.networks.is_empty() {
         *plan = make_plan(snapshot);
     }
 
@@ -113,8 +113,8 @@ fn trial(snapshot: &mut Snapshot, plan: &mut NodePlan, hypothetical: &Hypothetic
             kept.push(route.clone());
         }
     }
-    snapshot.links.foreign_routes = kept;
-    if !snapshot.links.foreign_routes.is_empty() {
+    snapshot.host.foreign_routes = kept;
+    if !snapshot.host.foreign_routes.is_empty() {
         *plan = make_plan(snapshot);
     }
     trial.advertise(&plan.bgp);

@@ -261,7 +261,7 @@ fn kernel(snapshot: &Snapshot, plan: &NodePlan, trial: &mut Trial) -> (Vec<Kerne
     let mut unused = Vec::new();
     for route in trial.learned() {
         let (prefix, route) = bgp_route(route);
-        let is_foreign = snapshot.links.foreign_routes.iter().any(|route| route.prefix == prefix);
+        let is_foreign = snapshot.host.foreign_routes.iter().any(|route| route.prefix == prefix);
         let reason = match plan.kernel.installation(&prefix, &route) {
             Ok((metric, tunnel)) if !is_foreign => {
                 let next_hops = route.next_hops.iter().map(|hop| hop.address).collect();

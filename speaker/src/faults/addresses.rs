@@ -29,7 +29,7 @@ pub(super) fn check(now: Time, node: &Node, drivers: &DriverState, faults: &mut 
         };
 
         // Every node reports this: the one that also has the API server's address does not receive its own frames.
-        if snapshot.links.control_plane_addresses.contains(address) {
+        if snapshot.host.control_plane_addresses.contains(address) {
             add(FaultCode::AddressInUse, format!("{address} belongs to {CONFLICTING_HOST}"));
         }
         if let Some((link, owner)) = local.get(address).zip(owner.as_ref())
@@ -51,7 +51,7 @@ pub(super) fn check(now: Time, node: &Node, drivers: &DriverState, faults: &mut 
         }
 
         // An isolated node has left its addresses to the others, and names its link.
-        if verdict.protocol != Protocol::Layer2 || !verdict.announce || snapshot.links.is_isolated {
+        if verdict.protocol != Protocol::Layer2 || !verdict.announce || snapshot.host.is_isolated {
             continue;
         }
         if let Some(reason) = in_use(node, *address) {

@@ -170,7 +170,7 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
     warnings.retain(|warning| {
         let Some(link) = links.by_name(&warning.interface) else { return false };
         let leads_to_router = has_bgp && node.network().uplinks.to_peers.contains(&link.index);
-        let has_default_route = node.snapshot().links.gateways.iter().any(|gateway| link.is_on_link(*gateway));
+        let has_default_route = node.snapshot().host.gateways.iter().any(|gateway| link.is_on_link(*gateway));
         match warning.kind {
             SysctlKind::Forwarding => {
                 forwarded.clone().any(|address| may_arrive(node, link, address))
@@ -201,7 +201,7 @@ fn harmful_sysctls(node: &Node, sysctls: &Sysctls, family: Family, return_routes
 
 /// Whether clients of a layer 2 address may use a link. They do not if the link is in another subnet, and the node also in theirs.
 fn may_arrive(node: &Node, link: &Link, address: IpAddr) -> bool {
-    let is_known = node.snapshot().links.subnets.iter().any(|(_, subnet)| subnet.contains(&address));
+    let is_known = node.snapshot().host.subnets.iter().any(|(_, subnet)| subnet.contains(&address));
     !is_known || link.is_on_link(address) || link.subnets().next().is_none()
 }
 

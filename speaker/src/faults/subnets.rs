@@ -27,10 +27,10 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
 
 /// Finds the subnets of announced addresses that this node still publishes, although its own address there is gone.
 fn lost_subnets(node: &Node, faults: &mut Vec<Fault>) {
-    let Snapshot { me, view, links, .. } = node.snapshot();
+    let Snapshot { me, view, host, .. } = node.snapshot();
     for subnet in view.facts.get(me).iter().flat_map(|facts| facts.subnets.iter().flatten()) {
         let is_used = node.plan().l2.iter().any(|announcement| subnet.contains(&announcement.vip));
-        if is_used && links.subnets.iter().all(|(_, present)| present != subnet) {
+        if is_used && host.subnets.iter().all(|(_, present)| present != subnet) {
             let message = format!(
                 "its address in {subnet} is gone; it keeps the Services there for 30 s, and they may not answer"
             );
@@ -48,7 +48,7 @@ fn bgp_pools_in_subnets(node: &Node, config: &Config, faults: &mut Vec<Fault>) {
     let mut found = BTreeSet::new();
     for verdict in verdicts.iter().filter(|verdict| verdict.announce && verdict.protocol == Protocol::Bgp) {
         if let Some((_, subnet)) =
-            node.snapshot().links.subnets.iter().find(|(_, subnet)| subnet.contains(&verdict.address))
+            node.snapshot().host.subnets.iter().find(|(_, subnet)| subnet.contains(&verdict.address))
             && !owned.contains(&verdict.address)
             && let Some(pool) = config.pool_of(&[verdict.address])
             && !pool.labels.contains_key(ANNOUNCED_BY)

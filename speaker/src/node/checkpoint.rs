@@ -11,7 +11,7 @@ use ferrolb_source::Cluster;
 use super::Node;
 use super::time::Time;
 use super::timers::Timers;
-use crate::plan::{LinkState, Options, Snapshot, TimerState, plan};
+use crate::plan::{HostState, Options, Snapshot, TimerState, plan};
 
 /// The state of a [`Node`] without derived data such as the plan. Large parts are shared.
 #[derive(Debug, Clone)]
@@ -26,8 +26,8 @@ pub struct Checkpoint {
     pub in_force: Option<CopyOnWrite<Resources>>,
     /// Members and claims.
     pub view: Arc<View>,
-    /// The links of the node.
-    pub links: LinkState,
+    /// The state of the host.
+    pub host: HostState,
     /// Whether the newest configuration is not in force.
     pub stale: bool,
     /// The timers; `None` before the first input.
@@ -41,7 +41,7 @@ pub struct Checkpoint {
 impl Node {
     /// Takes a checkpoint of this node.
     pub fn checkpoint(&self) -> Checkpoint {
-        let Snapshot { me, options, cluster, view, links, config: _, routing_only: _, timers: _, return_gateways: _ } =
+        let Snapshot { me, options, cluster, view, host, config: _, routing_only: _, timers: _, return_gateways: _ } =
             &self.snapshot;
         Checkpoint {
             me: me.clone(),
@@ -49,7 +49,7 @@ impl Node {
             cluster: Arc::clone(cluster),
             in_force: self.configuration.resources().cloned(),
             view: Arc::clone(view),
-            links: links.clone(),
+            host: host.clone(),
             stale: self.is_stale(),
             timers: self.timers.clone(),
             decided: self.decided,
@@ -58,7 +58,7 @@ impl Node {
 
     /// Restores a node from a checkpoint, as if its first input had arrived at `origin`.
     pub fn restore(checkpoint: Checkpoint, origin: Instant) -> Self {
-        let Checkpoint { me, options, cluster, in_force, view, links, stale, timers, decided } = checkpoint;
+        let Checkpoint { me, options, cluster, in_force, view, host, stale, timers, decided } = checkpoint;
         let state = match (&timers, decided) {
             (Some(timers), Some(decided)) => timers.state(decided),
             (None, _) | (_, None) => TimerState::default(),
@@ -71,7 +71,7 @@ impl Node {
             return_gateways: Gateways::new(),
             cluster,
             view,
-            links,
+            host,
             timers: state,
         });
         // Before the first state of the source, there was no configuration at all.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Uplinks ─> the announcer ─> LinkHealth ─┐
-//! the Report, the API server, sysctls ────┴─> LinkState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
+//! the Report, the API server, sysctls ────┴─> HostState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
 //! ```
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use super::{Node, Observation, Output};
 use crate::checks::Report;
 use crate::checks::links::{self, Uplink, link_results, own_addresses};
 use crate::network::Network;
-use crate::plan::{CheckMode, LinkState, Strategy, l2_peers};
+use crate::plan::{CheckMode, HostState, Strategy, l2_peers};
 
 /// The checks that always have a result, so that they pass unless they fail.
 const CERTAIN: [ImpairmentCause; 3] =
@@ -162,7 +162,7 @@ impl Node {
     }
 
     /// Adds the failures and passes of all checks to the state of the host.
-    pub(super) fn add_results(&self, state: &mut LinkState) {
+    pub(super) fn add_results(&self, state: &mut HostState) {
         let Self { snapshot, checks, .. } = self;
         let failed = state.failed_checks.get_or_insert_default();
         failed.extend(&checks.failed_settings);

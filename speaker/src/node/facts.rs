@@ -8,11 +8,11 @@ use crate::plan::{appears_draining, awaits_felix};
 impl Node {
     /// Sends gossip the connectivity of this node and its facts for the other members, if they have changed.
     pub(super) fn publish(&mut self) {
-        let connected = self.snapshot.links.is_connected();
+        let connected = self.snapshot.host.is_connected();
         if self.connected.replace(connected) != Some(connected) {
             self.outputs.push_back(Output::Gossip(gossip::Input::Network { up: connected }));
         }
-        let Some(interfaces) = self.snapshot.links.with_macs() else { return };
+        let Some(interfaces) = self.snapshot.host.with_macs() else { return };
         let facts = Facts {
             interfaces,
             // The other speakers rank a draining node last for layer 2.
@@ -20,13 +20,13 @@ impl Node {
                 || awaits_felix(&self.snapshot)
                 || appears_draining(&self.snapshot, &self.snapshot.me),
             impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
-            passes: Some(self.snapshot.links.passes.clone()),
-            pod_routes: self.snapshot.links.pod_routes.clone(),
+            passes: Some(self.snapshot.host.passes.clone()),
+            pod_routes: self.snapshot.host.pod_routes.clone(),
             awaits_felix: awaits_felix(&self.snapshot),
             boot_id: self.boot_id,
             keeps_advertisement: self.configuration.config().is_some_and(|config| config.keeps_advertisement),
-            addresses: self.snapshot.links.witness_addresses.clone(),
-            in_use: self.snapshot.links.in_use.clone(),
+            addresses: self.snapshot.host.witness_addresses.clone(),
+            in_use: self.snapshot.host.in_use.clone(),
             control_plane: self.snapshot.options.control_plane.iter().flat_map(|own| &own.addresses).copied().collect(),
             established: self.established.clone(),
             mesh: self.mesh_state(),

@@ -86,7 +86,7 @@ impl Node {
             }
             Input::AddressSeen { .. }
             | Input::Cluster(_)
-            | Input::Links(_)
+            | Input::Host(_)
             | Input::Established(_)
             | Input::PodsUnreachable(_)
             | Input::Stalled(_)

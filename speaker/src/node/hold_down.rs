@@ -64,7 +64,7 @@ impl HoldDown {
 
     /// Follows the failed checks of a snapshot.
     pub(super) fn update(&mut self, now: Time, snapshot: &Snapshot) {
-        let mut failures: Vec<Impairment> = snapshot.links.failed_checks.iter().flatten().copied().collect();
+        let mut failures: Vec<Impairment> = snapshot.host.failed_checks.iter().flatten().copied().collect();
         failures.retain(|failure| harms_clients(snapshot, failure));
 
         self.0.retain(|check| check.fails || now < check.deadline + FORGET_AFTER);
@@ -135,7 +135,7 @@ fn harms_clients(snapshot: &Snapshot, failure: &Impairment) -> bool {
     let services = snapshot.cluster.services.values().filter(|service| service.is_ours(class));
     let addresses = services.flat_map(|service| &service.ingress);
     let mut addresses = addresses.filter(|address| failure.scope.contains(**address)).peekable();
-    addresses.peek().is_some() && !addresses.any(|address| snapshot.links.local_addresses.contains(address))
+    addresses.peek().is_some() && !addresses.any(|address| snapshot.host.local_addresses.contains(address))
 }
 
 // === impl CheckHistory ===

@@ -91,7 +91,7 @@ impl Node {
         let pod_routes = self.pod_routes(now);
         self.kernel.pod_routes = pod_routes;
         let unreachable = matches!(pod_routes, PodRoutes::AwaitedUntil(_));
-        if pod_routes != PodRoutes::NotAwaited && unreachable != self.snapshot.links.pods_unreachable {
+        if pod_routes != PodRoutes::NotAwaited && unreachable != self.snapshot.host.pods_unreachable {
             self.outputs.push_back(Output::Handle(Input::PodsUnreachable(unreachable)));
         }
     }

@@ -16,7 +16,7 @@ use super::interfaces::{self, NodeInterface};
 use super::observation::Observation;
 use crate::control_plane::{CONFLICTING_HOST, LocalState, NOT_READY};
 use crate::network::HostLinks;
-use crate::plan::{ForeignOrigin, ForeignRoute, LinkState, OtherSocket, Snapshot, TUNNELS};
+use crate::plan::{ForeignOrigin, ForeignRoute, HostState, OtherSocket, Snapshot, TUNNELS};
 
 /// The observed state of the links of this node.
 #[derive(Debug)]
@@ -113,9 +113,9 @@ impl LocalLinks {
         self.usable().ne(&before)
     }
 
-    /// The link state that follows `before`. Interfaces are known once each usable one was tried; none works while the ARP and NDP thread
+    /// The state of the host that follows `before`. Interfaces are known once each usable one was tried; none works while the ARP and NDP thread
     /// hangs.
-    pub(super) fn state(&self, before: &LinkState) -> LinkState {
+    pub(super) fn state(&self, before: &HostState) -> HostState {
         let status = |interface: &Interface| self.layer2.interfaces.get(&interface.name);
         let tried = |interface| status(interface).is_some_and(|status| status.open || status.error.is_some());
         let works = |interface: &&Interface| {
@@ -123,7 +123,7 @@ impl LocalLinks {
         };
         let known = !self.host.links.is_empty() && self.usable().all(tried);
         let working = self.usable().filter(works).map(|interface| interface.name.clone()).collect();
-        LinkState {
+        HostState {
             interfaces: (known || before.interfaces.is_some()).then_some(working),
             gossip_address_gone: self.is_gone(self.address.ip()),
             macs: self.usable().map(|interface| (interface.name.clone(), interface.mac.octets())).collect(),
@@ -140,7 +140,7 @@ impl LocalLinks {
             control_plane_addresses: self.control_plane_addresses(),
             failed_checks: Some(self.failed_checks()),
             local_addresses: self.local_addresses(),
-            ..LinkState::default()
+            ..HostState::default()
         }
     }
 

@@ -32,7 +32,7 @@ impl Node {
 
     /// The nodes that are down, each with the time of that verdict. Only reports use them.
     pub fn down_nodes(&self) -> impl Iterator<Item = (&NodeName, Instant)> {
-        let down = self.deaths.iter().filter(|(name, _)| !self.snapshot.links.is_isolated && self.is_still_down(name));
+        let down = self.deaths.iter().filter(|(name, _)| !self.snapshot.host.is_isolated && self.is_still_down(name));
         down.map(|(name, since)| (name, *since))
     }
 

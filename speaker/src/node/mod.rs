@@ -42,7 +42,7 @@ use crate::checks::reachability::Prober;
 use crate::control_plane::LocalState;
 use crate::excluded_interfaces::ExcludedInterfaces;
 use crate::network::Network;
-use crate::plan::{LinkState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
+use crate::plan::{HostState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_peers, replan};
 pub use checkpoint::Checkpoint;
 use checks::LocalChecks;
 use conflicts::Conflicts;
@@ -72,8 +72,8 @@ pub enum Input {
     Cluster(Arc<Cluster>),
     /// Members and claims, from gossip.
     View(Arc<View>),
-    /// The links of this node. Until this input arrives, any interface may announce.
-    Links(LinkState),
+    /// The state of the host. Until this input arrives, any interface may announce.
+    Host(HostState),
     /// Another host announces an address of this node.
     AddressSeen {
         /// The address.
@@ -177,7 +177,7 @@ impl Node {
             return_gateways: Gateways::new(),
             cluster: Arc::default(),
             view,
-            links: LinkState::default(),
+            host: HostState::default(),
             timers: TimerState::default(),
         })
     }
@@ -281,12 +281,12 @@ impl Node {
                     self.follow_links();
                 }
             }
-            Input::Links(links) => {
+            Input::Host(host) => {
                 let number = self.requests.max(self.snapshot.view.confirmed) + 1;
-                let needs_confirmation = timers.links(now, &self.snapshot, &links, number);
-                // `pods_unreachable` is a separate input, which may be newer than `links`.
-                let pods_unreachable = self.snapshot.links.pods_unreachable;
-                self.snapshot.links = LinkState { pods_unreachable, ..links };
+                let needs_confirmation = timers.follow_host(now, &self.snapshot, &host, number);
+                // `pods_unreachable` is a separate input, which may be newer than `host`.
+                let pods_unreachable = self.snapshot.host.pods_unreachable;
+                self.snapshot.host = HostState { pods_unreachable, ..host };
                 if needs_confirmation {
                     self.request_confirmation();
                 }
@@ -302,7 +302,7 @@ impl Node {
                 self.established = peers;
                 return self.publish();
             }
-            Input::PodsUnreachable(unreachable) => self.snapshot.links.pods_unreachable = unreachable,
+            Input::PodsUnreachable(unreachable) => self.snapshot.host.pods_unreachable = unreachable,
             Input::Stalled(number) => {
                 self.request_confirmation();
                 self.stalled = Some((self.requests, number));
@@ -447,7 +447,7 @@ impl Node {
     pub fn waits_for(&self) -> Option<&'static str> {
         if self.snapshot.config.is_none() {
             Some("a valid configuration")
-        } else if self.snapshot.links.gossip_address_gone {
+        } else if self.snapshot.host.gossip_address_gone {
             Some("its gossip address, which is on no interface of the node")
         } else if self.snapshot.is_ready() {
             None

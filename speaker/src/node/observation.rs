@@ -166,15 +166,15 @@ impl Node {
         if let Some(stall) = self.links.next_stall() {
             self.outputs.push_back(Output::Handle(Input::Stalled(stall)));
         }
-        let before = &self.snapshot.links;
-        let mut links = self.links.state(before);
-        self.add_results(&mut links);
-        if *before != links {
-            if links.gossip_address_gone && !before.gossip_address_gone {
+        let before = &self.snapshot.host;
+        let mut host = self.links.state(before);
+        self.add_results(&mut host);
+        if *before != host {
+            if host.gossip_address_gone && !before.gossip_address_gone {
                 let address = self.links.address.ip();
                 tracing::error!(%address, "the gossip address is no longer on any interface of this node");
             }
-            self.outputs.push_back(Output::Handle(Input::Links(links)));
+            self.outputs.push_back(Output::Handle(Input::Host(host)));
         }
     }
 

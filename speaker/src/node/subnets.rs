@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
-use crate::plan::{LinkState, Snapshot};
+use crate::plan::{HostState, Snapshot};
 
 /// Time for which a subnet outlasts its address.
 const LINGER: Duration = Duration::from_secs(30);
@@ -22,7 +22,7 @@ impl FormerSubnets {
         self.0.is_empty()
     }
 
-    pub(super) fn follow(&mut self, now: Time, before: &LinkState, after: &LinkState) {
+    pub(super) fn follow(&mut self, now: Time, before: &HostState, after: &HostState) {
         self.0.retain(|(subnet, _)| !after.subnets.contains(subnet));
         self.0.extend(before.subnets.difference(&after.subnets).map(|subnet| (subnet.clone(), now + LINGER)));
     }
@@ -37,7 +37,7 @@ impl FormerSubnets {
 
     /// The present and former subnets of the interfaces that work. Those of a link without carrier end at once.
     pub(super) fn published(&self, snapshot: &Snapshot) -> BTreeSet<IpNet> {
-        let links = &snapshot.links;
+        let links = &snapshot.host;
         let mut published = BTreeSet::new();
         for (interface, subnet) in links.subnets.iter().chain(self.0.iter().map(|(subnet, _)| subnet)) {
             if links.interfaces.as_ref().is_some_and(|working| working.contains(interface)) {

@@ -16,7 +16,7 @@ use super::hold_down::HoldDown;
 use super::recent_claims::RecentClaims;
 use super::subnets::FormerSubnets;
 use super::time::Time;
-use crate::plan::{Cause, LinkState, NodePlan, Reason, Snapshot, Strategy, TimerState, Verdict};
+use crate::plan::{Cause, HostState, NodePlan, Reason, Snapshot, Strategy, TimerState, Verdict};
 
 /// Time for the expected successor to claim a vacant address before the next one may.
 const CLAIM_WITHIN: Duration = Duration::from_millis(300);
@@ -158,13 +158,13 @@ impl Timers {
     /// Handles a change of links. While this node had no link or no gossip address, other nodes may have taken over unnoticed, so it waits
     /// for gossip before it announces again. Returns whether members are left that can confirm its claims; `number` identifies that
     /// request.
-    pub(super) fn links(&mut self, now: Time, before: &Snapshot, after: &LinkState, number: u64) -> bool {
-        self.subnets.follow(now, &before.links, after);
+    pub(super) fn follow_host(&mut self, now: Time, before: &Snapshot, after: &HostState, number: u64) -> bool {
+        self.subnets.follow(now, &before.host, after);
         if !after.is_connected() {
             self.rejoin_deadline = None;
             return false;
         }
-        if before.links.is_connected() || !before.expects_members() {
+        if before.host.is_connected() || !before.expects_members() {
             return false;
         }
         let alone = before.view.members.len() <= 1;
@@ -259,7 +259,7 @@ impl Timers {
         }
         self.vacancies(now, plan);
         self.follow_conflicts(snapshot, plan);
-        if stalled || !snapshot.is_ready() || snapshot.links.gossip_address_gone {
+        if stalled || !snapshot.is_ready() || snapshot.host.gossip_address_gone {
             // Others have taken over long ago.
             self.hand_overs.clear();
         } else {

@@ -167,7 +167,7 @@ impl Node {
 
     fn is_behind_router(&self, node: &PodNode) -> bool {
         let mut addresses = node.addresses.iter().filter_map(|(_, address)| *address);
-        addresses.any(|address| !self.snapshot.links.networks.iter().any(|network| network.contains(&address)))
+        addresses.any(|address| !self.snapshot.host.networks.iter().any(|network| network.contains(&address)))
     }
 
     /// The reason why the kernel does not forward to a pod network.

@@ -270,7 +270,7 @@ fn verdict(
         Some(nodes) => *nodes.get(name.as_str()).ok_or(Reason::NoLocalEndpoints)?,
         None => true,
     };
-    if key.local.is_none() && *name == snapshot.me && snapshot.links.pods_unreachable {
+    if key.local.is_none() && *name == snapshot.me && snapshot.host.pods_unreachable {
         return Err(Reason::PodsUnreachable);
     }
     let allowed = union(covering.iter().map(|ad| &ad.interfaces));

@@ -71,7 +71,7 @@ pub use priority::Demotion;
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
-pub use snapshot::{ForeignOrigin, ForeignRoute, LinkState, Liveness, Options, OtherSocket, Snapshot, TimerState};
+pub use snapshot::{ForeignOrigin, ForeignRoute, HostState, Liveness, Options, OtherSocket, Snapshot, TimerState};
 pub use sources::calico::{Compat, is_superseded};
 pub(crate) use sources::calico::{
     TUNNELS, all_blocks, awaits_felix, is_given_to_speaker, is_taking_over, lacks_daemon, without_bird,
@@ -333,10 +333,10 @@ pub fn l2_peers(view: &View) -> Peers {
 impl NodePlan {
     /// The addresses whose use by other hosts matters: the watched ones, and those in the node's subnets that BGP advertises. Any of them
     /// may turn out to be the API server's.
-    pub fn on_link(&self, links: &LinkState) -> Arc<BTreeSet<IpAddr>> {
+    pub fn on_link(&self, host: &HostState) -> Arc<BTreeSet<IpAddr>> {
         let mut addresses = Arc::clone(&self.watched);
         for Verdict { address, .. } in self.verdicts.iter().filter(|verdict| verdict.protocol == Protocol::Bgp) {
-            if links.subnets.iter().any(|(_, subnet)| subnet.contains(address)) && !addresses.contains(address) {
+            if host.subnets.iter().any(|(_, subnet)| subnet.contains(address)) && !addresses.contains(address) {
                 Arc::make_mut(&mut addresses).insert(*address);
             }
         }
@@ -374,11 +374,11 @@ impl NodePlan {
         if outgoing.as_ref() == me && group.lacks_interface(&snapshot.me) {
             self.releases.push(vip);
         }
-        let mut failed = snapshot.links.failed_checks.iter().flatten();
+        let mut failed = snapshot.host.failed_checks.iter().flatten();
         let is_stale = snapshot.options.checks.is_move()
             && failed.any(|check| check.cause == ImpairmentCause::API_SERVER_UNREACHABLE);
         let may_claim = snapshot.is_ready()
-            && !snapshot.links.gossip_address_gone
+            && !snapshot.host.gossip_address_gone
             && group.has_quorum()
             && !group.awaits_proxy(snapshot, vip);
         if owner.is_none() && group.has_quorum() && !successors.is_empty() {
@@ -417,7 +417,7 @@ fn l2_reason(snapshot: &Snapshot, set: &AddressSet<'_>, claim: IpAddr, election:
     if let Some(reason) = &set.eligibility.nowhere {
         return reason.clone();
     }
-    if snapshot.links.gossip_address_gone {
+    if snapshot.host.gossip_address_gone {
         return Reason::GossipAddressGone;
     }
     let blocker = set.eligibility.blocker(&snapshot.me);

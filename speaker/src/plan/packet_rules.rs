@@ -217,7 +217,7 @@ fn ping(snapshot: &Snapshot, plan: &NodePlan) -> Ping {
     }
 
     let mut node_addresses = snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default();
-    node_addresses.extend(snapshot.links.networks.iter().map(IpNet::addr));
+    node_addresses.extend(snapshot.host.networks.iter().map(IpNet::addr));
     Ping { addresses, node_addresses }
 }
 

@@ -269,7 +269,7 @@ fn held_address(network: IpNet, object: &NodeObject<'_>, node: &PodNode, holders
 
 /// The fault of a podCIDR whose route would take the packets to a default gateway.
 fn held_gateway(network: IpNet, snapshot: &Snapshot) -> Option<NodeFault> {
-    let links = &snapshot.links;
+    let links = &snapshot.host;
     for gateway in links.gateways.iter().filter(|gateway| network.contains(*gateway)) {
         // A connected network that is at least as specific wins, such as that of the pods' bridge.
         if !links.networks.iter().any(|connected| connected.contains(gateway) && network.contains(connected)) {
@@ -292,7 +292,7 @@ fn overlap(network: IpNet, accepted: &BTreeMap<IpAddr, (IpNet, &str)>) -> Option
 /// The fault of a podCIDR within a connected network of this node.
 fn within_connected(network: IpNet, snapshot: &Snapshot) -> Option<NodeFault> {
     let own = snapshot.node(&snapshot.me).map_or(&[][..], |me| &me.pod_cidrs);
-    for connected in &snapshot.links.networks {
+    for connected in &snapshot.host.networks {
         let is_bridge = own.iter().any(|own| own.contains(&connected.addr()));
         if !is_bridge && connected.contains(&network) && connected.prefix_len() < network.prefix_len() {
             return Some(NodeFault::WithinConnected { network, connected: connected.trunc() });

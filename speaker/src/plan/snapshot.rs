@@ -66,19 +66,19 @@ pub struct Snapshot {
     pub cluster: Arc<Cluster>,
     /// Members and claims.
     pub view: Arc<View>,
-    /// The links of this node.
-    pub links: LinkState,
+    /// The state of this node's host.
+    pub host: HostState,
     /// State of the node's timers.
     pub timers: TimerState,
     /// The gateways of the return path in the last plan, or at first in the kernel.
     pub return_gateways: Gateways,
 }
 
-/// The links of this node, as far as announcing depends on them.
+/// What the speaker has observed on its host, as far as plans depend on it: links, routes, other programs, and the results of checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
-pub struct LinkState {
+pub struct HostState {
     /// Names of the interfaces that can announce; `None`: not known yet, so any may.
     pub interfaces: Option<BTreeSet<String>>,
     /// The gossip address of this node is on none of its links any more: the node receives nothing, and others take over.
@@ -202,7 +202,7 @@ pub enum ForeignOrigin {
     },
 }
 
-impl LinkState {
+impl HostState {
     /// Whether this node can announce and receive gossip, as far as is known.
     pub fn is_connected(&self) -> bool {
         !self.gossip_address_gone && self.interfaces.as_ref().is_none_or(|interfaces| !interfaces.is_empty())
@@ -279,7 +279,7 @@ impl Snapshot {
     }
 
     pub(super) fn control_plane(&self) -> LocalState {
-        self.links.control_plane.unwrap_or_default()
+        self.host.control_plane.unwrap_or_default()
     }
 
     /// The impairments of a member, whether or not they count in elections.
@@ -289,7 +289,7 @@ impl Snapshot {
 
         let (known, is_ready) = match self.view.facts.get(name) {
             _ if *name == self.me => {
-                (self.links.failed_checks.as_ref().map(|_| &self.timers.impairments), self.control_plane().is_ready)
+                (self.host.failed_checks.as_ref().map(|_| &self.timers.impairments), self.control_plane().is_ready)
             }
             Some(facts) => (facts.impairments.as_ref(), !facts.draining),
             None => (None, false),
@@ -304,7 +304,7 @@ impl Snapshot {
 
     /// The passes of a member; `None`: its facts have not arrived.
     pub(crate) fn passes(&self, name: &NodeName) -> Option<&BTreeSet<Check>> {
-        if *name == self.me { Some(&self.links.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
+        if *name == self.me { Some(&self.host.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
     }
 
     /// Whether a check passes on a member, unless that has an impairment.
@@ -330,7 +330,7 @@ impl Snapshot {
     /// Whether a node's kube-proxy may not know yet of the node's first endpoint of a Service.
     pub(super) fn awaits_proxy(&self, name: &str, service: &ObjectKey) -> bool {
         let is_new = self.timers.first_endpoints.get(service).is_some_and(|nodes| nodes.contains(name));
-        is_new && !(name == self.me.as_str() && self.links.newly_translated.contains(service))
+        is_new && !(name == self.me.as_str() && self.host.newly_translated.contains(service))
     }
 
     /// Whether a member keeps the connections of an address that moves.
@@ -365,7 +365,7 @@ impl Snapshot {
             return_gateways: Gateways::new(),
             cluster,
             view: Arc::new(view),
-            links: LinkState::default(),
+            host: HostState::default(),
             timers: TimerState::default(),
         }
     }
@@ -391,7 +391,7 @@ impl Snapshot {
 
     /// Whether a node is known to be dead. One that is a member again is alive, whatever its last probe said.
     pub(crate) fn is_dead(&self, name: &str) -> bool {
-        self.links.dead_nodes.contains(name) && !self.view.members.contains_key(name)
+        self.host.dead_nodes.contains(name) && !self.view.members.contains_key(name)
     }
 
     /// Whether a node has the label that excludes it from load balancers.
@@ -411,7 +411,7 @@ impl Snapshot {
             Interfaces::Named(names) => names.contains(name),
         };
         if *node == self.me {
-            self.links.interfaces.as_ref().is_none_or(|usable| usable.iter().any(is_allowed))
+            self.host.interfaces.as_ref().is_none_or(|usable| usable.iter().any(is_allowed))
         } else {
             let facts = self.view.facts.get(node);
             facts.is_none_or(|facts| !facts.lists_all_interfaces() || facts.interfaces.keys().any(is_allowed))

@@ -165,7 +165,7 @@ fn protocol_reasons(
         };
         reasons.push(of_nodes.unwrap_or_else(|| verdict.reason.to_string()));
         if let Some(Err(Reason::NoUsableInterface { .. })) = eligibility.nodes.get(&snapshot.me) {
-            let names: Vec<&str> = snapshot.links.interfaces.iter().flatten().map(String::as_str).collect();
+            let names: Vec<&str> = snapshot.host.interfaces.iter().flatten().map(String::as_str).collect();
             reasons.push(format!(
                 "{} can announce on: {}",
                 snapshot.me,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::delta::MapDelta;
 use crate::node::{Input, Time};
-use crate::plan::LinkState;
+use crate::plan::HostState;
 
 /// An [`Input`], or an expired deadline.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub(super) enum RecordedInput {
     Cluster(Box<ClusterDelta>),
     View(Box<ViewDelta>),
     #[serde(rename = "ground")]
-    Links(LinkState),
+    Host(HostState),
     #[serde(rename = "heard")]
     AddressSeen {
         vip: IpAddr,
@@ -125,7 +125,7 @@ impl Baseline {
                 self.view = view;
                 RecordedInput::View(Box::new(delta))
             }
-            Some(Input::Links(links)) => RecordedInput::Links(links),
+            Some(Input::Host(host)) => RecordedInput::Host(host),
             Some(Input::AddressSeen { vip, mac }) => RecordedInput::AddressSeen { vip, mac },
             Some(Input::Established(peers)) => RecordedInput::Established(peers),
             Some(Input::PodsUnreachable(unreachable)) => RecordedInput::PodsUnreachable(unreachable),
@@ -148,7 +148,7 @@ impl Baseline {
                 self.view = Arc::new(delta.apply((*self.view).clone()));
                 Input::View(Arc::clone(&self.view))
             }
-            RecordedInput::Links(links) => Input::Links(links),
+            RecordedInput::Host(host) => Input::Host(host),
             RecordedInput::AddressSeen { vip, mac } => Input::AddressSeen { vip, mac },
             RecordedInput::Established(peers) => Input::Established(peers),
             RecordedInput::PodsUnreachable(unreachable) => Input::PodsUnreachable(unreachable),

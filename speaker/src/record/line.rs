@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::inputs::{Baseline, ClusterDelta, RecordedInput, ViewDelta};
 use super::outputs::{PlanDelta, RecordedOutputs, RecordedPlan};
 use crate::node::{Checkpoint, Node, Time, Timers};
-use crate::plan::{LinkState, NodePlan, Options};
+use crate::plan::{HostState, NodePlan, Options};
 
 /// The version of the format. Incremented with every change that an older program would misread.
 pub const FORMAT: u32 = 3;
@@ -93,7 +93,7 @@ pub(super) struct Start {
     in_force: InForce,
     view: ViewDelta,
     #[serde(rename = "ground")]
-    links: LinkState,
+    host: HostState,
     stale: bool,
     timers: Option<Timers>,
     decided: Option<Time>,
@@ -105,7 +105,7 @@ pub(super) struct Start {
 
 impl Start {
     pub(super) fn new(checkpoint: &Checkpoint, plan: &NodePlan, next: Option<Time>) -> Self {
-        let Checkpoint { me: _, options: _, cluster, in_force, view, links, stale, timers, decided } = checkpoint;
+        let Checkpoint { me: _, options: _, cluster, in_force, view, host, stale, timers, decided } = checkpoint;
         let empty = Baseline::default();
         Self {
             cluster: ClusterDelta::between(&empty.cluster, cluster),
@@ -115,7 +115,7 @@ impl Start {
                 Some(resources) => InForce::Older(resources.clone()),
             },
             view: ViewDelta::between(&empty.view, view),
-            links: links.clone(),
+            host: host.clone(),
             stale: *stale,
             timers: timers.clone(),
             decided: *decided,
@@ -141,7 +141,7 @@ impl Start {
             cluster,
             in_force,
             view,
-            links: self.links,
+            host: self.host,
             stale: self.stale,
             timers: self.timers,
             decided: self.decided,

@@ -22,7 +22,7 @@ use super::inputs::{Baseline, RecordedInput};
 use super::line::{FORMAT, Header, Line, OLDEST_FORMAT, Start, Step, encode};
 use super::outputs::{PlanDelta, RecordedOutputs, RecordedPlan};
 use crate::node::{Node, Output, Time};
-use crate::plan::{LinkState, NodePlan, Verdict};
+use crate::plan::{HostState, NodePlan, Verdict};
 
 /// Error that prevents the replay of a record.
 #[derive(Debug, Error)]
@@ -309,7 +309,7 @@ impl Comparison {
         match input {
             RecordedInput::Cluster(delta) => delta.summary(&self.baseline.cluster),
             RecordedInput::View(delta) => delta.summary(&self.baseline.view),
-            RecordedInput::Links(LinkState { interfaces, gossip_address_gone, failed_checks, .. }) => {
+            RecordedInput::Host(HostState { interfaces, gossip_address_gone, failed_checks, .. }) => {
                 let names = match interfaces {
                     None => "not known".to_owned(),
                     Some(names) if names.is_empty() => "none".to_owned(),

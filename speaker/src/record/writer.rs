@@ -110,7 +110,7 @@ impl Entry {
                     Some(Input::Departures(departures)) => departures.len(),
                     Some(Input::FirstFrames(frames)) => frames.len(),
                     Some(
-                        Input::Links(_)
+                        Input::Host(_)
                         | Input::AddressSeen { .. }
                         | Input::PodsUnreachable(_)
                         | Input::Stalled(_)

@@ -325,7 +325,7 @@ impl Speaker {
     fn check_address(&self) -> Result<(), RunError> {
         let snapshot = self.node.snapshot();
         let alone = snapshot.view.members.len() <= 1 && snapshot.cluster.nodes.len() > 1;
-        if !alone && !snapshot.links.gossip_address_gone {
+        if !alone && !snapshot.host.gossip_address_gone {
             return Ok(());
         }
         let (before, now) = (self.address, self.args.gossip_address(&snapshot.cluster).unwrap_or(self.address));
@@ -387,7 +387,7 @@ impl Speaker {
             self.tables.set(tables);
         }
 
-        self.l2.watch(plan.on_link(&self.node.snapshot().links));
+        self.l2.watch(plan.on_link(&self.node.snapshot().host));
         self.set_plan_metrics();
     }
 

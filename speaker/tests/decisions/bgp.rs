@@ -83,7 +83,7 @@ fn every_eligible_node_advertises_to_every_peer() {
     // Neither the membership, nor gossip, nor links count.
     world.view.members.retain(|node, _| node.as_str() == "node-a");
     world.view.ready = false;
-    world.links.gossip_address_gone = true;
+    world.host.gossip_address_gone = true;
     assert_eq!(routes(&world.plan("node-a")).len(), 2);
     assert_eq!(
         (code(&world, "node-b"), routes(&world.plan("node-b")).len()),
@@ -309,11 +309,11 @@ fn a_configuration_that_takes_an_announced_address_away_waits_for_the_controller
 fn an_address_on_the_link_is_watched_and_not_advertised_if_it_is_the_api_servers() {
     let mut world = world(&[("a", TOR)], &[("all", "{}")]);
     let address = IpAddr::from([10, 0, 0, 1]);
-    assert!(world.plan("node-a").on_link(&world.links).is_empty());
+    assert!(world.plan("node-a").on_link(&world.host).is_empty());
 
-    world.links.subnets.insert(("eth0".to_owned(), "10.0.0.0/24".parse().unwrap()));
-    world.links.control_plane_addresses.insert(address);
+    world.host.subnets.insert(("eth0".to_owned(), "10.0.0.0/24".parse().unwrap()));
+    world.host.control_plane_addresses.insert(address);
     let plan = world.plan("node-a");
     assert_eq!((routes(&plan).len(), over_bgp(&plan)), (0, vec!["inUse"]));
-    assert_eq!(*plan.on_link(&world.links), [address].into());
+    assert_eq!(*plan.on_link(&world.host), [address].into());
 }

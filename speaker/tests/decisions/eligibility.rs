@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ferrolb_gossip::Facts;
 use ferrolb_source::{Node, ObjectKey};
-use ferrolb_speaker::plan::{LinkState, explain};
+use ferrolb_speaker::plan::{HostState, explain};
 
 use crate::faults::announce_failed;
 use crate::world::{World, endpoints, name, service, vip, web};
@@ -102,7 +102,7 @@ fn an_explanation_names_the_owner_and_the_reason_of_each_node() {
 #[test]
 fn a_node_without_an_interface_leaves_the_address_to_others() {
     let mut world = World::new();
-    world.links = LinkState { interfaces: Some([].into()), ..LinkState::default() };
+    world.host = HostState { interfaces: Some([].into()), ..HostState::default() };
     let plan = world.plan("node-b");
     assert!(plan.claims.is_empty() && plan.l2.is_empty());
     assert_eq!(world.code("node-b"), "noUsableInterface");
@@ -114,10 +114,10 @@ fn a_node_without_an_interface_leaves_the_address_to_others() {
 fn only_interfaces_that_the_advertisements_allow_count() {
     let mut world = World::new();
     world.l2("interfaces: [eth1, eth2]");
-    world.links.interfaces = Some(["eth0".to_owned()].into());
+    world.host.interfaces = Some(["eth0".to_owned()].into());
     assert_eq!(world.code("node-b"), "noUsableInterface");
     assert!(world.plan("node-b").verdicts[0].reason.to_string().contains("eth1, eth2"));
-    world.links.interfaces = Some(["eth2".to_owned()].into());
+    world.host.interfaces = Some(["eth2".to_owned()].into());
     assert_eq!(world.plan("node-b").claims, [vip()]);
 }
 
@@ -125,7 +125,7 @@ fn only_interfaces_that_the_advertisements_allow_count() {
 fn an_owner_that_loses_its_interface_gives_the_claim_up() {
     let mut world = World::new();
     world.claim("node-b", 1);
-    world.links.interfaces = Some([].into());
+    world.host.interfaces = Some([].into());
     let plan = world.plan("node-b");
     assert_eq!(plan.releases, [vip()]);
     assert!(plan.claims.is_empty());
@@ -136,7 +136,7 @@ fn where_no_node_has_the_interface_one_of_them_reports_it() {
     let mut world = World::new();
     world.l2("interfaces: [nowhere0]");
     world.view.members.retain(|node, _| node.as_str() == "node-a");
-    world.links.interfaces = Some(["eth0".to_owned()].into());
+    world.host.interfaces = Some(["eth0".to_owned()].into());
     assert!(announce_failed(&world, "node-a").is_none(), "alone among three Nodes, as without a cable");
     world.cluster.nodes.retain(|node, _| node == "node-a");
     let plan = world.plan("node-a");
@@ -185,7 +185,7 @@ fn one_node_reports_a_service_that_the_configuration_lets_no_node_announce() {
 fn a_node_that_lost_its_gossip_address_announces_nothing() {
     let mut world = World::new();
     world.claim("node-b", 1);
-    world.links.gossip_address_gone = true;
+    world.host.gossip_address_gone = true;
     assert_eq!(world.code("node-b"), "cutOff");
     assert!(world.plan("node-b").l2.is_empty());
 }
@@ -250,7 +250,7 @@ fn without_routes_to_pods_a_node_takes_over_only_what_its_own_pods_serve() {
     for (policy, code) in [("Cluster", "podsUnreachable"), ("Local", "vacant")] {
         let mut world = World::new();
         world.edit(&format!("externalTrafficPolicy: {policy}"));
-        world.links.pods_unreachable = true;
+        world.host.pods_unreachable = true;
         assert_eq!(world.code("node-c"), code);
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn events(node: &Node) -> Vec<Event> {
 /// The reason in a node's event `announceFailed`.
 pub(crate) fn announce_failed(world: &World, me: &str) -> Option<String> {
     let (mut node, _) = world.machine(me, start());
-    node.handle(start(), ferrolb_speaker::node::Input::Links(world.links.clone()));
+    node.handle(start(), ferrolb_speaker::node::Input::Host(world.host.clone()));
     let event = events(&node).into_iter().find(|event| event.reason == EventReason::AnnounceFailed)?;
     Some(event.message.split_once(": ").unwrap().1.to_owned())
 }

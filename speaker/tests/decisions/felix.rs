@@ -23,7 +23,7 @@ fn before_felix_only_routes_with_another_next_hop_are_advertised() {
     {
         let peer = ("BGPPeer", "tor", json!({ "peerIP": "192.0.2.254", "asNumber": asn, "nextHopMode": mode }));
         let mut snapshot = cluster(&json!({}), &[ip_pool(), peer]).snapshot("node-a");
-        snapshot.links.lacks_felix_rules = true;
+        snapshot.host.lacks_felix_rules = true;
 
         let plan = plan(&snapshot);
         assert_eq!(plan.bgp.waits, [Wait::Felix].into());
@@ -38,7 +38,7 @@ fn bgp_advertisements_wait_for_felix_too() {
     let mut snapshot = cluster(&values, &[ip_pool()]).snapshot("node-a");
     assert!(!plan(&snapshot).bgp.services.is_empty());
 
-    snapshot.links.lacks_felix_rules = true;
+    snapshot.host.lacks_felix_rules = true;
     let plan = plan(&snapshot);
     assert!(plan.bgp.services.is_empty());
     assert!(plan.verdicts.iter().any(|verdict| verdict.reason == Reason::WaitingForFelix));
@@ -58,11 +58,11 @@ fn a_block_is_passed_on_unless_the_tunnel_that_it_needs_is_missing() {
     ] {
         let pool = ("IPPool", "pods", json!({ "cidr": cidr, field: mode }));
         let mut snapshot = cluster(&json!({}), &[pool, calico_tor(&[])]).snapshot("node-a");
-        snapshot.links.missing_tunnels.insert(missing.to_owned());
+        snapshot.host.missing_tunnels.insert(missing.to_owned());
         if has_route {
             let origin = ForeignOrigin::Kernel { metric: 0 };
             let route = ForeignRoute { prefix: cidr.parse().unwrap(), interface: "vxlan.calico".to_owned(), origin };
-            snapshot.links.foreign_routes.push(route);
+            snapshot.host.foreign_routes.push(route);
         }
         assert_eq!(passes_on(&plan(&snapshot), cidr), passes, "{cidr}, {field}: {mode}, without {missing}");
     }

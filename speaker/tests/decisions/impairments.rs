@@ -8,7 +8,7 @@ use ferrolb_gossip::{self as gossip, BgpFamilies, Facts, Impairment, ImpairmentC
 use ferrolb_source::{Cluster, Family};
 use ferrolb_speaker::control_plane::{ControlPlane, LocalState};
 use ferrolb_speaker::node::{Input, Observation, Output};
-use ferrolb_speaker::plan::{Demotion, LinkState, explain};
+use ferrolb_speaker::plan::{Demotion, HostState, explain};
 use ferrolb_speaker::{Node, Strategy};
 use proptest::prelude::*;
 
@@ -35,8 +35,8 @@ fn impair(world: &mut World, me: &str, impairments: [Option<Impairment>; 3]) {
         facts.impairments = Some(impairment.into_iter().collect());
         facts.passes.get_or_insert((0..=20).map(|cause| (ImpairmentCause(cause), Scope::All)).collect());
     }
-    world.links.passes = facts(world, me).passes.clone().unwrap();
-    world.links.failed_checks = Some([].into());
+    world.host.passes = facts(world, me).passes.clone().unwrap();
+    world.host.failed_checks = Some([].into());
     world.timers.impairments = facts(world, me).impairments.clone().unwrap();
 }
 
@@ -136,7 +136,7 @@ fn an_address_moves_only_to_a_node_that_passes_the_check_and_fails_no_graver_one
     ] {
         let mut world = owned_by_impaired_node(Impairment { cause: Cause::NOT_TRANSLATED, ..CONFIRMED });
         world.timers.impairments.extend(of_standby.map(|cause| Impairment { cause, ..CONFIRMED }));
-        world.links.passes.retain(|(cause, _)| is_checked || *cause != Cause::NOT_TRANSLATED);
+        world.host.passes.retain(|(cause, _)| is_checked || *cause != Cause::NOT_TRANSLATED);
         assert_eq!(world.plan("node-c").claims == [vip()], moves, "{of_standby:?}, {is_checked}");
     }
 }
@@ -223,7 +223,7 @@ fn a_node_without_the_api_server_takes_no_address_from_a_live_member() {
     world.node("node-b", |node| node.network_unavailable = true);
     assert_eq!(world.plan("node-a").claims, [vip()]);
 
-    world.links.failed_checks =
+    world.host.failed_checks =
         Some([Impairment { cause: ImpairmentCause::API_SERVER_UNREACHABLE, ..HELD_DOWN }].into());
     assert!(world.plan("node-a").claims.is_empty());
     world.view.members.remove(&name("node-b"));
@@ -285,7 +285,7 @@ fn a_record_of_release_0_3_tells_whether_an_api_server_is_ready() {
     assert!(claimed(&outputs).is_empty());
 
     let recorded = r#"{"interfaces":["eth0"],"cutOff":false,"controlPlane":{"isReady":true,"isServed":true}}"#;
-    node.handle(now, Input::Links(serde_json::from_str(recorded).unwrap()));
+    node.handle(now, Input::Host(serde_json::from_str(recorded).unwrap()));
     assert_eq!(claimed(&take_outputs(&mut node)), [vip()]);
 }
 
@@ -299,7 +299,7 @@ fn an_unready_standby_appears_draining_sooner_than_an_unready_owner() {
 
         let failure = Impairment { cause: ImpairmentCause::API_SERVER_NOT_READY, scope: Scope::All, is_confirmed };
         let interfaces = Some(["eth0".to_owned()].into());
-        node.handle(now, Input::Links(LinkState { interfaces, failed_checks: Some([failure].into()), ..world.links }));
+        node.handle(now, Input::Host(HostState { interfaces, failed_checks: Some([failure].into()), ..world.host }));
         let Some(Output::Gossip(gossip::Input::Publish(facts))) = node.poll() else { panic!("no facts") };
         assert_eq!((facts.draining, facts.impairments), (draining, Some([failure].into())));
     }

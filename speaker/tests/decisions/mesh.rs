@@ -152,9 +152,9 @@ fn a_new_speaker_does_not_wait_for_sessions_that_no_speaker_could_have() {
 #[test]
 fn a_speaker_gossips_whether_it_has_a_session_with_a_node() {
     let mut world = mesh();
-    world.links.interfaces = Some(["eth0".to_owned()].into());
+    world.host.interfaces = Some(["eth0".to_owned()].into());
     let mut node = speaker(&world);
-    node.handle(start(), Input::Links(world.links.clone()));
+    node.handle(start(), Input::Host(world.host.clone()));
 
     for (addresses, expected) in [(&["192.0.2.2"][..], MeshState::Up), (&[], MeshState::Down)] {
         establish(&mut node, addresses);
@@ -191,9 +191,9 @@ fn a_route_reflector_that_comes_or_goes_has_an_event() {
 fn a_node_without_a_speaker_counts_only_if_it_is_behind_routers() {
     for (connected, expected) in [("192.0.2.1/24", &[][..]), ("192.0.2.1/31", &[Cause::NoSpeaker])] {
         let mut world = mesh();
-        world.links.networks.insert(connected.parse().unwrap());
+        world.host.networks.insert(connected.parse().unwrap());
         let mut node = speaker(&world);
-        node.handle(start(), Input::Links(world.links.clone()));
+        node.handle(start(), Input::Host(world.host.clone()));
         let report = reconciler::Report { plan: Arc::clone(&node.plan().kernel), ..reconciler::Report::default() };
         node.observe(start(), Observation::KernelRoutes(Arc::new(report)));
         assert_eq!(node.nodes_without_route(), []);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ferrolb_speaker::Strategy;
 use ferrolb_speaker::node::Input;
-use ferrolb_speaker::plan::{Cause, LinkState};
+use ferrolb_speaker::plan::{Cause, HostState};
 
 use crate::world::{World, announced, claimed, name, start, take_outputs, vip};
 
@@ -83,9 +83,9 @@ fn a_drained_node_keeps_what_no_other_node_can_take_and_gets_nothing_back() {
 }
 
 /// The state of the links: whether there is an interface, and whether the node has its gossip address.
-fn links(interface: bool, address: bool) -> LinkState {
+fn links(interface: bool, address: bool) -> HostState {
     let interfaces = interface.then(|| "eth0".to_owned()).into_iter().collect();
-    LinkState { interfaces: Some(interfaces), gossip_address_gone: !address, ..LinkState::default() }
+    HostState { interfaces: Some(interfaces), gossip_address_gone: !address, ..HostState::default() }
 }
 
 #[test]
@@ -104,19 +104,19 @@ fn a_node_that_is_connected_again_waits_for_the_others_before_it_takes_their_add
         let now = start();
         let later = now + Duration::from_secs(4);
         let (mut node, _) = world.machine("node-a", now);
-        node.handle(now, Input::Links(connected.clone()));
-        node.handle(now, Input::Links(disconnected[0].clone()));
+        node.handle(now, Input::Host(connected.clone()));
+        node.handle(now, Input::Host(disconnected[0].clone()));
         let others: Vec<_> =
             ["node-b", "node-c"].map(|node| world.view.members.remove_entry(&name(node)).unwrap()).into();
         assert!(claimed(&world.send_view(&mut node, now)).is_empty(), "it cannot announce");
         for state in disconnected.iter().chain([&connected]) {
-            node.handle(later, Input::Links(state.clone()));
+            node.handle(later, Input::Host(state.clone()));
         }
         assert!(claimed(&take_outputs(&mut node)).is_empty(), "the others may be alive");
         assert_eq!(node.plan().verdicts[0].reason.code(), "notReady", "{disconnected:?}");
         let mut alone = world.machine("node-a", now).0;
-        alone.handle(now, Input::Links(disconnected[0].clone()));
-        alone.handle(later, Input::Links(connected.clone()));
+        alone.handle(now, Input::Host(disconnected[0].clone()));
+        alone.handle(later, Input::Host(connected.clone()));
         take_outputs(&mut alone);
         world.view.members.extend(others);
         world.send_view(&mut node, later);

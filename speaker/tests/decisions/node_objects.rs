@@ -149,8 +149,8 @@ fn a_network_with_the_address_of_a_node_or_gateway_is_neither_routed_nor_dropped
     for node in ["node-a", "node-c"] {
         for (network, address) in [("192.0.2.2/31", "192.0.2.2"), ("192.0.2.128/25", "192.0.2.254")] {
             let mut world = mesh();
-            world.links.networks.insert(net("192.0.2.1/24"));
-            world.links.gateways.insert(ip("192.0.2.254"));
+            world.host.networks.insert(net("192.0.2.1/24"));
+            world.host.gateways.insert(ip("192.0.2.254"));
             world.node(node, |node| node.pod_cidrs = vec![net(network)]);
 
             assert!(!routed(&world).contains(&network.to_owned()), "{network} of {node}");
@@ -164,7 +164,7 @@ fn a_network_with_the_address_of_a_node_or_gateway_is_neither_routed_nor_dropped
 #[test]
 fn a_free_part_of_the_lan_is_routed_with_a_warning() {
     let mut world = mesh();
-    world.links.networks.insert(net("192.0.2.1/24"));
+    world.host.networks.insert(net("192.0.2.1/24"));
     world.node("node-c", |node| node.pod_cidrs = vec![net("192.0.2.64/26")]);
 
     let within = NodeFault::WithinConnected { network: net("192.0.2.64/26"), connected: net("192.0.2.0/24") };
@@ -176,8 +176,8 @@ fn a_free_part_of_the_lan_is_routed_with_a_warning() {
 fn the_bridge_of_the_pods_is_no_mistake() {
     let mut world = mesh();
     add(&mut world, "node-a", "192.0.2.1 10.244.1.1", "10.244.1.0/24", Some(true));
-    world.links.networks.insert(net("10.244.1.1/24"));
-    world.links.gateways.insert(ip("10.244.1.7"));
+    world.host.networks.insert(net("10.244.1.1/24"));
+    world.host.gateways.insert(ip("10.244.1.7"));
 
     assert!(pods(&world).all().all(|(_, node)| node.faults.is_empty()));
 }
@@ -222,7 +222,7 @@ fn the_route_to_a_dead_node_goes_unless_this_node_is_alone() {
     let mut world = mesh();
     for (dead, expected) in [("node-c", &ALL[..2]), ("node-b", &ALL[..])] {
         world.view.members.remove(dead);
-        world.links.dead_nodes.insert(name(dead));
+        world.host.dead_nodes.insert(name(dead));
         assert_eq!(routed(&world), expected);
     }
 }

@@ -10,8 +10,8 @@ use crate::world::World;
 
 fn beside(world: &World, socket: OtherSocket) -> NodePlan {
     let mut snapshot = world.snapshot("node-a");
-    snapshot.links.networks.insert("192.0.2.1/24".parse().unwrap());
-    snapshot.links.other_sockets.insert(socket);
+    snapshot.host.networks.insert("192.0.2.1/24".parse().unwrap());
+    snapshot.host.other_sockets.insert(socket);
     plan(&snapshot)
 }
 

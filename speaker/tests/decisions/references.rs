@@ -67,12 +67,12 @@ fn a_missing_community_stops_a_new_speaker_only_if_others_keep_the_advertisement
     let broken = values(&json!({}), &["absent"]);
     for (before, stops) in [(values(&json!({}), &["64512:1"]), true), (broken.clone(), false)] {
         let mut world = World::new();
-        world.links.interfaces = Some(["eth0".to_owned()].into());
+        world.host.interfaces = Some(["eth0".to_owned()].into());
         world.values(&before);
         let (mut running, _) = world.machine("node-b", start());
         world.values(&broken);
         running.handle(start(), Input::Cluster(Arc::new(world.cluster.clone())));
-        running.handle(start(), Input::Links(world.links.clone()));
+        running.handle(start(), Input::Host(world.host.clone()));
 
         let published = take_outputs(&mut running).into_iter().rev().find_map(|output| {
             if let Output::Gossip(gossip::Input::Publish(facts)) = output { Some(facts) } else { None }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::{BgpFamilies, Facts, Impairment, ImpairmentCause, RingFacts, Scope};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::Input;
-use ferrolb_speaker::plan::{LinkState, explain};
+use ferrolb_speaker::plan::{HostState, explain};
 
 use crate::bgp::{TOR, over_bgp};
 use crate::world::{VIP, World, endpoints, name, start, vip, web};
@@ -77,7 +77,7 @@ fn a_node_attracts_traffic_once_its_kube_proxy_serves_or_after_two_seconds_or_if
         assert_eq!(until(after(["a", "b"]), attracts), Some(0));
 
         let (mut node, now) = after(["a", "Ab"]);
-        node.handle(now, Input::Links(LinkState { newly_translated: [web()].into(), ..LinkState::default() }));
+        node.handle(now, Input::Host(HostState { newly_translated: [web()].into(), ..HostState::default() }));
         assert!(attracts(&node));
     }
 }
@@ -115,7 +115,7 @@ fn an_address_stays_with_the_only_ready_pod_if_other_nodes_do_not_reach_it_also_
     let mut world = local(World::new(), "", true);
     world.edit("");
     let found = Impairment { cause: ImpairmentCause::POD_NETWORK, scope: Scope::All, is_confirmed: true };
-    world.links.passes = [found.check()].into();
+    world.host.passes = [found.check()].into();
     for (node, facts) in &mut world.view.facts {
         Arc::make_mut(facts).impairments = Some((node.as_str() == "node-a").then_some(found).into_iter().collect());
     }

@@ -132,7 +132,7 @@ fn a_router_takes_no_pod_network_no_pool_and_no_connected_network() {
     let harmful = ["10.244.1.0/25", "10.244.2.0/24", "10.244.3.128/25", "10.0.0.1/32", "192.0.2.0/24", "192.0.2.2/32"];
     let harmless = ["0.0.0.0/0", "10.0.0.0/8", "192.0.0.0/16", "198.51.100.0/24"];
     for mut world in worlds {
-        world.links.networks.insert("192.0.2.1/24".parse().unwrap());
+        world.host.networks.insert("192.0.2.1/24".parse().unwrap());
         assert_eq!(accepted(&world, "tor", &harmful), [""; 0]);
         assert_eq!(accepted(&world, "tor", &harmless), harmless);
     }
@@ -153,8 +153,8 @@ fn a_router_receives_pod_networks_unasked_only_while_some_node_lies_behind_a_rou
         let world =
             cluster(&json!({ "bgpPeers": [tor()], "routeDistribution": { "enabled": true, "mode": mode } }), &[]);
         let mut snapshot = world.snapshot("node-a");
-        snapshot.links.interfaces = Some(["eth0".to_owned()].into());
-        snapshot.links.networks = networks.iter().map(|network| network.parse().unwrap()).collect();
+        snapshot.host.interfaces = Some(["eth0".to_owned()].into());
+        snapshot.host.networks = networks.iter().map(|network| network.parse().unwrap()).collect();
         let facts =
             ferrolb_gossip::Facts { subnets: Some([subnet_of_b.parse().unwrap()].into()), ..Default::default() };
         Arc::make_mut(&mut snapshot.view).facts.insert("node-b".into(), Arc::new(facts));

@@ -42,7 +42,7 @@ fn an_advertisement_that_reaches_no_router_has_an_event_and_explain_names_the_re
         [("0.0.0.0/0", ForeignOrigin::Kernel { metric: 0 }), ("10.0.0.0/16", ForeignOrigin::Connected)]
     {
         let route = ForeignRoute { prefix: prefix.parse().unwrap(), interface: "eth0".to_owned(), origin };
-        world.links.foreign_routes.push(route);
+        world.host.foreign_routes.push(route);
     }
     assert!(event(&world).is_some_and(|event| event.contains("BGPPeer of metallb.io")), "{:?}", event(&world));
 

@@ -9,7 +9,7 @@ use ferrolb_fib::return_path::Gateways;
 use ferrolb_gossip::{self as gossip, Claim, Identity, NodeName, View, WinningClaim};
 use ferrolb_source::{Age, Cluster, ClusterIps, ObjectKey, Service, project_endpoints};
 use ferrolb_speaker::node::{Input, Output};
-use ferrolb_speaker::plan::{LinkState, Options, TimerState, plan};
+use ferrolb_speaker::plan::{HostState, Options, TimerState, plan};
 use ferrolb_speaker::{Node, NodePlan, Snapshot};
 
 pub(crate) const VIP: &str = "10.0.0.1"; // ranked node-b, node-a, node-c
@@ -65,7 +65,7 @@ pub(crate) struct World {
     pub(crate) config: Arc<Config>,
     pub(crate) view: View,
     pub(crate) options: Options,
-    pub(crate) links: LinkState,
+    pub(crate) host: HostState,
     pub(crate) timers: TimerState,
 }
 
@@ -89,7 +89,7 @@ impl World {
             config,
             view,
             options: Options::default(),
-            links: LinkState::default(),
+            host: HostState::default(),
             timers: TimerState::default(),
         }
     }
@@ -149,7 +149,7 @@ impl World {
             return_gateways: Gateways::new(),
             cluster: Arc::new(self.cluster.clone()),
             view: Arc::new(self.view.clone()),
-            links: self.links.clone(),
+            host: self.host.clone(),
             timers: self.timers.clone(),
         }
     }

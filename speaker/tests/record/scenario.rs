@@ -12,7 +12,7 @@ use ferrolb_gossip::{self as gossip, Claim, Facts, Identity, LostMember, NodeNam
 use ferrolb_source::{Age, Cluster, ClusterIps, ObjectKey, Service, project_endpoints};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::{Input, Observation, Output};
-use ferrolb_speaker::plan::{LinkState, Options};
+use ferrolb_speaker::plan::{HostState, Options};
 use ferrolb_speaker::record::{Recorder, Replay, Settings, replay};
 use jiff::Timestamp;
 use prometheus::IntCounter;
@@ -167,7 +167,7 @@ impl Scenario {
 
     pub(crate) fn links_changed(&mut self, interfaces: &[&str]) {
         let interfaces = interfaces.iter().map(|&name| name.to_owned()).collect();
-        self.handle(Some(Input::Links(LinkState { interfaces: Some(interfaces), ..LinkState::default() })));
+        self.handle(Some(Input::Host(HostState { interfaces: Some(interfaces), ..HostState::default() })));
     }
 
     pub(crate) fn address_seen(&mut self, ip: &str) {

@@ -32,7 +32,7 @@ pub(super) fn add_networks<'a>(router: &mut Router<'a>, pods: &'a PodNetworks) {
 /// Only the network of this node's InternalIP counts. A node with a link in each subnet reaches all others directly, but those in the
 /// other subnet reach its pods through the router. The other way round, a node with a longer prefix does.
 pub(super) fn has_node_behind_router(snapshot: &Snapshot, pods: &PodNetworks) -> bool {
-    let links = &snapshot.links;
+    let links = &snapshot.host;
     // An offline plan knows no links, and a node that has lost its address has lost its network too.
     let are_links_known = links.interfaces.is_some() || !links.networks.is_empty();
     let Some(me) = pods.me().filter(|_| are_links_known && !links.gossip_address_gone) else { return false };
@@ -177,6 +177,6 @@ pub(super) fn static_routes(snapshot: &Snapshot, mode: RouteMode, pods: &PodNetw
 
 /// Whether the network of a dead node needs its route. Without any, a packet is refused before kube-proxy can choose again.
 fn needs_route(snapshot: &Snapshot, network: &IpNet) -> bool {
-    let has_default = snapshot.links.gateways.iter().any(|gateway| gateway.is_ipv4() == network.addr().is_ipv4());
+    let has_default = snapshot.host.gateways.iter().any(|gateway| gateway.is_ipv4() == network.addr().is_ipv4());
     snapshot.options.avoid_endpoints != AvoidanceScope::None && !has_default
 }

@@ -31,7 +31,7 @@ pub(super) fn router<'a>(
 ) -> (Router<'a>, Evaluation) {
     let mut router = Router::default();
     router.identity.router_id = choose_router_id(snapshot);
-    router.local_networks.extend(&snapshot.links.networks);
+    router.local_networks.extend(&snapshot.host.networks);
 
     // MetalLB's resources come first: a neighbour that two sources name has the name and the timers of its BGPPeer.
     let need_pods = config.calico.is_some() || mesh::has_node_behind_router(snapshot, pods);

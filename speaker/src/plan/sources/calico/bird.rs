@@ -51,7 +51,7 @@ pub(crate) fn is_taking_over(snapshot: &Snapshot) -> bool {
 /// The snapshot as it will be once this node has moved to the speaker.
 pub(crate) fn without_bird(mut snapshot: Snapshot) -> Snapshot {
     snapshot.options.labelled_nodes_only = false;
-    snapshot.links.other_sockets.clear();
+    snapshot.host.other_sockets.clear();
     if let Some(node) = Arc::make_mut(&mut snapshot.cluster).nodes.get_mut(snapshot.me.as_str()) {
         let labels = node.labels.iter().filter(|(key, _)| *key != BGP_DAEMON);
         Arc::make_mut(node).labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();

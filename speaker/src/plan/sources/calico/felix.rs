@@ -21,7 +21,7 @@ pub(crate) const TUNNELS: [&str; 3] = [IPIP_INTERFACE, VXLAN_INTERFACE, VXLAN_V6
 /// Whether this node speaks BGP for Calico, and Felix has not programmed it since it booted.
 pub(crate) fn awaits_felix(snapshot: &Snapshot) -> bool {
     let calico = snapshot.routing().and_then(|config| config.calico.as_deref());
-    snapshot.links.lacks_felix_rules && calico.is_some_and(|calico| Local::new(snapshot, calico).is_some())
+    snapshot.host.lacks_felix_rules && calico.is_some_and(|calico| Local::new(snapshot, calico).is_some())
 }
 
 /// The waits for Felix. A tunnel to no block is not missed.
@@ -58,7 +58,7 @@ pub(super) fn pools_without_tunnel(local: &Local<'_>) -> Vec<(IpNet, &'static st
     let mut pools = Vec::new();
     for pool in &local.calico.pools {
         if let Some(tunnel) = tunnel(local, pool)
-            && local.snapshot.links.missing_tunnels.contains(tunnel)
+            && local.snapshot.host.missing_tunnels.contains(tunnel)
         {
             pools.push((pool.network, tunnel));
         }
@@ -74,7 +74,7 @@ fn tunnel(local: &Local<'_>, pool: &CalicoPool) -> Option<&'static str> {
         Encapsulation::Vxlan if pool.network.addr().is_ipv4() => Some(VXLAN_INTERFACE),
         Encapsulation::Vxlan => {
             // In eBPF mode, one device may serve both families (`NewIntDataplaneDriver`). Felix's routes show that it does.
-            let links = &local.snapshot.links;
+            let links = &local.snapshot.host;
             let is_remote =
                 |route: &ForeignRoute| pool.network.contains(&route.prefix) && !route.interface.starts_with("cali");
             let is_shared =

@@ -71,7 +71,7 @@ fn static_routes(local: &Local<'_>) -> BTreeMap<IpNet, StaticRoute> {
 fn routed_by_agent(local: &Local<'_>) -> BTreeSet<IpNet> {
     let Calico { pools, installs, .. } = local.calico;
     let mut prefixes = BTreeSet::new();
-    for route in &local.snapshot.links.foreign_routes {
+    for route in &local.snapshot.host.foreign_routes {
         let is_local = route.origin == ForeignOrigin::Connected || route.interface.starts_with("cali");
         if !is_local && (route.interface == IPIP_INTERFACE || !is_ours(pools, *installs, &route.prefix)) {
             prefixes.insert(route.prefix);
@@ -86,7 +86,7 @@ fn routed_by_agent(local: &Local<'_>) -> BTreeSet<IpNet> {
 /// ferrolb's until the Felix of this node has a route into it. A plan from manifests has no kernel, and shows the state after that.
 fn pools(local: &Local<'_>, routed_by_agent: &BTreeSet<IpNet>) -> Vec<(IpNet, PoolRoutes)> {
     let calico = local.calico;
-    let awaits_felix = local.snapshot.links.interfaces.is_some() && calico.installs == calico.release().installs;
+    let awaits_felix = local.snapshot.host.interfaces.is_some() && calico.installs == calico.release().installs;
     let mut pools = Vec::new();
     for pool in &calico.pools {
         let has_begun = routed_by_agent.iter().any(|prefix| pool.network.contains(prefix));

@@ -159,7 +159,7 @@ fn add_pod_networks<'a>(router: &mut Router<'a>, local: &Local<'a>) {
 /// The interfaces that lead to next hops, according to the kernel's routes. Routes to Pods are left out, because each change filters all
 /// learned routes again.
 fn next_hop_interfaces(snapshot: &Snapshot) -> Interfaces {
-    let routes = snapshot.links.foreign_routes.iter();
+    let routes = snapshot.host.foreign_routes.iter();
     let mut routes: Vec<_> = routes.filter(|route| !route.interface.starts_with("cali")).collect();
     // Of several routes to a prefix, the last one wins.
     routes.sort_by_key(|route| match route.origin {

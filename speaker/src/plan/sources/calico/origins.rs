@@ -25,7 +25,7 @@ pub(super) fn add<'a>(
     services: &BTreeSet<IpNet>,
     peerings: &[Peering<'a>],
 ) {
-    let foreign = &local.snapshot.links.foreign_routes;
+    let foreign = &local.snapshot.host.foreign_routes;
     let mut all = BTreeMap::new();
     for route in foreign {
         if route.origin == ForeignOrigin::Connected && is_advertised(local, route) {

@@ -105,7 +105,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         // An isolated node cannot know whether another one advertises the Service, so it never withdraws.
         let isolated = (Demotion::Impaired(ImpairmentCause::LINK_DEAD), DrainPhase::GracefulShutdown);
         let drain = self.drain(&pool.name, &advertisements, key, service);
-        let drain = drain.or(self.snapshot.links.is_isolated.then_some(isolated));
+        let drain = drain.or(self.snapshot.host.is_isolated.then_some(isolated));
         if !matches!(drain, Some((_, DrainPhase::Withdrawn))) {
             self.advertise(key, service, advertisements, drain.is_some());
         }
@@ -233,7 +233,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         if advertisements.is_empty() {
             return Some(unmatched(self.config, local, service));
         }
-        if service.ingress.iter().any(|address| self.snapshot.links.control_plane_addresses.contains(address)) {
+        if service.ingress.iter().any(|address| self.snapshot.host.control_plane_addresses.contains(address)) {
             return Some(Reason::InUse { by: CONFLICTING_HOST.into() });
         }
         if advertisements.len() > 1 {
@@ -275,7 +275,7 @@ fn replacements<'a>(
 fn may_be_fallback(snapshot: &Snapshot, config: &Config) -> bool {
     let enabled = config.bgp_advertisements.iter().any(|ad| ad.options.fallback_to_all_nodes);
     // Before gossip is ready, nothing is known of the other nodes' sessions.
-    let has_gossip = snapshot.is_ready() && !snapshot.links.gossip_address_gone;
+    let has_gossip = snapshot.is_ready() && !snapshot.host.gossip_address_gone;
     enabled && has_gossip && snapshot.node(&snapshot.me).is_some_and(|me| !snapshot.is_draining(&snapshot.me, me))
 }
 

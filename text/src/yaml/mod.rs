@@ -2,7 +2,7 @@
 
 mod error;
 mod limits;
-mod long_lists;
+mod reader;
 
 use std::path::Path;
 use std::{iter, mem};
@@ -47,7 +47,7 @@ pub fn parts(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> {
     let parts: Box<dyn Iterator<Item = Result<Part, YamlError>>> = match limits::check(text) {
         Err(error) => Box::new(iter::once(Err(error))),
         Ok(lists) if lists.is_empty() => Box::new(whole_documents(text)),
-        Ok(lists) => Box::new(long_lists::Reader::new(text, lists)),
+        Ok(lists) => Box::new(reader::Reader::new(text, lists)),
     };
 
     let is_ascii = text.is_ascii();

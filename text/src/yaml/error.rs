@@ -25,22 +25,11 @@ pub(super) fn duplicate_key(key: &str, line: usize) -> YamlError {
     invalid("", line, &format!("duplicate entry with key {key:?} at line {line}"))
 }
 
-pub(super) fn syntax_error(text: &str, error: &serde_yaml::Error) -> YamlError {
-    let line = error.location().map_or(1, |location| location.line());
-    let message = error.to_string();
-    if message.starts_with("invalid type: enum") {
-        return YamlError("is not valid YAML: tags (!) are not supported; write text in quotes".to_owned());
-    }
-    if message.starts_with("recursion limit exceeded") { too_deep(line) } else { invalid(text, line, &message) }
-}
-
-/// The error of a text that a parser refuses at `line` with `message`.
+/// The error of a text that is refused at `line` with `message`.
 pub(super) fn invalid(text: &str, line: usize, message: &str) -> YamlError {
     if message.starts_with(r#"duplicate entry with key "apiVersion""#) {
         return YamlError(format!("is not valid YAML: two objects need a line with --- between them ({message})"));
     }
-
-    let message = without_value(message, line);
 
     // The parser notices some faulty characters only several lines later.
     let mut cause = None;
@@ -55,20 +44,6 @@ pub(super) fn invalid(text: &str, line: usize, message: &str) -> YamlError {
         Some((line, cause)) => format!("is not valid YAML: line {line} has {cause} ({message})"),
         None => format!("is not valid YAML: {message}"),
     })
-}
-
-/// A parser's message, or other words where it would show a value, which may be a password.
-fn without_value(message: &str, line: usize) -> String {
-    let cause = if message.contains("128, expected") {
-        "a number that is too large"
-    } else if message.contains("invalid value: ") {
-        "a value that does not fit its tag (!!)"
-    } else if message.starts_with("unexpected character") {
-        "a character that cannot begin a value"
-    } else {
-        return message.to_owned();
-    };
-    format!("{cause} at line {line}; write text in quotes")
 }
 
 /// A fault in a line that people easily overlook, and its remedy.

@@ -1,18 +1,13 @@
-//! The limits of a text, checked without building values: `serde_yaml` takes a hundred times the memory of a document, and time that
-//! grows with the square of the depth.
+//! The limits of a text, checked without building values. libyaml has none: aliases multiply without end, and its time grows with the
+//! square of the depth.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use granit_parser::{ErrorKind, Event, Parser, StrInput, options};
-
-use super::error::{YamlError, duplicate_key, invalid, too_deep};
+use super::error::{YamlError, duplicate_key, too_deep};
+use super::events::{Anchor, Event, Parser, Scalar};
 use super::{MAX_DEPTH, MAX_OBJECTS, MAX_VALUES};
 use crate::MAX_SIZE;
 
-/// Length in bytes up to which a text without aliases is not checked: it is within the limits, or the parser refuses it as fast.
-const UNCHECKED_SIZE: usize = 16 << 10;
-/// Length in bytes up to which `serde_yaml` decides whether a text is valid that the check cannot parse.
-const SMALL_SIZE: usize = 256 << 10;
 /// Number of values from which a list is read item by item.
 const LONG_LIST: usize = 20_000;
 /// Bytes that aliases may add to any text.
@@ -34,31 +29,18 @@ pub(super) enum LongList {
 /// The documents that are long lists, by their number from 0.
 pub(super) type LongLists = BTreeMap<usize, LongList>;
 
-pub(super) fn parser(text: &str) -> Parser<'_, StrInput<'_>> {
-    let options = options! { flow_nesting_limit: MAX_DEPTH, block_nesting_limit: MAX_DEPTH, emit_comments: false };
-    Parser::new_from_str_with_options(text, options)
-}
-
 /// Checks the limits, and finds the documents that are long lists.
 pub(super) fn check(text: &str) -> Result<LongLists, YamlError> {
-    if text.len() <= UNCHECKED_SIZE && !text.contains('&') {
-        return Ok(LongLists::new());
-    }
-
     let largest = usize::try_from(MAX_SIZE).unwrap_or(usize::MAX);
     let mut check =
         Check { alias_budget: largest.min(ALIAS_ALLOWANCE + ALIAS_FACTOR * text.len()), ..Check::default() };
-    for event in parser(text) {
-        match event {
-            Ok((event, span)) => check.event(&event, span.start.line())?,
-            Err(error) if *error.kind() == ErrorKind::RecursionLimitExceeded => {
-                return Err(too_deep(error.marker().line()));
-            }
-            Err(_) if text.len() <= SMALL_SIZE => return Ok(LongLists::new()),
-            Err(error) => return Err(invalid(text, error.marker().line(), &error.to_string())),
+    let mut parser = Parser::new(text);
+    loop {
+        match parser.event()? {
+            Event::StreamEnd => return Ok(check.long_lists),
+            event => check.event(&event, parser.line)?,
         }
     }
-    Ok(check.long_lists)
 }
 
 /// The extent of a node, with its aliases written out.
@@ -73,8 +55,7 @@ struct Size {
 /// A list or mapping that has not ended yet.
 #[derive(Debug)]
 struct Collection {
-    /// Number of its anchor; 0: none.
-    anchor: usize,
+    anchor: Option<Anchor>,
     is_list: bool,
     /// Whether this is the document, or the `items` of the document, as a list.
     has_items: bool,
@@ -98,7 +79,7 @@ struct Check {
 #[derive(Debug, Default)]
 struct Document {
     open: Vec<Collection>,
-    anchors: HashMap<usize, Size>,
+    anchors: HashMap<Anchor, Size>,
     /// Values below anchors. A reader keeps them to the end of the document.
     anchored_values: usize,
     /// Values outside of the items.
@@ -119,10 +100,9 @@ struct Document {
 // === impl Check ===
 
 impl Check {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "other events are not nodes")]
-    fn event(&mut self, event: &Event<'_>, line: usize) -> Result<(), YamlError> {
+    fn event(&mut self, event: &Event, line: usize) -> Result<(), YamlError> {
         match event {
-            Event::Scalar(text, _, anchor, _) => {
+            Event::Scalar(Scalar { text, .. }, anchor) => {
                 let is_empty_document = self.document.open.is_empty() && ["", "~"].contains(&&**text);
                 if !is_empty_document {
                     self.count_object(false)?;
@@ -137,9 +117,12 @@ impl Check {
                 self.alias_budget = self.alias_budget.checked_sub(size.bytes).ok_or_else(|| too_many_aliases(line))?;
                 self.count_object(false)?;
                 self.document.count_values(size.values, line)?;
-                self.document.end_node(0, size, line)
+                self.document.end_node(None, size, line)
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart(anchor) | Event::MappingStart(anchor) => {
+                if self.document.open.len() >= MAX_DEPTH {
+                    return Err(too_deep(line));
+                }
                 let is_list = matches!(event, Event::SequenceStart(..));
                 // Of a document that is a list, the items count.
                 if !(is_list && self.document.open.is_empty()) {
@@ -149,7 +132,7 @@ impl Check {
                 self.document.open(*anchor, is_list);
                 Ok(())
             }
-            Event::SequenceEnd | Event::MappingEnd => match self.document.open.pop() {
+            Event::CollectionEnd => match self.document.open.pop() {
                 Some(collection) => self.document.end_node(collection.anchor, collection.size, line),
                 None => Ok(()),
             },
@@ -160,7 +143,7 @@ impl Check {
                 self.documents += 1;
                 Ok(())
             }
-            _ => Ok(()),
+            Event::DocumentStart | Event::StreamEnd => Ok(()),
         }
     }
 
@@ -182,7 +165,7 @@ impl Check {
 // === impl Document ===
 
 impl Document {
-    fn open(&mut self, anchor: usize, is_list: bool) {
+    fn open(&mut self, anchor: Option<Anchor>, is_list: bool) {
         let is_root = self.open.is_empty();
         let is_items = self.open.len() == 1 && self.last_key == "items";
         self.is_sequence |= is_root && is_list;
@@ -224,11 +207,11 @@ impl Document {
     }
 
     /// Adds a complete node to its parent.
-    fn end_node(&mut self, anchor: usize, size: Size, line: usize) -> Result<(), YamlError> {
+    fn end_node(&mut self, anchor: Option<Anchor>, size: Size, line: usize) -> Result<(), YamlError> {
         if self.open.len() + size.levels > MAX_DEPTH {
             return Err(too_deep(line));
         }
-        if anchor != 0 {
+        if let Some(anchor) = anchor {
             self.anchors.insert(anchor, size);
             self.anchored_values += size.values;
             if self.anchored_values > MAX_VALUES {

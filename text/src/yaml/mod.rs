@@ -1,18 +1,21 @@
 //! Documents of YAML and JSON, from files and from texts in objects.
+//!
+//! A text is parsed twice. The first pass checks the `limits` without building values, and the `reader` then builds one part at a time.
 
 mod error;
+mod events;
 mod limits;
 mod reader;
 
+use std::mem;
 use std::path::Path;
-use std::{iter, mem};
 
-use serde::Deserialize as _;
 use serde_json::Value;
 use serde_json::map::Entry;
 
 pub use self::error::YamlError;
-use self::error::{indentation_error, syntax_error};
+use self::error::indentation_error;
+use self::reader::Reader;
 use crate::Confusable;
 
 /// Maximum number of objects in one text or directory. In a text, documents and the entries of lists in them count.
@@ -20,7 +23,7 @@ pub const MAX_OBJECTS: usize = 50_000;
 /// Maximum number of keys and values in one object, with aliases written out. An API server stores at most 1.5 MiB of an object, which is
 /// about half as many.
 pub const MAX_VALUES: usize = 250_000;
-/// Maximum nesting depth of lists and mappings; `serde_yaml` has the same limit.
+/// Maximum nesting depth of lists and mappings.
 const MAX_DEPTH: usize = 128;
 
 /// The key of YAML 1.1 that includes other mappings. Helm and kubectl know it.
@@ -44,15 +47,14 @@ pub struct Part {
 pub fn parts(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> {
     // A ConfigMap that was made from a file still has the byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let parts: Box<dyn Iterator<Item = Result<Part, YamlError>>> = match limits::check(text) {
-        Err(error) => Box::new(iter::once(Err(error))),
-        Ok(lists) if lists.is_empty() => Box::new(whole_documents(text)),
-        Ok(lists) => Box::new(reader::Reader::new(text, lists)),
+    let (reader, refusal) = match limits::check(text) {
+        Ok(long_lists) => (Some(Reader::new(text, long_lists)), None),
+        Err(error) => (None, Some(Err(error))),
     };
 
     let is_ascii = text.is_ascii();
     let may_merge = text.contains(MERGE_KEY);
-    parts.map(move |part| {
+    reader.into_iter().flatten().chain(refusal).map(move |part| {
         let mut part = part?;
         if may_merge {
             merge(&mut part.value);
@@ -67,14 +69,6 @@ pub fn parts(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> {
 /// The values of the [`parts`] of a text.
 pub fn documents(text: &str) -> impl Iterator<Item = Result<Value, YamlError>> {
     parts(text).map(|part| Ok(part?.value))
-}
-
-fn whole_documents(text: &str) -> impl Iterator<Item = Result<Part, YamlError>> {
-    serde_yaml::Deserializer::from_str(text).enumerate().map(|(document, events)| {
-        // Through YAML's own value first: it refuses duplicate keys.
-        let value = serde_yaml::Value::deserialize(events).and_then(serde_yaml::from_value);
-        Ok(Part { document, item: 0, value: value.map_err(|error| syntax_error(text, &error))? })
-    })
 }
 
 /// Replaces each [`MERGE_KEY`] by the entries of its mappings. A mapping's own keys win, then those of the first that it includes.
@@ -214,6 +208,8 @@ mod tests {
             ("a: 'b\u{2028}  c'\n", "b\u{2028}c"),
         ] {
             assert_eq!(document(text).unwrap()["a"], value);
+            let after_long_list = format!("{}---\n{text}", "- {a: 1}\n".repeat(40_000));
+            assert_eq!(documents(&after_long_list).last().unwrap().unwrap()["a"], value);
         }
         assert_eq!(document("a: [\n\t1\n]\n").unwrap(), serde_json::json!({"a": [1]}));
     }
@@ -229,7 +225,11 @@ mod tests {
         }
         let message = refused("a: 1\npassword: !!int hunter2\n");
         assert!(message.contains("tag (!!) at line 2") && !message.contains("hunter"), "{message}");
-        assert!(refused("password: !hunter2\n").contains("tags (!)"));
+        let message = refused("a: 1\npassword: !hunter2\n");
+        assert!(
+            message.contains("tags (!)") && message.ends_with("line 2") && !message.contains("hunter"),
+            "{message}"
+        );
     }
 
     #[test]
@@ -261,6 +261,7 @@ mod tests {
             ),
             (format!("a: &a {}\nb: [{}]", "x".repeat(4_000), "*a,".repeat(1_000)), "aliases"),
             (format!("a: &a [{}]\nb: [{}]", "1,".repeat(1_000), "*a,".repeat(1_000)), "aliases"),
+            (format!("x: 'a'#b\na: &a [{}]\nb: [{}]", "1,".repeat(9_000), "*a,".repeat(90)), "aliases"),
             ("a: &a [*a]".to_owned(), "more than 128 levels"),
             (format!("a: &a {0}{1}\nb: {0}*a{1}", "[".repeat(100), "]".repeat(100)), "more than 128 levels"),
             (format!("a: {}\n```\n", "x".repeat(1 << 20)), "line 2 has a Markdown fence"),

@@ -1,34 +1,34 @@
-//! Reader of texts with long lists, such as `kubectl get -o yaml` prints. It holds one item at a time, where `serde_yaml` would hold the
-//! whole list three times.
+//! The values of a text. A long list, such as `kubectl get -o yaml` prints, is read one item at a time.
 
 use std::collections::HashMap;
 
-use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 use serde_json::{Map, Value, json};
 
 use super::Part;
-use super::error::{YamlError, duplicate_key, invalid};
-use super::limits::{LongList, LongLists, parser};
+use super::error::{YamlError, duplicate_key};
+use super::events::{Anchor, Event, Parser, Scalar};
+use super::limits::{LongList, LongLists};
+
+/// The prefix that `!!` stands for, and the tags with it whose values are no text.
+const CORE_TAG: &str = "tag:yaml.org,2002:";
+const TYPE_TAGS: [&str; 4] = ["null", "bool", "int", "float"];
 
 /// Iterator over the parts of a text that is within the limits.
 pub(super) struct Reader<'t> {
-    text: &'t str,
-    parser: Parser<'t, StrInput<'t>>,
-    /// Line of the last event.
-    line: usize,
+    parser: Parser<'t>,
     long_lists: LongLists,
     /// Number of the documents that have begun.
     documents: usize,
     /// The long list that is being read, and the number of its next item.
     list: Option<(LongList, usize)>,
-    anchors: HashMap<usize, Value>,
+    anchors: HashMap<Anchor, Value>,
 }
 
 // === impl Reader ===
 
 impl<'t> Reader<'t> {
     pub(super) fn new(text: &'t str, long_lists: LongLists) -> Self {
-        Self { text, parser: parser(text), line: 1, long_lists, documents: 0, list: None, anchors: HashMap::new() }
+        Self { parser: Parser::new(text), long_lists, documents: 0, list: None, anchors: HashMap::new() }
     }
 
     fn part(&mut self) -> Result<Option<Part>, YamlError> {
@@ -37,19 +37,19 @@ impl<'t> Reader<'t> {
                 return Ok(Some(item));
             }
 
-            let event = self.event()?;
+            let event = self.parser.event()?;
             if event == Event::StreamEnd {
                 return Ok(None);
             }
             // This also skips what follows the items of a list.
-            if !matches!(event, Event::DocumentStart(..)) {
+            if event != Event::DocumentStart {
                 continue;
             }
             let document = self.documents;
             self.documents += 1;
             self.anchors.clear();
 
-            let root = self.event()?;
+            let root = self.parser.event()?;
             let Some(list) = self.long_lists.remove(&document) else {
                 return Ok(Some(Part { document, item: 0, value: self.value(root)? }));
             };
@@ -63,8 +63,8 @@ impl<'t> Reader<'t> {
     /// The next item of a long list, as a list of the same form.
     fn item(&mut self) -> Result<Option<Part>, YamlError> {
         let Some((list, item)) = self.list.take() else { return Ok(None) };
-        let event = self.event()?;
-        if event == Event::SequenceEnd {
+        let event = self.parser.event()?;
+        if event == Event::CollectionEnd {
             return Ok(None);
         }
 
@@ -83,9 +83,9 @@ impl<'t> Reader<'t> {
 
     fn skip_to_items(&mut self) -> Result<(), YamlError> {
         loop {
-            let event = self.event()?;
+            let event = self.parser.event()?;
             let key = self.key(event)?;
-            let event = self.event()?;
+            let event = self.parser.event()?;
             if key == "items" {
                 return Ok(());
             }
@@ -94,30 +94,18 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn event(&mut self) -> Result<Event<'t>, YamlError> {
-        match self.parser.next() {
-            Some(Ok((event, span))) => {
-                self.line = span.start.line();
-                Ok(event)
-            }
-            Some(Err(error)) => Err(invalid(self.text, error.marker().line(), &error.to_string())),
-            None => Ok(Event::StreamEnd),
-        }
-    }
-
     /// The node that begins with `event`.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "other events are not nodes")]
-    fn value(&mut self, event: Event<'t>) -> Result<Value, YamlError> {
+    fn value(&mut self, event: Event) -> Result<Value, YamlError> {
         let (value, anchor) = match event {
-            Event::Scalar(text, style, anchor, tag) => (self.scalar(&text, style, tag.as_deref())?, anchor),
-            Event::SequenceStart(_, anchor, _) => (self.sequence()?, anchor),
-            Event::MappingStart(_, anchor, _) => (self.mapping()?, anchor),
-            Event::Alias(anchor) => {
-                (self.anchors.get(&anchor).cloned().ok_or_else(|| self.error("unknown anchor"))?, 0)
+            Event::Scalar(scalar, anchor) => (self.scalar(scalar)?, anchor),
+            Event::SequenceStart(anchor) => (self.sequence()?, anchor),
+            Event::MappingStart(anchor) => (self.mapping()?, anchor),
+            Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or_default(), None),
+            Event::DocumentStart | Event::DocumentEnd | Event::CollectionEnd | Event::StreamEnd => {
+                return Err(self.parser.error("a value is missing"));
             }
-            _ => return Err(self.error("a value is missing")),
         };
-        if anchor != 0 {
+        if let Some(anchor) = anchor {
             self.anchors.insert(anchor, value.clone());
         }
         Ok(value)
@@ -126,8 +114,8 @@ impl<'t> Reader<'t> {
     fn sequence(&mut self) -> Result<Value, YamlError> {
         let mut list = Vec::new();
         loop {
-            let event = self.event()?;
-            if event == Event::SequenceEnd {
+            let event = self.parser.event()?;
+            if event == Event::CollectionEnd {
                 return Ok(Value::Array(list));
             }
             list.push(self.value(event)?);
@@ -137,45 +125,40 @@ impl<'t> Reader<'t> {
     fn mapping(&mut self) -> Result<Value, YamlError> {
         let mut map = Map::new();
         loop {
-            let event = self.event()?;
-            if event == Event::MappingEnd {
+            let event = self.parser.event()?;
+            if event == Event::CollectionEnd {
                 return Ok(Value::Object(map));
             }
             let key = self.key(event)?;
             if map.contains_key(&key) {
-                return Err(duplicate_key(&key, self.line));
+                return Err(duplicate_key(&key, self.parser.line));
             }
-            let event = self.event()?;
+            let event = self.parser.event()?;
             map.insert(key, self.value(event)?);
         }
     }
 
-    fn key(&mut self, event: Event<'t>) -> Result<String, YamlError> {
+    fn key(&mut self, event: Event) -> Result<String, YamlError> {
         match self.value(event)? {
             Value::String(key) => Ok(key),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
-                Err(self.error("a key must be a string; write it in quotes"))
+                Err(self.parser.error("a key must be a string; write it in quotes"))
             }
         }
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, YamlError> {
-        let is_text = match tag {
-            Some(tag) if !tag.is_yaml_core_schema() => return Err(self.error("tags (!) are not supported")),
-            Some(tag) => !["null", "bool", "int", "float"].contains(&tag.suffix()),
-            None => style != ScalarStyle::Plain,
+    /// The value of a scalar. `serde_yaml` decides what is a number, so that what it writes is read back. Its errors would show the text,
+    /// which may be a password.
+    fn scalar(&self, Scalar { text, is_plain, tag }: Scalar) -> Result<Value, YamlError> {
+        let (typed, cause) = match tag.as_ref().map(|tag| tag.strip_prefix(CORE_TAG)) {
+            None if is_plain && may_be_other_than_text(&text) => (text, "a number is too large; write text in quotes"),
+            Some(Some(name)) if TYPE_TAGS.contains(&name) => {
+                (format!("!!{name} {}", json!(text)), "a value does not fit its tag (!!)")
+            }
+            None | Some(_) => return Ok(Value::String(text)),
         };
-        if is_text || !may_be_other_than_text(text) {
-            return Ok(Value::from(text));
-        }
-
-        // `serde_yaml` decides, so that a value means the same in a long list as anywhere else.
-        let value = serde_yaml::from_str::<serde_yaml::Value>(text).and_then(serde_yaml::from_value);
-        value.map_err(|error| self.error(&error.to_string()))
-    }
-
-    fn error(&self, message: &str) -> YamlError {
-        invalid(self.text, self.line, &format!("{message} at line {}", self.line))
+        let value = serde_yaml::from_str::<serde_yaml::Value>(&typed).and_then(serde_yaml::from_value);
+        value.ok().ok_or_else(|| self.parser.error(cause))
     }
 }
 
@@ -206,7 +189,12 @@ mod tests {
     use crate::yaml::{document, merge};
 
     fn read(text: &str) -> Option<Value> {
-        let mut value = Reader::new(text, LongLists::new()).next()?.ok()?.value;
+        document(text).ok()
+    }
+
+    /// The value that `serde_yaml` reads, as the releases up to 0.5.0 did.
+    fn expected(text: &str) -> Option<Value> {
+        let mut value = serde_yaml::from_str::<serde_yaml::Value>(text).and_then(serde_yaml::from_value).ok()?;
         merge(&mut value);
         Some(value)
     }
@@ -229,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_aliases_and_keys_mean_the_same_as_in_a_short_text() {
+    fn tags_aliases_and_keys_mean_the_same_as_in_serde_yaml() {
         for text in [
             "a: !!str 5\nb: !!int '5'\nc:\nd: ''\n",
             "a: &x {b: [1, &y c]}\nd: *x\ne: *y\n<<: *x\n",
@@ -239,7 +227,7 @@ mod tests {
             "1: a\n",
             "[a]: b\n",
         ] {
-            assert_eq!(read(text), document(text).ok(), "{text}");
+            assert_eq!(read(text), expected(text), "{text}");
         }
     }
 
@@ -247,21 +235,28 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
-        fn a_value_means_the_same_as_in_a_short_text(value in values()) {
+        fn a_value_means_the_same_as_in_serde_yaml(value in values()) {
             let value = json!({ "a": value });
             for text in [serde_yaml::to_string(&value).unwrap(), value.to_string()] {
-                if let Ok(expected) = document(&text) {
+                if let Some(expected) = expected(&text) {
                     prop_assert_eq!(read(&text), Some(expected), "{}", text);
                 }
             }
         }
 
         #[test]
-        fn a_plain_scalar_means_the_same_as_in_a_short_text(
+        fn any_text_means_the_same_as_in_serde_yaml(
+            text in "([a1]|b: |: |- |\n|\n  |[ \t,'\"\\[\\]{}|>#\\\\]|&a |\\*a|!!(str|int|null) |! |\u{2028}){1,12}",
+        ) {
+            prop_assert_eq!(read(&text), expected(&text), "{}", text);
+        }
+
+        #[test]
+        fn a_plain_scalar_means_the_same_as_in_serde_yaml(
             scalar in "[-+]?[.0-9][-+.0-9_abeEox]{0,5}|[-+]?\\.(inf|Inf|nan|NaN)|[nN](ull|ULL|uLL)|[tT](rue|RUE)|no|off|[0-9]{18,22}",
         ) {
             let text = format!("a: {scalar}\n");
-            prop_assert_eq!(read(&text), document(&text).ok(), "{}", text);
+            prop_assert_eq!(read(&text), expected(&text), "{}", text);
         }
     }
 }

@@ -10,7 +10,7 @@
 //! | `links` | Do neighbours answer on each link that this node depends on? |
 //! | [`reachability`] | Does the machine of a node that has left gossip still run? |
 //!
-//! The first four run on the thread `checks`. [`Rounds`] schedules them, and collects their results in a [`Report`].
+//! The first four run on the thread `checks`. [`Rounds`] schedules them, and collects their results in a [`CheckReport`].
 
 pub mod dry_run;
 mod inputs;
@@ -25,5 +25,5 @@ mod sick_nodes;
 
 pub use self::inputs::{ROUND_INTERVAL, RoundInputs};
 pub use self::pods::Echoes;
-pub use self::report::{FailedRun, Failure, Report};
+pub use self::report::{CheckReport, FailedRun, Failure};
 pub use self::rounds::Rounds;

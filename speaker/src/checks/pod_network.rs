@@ -25,7 +25,7 @@ use ipnet::IpNet;
 
 use super::inputs::{FILTER_INTERVAL, RoundInputs};
 use super::pods::{ECHO_INTERVAL, Echoes, pods_of};
-use super::report::{Report, passes_elsewhere};
+use super::report::{CheckReport, passes_elsewhere};
 use super::routes::Routes;
 use crate::plan::PROBE_CAUSES;
 
@@ -147,7 +147,7 @@ impl PodProbe {
             return;
         }
 
-        let answering: Vec<_> = probed.iter().filter(|other| other.has_sent(other.answers(echoes).probe)).collect();
+        let answering: Vec<_> = probed.iter().filter(|other| other.is_answer(other.answers(echoes).probe)).collect();
         if !answering.is_empty() {
             self.state = State::AtRest;
             self.due = Some(due + REST_INTERVAL.saturating_sub(ECHO_INTERVAL));
@@ -189,7 +189,7 @@ impl PodProbe {
                 continue;
             }
 
-            if other.has_sent(small_probe) {
+            if other.is_answer(small_probe) {
                 defect.cause = ImpairmentCause::SMALL_MTU;
                 defect.nodes.insert(other.name.clone());
             } else if small_probe == Some(EchoResult::Timeout) && node == Some(EchoResult::Reply) {
@@ -203,7 +203,7 @@ impl PodProbe {
     }
 
     /// Adds the result to a report.
-    pub(super) fn report(&self, family: Scope, report: &mut Report) {
+    pub(super) fn report(&self, family: Scope, report: &mut CheckReport) {
         if !self.answered.is_empty() && self.state.misses() < UNKNOWN_AFTER {
             report.passes.extend(PROBE_CAUSES.map(|cause| (cause, family)));
             report.passes.extend(&self.reached);
@@ -274,7 +274,7 @@ impl ProbedNode {
     }
 
     /// Whether the result of a probe is an answer of this node.
-    fn has_sent(&self, result: Option<EchoResult>) -> bool {
+    fn is_answer(&self, result: Option<EchoResult>) -> bool {
         match result {
             Some(EchoResult::TimeExceeded(source)) => self.sources.iter().any(|prefix| prefix.contains(&source)),
             // The destination is an address of the node itself.

@@ -36,7 +36,7 @@ impl Network {
 
 /// The last report of a node with so many `others`, and the number of requests. Each network lasts for some seconds.
 #[expect(clippy::disallowed_methods, reason = "the start of virtual time")]
-fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
+fn run(others: u8, phases: &[(Network, usize)]) -> (CheckReport, usize) {
     let identity = |number| Identity::new(format!("n{number}").as_str(), ([192, 0, 2, number], 1).into(), 1);
     let mut view = View::new(identity(0));
     let mut cluster = Cluster::default();
@@ -68,7 +68,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (Report, usize) {
         now += ECHO_INTERVAL;
     }
 
-    let mut report = Report::default();
+    let mut report = CheckReport::default();
     probe.report(family, &mut report);
     (report, requests)
 }
@@ -91,7 +91,7 @@ fn a_probe_that_was_never_answered_has_no_result_and_becomes_rare() {
     assert_eq!(run(9, &[(Healthy, 600)]).1, 600);
     for network in [OnlyNodes, OnlyPings, Router, Nothing] {
         let (report, requests) = run(9, &[(network, 600)]);
-        assert_eq!(report, Report { is_probe_unanswered: network == OnlyNodes, ..Report::default() });
+        assert_eq!(report, CheckReport { is_probe_unanswered: network == OnlyNodes, ..CheckReport::default() });
         assert!(requests < 250, "{requests}");
     }
 }

@@ -14,7 +14,7 @@ use crate::network::Obstacle;
 
 /// The results after a round. Only `passes` and `failures` rank the node. A check that is in neither has no result.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct CheckReport {
     /// The checks that pass.
     pub passes: BTreeSet<Check>,
     /// The checks that fail.
@@ -72,7 +72,7 @@ pub enum Failure {
     Filtered(IpAddr),
 }
 
-impl Report {
+impl CheckReport {
     /// Adds the result of a check for something that some clusters do without. Its lack is a failure only if another member has it.
     pub(super) fn compare(&mut self, check: Check, is_present: bool, view: &View) {
         if is_present {

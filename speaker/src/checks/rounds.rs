@@ -21,7 +21,7 @@ use super::dry_run::{BATCHES, DryRuns, TraceContext};
 use super::inputs::RoundInputs;
 use super::pod_network::PodProbe;
 use super::pods::Echoes;
-use super::report::Report;
+use super::report::CheckReport;
 use super::routes::Routes;
 use super::sick_nodes::SickNodes;
 use crate::network::Obstacle;
@@ -175,8 +175,8 @@ impl Rounds {
         inputs: RoundInputs<'_>,
         data_plane: Result<(), Obstacle>,
         obstacle: Option<Obstacle>,
-    ) -> Report {
-        let mut report = Report { is_first: !self.has_compared, ..Report::default() };
+    ) -> CheckReport {
+        let mut report = CheckReport { is_first: !self.has_compared, ..CheckReport::default() };
         self.has_compared |= inputs.view.ready;
         if self.tries_services || data_plane == Err(Obstacle::UnknownDataPlane) {
             report.compare((ImpairmentCause::NO_PROXY, Scope::All), self.tries_services, inputs.view);
@@ -197,6 +197,6 @@ impl Rounds {
             probe.report(family, &mut report);
         }
         self.sick_nodes.report(inputs.view, &mut report);
-        Report { obstacle: data_plane.err().or(obstacle), ..report }
+        CheckReport { obstacle: data_plane.err().or(obstacle), ..report }
     }
 }

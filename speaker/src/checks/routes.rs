@@ -14,7 +14,7 @@ use ferrolb_source::Cluster;
 use ipnet::IpNet;
 
 use super::inputs::LookUp;
-use super::report::{Report, other_facts};
+use super::report::{CheckReport, other_facts};
 
 /// Addresses whose routes stand for those to distant clients (AS112, RFC 7534). No list of bogons has them, and nothing is sent to them.
 const FAR: [IpAddr; 2] =
@@ -117,7 +117,13 @@ impl Routes {
     }
 
     /// Adds the results in these families.
-    pub(super) fn report(&self, families: &BTreeSet<Scope>, view: &View, look_up: LookUp<'_>, report: &mut Report) {
+    pub(super) fn report(
+        &self,
+        families: &BTreeSet<Scope>,
+        view: &View,
+        look_up: LookUp<'_>,
+        report: &mut CheckReport,
+    ) {
         for far in FAR {
             let family = Scope::family_of(far);
             if families.contains(&family) {
@@ -127,7 +133,7 @@ impl Routes {
         }
     }
 
-    fn report_pods(&self, family: Scope, view: &View, report: &mut Report) {
+    fn report_pods(&self, family: Scope, view: &View, report: &mut CheckReport) {
         let check = (ImpairmentCause::NO_POD_ROUTES, family);
         let of_others = other_facts(view).flat_map(|facts| &facts.pod_routes);
         let of_others: BTreeSet<&IpNet> = of_others.filter(|prefix| family.contains(prefix.addr())).collect();

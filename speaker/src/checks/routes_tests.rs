@@ -48,7 +48,7 @@ fn without_routes_in_subnets(routes: &[&[u8]], pods: &[u8], len: u8) -> Vec<u8> 
         };
         view.me = identity(node);
         let mut check = Routes::default();
-        let mut report = Report::default();
+        let mut report = CheckReport::default();
         check.set_cluster(view.me.name.as_str(), &cluster, &Links::default(), &look_up);
         check.report(&[Scope::family_of(address(0, 0))].into(), &view, &look_up, &mut report);
 

@@ -12,7 +12,7 @@ use ferrolb_netfilter::echo::{Echo, EchoResult};
 
 use super::inputs::{FILTER_INTERVAL, RoundInputs};
 use super::pods::{ECHO_INTERVAL, Echoes, pods_of};
-use super::report::Report;
+use super::report::CheckReport;
 use super::routes::Routes;
 
 /// The checks whose failure in a whole family may cut off a node's pods.
@@ -63,7 +63,7 @@ enum Phase {
 
 impl SickNodes {
     /// Follows the impairments, and adds the sick nodes to a report.
-    pub(super) fn report(&mut self, view: &View, report: &mut Report) {
+    pub(super) fn report(&mut self, view: &View, report: &mut CheckReport) {
         let mut before = std::mem::take(&mut self.0);
         let Some(own) = view.facts.get(&view.me.name) else { return };
 

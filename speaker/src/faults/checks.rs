@@ -8,7 +8,7 @@ use ferrolb_l2::CheckResult;
 use ipnet::IpNet;
 
 use crate::admin::{Fault, FaultCode, listed};
-use crate::checks::Report;
+use crate::checks::CheckReport;
 use crate::checks::links::Uplink;
 use crate::network::Obstacle;
 use crate::node::Node;
@@ -155,7 +155,7 @@ fn of_link(
         .then(|| with_details(code, &node.snapshot().me, cause, &format!("{details}; {remedy}")))
 }
 
-fn of_report(node: &Node, report: &Report, faults: &mut Vec<Fault>) {
+fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     let mut add = |code, message| faults.push(Fault::new(code, "Node", &snapshot.me, message));
     let lacks_proxy = report.failures.iter().any(|(cause, _)| *cause == ImpairmentCause::NO_PROXY);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Uplinks ─> the announcer ─> LinkHealth ─┐
-//! the Report, the API server, sysctls ────┴─> HostState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
+//! CheckReport, the API server, sysctls ───┴─> HostState ─> HoldDown ─> impairments ─> gossip, the ranking, faults
 //! ```
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use ferrolb_l2::{CheckResult, Checks, Yielding};
 
 use super::hold_down::HoldDown;
 use super::{Node, Observation, Output};
-use crate::checks::Report;
+use crate::checks::CheckReport;
 use crate::checks::links::{self, Uplink, link_results, own_addresses};
 use crate::network::Network;
 use crate::plan::{CheckMode, HostState, Strategy, l2_peers};
@@ -32,7 +32,7 @@ pub(crate) struct LocalChecks {
     other_speakers: u32,
     failed_settings: BTreeSet<Impairment>,
     /// The last results of the thread `checks`; `None`: there are none yet.
-    pub(crate) report: Option<Arc<Report>>,
+    pub(crate) report: Option<Arc<CheckReport>>,
     pub(crate) api_server_failure: Option<String>,
 }
 

@@ -47,7 +47,7 @@ pub enum Observation {
     /// The settings of single links that drop the requests of clients.
     FailedSettings(BTreeSet<Impairment>),
     /// The results of the dry runs.
-    CheckReport(Arc<checks::Report>),
+    CheckReport(Arc<checks::CheckReport>),
     /// The reason why the API server is not reached; `None`: it is.
     ApiServerFailure(Option<String>),
     /// The number of other speakers on this node that check their links.

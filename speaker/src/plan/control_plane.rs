@@ -7,7 +7,8 @@ use ferrolb_config::Interfaces;
 use ferrolb_gossip::NodeName;
 
 use super::eligibility::Eligibility;
-use super::priority::{Priority, Scopes, priority};
+use super::priority::{Priority, priority};
+use super::scopes::Scopes;
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{AddressSet, Reason, Snapshot};
 use crate::control_plane::{NAME, NOT_READY};

@@ -129,7 +129,7 @@ fn prefer(addresses: &Eligible, succession: &mut Succession<'_>, elected: &mut B
         let candidates = succession.candidates(eligible, None);
         let Some(best) = candidates.best() else { continue };
         // A lasting impairment of all nodes may be harmless, and must not turn preferences off.
-        let is_held_down = !best.held_down().is_subset(priority.impaired())
+        let is_held_down = !best.all_impairments().is_subset(priority.impaired())
             || !best.unchecked.is_subset(priority.unchecked | priority.impaired());
         if best.preference < priority.preference && !is_held_down && !best.draining && !best.flapping {
             let bound = succession.bound(candidates.of(best).len());

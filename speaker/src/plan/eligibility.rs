@@ -11,7 +11,8 @@ use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
 use super::common_hints::common_hints;
 use super::packet_rules::are_all_ports_kept;
-use super::priority::{Priority, Scopes, priority};
+use super::priority::{Priority, priority};
+use super::scopes::Scopes;
 use super::subnets::{MemberSubnets, ServiceSubnets};
 use super::{Reason, Snapshot, Strategy};
 

@@ -27,6 +27,7 @@ mod pod_networks;
 mod priority;
 mod reason;
 mod router;
+mod scopes;
 mod service_parts;
 mod session;
 mod snapshot;

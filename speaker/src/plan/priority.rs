@@ -5,13 +5,11 @@
 //! any small reason.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 
-use ferrolb_gossip::{Check, ImpairmentCause, NodeName};
-use ferrolb_source::{Endpoint, Service, TrafficPolicy};
+use ferrolb_gossip::{ImpairmentCause, NodeName};
 
-use super::causes::{Causes, Evidence, PROBE_CAUSES};
+use super::causes::{Causes, Evidence};
+use super::scopes::Scopes;
 use super::subnets::ServiceSubnets;
 use super::{Reason, Snapshot, Strategy};
 
@@ -66,10 +64,6 @@ pub enum Demotion {
     Terminating,
 }
 
-/// Scopes in which members are impaired, with the causes. Services in the same scopes share their priorities.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Scopes(BTreeSet<Check>);
-
 /// The priority of a member for addresses in these subnets and scopes, or what prevents it from announcing any address. Layer 2 adds what
 /// only its advertisements and endpoints tell.
 pub(super) fn priority(
@@ -96,7 +90,7 @@ pub(super) fn priority(
         *failures = failures.union(Failures { confirmed, all });
     }
     for (cause, _) in scopes.0.iter().filter(|check| !snapshot.has_passed(name, **check)) {
-        priority.unchecked = priority.unchecked | Causes::of(*cause).without(priority.held_down());
+        priority.unchecked = priority.unchecked | Causes::of(*cause).without(priority.all_impairments());
     }
 
     if snapshot.options.strategy == Strategy::Balanced {
@@ -122,13 +116,13 @@ impl Priority {
     }
 
     /// The causes of all impairments, confirmed or not.
-    pub(super) fn held_down(self) -> Causes {
+    pub(super) fn all_impairments(self) -> Causes {
         self.proofs.all | self.hints.all
     }
 
     /// The checks that the node does not pass: they fail, are held down or have no result. A check that fails on no member is left out.
     pub(super) fn not_passed(self) -> Causes {
-        self.held_down() | self.unchecked
+        self.all_impairments() | self.unchecked
     }
 
     /// The priority as if the node had passed these hints.
@@ -143,7 +137,7 @@ impl Priority {
         let by_gravity = [
             (self.outside > 0).then_some(Demotion::OutsideSubnet),
             self.impaired().gravest().map(Demotion::Impaired),
-            self.held_down().gravest().map(Demotion::HeldDown),
+            self.all_impairments().gravest().map(Demotion::HeldDown),
             self.draining.then_some(Demotion::Draining),
             self.flapping.then_some(Demotion::Flapping),
             self.terminating.then_some(Demotion::Terminating),
@@ -195,72 +189,5 @@ impl Priority {
             preference: self.preference.max(other.preference),
             ..self
         }
-    }
-}
-
-// === impl Scopes ===
-
-impl Scopes {
-    /// The scopes that count. The readiness of API servers always does.
-    pub(super) fn of_members(snapshot: &Snapshot) -> Self {
-        let do_all_count = snapshot.options.checks.is_move() && snapshot.options.strategy == Strategy::Balanced;
-
-        let mut scopes = Self::default();
-        for impairment in snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name)) {
-            if do_all_count || impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
-                scopes.0.insert(impairment.check());
-            }
-        }
-
-        // A port that passes nowhere is its Service's fault, and must not hide the other ports of its address.
-        scopes.0.retain(|check| !check.1.is_port() || snapshot.passes_somewhere(*check));
-        scopes
-    }
-
-    /// Keeps only the failures of whole nodes, for a route that several namespaces share.
-    pub(super) fn remove_ports(&mut self) {
-        self.0.retain(|(_, scope)| !scope.is_port());
-    }
-
-    /// The scopes that count for a Service.
-    pub(super) fn of_service(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> Self {
-        let mut scopes = self.containing(&service.ingress);
-        if self.ignores_hints(snapshot, service, endpoints) {
-            scopes.0.retain(|(cause, _)| Evidence::of(*cause) == Evidence::Proof);
-        }
-        scopes
-    }
-
-    /// Whether most endpoints of a Service are on a node that reaches no other pods. That node still serves its own, which the others may
-    /// not reach either.
-    pub(super) fn ignores_hints(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> bool {
-        let is_of_pods = |(cause, scope): &Check| {
-            (*cause == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(cause))
-                && service.ingress.iter().any(|address| scope.contains(*address))
-        };
-        if service.traffic_policy == TrafficPolicy::Local || !self.0.iter().any(is_of_pods) {
-            return false;
-        }
-
-        // kube-proxy uses terminating endpoints only where none is ready.
-        let usable = endpoints.iter().filter(|it| it.usable);
-        let terminating = usable.clone().all(|it| it.terminating);
-        let mut nodes: Vec<Option<&str>> =
-            usable.filter(|it| it.terminating == terminating).map(|it| it.node.as_deref()).collect();
-
-        // Only the median can be a majority.
-        nodes.sort_unstable();
-        let Some(&Some(median)) = nodes.get(nodes.len() / 2) else { return false };
-        nodes.iter().filter(|node| **node == Some(median)).count() * 2 > nodes.len()
-            && snapshot.impairments(&median.into()).iter().any(|found| is_of_pods(&found.check()))
-    }
-
-    /// The scopes that contain one of the addresses.
-    pub(super) fn containing(&self, addresses: &[IpAddr]) -> Self {
-        let mut found = Self::default();
-        for address in addresses {
-            found.0.extend(self.0.iter().filter(|(_, scope)| scope.contains(*address)));
-        }
-        found
     }
 }

@@ -25,7 +25,7 @@ use super::rings::failed;
 use super::tables::TableThread;
 use super::veth_pair::{VethKeeper, VethPair, VethState};
 use crate::checks::dry_run::targets::Targets;
-use crate::checks::{ROUND_INTERVAL, Report, RoundInputs, Rounds};
+use crate::checks::{CheckReport, ROUND_INTERVAL, RoundInputs, Rounds};
 use crate::network::Obstacle;
 use crate::plan::{CheckMode, Options, table_name};
 
@@ -52,7 +52,7 @@ pub(super) struct Handles {
 pub(super) struct CheckThread {
     inputs: watch::Sender<Option<CheckInputs>>,
     /// `None` before the first result, and with `--checks=off`.
-    pub(super) report: watch::Receiver<Option<Arc<Report>>>,
+    pub(super) report: watch::Receiver<Option<Arc<CheckReport>>>,
     is_on: bool,
 }
 
@@ -138,7 +138,7 @@ impl Worker {
     async fn run(
         mut self,
         mut inputs: watch::Receiver<Option<CheckInputs>>,
-        published: &watch::Sender<Option<Arc<Report>>>,
+        published: &watch::Sender<Option<Arc<CheckReport>>>,
     ) {
         if self.options.checks == CheckMode::Off {
             self.write(Tables::new()).await.ok();

@@ -9,7 +9,7 @@ use ferrolb_gossip::{Identity, LostMember, Scope};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{ObjectKey, Service};
 use ferrolb_speaker::Node;
-use ferrolb_speaker::checks::Report;
+use ferrolb_speaker::checks::CheckReport;
 use ferrolb_speaker::checks::reachability::ProbeResult;
 use ferrolb_speaker::network::LocalNode;
 use ferrolb_speaker::node::{Input, Observation};
@@ -264,7 +264,7 @@ fn a_sick_endpoint_is_better_than_a_dead_one() {
 #[test]
 fn no_sick_node_is_avoided_if_more_than_a_third_would_be() {
     let mut scene = Scene::new();
-    let report = Report { sick_nodes: [(name("node-c"), [Scope::All].into())].into(), ..Report::default() };
+    let report = CheckReport { sick_nodes: [(name("node-c"), [Scope::All].into())].into(), ..CheckReport::default() };
     scene.node.observe(scene.now, Observation::CheckReport(Arc::new(report)));
     assert_eq!(scene.run(1), Some(Outage::Lossy));
 

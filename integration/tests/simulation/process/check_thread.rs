@@ -8,7 +8,7 @@ use ferrolb_gossip::View;
 use ferrolb_netfilter::echo::{Echo, EchoResult};
 use ferrolb_source::Cluster;
 use ferrolb_speaker::checks::dry_run::targets::Targets;
-use ferrolb_speaker::checks::{Echoes, ROUND_INTERVAL, Report, RoundInputs, Rounds};
+use ferrolb_speaker::checks::{CheckReport, Echoes, ROUND_INTERVAL, RoundInputs, Rounds};
 use ferrolb_speaker::network::Obstacle;
 use ferrolb_speaker::plan::Options;
 use rand::SeedableRng as _;
@@ -24,7 +24,7 @@ pub(crate) struct CheckThread {
     rng: StdRng,
     /// Time of the next round. The first one comes as soon as gossip is ready.
     pub(super) due: Instant,
-    pub(super) report: Option<Arc<Report>>,
+    pub(super) report: Option<Arc<CheckReport>>,
     pub(super) lacks_api_server: bool,
     cluster: Arc<Cluster>,
     has_found_proxy: bool,
@@ -64,7 +64,7 @@ impl CheckThread {
         machine: &Machine,
         cluster: &Arc<Cluster>,
         view: &View,
-    ) -> Option<Arc<Report>> {
+    ) -> Option<Arc<CheckReport>> {
         if now < self.due && (self.report.is_some() || !view.ready) {
             return None;
         }

@@ -11,7 +11,7 @@ use super::DryRuns;
 use super::filter::{DropPoint, State};
 use super::targets::Target;
 use super::translation::{SETTLES_IN, StepResult};
-use crate::checks::report::{FailedRun, Failure, Report, passes_elsewhere};
+use crate::checks::report::{CheckReport, FailedRun, Failure, passes_elsewhere};
 
 /// Number of the ports that a node names as failed, and of those that it names as passed.
 const MAX_PORTS: usize = 64;
@@ -21,7 +21,7 @@ impl DryRuns {
     ///
     /// A step passes in a family if it passes for any port. Gossip has no room for the passes of all ports, so a port gets a pass of its
     /// own only while it fails on another member.
-    pub(in crate::checks) fn report(&self, now: Instant, view: &View, report: &mut Report) {
+    pub(in crate::checks) fn report(&self, now: Instant, view: &View, report: &mut CheckReport) {
         let max_passes = report.passes.len() + MAX_PORTS;
         let mut failed = Vec::new();
         let mut working = BTreeSet::new();
@@ -80,7 +80,7 @@ fn add_failures(
     working: &BTreeSet<Check>,
     is_starting: bool,
     view: &View,
-    report: &mut Report,
+    report: &mut CheckReport,
 ) {
     // Namespaces and families take turns, so that the failures of one cannot hide those of another.
     let mut counts = BTreeMap::<_, usize>::new();

@@ -11,7 +11,7 @@ use proptest::sample::select;
 
 use super::targets::Target;
 use super::*;
-use crate::checks::{Failure, ROUND_INTERVAL, Report};
+use crate::checks::{CheckReport, Failure, ROUND_INTERVAL};
 
 const TRANSLATION: ImpairmentCause = ImpairmentCause::NOT_TRANSLATED;
 const MINUTE: usize = 120;
@@ -105,8 +105,8 @@ impl Fixture {
         Arc::make_mut(self.view.facts.entry("1".into()).or_default())
     }
 
-    fn report(&self) -> Report {
-        let mut report = Report::default();
+    fn report(&self) -> CheckReport {
+        let mut report = CheckReport::default();
         self.runs.report(self.now, &self.view, &mut report);
         report
     }
@@ -198,7 +198,7 @@ fn a_port_whose_pod_has_no_route_does_not_pass_the_filters() {
     fixture.other().impairments = Some([Impairment { cause, scope, is_confirmed: true }].into());
     fixture.run(1, |_| to_pod(1, Stage::Passed));
     for (unrouted, passes) in [("2", true), ("1", false)] {
-        let mut report = Report { unrouted_nodes: [unrouted.into()].into(), ..Report::default() };
+        let mut report = CheckReport { unrouted_nodes: [unrouted.into()].into(), ..CheckReport::default() };
         fixture.runs.report(fixture.now, &fixture.view, &mut report);
         assert_eq!(report.passes.contains(&check), passes);
     }

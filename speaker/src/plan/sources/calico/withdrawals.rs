@@ -10,7 +10,8 @@ use ipnet::IpNet;
 use super::{Local, origins};
 use crate::plan::Demotion;
 use crate::plan::common_hints::common_hints;
-use crate::plan::priority::{Priority, Scopes, priority};
+use crate::plan::priority::{Priority, priority};
+use crate::plan::scopes::Scopes;
 use crate::plan::subnets::ServiceSubnets;
 
 /// Those of this node's `prefixes` that a better node advertises to a router too, each with the failed check.

@@ -18,8 +18,9 @@ use super::conditions::{conflict, is_terminating, usable};
 use super::other_nodes::OtherNodes;
 use crate::control_plane::CONFLICTING_HOST;
 use crate::plan::packet_rules::are_all_ports_kept;
-use crate::plan::priority::{Priority, Scopes, priority};
+use crate::plan::priority::{Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
+use crate::plan::scopes::Scopes;
 use crate::plan::subnets::ServiceSubnets;
 use crate::plan::{Demotion, DrainPhase, Reason, Snapshot, Strategy, UndefinedCommunity, awaits_felix};
 

@@ -11,8 +11,9 @@ use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, is_terminating};
 use crate::plan::common_hints::common_hints;
-use crate::plan::priority::{Failures, Priority, Scopes, priority};
+use crate::plan::priority::{Failures, Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
+use crate::plan::scopes::Scopes;
 use crate::plan::subnets::ServiceSubnets;
 use crate::plan::{Demotion, Snapshot};
 

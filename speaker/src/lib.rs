@@ -21,6 +21,9 @@
 //! | [`Rings`](rings::Rings) | for each address, the other nodes that may have a connection to it | |
 //! | [`Avoidance`](plan::Avoidance), [`Outage`](plan::Outage) | the endpoints that connections avoid or give up; the reason, for one node | |
 //! | [`ControlPlane`](control_plane::ControlPlane) | the address of the API server, which a speaker can announce in place of Services | kubeadm's `controlPlaneEndpoint` |
+//! | check, [dry run](checks::dry_run) | a test by which a speaker judges a node, listed in [`checks`]; one that sends a packet through the own kernel | |
+//! | impairment, hold-down | a failed check as gossip carries it; the time before its confirmation and after its repair | |
+//! | proof, hint | a failed check that shows that a node cannot serve; one that only suggests it | |
 //! | [`Prober`](checks::reachability::Prober) | the part of the `Node` that gives the verdict on each other machine | |
 //!
 //! `run` connects the `Node` to gossip, links, ARP, BGP and the API server. It needs Linux and the feature `driver`.

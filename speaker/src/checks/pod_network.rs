@@ -1,9 +1,9 @@
 //! The probe through the pod network, in one address family. It finds a closed VXLAN port, for example, or an MTU that is too small.
 //!
 //! A large echo request with TTL 1 goes to a pod on each of three other nodes. It takes the real route and tunnel, and that node's kernel
-//! answers "time exceeded". So no pod receives it, and no NetworkPolicy applies. One answer is a pass, and a round without any is a *miss*.
+//! answers "time exceeded". So no pod receives it, and no NetworkPolicy applies. One answer is a pass. An attempt without any is a *miss*.
 //!
-//! A miss may be the doing of a firewall that drops only ICMP. So the following rounds add three requests that tell the causes apart:
+//! A miss may be the doing of a firewall that drops only ICMP. So the following attempts add three requests that tell the causes apart:
 //!
 //! | answered | conclusion |
 //! |---|---|
@@ -12,7 +12,8 @@
 //! | only a ping to the node | `POD_NETWORK`, if probes are known to work in this cluster, and no other node's probe reaches this one |
 //! | nothing | the other node is out of reach altogether: no result |
 //!
-//! The check fails after four rounds with a defect, if that concerns at least two other nodes.
+//! Attempts are 3 s apart at rest, and 1 s after a miss. The check fails after a first miss and four more that show a defect, if at least
+//! two other nodes are not reached. So a node also fails if the defect is on all nodes that it probes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -29,14 +30,16 @@ use super::report::{CheckReport, passes_elsewhere};
 use super::routes::Routes;
 use crate::plan::PROBE_CAUSES;
 
-/// Number of the nodes that are probed in a round.
+/// Number of the nodes that are probed in an attempt.
 const PROBED_NODES: usize = 3;
 /// Interval of the probes while they are answered.
 const REST_INTERVAL: Duration = Duration::from_secs(3);
 /// Misses in a row that end a pass.
 const UNKNOWN_AFTER: u32 = 2;
-/// Misses in a row that are a failure if they show a defect. The first of them shows none, since it lacks the further requests.
-const FAILED_AFTER: u32 = 5;
+/// Misses that are a failure if they show a defect, with no pass between them. The first miss shows none: it lacks the further requests.
+const FAILED_AFTER: u32 = 4;
+/// Misses after which the other members have probed again too. So many in a row without a defect end the diagnosis.
+const SETTLED_AFTER: u32 = 5;
 /// The impairments that explain why a member answers no probe.
 const SILENCING: [ImpairmentCause; 3] =
     [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::NO_POD_ROUTES, ImpairmentCause::LINK_LOSSY];
@@ -45,9 +48,9 @@ const SILENCING: [ImpairmentCause; 3] =
 #[derive(Debug, Default)]
 pub(super) struct PodProbe {
     state: State,
-    /// Time of the next round; `None`: at once.
+    /// Time of the next attempt; `None`: at once.
     due: Option<Instant>,
-    /// The nodes of the running round.
+    /// The nodes of the running attempt.
     probed: Vec<ProbedNode>,
     /// The destinations that were answered at the last pass.
     answered: BTreeSet<IpAddr>,
@@ -60,23 +63,23 @@ pub(super) struct PodProbe {
 /// The state of the probe.
 #[derive(Debug, Default)]
 enum State {
-    /// The last round has passed, or none has ended yet.
+    /// The last attempt has passed, or none has ended yet.
     #[default]
     AtRest,
-    /// Probes get no answer, and each round looks for the cause.
+    /// Probes get no answer, and each attempt looks for the cause.
     Diagnosing {
-        /// Number of the rounds since the last pass.
+        /// Number of the attempts since the last pass.
         misses: u32,
         /// The defect that some of them have shown.
         defect: Option<Defect>,
-        /// Number of the latest rounds that have shown none.
+        /// Number of the latest attempts that have shown none.
         inconclusive: u32,
     },
-    /// Several rounds in a row have shown no defect. There is no result, and rounds become rarer, since a firewall may log them.
+    /// Several attempts in a row have shown no defect. There is no result, and attempts become rarer, since a firewall may log them.
     Inconclusive {
-        /// Number of the rounds in this state, each of which doubles the interval.
-        rounds: u32,
-        /// Whether a node has answered a ping in the last round, while its pod has answered nothing. `status` remarks on that.
+        /// Number of the attempts in this state, each of which doubles the interval.
+        attempts: u32,
+        /// Whether a node has answered a ping in the last attempt, while its pod has answered nothing. `status` remarks on that.
         has_silent_pod: bool,
     },
 }
@@ -87,8 +90,8 @@ struct Defect {
     cause: ImpairmentCause,
     /// The nodes whose pods were not reached.
     nodes: BTreeSet<NodeName>,
-    /// Number of the rounds that have shown a defect.
-    rounds: u32,
+    /// Number of the attempts that have shown a defect.
+    attempts: u32,
 }
 
 /// Another node that is probed.
@@ -138,7 +141,7 @@ impl PodProbe {
         requests
     }
 
-    /// Handles the results of a round. With `may_be_stale`, the pods may be gone without the speaker's knowledge.
+    /// Handles the results of an attempt. With `may_be_stale`, the pods may be gone without the speaker's knowledge.
     pub(super) fn handle(&mut self, family: Scope, inputs: RoundInputs<'_>, echoes: &Echoes, may_be_stale: bool) {
         let RoundInputs { cluster, view, .. } = inputs;
         let probed = std::mem::take(&mut self.probed);
@@ -164,21 +167,21 @@ impl PodProbe {
 
         // If the probes of another member get their answers from this node, the pod network works both ways, and only this node's own
         // answers are filtered. That pass is fresh only once the other members have had time to probe again.
-        let is_reached = misses >= FAILED_AFTER
+        let is_reached = misses >= SETTLED_AFTER
             && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
         if may_be_stale || is_reached {
             defect.take_if(|defect| defect.cause == ImpairmentCause::POD_NETWORK);
         }
 
         self.state = std::mem::take(&mut self.state).after_miss(misses, defect, has_silent_pod);
-        if let State::Inconclusive { rounds, .. } = self.state {
-            self.due = Some(due + ECHO_INTERVAL.saturating_mul(2_u32.saturating_pow(rounds)).min(FILTER_INTERVAL));
+        if let State::Inconclusive { attempts, .. } = self.state {
+            self.due = Some(due + ECHO_INTERVAL.saturating_mul(2_u32.saturating_pow(attempts)).min(FILTER_INTERVAL));
         }
     }
 
     /// The defect that a miss shows by the table above, and whether a node has answered while its pod has not.
     fn diagnose(&self, probed: &[ProbedNode], echoes: &Echoes, is_known_to_work: bool) -> (Option<Defect>, bool) {
-        let mut defect = Defect { cause: ImpairmentCause::POD_NETWORK, nodes: BTreeSet::new(), rounds: 1 };
+        let mut defect = Defect { cause: ImpairmentCause::POD_NETWORK, nodes: BTreeSet::new(), attempts: 1 };
         let mut has_silent_pod = false;
         for other in probed {
             let Answers { probe, small_probe, pod, node } = other.answers(echoes);
@@ -210,7 +213,7 @@ impl PodProbe {
         }
 
         match &self.state {
-            State::Diagnosing { defect: Some(defect), .. } if defect.rounds >= FAILED_AFTER - 1 => {
+            State::Diagnosing { defect: Some(defect), .. } if defect.attempts >= FAILED_AFTER => {
                 report.unreached_nodes.entry(defect.cause).or_default().extend(defect.nodes.iter().cloned());
                 // If only one node is out of reach, the defect may be on that node.
                 if defect.nodes.len() > 1 {
@@ -226,12 +229,12 @@ impl PodProbe {
 // === impl State ===
 
 impl State {
-    /// Number of the rounds since the last pass, as far as it matters.
+    /// Number of the attempts since the last pass, as far as it matters.
     const fn misses(&self) -> u32 {
         match self {
             Self::AtRest => 0,
             Self::Diagnosing { misses, .. } => *misses,
-            Self::Inconclusive { .. } => FAILED_AFTER,
+            Self::Inconclusive { .. } => SETTLED_AFTER,
         }
     }
 
@@ -239,20 +242,20 @@ impl State {
     fn after_miss(self, misses: u32, found: Option<Defect>, has_silent_pod: bool) -> Self {
         match (self, found) {
             (Self::Diagnosing { defect: Some(mut defect), .. }, Some(found)) => {
-                // The nodes add up, since a wrong destination leaves a node out of one round.
+                // The nodes add up, since a wrong destination leaves a node out of one attempt.
                 defect.nodes.extend(found.nodes);
                 defect.cause = found.cause;
-                defect.rounds = defect.rounds.saturating_add(1);
+                defect.attempts = defect.attempts.saturating_add(1);
                 Self::Diagnosing { misses, defect: Some(defect), inconclusive: 0 }
             }
             (_, Some(found)) => Self::Diagnosing { misses, defect: Some(found), inconclusive: 0 },
             (Self::AtRest, None) => Self::Diagnosing { misses, defect: None, inconclusive: 1 },
-            (Self::Diagnosing { defect, inconclusive, .. }, None) if inconclusive + 1 < FAILED_AFTER => {
+            (Self::Diagnosing { defect, inconclusive, .. }, None) if inconclusive + 1 < SETTLED_AFTER => {
                 Self::Diagnosing { misses, defect, inconclusive: inconclusive + 1 }
             }
-            (Self::Diagnosing { .. }, None) => Self::Inconclusive { rounds: 0, has_silent_pod },
-            (Self::Inconclusive { rounds, .. }, None) => {
-                Self::Inconclusive { rounds: rounds.saturating_add(1), has_silent_pod }
+            (Self::Diagnosing { .. }, None) => Self::Inconclusive { attempts: 0, has_silent_pod },
+            (Self::Inconclusive { attempts, .. }, None) => {
+                Self::Inconclusive { attempts: attempts.saturating_add(1), has_silent_pod }
             }
         }
     }
@@ -284,7 +287,7 @@ impl ProbedNode {
     }
 }
 
-/// The pass that says that a probe has reached one node.
+/// The pass that says that a probe has reached one node. Its scope is no Service's address here: it names that node.
 fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
     let address = cluster.nodes.get(name.as_str())?.addresses().find(|address| family.contains(*address))?;
     Some((ImpairmentCause::POD_NETWORK, Scope::Prefix(address.into())))

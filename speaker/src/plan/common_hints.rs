@@ -14,9 +14,9 @@ use super::priority::Priority;
 ///    addresses. If only those of a and b do, both hand over.
 /// 2. **For a [gradual hint](Evidence::GradualHint), a node without a result counts as failing.** The link of a loses frames, and b and c
 ///    have not finished measuring theirs. So a keeps its addresses until one of them passes.
-/// 3. **If a node passes a hint of rule 1, the milder hints that this node fails are ignored too.** The firewalls of a, b and c drop dry
-///    runs. That of d passes them, but d has lost the API server. By rule 1 alone, a, b and c would look healthy, and d would hand over to
-///    them, although d is one of the few nodes that are known to serve.
+/// 3. **If a node passes a hint of rule 1, the milder hints that this node fails are ignored too, on every node.** The firewalls of a, b
+///    and c drop dry runs. That of d passes them, but d has lost the API server. By rule 1 alone, a, b and c would look healthy, and d
+///    would hand over to them, although d is one of the few nodes that are known to serve.
 /// 4. **If more than half of the nodes still fail some hint, all hints are ignored.** a and b reach no pods of other nodes, and c has no
 ///    default route. Each hint has a minority, but only d and e would be left, so nothing moves.
 pub(super) fn common_hints(nodes: &(impl Iterator<Item = Priority> + Clone)) -> Causes {
@@ -70,7 +70,8 @@ mod tests {
     fn the_examples_of_the_four_rules_hold() {
         let (filter, no_api) = (Cause::FILTERED, Cause::API_SERVER_UNREACHABLE);
         assert_eq!(common(&[filter; 3], 0), [filter]);
-        assert_eq!(common(&[filter; 2], 3), []);
+        assert_eq!(common(&[filter; 2], 0), []);
+        assert_eq!(common(&[filter; 2], 3), [], "only a gradual hint counts the nodes without a result");
 
         assert_eq!(common(&[Cause::LINK_LOSSY], 2), [Cause::LINK_LOSSY]);
         assert_eq!(common(&[Cause::LINK_LOSSY], 1), []);

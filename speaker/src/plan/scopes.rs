@@ -9,7 +9,7 @@ use ferrolb_source::{Endpoint, Service, TrafficPolicy};
 use super::causes::{Evidence, PROBE_CAUSES};
 use super::{Snapshot, Strategy};
 
-/// Scopes in which members are impaired, with the causes. Services in the same scopes share their priorities.
+/// The checks that some member fails, each with its scope. Services in the same scopes share their priorities.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Scopes(pub(super) BTreeSet<Check>);
 
@@ -44,8 +44,8 @@ impl Scopes {
         scopes
     }
 
-    /// Whether most endpoints of a Service are on a node that reaches no other pods. That node still serves its own, which the others may
-    /// not reach either.
+    /// Whether most endpoints of a Service are on a node that reaches no other pods. That node still serves its own pods, which the
+    /// others probably cannot reach, so a move would make things worse. With the policy `Local`, every eligible node has pods of its own.
     pub(super) fn ignores_hints(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> bool {
         let is_of_pods = |(cause, scope): &Check| {
             (*cause == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(cause))
@@ -61,7 +61,7 @@ impl Scopes {
         let mut nodes: Vec<Option<&str>> =
             usable.filter(|it| it.terminating == terminating).map(|it| it.node.as_deref()).collect();
 
-        // Only the median can be a majority.
+        // A node that has more than half of the endpoints is in the middle of the sorted list.
         nodes.sort_unstable();
         let Some(&Some(median)) = nodes.get(nodes.len() / 2) else { return false };
         nodes.iter().filter(|node| **node == Some(median)).count() * 2 > nodes.len()

@@ -1,4 +1,4 @@
-//! A dry run of a plan: a RIB in which all BGP sessions are up, which shows how routes would be imported and exported.
+//! A trial of a plan: a RIB in which all BGP sessions are up, which shows how routes would be imported and exported.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -55,7 +55,7 @@ impl<'t> Parser<'t> {
         let state = NonNull::from(Box::leak(Box::<sys::yaml_parser_t>::new_uninit())).cast();
         // SAFETY: the first call initialises the state, and cannot fail. `self` borrows the text for as long as the state exists.
         unsafe {
-            let _ = sys::yaml_parser_initialize(state.as_ptr());
+            _ = sys::yaml_parser_initialize(state.as_ptr());
             sys::yaml_parser_set_encoding(state.as_ptr(), sys::YAML_UTF8_ENCODING);
             sys::yaml_parser_set_input_string(state.as_ptr(), text.as_ptr(), text.len() as u64);
         }

@@ -36,10 +36,11 @@ pub(super) fn check(text: &str) -> Result<LongLists, YamlError> {
         Check { alias_budget: largest.min(ALIAS_ALLOWANCE + ALIAS_FACTOR * text.len()), ..Check::default() };
     let mut parser = Parser::new(text);
     loop {
-        match parser.event()? {
-            Event::StreamEnd => return Ok(check.long_lists),
-            event => check.event(&event, parser.line)?,
+        let event = parser.event()?;
+        if event == Event::StreamEnd {
+            return Ok(check.long_lists);
         }
+        check.event(&event, parser.line)?;
     }
 }
 

@@ -5,6 +5,13 @@
 //!
 //! A firewall that is closed by mistake takes the [`State`] from `Open` through `Closing` to `Closed`. An attempt whose last packet passes
 //! leads from every state to `Open`.
+//!
+//! Filters log what they drop. So once they drop a target's packets, its further packets end before them, except in these *retries*:
+//!
+//! * once, 2.5 s after a new failure;
+//! * once a minute for the whole node, for one of its dropped targets in turn;
+//! * when another target gets through again;
+//! * when the same port recovers on another node, if it has failed here.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -43,7 +50,7 @@ pub(super) enum State {
     /// The filters have just dropped a packet to this destination, which has passed before. That is a failure. The firewall may only be
     /// reloading, so it is asked once more before the failure is confirmed.
     Closing(DropPoint, IpAddr),
-    /// The same after that second attempt has begun. From then on the filters are asked only once a minute.
+    /// The same after that second attempt has begun.
     Closed(DropPoint, IpAddr),
 }
 
@@ -77,6 +84,7 @@ impl Filter {
         }
     }
 
+    /// Whether the last attempt has met a drop, whether or not that is a failure.
     pub(super) const fn is_dropping(&self) -> bool {
         self.drop_point().is_some()
     }
@@ -118,7 +126,7 @@ impl Filter {
             DropPoint::BeforeRouting
         };
 
-        // A packet that was not translated stands for all destinations.
+        // A packet that is dropped with its original destination would be dropped for every endpoint, so any earlier pass counts.
         let has_passed_before = trace.destination == packet.destination || self.admitted.contains(&trace.destination);
         self.state = match self.state {
             State::Open | State::InDoubt(_) if has_passed_before => State::Closing(at, trace.destination),

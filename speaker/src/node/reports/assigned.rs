@@ -62,7 +62,7 @@ impl Reports {
         if let Some(moved) = moved {
             let details = MoveDetails {
                 from: moved.from.to_string(),
-                to: self.node.to_string(),
+                to: self.node.clone(),
                 cause: moved.cause,
                 gap_seconds: moved.gap().map(|gap| gap.as_secs_f64()),
             };

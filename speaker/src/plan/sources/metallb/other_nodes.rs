@@ -87,6 +87,7 @@ impl<'a> OtherNodes<'a> {
                 families = families.union(*advertised);
             }
         }
+        // The reason is what separates this node from a flawless one.
         Some((own.yields_to(Priority::default())?, families))
     }
 

@@ -23,6 +23,8 @@ const KUBELET_PORT: u16 = 10250;
 const PROBES: u8 = 3;
 /// Time between two probes, and after the last: longer than a round trip in a cluster.
 const SPACING: Duration = Duration::from_millis(100);
+/// Least time between the bursts to two nodes if each may take an ARP request, whose rate switches limit.
+pub(super) const ARP_PAUSE: Duration = Duration::from_millis(250);
 /// Maximum number of concurrent bursts of former members; each takes up to nine sockets. Further bursts wait.
 const MAX_CONCURRENT: usize = 16;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{NodeName, View};
 
-use super::burst::ProbeResult;
+use super::burst::{ARP_PAUSE, ProbeResult};
 
 /// Least time between two bursts of a member at rest.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -15,8 +15,6 @@ const INTERVAL: Duration = Duration::from_secs(60);
 const RETRIES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
 /// Least time between two bursts from one queue at rest.
 const PAUSE: Duration = Duration::from_secs(5);
-/// The same after a burst with an unexpected result. Each burst may take an ARP request, whose rate switches limit.
-const PAUSE_AFTER_CHANGE: Duration = Duration::from_millis(250);
 /// The same for members in doubt. Gossip sends facts to a new member directly, so its burst needs no further ARP request.
 const SHORT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -108,7 +106,7 @@ impl Members {
         let Some(member) = self.nodes.get_mut(name) else { return };
         if result == ProbeResult::Answered {
             if member.is_silent() {
-                self.silent.paused_until = Some(now + PAUSE_AFTER_CHANGE);
+                self.silent.paused_until = Some(now + ARP_PAUSE);
             }
             member.answers = true;
             member.unanswered = 0;
@@ -118,7 +116,7 @@ impl Members {
         }
 
         if member.answers && member.unanswered == 0 {
-            self.answering.paused_until = Some(now + PAUSE_AFTER_CHANGE);
+            self.answering.paused_until = Some(now + ARP_PAUSE);
         }
         if let Some(pause) = RETRIES.get(member.unanswered) {
             member.due = now + *pause;

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use ferrolb_gossip::{NodeName, View};
 
 use self::boots::Boots;
-use self::burst::Bursts;
+use self::burst::{ARP_PAUSE, Bursts};
 pub use self::burst::{Probe, ProbeResult};
 use self::members::Members;
 use crate::plan::Outage;
@@ -29,8 +29,6 @@ const GONE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval of bursts to a dead node, since the routes to its pods return with the first answer. It is longer than the interval of the
 /// rings' probes, so a node that answers those gets no burst.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Time between the first bursts of two nodes that were never members. Each may take an ARP request, whose rate switches limit.
-const UNKNOWN_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node that has left gossip is probed, unless it is [kept](Prober::keep); by then Kubernetes has noticed a failure by itself.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
@@ -136,7 +134,7 @@ impl Prober {
         let mut at = now;
         for (name, address) in nodes {
             self.former.entry(name).or_insert_with(|| FormerMember::new(at, address));
-            at += UNKNOWN_PAUSE;
+            at += ARP_PAUSE;
         }
     }
 

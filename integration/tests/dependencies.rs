@@ -195,16 +195,8 @@ fn module(file: &Path) -> PathBuf {
 /// The modules and items that the product code of a file imports from its own crate, as paths.
 fn imported(file: &Path, text: &str) -> Vec<PathBuf> {
     let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let mut statements: Vec<&str> =
-        product.split("\nuse ").skip(1).map(|rest| rest.split(';').next().unwrap()).collect();
-    // A path may also stand in a re-export or in the code.
-    for line in product.lines().filter(|line| !line.starts_with("use ") && !line.trim().starts_with("//")) {
-        let paths = line.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
-        statements.extend(paths.filter(|path| path.starts_with("crate::")));
-    }
-
     let mut found = Vec::new();
-    for statement in statements {
+    for statement in product.split("\nuse ").skip(1).map(|rest| rest.split(';').next().unwrap()) {
         let (path, list) = statement.split_once('{').unwrap_or((statement, "self"));
         let mut base = module(file);
         for segment in path.split("::") {
@@ -298,7 +290,15 @@ fn no_folders_of_the_speaker_import_each_other_in_a_circle() {
     let mut imports: BTreeMap<PathBuf, BTreeSet<PathBuf>> = BTreeMap::new();
     for file in &files {
         let text = std::fs::read_to_string(file).unwrap();
-        for path in imported(file, &text) {
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let mut paths = imported(file, text);
+        // A path may also stand in a re-export or in the code.
+        for line in text.lines().filter(|line| !line.trim().starts_with("//")) {
+            let words = line.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
+            paths.extend(words.filter_map(|word| Some(src.join(word.strip_prefix("crate::")?.replace("::", "/")))));
+        }
+
+        for path in paths {
             let path = exported.get(&path).unwrap_or(&path);
             // The two siblings that contain the file and what it imports. At the top, a single file counts as a folder.
             let parent = file.ancestors().find(|parent| path.starts_with(parent)).unwrap();

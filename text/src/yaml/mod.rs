@@ -261,7 +261,7 @@ mod tests {
             ),
             (format!("a: &a {}\nb: [{}]", "x".repeat(4_000), "*a,".repeat(1_000)), "aliases"),
             (format!("a: &a [{}]\nb: [{}]", "1,".repeat(1_000), "*a,".repeat(1_000)), "aliases"),
-            (format!("x: 'a'#b\na: &a [{}]\nb: [{}]", "1,".repeat(9_000), "*a,".repeat(90)), "aliases"),
+            (format!("x: 'a'#b\na: &a {}\nb: [{}]", "x".repeat(20_000), "*a,".repeat(1_000)), "aliases"),
             ("a: &a [*a]".to_owned(), "more than 128 levels"),
             (format!("a: &a {0}{1}\nb: {0}*a{1}", "[".repeat(100), "]".repeat(100)), "more than 128 levels"),
             (format!("a: {}\n```\n", "x".repeat(1 << 20)), "line 2 has a Markdown fence"),

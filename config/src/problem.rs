@@ -115,8 +115,16 @@ impl Problem {
         value: impl Into<String>,
         message: impl Into<String>,
     ) -> Self {
-        let (field, value) = (field.into(), value.into());
-        let message = message.into() + &overlooked(&field) + &overlooked(&value);
+        let (field, mut value, mut message) = (field.into(), value.into(), message.into());
+        // YAML appends a line `password x` that is indented too far to the value above it.
+        if let Some(at) = value.to_ascii_lowercase().find(" password") {
+            let line = value.split_off(at);
+            let escaped = line.escape_debug().to_string();
+            message = message.replace(&line, " password ...").replace(&escaped.replace("\\'", "'"), " password ...");
+            value += " password ...";
+        }
+
+        let message = message + &overlooked(&field) + &overlooked(&value);
         Self {
             object,
             field,

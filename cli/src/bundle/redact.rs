@@ -134,8 +134,9 @@ impl Redactor {
         }
     }
 
-    /// Removes secrets from keys: YAML reads `{password:x}`, which lacks a space, as one key without a value.
+    /// Removes secrets from keys: YAML reads `{password:x}`, which lacks a space, and the end of `{password: a,b}` as keys without values.
     fn keys_without_values(&mut self, fields: &mut Map<String, Value>) {
+        let has_password = fields.iter().any(|(name, value)| is_sensitive(name) && value.is_string());
         let keys: Vec<String> =
             fields.iter().filter(|(_, value)| value.is_null()).map(|(key, _)| key.clone()).collect();
         for key in keys {
@@ -145,6 +146,8 @@ impl Redactor {
                 self.remember(secret);
                 fields.remove(&key);
                 fields.insert(format!("{name}:{REMOVED}"), Value::Null);
+            } else if has_password {
+                fields.remove(&key);
             }
         }
     }
@@ -154,6 +157,8 @@ impl Redactor {
     fn remove(&mut self, value: &mut Value, name: &str) {
         match value {
             Value::Object(fields) if is_password(name) => {
+                // YAML reads the password `{x}` as a key without a value.
+                fields.retain(|_, field| !field.is_null());
                 fields.values_mut().for_each(|field| self.remove(field, name));
             }
             Value::Object(fields) => self.object(fields, name),
@@ -334,6 +339,8 @@ mod tests {
             "broken: [\npassord:\n  hunter2\n",
             "spec: {myASN: 1, password:hunter2}\n",
             "spec: {myASN: 1, password=hunter2}\n",
+            "spec: {myASN: 1, password: k9,hunter2}\n",
+            "password: {hunter2}\n",
             "spec: {myASN: 1, password hunter2}\n",
             "spec: {myASN: 1, pasword:correct hunter2 name}\n",
         ] {

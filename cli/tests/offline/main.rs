@@ -89,6 +89,27 @@ fn problems_are_a_list_with_object_field_value_and_message() {
 }
 
 #[test]
+fn no_problem_shows_a_mistyped_password() {
+    let inline =
+        |entry| format!("configInline: {{peers: [{{peer-address: 192.0.2.1, peer-asn: 1, my-asn: 2, {entry}}}]}}");
+    let indented = |line| {
+        let peer =
+            "apiVersion: metallb.io/v1beta2\nkind: BGPPeer\nmetadata: {name: tor}\nspec:\n  myASN: 1\n  peerASN: 2";
+        format!("{peer}\n  peerAddress: 192.0.2.1\n    {line}\n")
+    };
+    for (text, field) in [
+        (inline("password:hunter2"), "peers[0]: has an unknown key"),
+        (inline("password: k9,hunter2"), "peers[0]: has an unknown key"),
+        (indented("password hunter2"), "spec.peerAddress"),
+        (indented("Password:\"hunter2's\""), "spec.peerAddress"),
+    ] {
+        let output = ferrolb(&["validate"], folder(&[("values.yaml", &text)]).path());
+        let printed = stdout_of(&output) + &stderr_of(&output);
+        assert!(printed.contains(field) && !printed.contains("hunter2"), "{text}: {printed}");
+    }
+}
+
+#[test]
 fn a_path_that_does_not_exist_is_named_as_the_argument_it_is() {
     let nothing = folder(&[]).path().join("nothing");
     for arguments in [&["validate"][..], &["plan", "--node", "node-a"]] {

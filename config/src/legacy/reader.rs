@@ -72,7 +72,16 @@ impl Reader {
             self.refuse(path, value, format!("must be a mapping with the keys: {}", known.join(", ")));
             return None;
         };
-        for key in map.keys().filter(|key| !known.contains(&key.as_str())) {
+        for (key, value) in map.iter().filter(|(key, _)| !known.contains(&key.as_str())) {
+            // YAML reads `{password:x}`, and the end of `{password: a,b}`, as a key without a value.
+            if value.is_null() && known.contains(&"password") {
+                self.refuse(
+                    path,
+                    value,
+                    "has an unknown key without a value; write a space after each colon, and a password in quotes",
+                );
+                continue;
+            }
             let message = format!("unknown key {key:?}; valid keys are: {}", known.join(", "));
             self.refuse(&Part { path, map }.field(key), &Value::Null, message);
         }

@@ -284,7 +284,12 @@ fn no_folders_of_the_speaker_import_each_other_in_a_circle() {
     // `crate::Node` is `crate::node::Node`.
     let mut exported = BTreeMap::new();
     for (folder, names) in lib.lines().filter_map(|line| line.strip_prefix("pub use ")?.split_once("::")) {
-        exported.extend(names.split(['{', '}', ',', ' ', ';']).map(|name| (src.join(name), src.join(folder))));
+        exported.extend(
+            names
+                .split(['{', '}', ',', ' ', ';'])
+                .filter(|name| !name.is_empty())
+                .map(|name| (src.join(name), src.join(folder))),
+        );
     }
 
     let mut imports: BTreeMap<PathBuf, BTreeSet<PathBuf>> = BTreeMap::new();
@@ -299,7 +304,7 @@ fn no_folders_of_the_speaker_import_each_other_in_a_circle() {
         }
 
         for path in paths {
-            let path = exported.get(&path).unwrap_or(&path);
+            let path = path.ancestors().find_map(|item| exported.get(item)).unwrap_or(&path);
             // The two siblings that contain the file and what it imports. At the top, a single file counts as a folder.
             let parent = file.ancestors().find(|parent| path.starts_with(parent)).unwrap();
             let sibling = |path: &Path| path.ancestors().find(|it| it.parent() == Some(parent)).map(module);

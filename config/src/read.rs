@@ -346,5 +346,5 @@ fn at<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
 /// The text of a value in `data` of a Secret, which is in base64.
 fn decoded(encoded: &str) -> Result<String, &'static str> {
     let bytes = STANDARD.decode(encoded).map_err(|_not_base64| "must be base64; write plain text under stringData")?;
-    ferrolb_text::decode(bytes).map_err(|_not_text| "must be text (UTF-8) in base64")
+    ferrolb_text::decode(bytes).map_err(|_not_text| "must be text in base64: UTF-8, or UTF-16 with a byte order mark")
 }

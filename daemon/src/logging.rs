@@ -19,7 +19,7 @@ use crate::log_limit::LimitedLines;
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Capacity of the queue in lines: about 1 MiB of usual ones. Lines that do not fit are lost and counted.
-const CAPACITY: usize = 4096;
+const CAPACITY: usize = 6000;
 /// Entry of the queue that ends a [`flush`], and is not written.
 const FLUSH_MARK: &[u8] = b"\0";
 

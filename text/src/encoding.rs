@@ -37,6 +37,9 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
         Some((utf16, _)) if utf16 != UTF_8 => {
             utf16.decode_without_bom_handling_and_without_replacement(&bytes).ok_or(EncodingError::Utf16)?.into_owned()
         }
+        _ if bytes.contains(&0) => {
+            return Err(EncodingError::Zero(line_after(bytes.split(|byte| *byte == 0).next().unwrap_or_default())));
+        }
         // In place, since a copy would double the memory that a large file takes.
         _ => String::from_utf8(bytes).map_err(|error| {
             let at = error.utf8_error().valid_up_to();
@@ -106,7 +109,7 @@ mod tests {
     fn other_encodings_are_refused_with_the_line_and_the_remedy() {
         let refused = |bytes: &[u8]| decode(bytes.to_vec()).unwrap_err().to_string();
         assert_eq!(refused(b"a: 1\nb: 1\x962\n"), "byte 0x96 at line 2 is not UTF-8; save the file as UTF-8");
-        for unmarked in [utf16_le("a: 1\n"), utf16_be("a: 1\n")] {
+        for unmarked in [utf16_le("a: 1\n"), utf16_be("a: 1\n"), utf16_be("a: é\n")] {
             assert!(refused(&unmarked).contains("UTF-16 without a byte order mark"));
         }
         assert!(refused(b"\xff\xfea\0b").contains("UTF-16"));

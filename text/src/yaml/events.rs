@@ -21,10 +21,10 @@ pub(super) type Anchor = usize;
 pub(super) enum Event {
     DocumentStart,
     DocumentEnd,
-    Scalar(Scalar, Option<Anchor>),
+    Scalar(Scalar, Properties),
     Alias(Anchor),
-    SequenceStart(Option<Anchor>),
-    MappingStart(Option<Anchor>),
+    SequenceStart(Properties),
+    MappingStart(Properties),
     /// The end of a sequence or mapping.
     CollectionEnd,
     StreamEnd,
@@ -35,6 +35,12 @@ pub(super) enum Event {
 pub(super) struct Scalar {
     pub(super) text: String,
     pub(super) is_plain: bool,
+}
+
+/// The properties of a node (YAML 1.2.2, section 6.9).
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Properties {
+    pub(super) anchor: Option<Anchor>,
     pub(super) tag: Option<String>,
 }
 
@@ -106,17 +112,16 @@ impl<'t> Parser<'t> {
                     let data = raw.data.scalar;
                     let bytes = std::slice::from_raw_parts(data.value, data.length.try_into().unwrap_or_default());
                     let text = String::from_utf8_lossy(bytes).into_owned();
-                    let tag = string(data.tag);
-                    let anchor = self.begin_node(string(data.anchor), tag.as_deref())?;
-                    Event::Scalar(Scalar { text, is_plain: data.style == sys::YAML_PLAIN_SCALAR_STYLE, tag }, anchor)
+                    let is_plain = data.style == sys::YAML_PLAIN_SCALAR_STYLE;
+                    Event::Scalar(Scalar { text, is_plain }, self.properties(string(data.anchor), string(data.tag)))
                 }
                 sys::YAML_SEQUENCE_START_EVENT => {
                     let data = raw.data.sequence_start;
-                    Event::SequenceStart(self.begin_node(string(data.anchor), string(data.tag).as_deref())?)
+                    Event::SequenceStart(self.properties(string(data.anchor), string(data.tag)))
                 }
                 sys::YAML_MAPPING_START_EVENT => {
                     let data = raw.data.mapping_start;
-                    Event::MappingStart(self.begin_node(string(data.anchor), string(data.tag).as_deref())?)
+                    Event::MappingStart(self.properties(string(data.anchor), string(data.tag)))
                 }
                 sys::YAML_SEQUENCE_END_EVENT | sys::YAML_MAPPING_END_EVENT => Event::CollectionEnd,
                 _ => Event::StreamEnd,
@@ -125,15 +130,12 @@ impl<'t> Parser<'t> {
         Ok(Some(event))
     }
 
-    /// Numbers the anchor of a node. Refuses a local tag, which is usually a password without quotes.
-    fn begin_node(&mut self, anchor: Option<String>, tag: Option<&str>) -> Result<Option<Anchor>, YamlError> {
-        if tag.is_some_and(|tag| tag.starts_with('!')) {
-            return Err(self.error("tags (!) are not supported; write text in quotes"));
-        }
-        let Some(name) = anchor else { return Ok(None) };
+    /// The properties of the node that begins. Its anchor gets the next number.
+    fn properties(&mut self, anchor: Option<String>, tag: Option<String>) -> Properties {
+        let Some(name) = anchor else { return Properties { anchor: None, tag } };
         self.anchored += 1;
         self.anchors.insert(name, self.anchored);
-        Ok(Some(self.anchored))
+        Properties { anchor: Some(self.anchored), tag }
     }
 
     fn syntax_error(&self) -> YamlError {
@@ -149,7 +151,11 @@ impl<'t> Parser<'t> {
         }
 
         let place = |mark: sys::yaml_mark_t| format!("at line {} column {}", mark.line + 1, mark.column + 1);
-        let context = context.map(|context| format!(", {context} {}", place(state.context_mark))).unwrap_or_default();
+        let context = match context {
+            Some(context) if state.context_mark.index == state.problem_mark.index => format!(", {context}"),
+            Some(context) => format!(", {context} {}", place(state.context_mark)),
+            None => String::new(),
+        };
         let line = usize::try_from(state.problem_mark.line).unwrap_or_default() + 1;
         invalid(self.text, line, &format!("{problem} {}{context}", place(state.problem_mark)))
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::error::{YamlError, duplicate_key, too_deep};
-use super::events::{Anchor, Event, Parser, Scalar};
+use super::events::{Anchor, Event, Parser, Properties, Scalar};
 use super::{MAX_DEPTH, MAX_OBJECTS, MAX_VALUES};
 use crate::MAX_SIZE;
 
@@ -103,7 +103,7 @@ struct Document {
 impl Check {
     fn event(&mut self, event: &Event, line: usize) -> Result<(), YamlError> {
         match event {
-            Event::Scalar(Scalar { text, .. }, anchor) => {
+            Event::Scalar(Scalar { text, .. }, Properties { anchor, .. }) => {
                 let is_empty_document = self.document.open.is_empty() && ["", "~"].contains(&&**text);
                 if !is_empty_document {
                     self.count_object(false)?;
@@ -120,7 +120,7 @@ impl Check {
                 self.document.count_values(size.values, line)?;
                 self.document.end_node(None, size, line)
             }
-            Event::SequenceStart(anchor) | Event::MappingStart(anchor) => {
+            Event::SequenceStart(Properties { anchor, .. }) | Event::MappingStart(Properties { anchor, .. }) => {
                 if self.document.open.len() >= MAX_DEPTH {
                     return Err(too_deep(line));
                 }

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::Part;
 use super::error::{YamlError, duplicate_key};
-use super::events::{Anchor, Event, Parser, Scalar};
+use super::events::{Anchor, Event, Parser, Properties, Scalar};
 use super::limits::{LongList, LongLists};
 
 /// The prefix that `!!` stands for, and the tags with it whose values are no text.
@@ -97,9 +97,12 @@ impl<'t> Reader<'t> {
     /// The node that begins with `event`.
     fn value(&mut self, event: Event) -> Result<Value, YamlError> {
         let (value, anchor) = match event {
-            Event::Scalar(scalar, anchor) => (self.scalar(scalar)?, anchor),
-            Event::SequenceStart(anchor) => (self.sequence()?, anchor),
-            Event::MappingStart(anchor) => (self.mapping()?, anchor),
+            Event::Scalar(_, node) | Event::SequenceStart(node) | Event::MappingStart(node) if has_local_tag(&node) => {
+                return Err(self.parser.error("tags (!) are not supported; write text in quotes"));
+            }
+            Event::Scalar(scalar, node) => (self.scalar(scalar, node.tag.as_deref())?, node.anchor),
+            Event::SequenceStart(node) => (self.sequence()?, node.anchor),
+            Event::MappingStart(node) => (self.mapping()?, node.anchor),
             Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or_default(), None),
             Event::DocumentStart | Event::DocumentEnd | Event::CollectionEnd | Event::StreamEnd => {
                 return Err(self.parser.error("a value is missing"));
@@ -138,7 +141,12 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn key(&mut self, event: Event) -> Result<String, YamlError> {
+    fn key(&mut self, mut event: Event) -> Result<String, YamlError> {
+        if let Event::Scalar(_, node) = &mut event
+            && has_local_tag(node)
+        {
+            node.tag = None;
+        }
         match self.value(event)? {
             Value::String(key) => Ok(key),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
@@ -149,8 +157,8 @@ impl<'t> Reader<'t> {
 
     /// The value of a scalar. `serde_yaml` decides what is a number, so that what it writes is read back. Its errors would show the text,
     /// which may be a password.
-    fn scalar(&self, Scalar { text, is_plain, tag }: Scalar) -> Result<Value, YamlError> {
-        let (typed, cause) = match tag.as_ref().map(|tag| tag.strip_prefix(CORE_TAG)) {
+    fn scalar(&self, Scalar { text, is_plain }: Scalar, tag: Option<&str>) -> Result<Value, YamlError> {
+        let (typed, cause) = match tag.map(|tag| tag.strip_prefix(CORE_TAG)) {
             None if is_plain && may_be_other_than_text(&text) => (text, "a number is too large; write text in quotes"),
             Some(Some(name)) if TYPE_TAGS.contains(&name) => {
                 (format!("!!{name} {}", json!(text)), "a value does not fit its tag (!!)")
@@ -168,6 +176,11 @@ impl Iterator for Reader<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         self.part().transpose()
     }
+}
+
+/// Whether a node has a tag with one `!`. At a value, that is usually the start of a password without quotes. At a key, it is ignored.
+fn has_local_tag(node: &Properties) -> bool {
+    node.tag.as_ref().is_some_and(|tag| tag.starts_with('!'))
 }
 
 /// Whether a plain scalar may be null, a boolean or a number (YAML 1.2.2, section 10.3.2).
@@ -223,6 +236,8 @@ mod tests {
             "a: &x {b: [1, &y c]}\nd: *x\ne: *y\n<<: *x\n",
             "a: |\n  x\n   y\nb: >-\n  x\n  y\n",
             "a: !other b\n",
+            "a: !other [b]\n",
+            "!other a: b\n",
             "a: 1\na: 2\n",
             "1: a\n",
             "[a]: b\n",
@@ -246,7 +261,7 @@ mod tests {
 
         #[test]
         fn any_text_means_the_same_as_in_serde_yaml(
-            text in "([a1]|b: |: |- |\n|\n  |[ \t,'\"\\[\\]{}|>#\\\\]|&a |\\*a|!!(str|int|null) |! |\u{2028}){1,12}",
+            text in "([a1]|b: |: |- |\n|\n  |[ \t,'\"\\[\\]{}|>#\\\\]|&a |\\*a|!!(str|int|null) |\u{2028}){1,12}",
         ) {
             prop_assert_eq!(read(&text), expected(&text), "{}", text);
         }

@@ -99,8 +99,7 @@ fn a_second_sigterm_ends_a_speaker_that_is_still_handing_over() {
     run(&lab, "switch", &["sh", "-c", &format!("while kill -TERM {pid} 2>/dev/null; do sleep 0.01; done")]);
     let status = end_of(&lab, &process);
     let log = lab.logs(&process).unwrap().unwrap();
-    // The second signal may interrupt any step of the hand-over, also the first, before which nothing else is logged.
-    assert!(log.contains("second signal to stop"), "{status}: {log}");
+    assert!(log.contains("handing over") && log.contains("second signal to stop"), "{status}: {log}");
     assert!(!log.contains("no other node took over in time"), "{status}: {log}");
     assert!(status.contains('0'), "{status}");
 }

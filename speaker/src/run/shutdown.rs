@@ -26,6 +26,7 @@ impl Speaker {
     /// Hands over all addresses and routes. Returns `false` if a second signal interrupted that.
     pub(super) async fn hand_over(&mut self) -> bool {
         self.ready.set(false);
+        tracing::info!(addresses = self.node.plan().l2.len(), "handing over");
         let second_signal = async {
             match signal(SignalKind::terminate()) {
                 Ok(mut signal) => drop(signal.recv().await),
@@ -57,7 +58,6 @@ impl Speaker {
 
     /// Waits until the node has handed over. If gossip stops meanwhile, successors are no longer seen; BGP peers still get their time.
     async fn hand_over_addresses(&mut self) -> Result<(), RunError> {
-        tracing::info!(addresses = self.node.plan().l2.len(), "handing over");
         self.handle(Some(Input::Shutdown));
         let mut result = self.carry_out().await;
         while let Phase::HandingOver { .. } = self.node.phase() {

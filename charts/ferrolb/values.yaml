@@ -267,6 +267,8 @@ nodeFailure:
   avoidEndpoints: null
   # Reset these connections when their pod's node has been dead for this long. 0: never.
   resetAfterSeconds: 10
+  # Await a silent node for this long where replacing it would end sessions, at most 5. With 0, a cordon moves such addresses too.
+  moveAfterSeconds: 5
   # Take the pods of a dead node out of service in about one second instead of 50 s. First read the risks in docs/failures.md.
   failEndpoints: false
   # Act only if at most this percentage of nodes is unavailable, including the failed node. One node is always allowed.

@@ -1,5 +1,6 @@
 # Written by `make docs`: the defaults that were added after 0.1.0.
 nodeFailure.avoidEndpoints: null
+nodeFailure.moveAfterSeconds: 5
 nodeFailure.resetAfterSeconds: 10
 openshift.enabled: false
 prometheus.prometheusRule.addressesUnannounced.enabled: true

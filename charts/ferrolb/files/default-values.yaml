@@ -72,6 +72,7 @@ networkpolicies.enabled: null
 nodeFailure.avoidEndpoints: null
 nodeFailure.failEndpoints: false
 nodeFailure.maxUnavailable: 34
+nodeFailure.moveAfterSeconds: 5
 nodeFailure.resetAfterSeconds: 10
 openshift.enabled: false
 prometheus.metricsPort: 9120

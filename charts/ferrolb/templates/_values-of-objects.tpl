@@ -39,6 +39,7 @@ The values that the installed objects show, by path, as JSON. They stand in for 
     "FERROLB_KEEP_CONNECTIONS" "speaker.keepConnections"
     "FERROLB_PING" "speaker.ping"
     "FERROLB_AVOID_ENDPOINTS" "nodeFailure.avoidEndpoints"
+    "FERROLB_MOVE_AFTER" "nodeFailure.moveAfterSeconds"
     "FERROLB_RESET_AFTER" "nodeFailure.resetAfterSeconds"
   )
   "controller" (dict "--log-level" "controller.logLevel")

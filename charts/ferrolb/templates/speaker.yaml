@@ -168,6 +168,8 @@ spec:
             - name: FERROLB_AVOID_ENDPOINTS
               value: {{ . | quote }}
             {{- end }}
+            - name: FERROLB_MOVE_AFTER
+              value: {{ .Values.nodeFailure.moveAfterSeconds | int | quote }}
             - name: FERROLB_RESET_AFTER
               value: {{ .Values.nodeFailure.resetAfterSeconds | int | quote }}
             {{- if kindIs "bool" $values.ping }}

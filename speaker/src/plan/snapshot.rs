@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::{Config, Interfaces, PartitionPolicy};
@@ -37,6 +38,10 @@ pub struct Options {
     /// Keep established connections when an address moves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_connections: bool,
+    /// Time for which a silent node is awaited where replacing it would end sessions, at most 5 s. Zero: no node is awaited, and
+    /// cordons, hints and rebalancing move every address.
+    #[serde(default, skip_serializing_if = "Duration::is_zero")]
+    pub move_after: Duration,
     /// The connections that avoid the endpoints of a dead node.
     #[serde(default, skip_serializing_if = "AvoidanceScope::is_none")]
     pub avoid_endpoints: AvoidanceScope,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 use ferrolb_api::labels::{BGP_DAEMON, names_speaker};
@@ -128,6 +129,11 @@ pub struct SpeakerArgs {
     #[arg(long, env = "FERROLB_RESET_AFTER", value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u64).range(..=50))]
     pub reset_after: u64,
+    /// Seconds for which a silent node is awaited where replacing it would end sessions, at most 5. With 0, cordons, hints and
+    /// rebalancing move such addresses too.
+    #[arg(long, env = "FERROLB_MOVE_AFTER", value_name = "SECONDS", default_value_t = 5)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=5))]
+    pub move_after: u64,
     /// Probe nodes that are gone from gossip, and report unreachable ones, so that the controller fails their endpoints. The controller
     /// needs the flag, too.
     #[arg(long, env = "FERROLB_FAIL_ENDPOINTS", num_args = 0..=1, require_equals = true, default_value_t = false,
@@ -268,6 +274,7 @@ pub enum RunError {
 
 impl SpeakerArgs {
     pub(super) fn options(&self) -> Options {
+        let control_plane = self.control_plane().unwrap_or_default();
         Options {
             class: Some(self.lb_class.clone()).filter(|class| !class.is_empty()),
             ignore_exclude_label: self.ignore_exclude_lb,
@@ -275,11 +282,13 @@ impl SpeakerArgs {
             partition_policy: self.partition_policy,
             rebalance: self.rebalance,
             keep_connections: self.keep_connections,
+            // The address of the API server never waits.
+            move_after: if control_plane.is_some() { Duration::ZERO } else { Duration::from_secs(self.move_after) },
             avoid_endpoints: self.avoid_endpoints.unwrap_or(AvoidanceScope::External),
             checks: self.checks,
             ping: self.ping,
             labelled_nodes_only: self.compat_labelled_nodes_only,
-            control_plane: self.control_plane().unwrap_or_default(),
+            control_plane,
         }
     }
 

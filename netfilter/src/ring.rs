@@ -32,6 +32,9 @@ pub const RATE_LIMIT: u32 = 100_000;
 /// Time after the last renewal for which a node passes packets on and answers probes.
 pub const LEASE: Duration = Duration::from_secs(600);
 
+/// The UDP port that has no sessions. Its datagrams never wait for a member.
+pub const DNS_PORT: u16 = 53;
+
 /// The way to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NextHop {

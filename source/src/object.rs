@@ -253,13 +253,13 @@ impl Service {
         self.load_balancer && self.class.as_deref() == class
     }
 
-    /// Whether the Service's UDP flows are to survive a move.
+    /// Whether the Service's UDP flows are to survive a move; `None`: it has no annotation that says so.
     ///
     /// # Errors
     /// The value of its annotation, if that is neither `true` nor `false`.
-    pub fn keeps_udp_flows(&self) -> Result<bool, &str> {
-        let Some(value) = self.annotations.get(annotations::KEEP_UDP_FLOWS) else { return Ok(false) };
-        value.trim().to_ascii_lowercase().parse().or(Err(value))
+    pub fn keeps_udp_flows(&self) -> Result<Option<bool>, &str> {
+        let Some(value) = self.annotations.get(annotations::KEEP_UDP_FLOWS) else { return Ok(None) };
+        value.trim().to_ascii_lowercase().parse().map(Some).or(Err(value))
     }
 }
 

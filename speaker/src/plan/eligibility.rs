@@ -10,7 +10,7 @@ use ferrolb_gossip::{NodeName, View};
 use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
 use super::common_hints::common_hints;
-use super::packet_rules::are_all_ports_kept;
+use super::kept_connections::port_that_resets;
 use super::priority::{Priority, priority};
 use super::scopes::Scopes;
 use super::subnets::{MemberSubnets, ServiceSubnets};
@@ -174,7 +174,11 @@ impl<'a> EligibilityCache<'a> {
             }
             nodes
         });
-        let is_kept = local.iter().flatten().any(|(_, ready): (_, &bool)| !ready).then(|| are_all_ports_kept(service));
+        let is_kept = local
+            .iter()
+            .flatten()
+            .any(|(_, ready): (_, &bool)| !ready)
+            .then(|| port_that_resets(self.config, service).is_none());
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);

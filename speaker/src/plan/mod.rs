@@ -19,6 +19,7 @@ mod election;
 mod eligibility;
 mod explain;
 mod groups;
+mod kept_connections;
 mod lookup;
 mod other_daemon;
 mod outage;
@@ -63,10 +64,11 @@ pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
+pub use kept_connections::Destinations;
 pub use lookup::find_service;
 pub use outage::Outage;
 pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, table_name};
-pub use packet_rules::{Destinations, Ping, PodNetwork, PodNetworkPlan, TablePlan};
+pub use packet_rules::{Ping, PodNetwork, PodNetworkPlan, TablePlan};
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use priority::Demotion;
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
@@ -88,7 +90,7 @@ pub use wait::Wait;
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
-use packet_rules::kept_connections;
+use kept_connections::kept_connections;
 use service_parts::ServiceParts;
 
 /// Whether this node announces one address of one Service over one protocol.
@@ -267,7 +269,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
         ..sources::kernel_plan(snapshot, config, &plan.pod_networks)
     });
     plan.tables = Arc::new(TablePlan::new(snapshot, &plan));
-    plan.kept_connections = Arc::new(kept_connections(&snapshot.options, &snapshot.cluster));
+    plan.kept_connections = Arc::new(kept_connections(&snapshot.options, Some(config), &snapshot.cluster));
     plan.pod_network = packet_rules::pod_network(snapshot, config, &plan.pod_networks);
     plan
 }
@@ -346,7 +348,7 @@ impl NodePlan {
 
     /// The plan of a node without a configuration.
     pub(crate) fn without_config(options: &Options, cluster: &Cluster) -> Self {
-        Self { kept_connections: Arc::new(kept_connections(options, cluster)), ..Self::default() }
+        Self { kept_connections: Arc::new(kept_connections(options, None, cluster)), ..Self::default() }
     }
 
     /// The announcements for ARP and NDP.

@@ -1,4 +1,4 @@
-//! The packet rules of a node: kept connections, the return path, ping, routing loops, and the pod network.
+//! The packet rules of a node: the return path, ping, routing loops, and the pod network.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -7,17 +7,15 @@ use std::sync::Arc;
 use ferrolb_config::Config;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::return_path::ReturnPath;
-use ferrolb_netfilter::connection::Connection;
 use ferrolb_netfilter::numbers::RETURN_PATH_MASK;
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Tables, Translation};
 use ferrolb_netfilter::{loops, ping, return_path};
-use ferrolb_source::{Cluster, Service};
 use ipnet::IpNet;
 
 use super::NodePlan;
 use super::pod_networks::PodNetworks;
-use super::snapshot::{Options, Snapshot};
+use super::snapshot::Snapshot;
 
 /// The gossip port whose tables and device have no number of their own.
 pub(crate) const DEFAULT_INSTANCE: u16 = 7946;
@@ -70,29 +68,6 @@ pub struct PodNetwork {
     pub unmasqueraded: Option<Vec<IpNet>>,
     /// Whether the container runtime is containerd.
     pub has_containerd: bool,
-}
-
-/// Addresses and ports of Services.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Destinations {
-    /// The addresses, with all their TCP ports.
-    pub addresses: BTreeSet<IpAddr>,
-    /// The UDP ports.
-    pub udp_ports: BTreeSet<(IpAddr, u16)>,
-}
-
-impl Destinations {
-    /// Whether a node carries a connection to one of these for another host. `local` has the addresses of the node and of its pods.
-    pub fn is_carried(&self, connection: &Connection, local: &[IpNet]) -> bool {
-        let destination = connection.destination;
-        let is_selected = if connection.is_tcp {
-            // A single ACK of a port scan makes an established entry without a reply.
-            connection.has_reply && self.addresses.contains(&destination.ip())
-        } else {
-            self.udp_ports.contains(&(destination.ip(), destination.port()))
-        };
-        is_selected && !local.iter().any(|network| network.contains(&connection.source.ip()))
-    }
 }
 
 impl TablePlan {
@@ -159,34 +134,6 @@ fn return_path_tables(path: &ReturnPath, links: &Links) -> Tables {
     let (routes, _) = path.routes(links);
     let gateways: Vec<_> = routes.iter().map(|route| (route.gateway, route.interface.as_str(), route.mark)).collect();
     return_path::tables(&gateways, path.mask, &path.pools)
-}
-
-/// The destinations whose connections survive a move. They do not depend on the configuration: a node that announces nothing may have some.
-pub(super) fn kept_connections(options: &Options, cluster: &Cluster) -> Destinations {
-    if !options.keep_connections {
-        return Destinations::default();
-    }
-
-    let mut addresses = Vec::new();
-    let mut udp_ports = BTreeSet::new();
-    for (_, service) in cluster.services.iter().filter(|(_, service)| service.is_ours(options.class.as_deref())) {
-        addresses.extend_from_slice(&service.ingress);
-        for port in &service.ports {
-            if port.protocol == "UDP"
-                && service.keeps_udp_flows() == Ok(true)
-                && let Ok(port) = u16::try_from(port.port)
-            {
-                udp_ports.extend(service.ingress.iter().map(|address| (*address, port)));
-            }
-        }
-    }
-    Destinations { addresses: addresses.into_iter().collect(), udp_ports }
-}
-
-/// Whether the rings carry the connections to all ports of a Service.
-pub(super) fn are_all_ports_kept(service: &Service) -> bool {
-    let keeps_udp = service.keeps_udp_flows() == Ok(true);
-    service.ports.iter().all(|port| port.protocol == "TCP" || port.protocol == "UDP" && keeps_udp)
 }
 
 pub(super) fn return_path(snapshot: &Snapshot, config: &Config) -> Option<ReturnPath> {

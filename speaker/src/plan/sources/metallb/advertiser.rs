@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use super::conditions::{conflict, is_terminating, usable};
 use super::other_nodes::OtherNodes;
 use crate::control_plane::CONFLICTING_HOST;
-use crate::plan::packet_rules::are_all_ports_kept;
+use crate::plan::kept_connections::port_that_resets;
 use crate::plan::priority::{Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
 use crate::plan::scopes::Scopes;
@@ -164,7 +164,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             && snapshot.options.strategy == Strategy::Balanced
             && is_terminating(endpoints, snapshot.me.as_str()) == Some(true)
             && snapshot.keeps_connections(snapshot.me.as_str())
-            && are_all_ports_kept(service);
+            && port_that_resets(self.config, service).is_none();
 
         let cached = self.replacements.entry((self.scopes.of_service(snapshot, service, endpoints), terminating));
         let (own, others) = cached

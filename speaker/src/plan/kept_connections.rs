@@ -1,0 +1,112 @@
+//! The addresses and ports whose sessions the [rings](crate::rings) carry over a move.
+//!
+//! A node cannot tell a new UDP flow from a moved one, so the first datagram of each visits the ring. In layer 2 the owner's ring is empty
+//! at rest, and that costs nothing. With BGP it never is, so only Services that ask for it pay.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ferrolb_config::Config;
+use ferrolb_netfilter::connection::Connection;
+use ferrolb_netfilter::ring::DNS_PORT;
+use ferrolb_source::{Cluster, Port, Service};
+use ipnet::IpNet;
+
+use super::snapshot::Options;
+
+/// Addresses and ports of Services.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Destinations {
+    /// The addresses, with all their TCP ports.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The UDP ports.
+    pub udp_ports: BTreeSet<(IpAddr, u16)>,
+}
+
+/// The reason why the rings do not carry the sessions of a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NotKept {
+    /// The protocol is SCTP.
+    Sctp,
+    /// The protocol is UDP, and the annotation `keep-udp-flows` is `"false"`.
+    Annotation,
+    /// The protocol is UDP, BGP advertises the address, and the Service lacks that annotation.
+    Bgp,
+    /// The port is that of DNS, which has no sessions.
+    Dns,
+}
+
+impl Destinations {
+    /// Whether a node carries a connection to one of these for another host. `local` has the addresses of the node and of its pods.
+    pub fn is_carried(&self, connection: &Connection, local: &[IpNet]) -> bool {
+        let destination = connection.destination;
+        let is_selected = if connection.is_tcp {
+            // A single ACK of a port scan makes an established entry without a reply.
+            connection.has_reply && self.addresses.contains(&destination.ip())
+        } else {
+            self.udp_ports.contains(&(destination.ip(), destination.port()))
+        };
+        is_selected && !local.iter().any(|network| network.contains(&connection.source.ip()))
+    }
+
+    /// The UDP ports of one address.
+    pub fn udp_ports_of(&self, address: IpAddr) -> impl Iterator<Item = &(IpAddr, u16)> {
+        self.udp_ports.range((address, u16::MIN)..=(address, u16::MAX))
+    }
+}
+
+/// The destinations whose connections survive a move. A node without a configuration announces nothing, but may carry sessions.
+pub(super) fn kept_connections(options: &Options, config: Option<&Config>, cluster: &Cluster) -> Destinations {
+    if !options.keep_connections {
+        return Destinations::default();
+    }
+
+    let mut addresses = Vec::new();
+    let mut udp_ports = BTreeSet::new();
+    for (_, service) in cluster.services.iter().filter(|(_, service)| service.is_ours(options.class.as_deref())) {
+        addresses.extend_from_slice(&service.ingress);
+        for port in &service.ports {
+            if port.protocol == "UDP"
+                && not_kept(config, service, port).is_none()
+                && let Ok(port) = u16::try_from(port.port)
+            {
+                udp_ports.extend(service.ingress.iter().map(|address| (*address, port)));
+            }
+        }
+    }
+    Destinations { addresses: addresses.into_iter().collect(), udp_ports }
+}
+
+/// The first port of a Service whose sessions a move ends even where the rings work, with the reason. That is never [`NotKept::Dns`].
+pub(super) fn port_that_resets<'a>(config: &Config, service: &'a Service) -> Option<(&'a Port, NotKept)> {
+    for port in &service.ports {
+        match not_kept(Some(config), service, port) {
+            None | Some(NotKept::Dns) => {}
+            Some(reason) => return Some((port, reason)),
+        }
+    }
+    None
+}
+
+fn not_kept(config: Option<&Config>, service: &Service, port: &Port) -> Option<NotKept> {
+    match &*port.protocol {
+        "TCP" => None,
+        "UDP" => match service.keeps_udp_flows().unwrap_or_default() {
+            Some(true) => None,
+            Some(false) | None if port.port == i32::from(DNS_PORT) => Some(NotKept::Dns),
+            Some(false) => Some(NotKept::Annotation),
+            None => config.is_some_and(|config| is_routed(config, service)).then_some(NotKept::Bgp),
+        },
+        _ => Some(NotKept::Sctp),
+    }
+}
+
+/// Whether a BGPAdvertisement selects a Service, from whichever nodes.
+fn is_routed(config: &Config, service: &Service) -> bool {
+    let mut selecting = config.bgp_advertisements.iter().filter(|ad| ad.matches_service(&service.labels)).peekable();
+    if selecting.peek().is_none() {
+        return false;
+    }
+    let Some(pool) = config.pool_of(&service.ingress) else { return false };
+    selecting.any(|ad| ad.pools.contains(&pool.name))
+}

@@ -266,7 +266,8 @@ nodeFailure:
   # The connections that avoid a dead or sick node's pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
   avoidEndpoints: null
   # Reset these connections when their pod's node has been dead for this long. 0: never.
-  resetAfterSeconds: 10
+  # Unset: 10 for clients that send, and idle ones wait until Kubernetes has given the pod up.
+  resetAfterSeconds: null
   # Await a silent node for this long where replacing it would end sessions, at most 5. With 0, a cordon moves such addresses too.
   moveAfterSeconds: 5
   # Take the pods of a dead node out of service in about one second instead of 50 s. First read the risks in docs/failures.md.

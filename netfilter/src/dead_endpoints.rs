@@ -23,8 +23,8 @@ use crate::repeat::{FIRST_TTL, is_repeated, tag};
 use crate::return_path::{TAKE_NOTE, restore_notes};
 use crate::ring::Duplication;
 use crate::statement::Field::{
-    self, ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark, OriginalDestination,
-    OriginalDestinationPort, Protocol, Source, SourcePort, Tag, Ttl,
+    self, ConntrackDirection, ConntrackMark, ConntrackStatus, Destination, DestinationPort, InputInterface, Mark,
+    OriginalDestination, OriginalDestinationPort, Protocol, Source, SourcePort, Tag, Ttl,
 };
 use crate::statement::Operator::Equal;
 use crate::statement::Statement::{self, CompareBits, Counter, In, NotIn, SetBits, SetFrom, Update};
@@ -39,6 +39,8 @@ pub const TABLE: &str = "ferrolb-dead-endpoints";
 pub const SENT_CHAIN: &str = "sent";
 /// The chain that counts those that have arrived at their interface.
 pub const ARRIVED_CHAIN: &str = "arrived";
+/// The chain that counts the segments that are answered with a reset.
+pub const RESET_CHAIN: &str = "resets";
 /// Time after the last renewal for which the rules have an effect.
 pub const LEASE: Duration = Duration::from_secs(15);
 
@@ -67,9 +69,9 @@ pub struct Rules {
     pub avoided: BTreeSet<IpAddr>,
     /// Those of them whose nodes answer no probe.
     pub silent: BTreeSet<IpAddr>,
-    /// The endpoints whose connections are given up. A segment of one is reset.
-    pub abandoned: BTreeSet<IpAddr>,
-    /// The exceptions to all three: the address of a Service, and an endpoint that this Service goes on using.
+    /// The connections whose client is reset when it sends a segment, by destination (`None`: any) and endpoint.
+    pub abandoned: BTreeSet<(Option<IpAddr>, IpAddr)>,
+    /// The exceptions to `avoided` and `silent`: the address of a Service, and an endpoint that this Service goes on using.
     pub spared: BTreeSet<(IpAddr, IpAddr)>,
     /// The interfaces whose connections the rules apply to: index and name. No two have the same [`tag`].
     pub interfaces: BTreeMap<u32, String>,
@@ -98,9 +100,8 @@ impl Rules {
         let mut tables = Tables::new();
         for family in Family::ALL {
             let avoided = address_set(family, SetKind::Lease(LEASE), &self.avoided);
-            let abandoned = address_set(family, SetKind::Lease(LEASE), &self.abandoned);
-
-            if avoided.elements.is_empty() && abandoned.elements.is_empty() {
+            let has_resets = self.abandoned.iter().any(|(_, endpoint)| Family::of(*endpoint) == family);
+            if avoided.elements.is_empty() && !has_resets {
                 continue;
             }
 
@@ -109,21 +110,50 @@ impl Rules {
             let spared = spared.map(|(address, endpoint)| [octets(*address), octets(*endpoint)].concat());
             table.sets.insert("spared", Set::new(CHOICE, SetKind::Plain, spared));
             table.rule("chosen", [In(CHOICE, "spared"), ACCEPT]);
-            if !abandoned.elements.is_empty() {
-                let is_abandoned = In(&[Destination], "abandoned");
-                table.rule("chosen", [is_abandoned, is(Protocol, [TCP]), is_no_syn(), Statement::Reset]);
-            }
+            self.reset(&mut table, family);
             table.rule("forwarded", [jump("chosen")]);
             if !avoided.elements.is_empty() {
                 self.repeat(&mut table, family, repeater);
                 self.arrive(&mut table, repeater);
             }
 
-            table.sets.extend([("avoided", avoided), ("abandoned", abandoned)]);
+            table.sets.insert("avoided", avoided);
             self.select(&mut table, family);
             tables.insert(family, table);
         }
         tables
+    }
+
+    /// Resets the clients that send to an abandoned endpoint. The sets exist throughout, since a new set would replace the whole table.
+    fn reset(&self, table: &mut Table, family: Family) {
+        let mut choices = Vec::new();
+        let mut endpoints = BTreeSet::new();
+        for &(destination, endpoint) in self.abandoned.iter().filter(|(_, endpoint)| Family::of(*endpoint) == family) {
+            match destination {
+                Some(destination) => choices.push([octets(destination), octets(endpoint)].concat()),
+                None => drop(endpoints.insert(endpoint)),
+            }
+        }
+
+        let is_needed = !choices.is_empty() || !endpoints.is_empty();
+        table.sets.insert("abandoned", Set::new(CHOICE, SetKind::Lease(LEASE), choices));
+        table.sets.insert("abandoned-by-all", address_set(family, SetKind::Lease(LEASE), &endpoints));
+        if !is_needed {
+            return;
+        }
+
+        table.rule("segments", [In(CHOICE, "abandoned"), goto(RESET_CHAIN)]);
+        table.rule("segments", [In(&[Destination], "abandoned-by-all"), goto(RESET_CHAIN)]);
+        // A connection without an entry was counted when that was deleted.
+        table.rule(RESET_CHAIN, [has_bit(ConntrackStatus, CONFIRMED), Counter]);
+        table.rule(RESET_CHAIN, [Statement::Reset]);
+
+        let is_from_client = [has_bit(ConntrackStatus, DNAT), is(ConntrackDirection, [0])];
+        let is_segment = [&is_from_client[..], &[is(Protocol, [TCP]), is_no_syn()]].concat();
+        table.rule("forward", [&is_segment[..], &[In(&[InputInterface], "interfaces"), jump("segments")]].concat());
+        if self.addresses.is_none() {
+            table.rule("output", [&is_segment[..], &[jump("segments")]].concat());
+        }
     }
 
     /// Leads the first packet of each selected connection to the chain `forwarded` or `own`.

@@ -33,6 +33,18 @@ pub struct Endpoint {
     /// The ports for which kube-proxy uses the endpoint. A named `targetPort` that the pod does not declare is missing.
     #[serde(default, skip_serializing_if = "PortNames::is_empty")]
     pub ports: PortNames,
+    /// The nodes whose kube-proxy should prefer the endpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hints: Option<Arc<TopologyHints>>,
+}
+
+/// The `hints` of an endpoint, which follow from the Service's `trafficDistribution` or `topology-mode`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TopologyHints {
+    /// The names in `forNodes`.
+    pub nodes: Vec<String>,
+    /// The names in `forZones`.
+    pub zones: Vec<String>,
 }
 
 impl Endpoint {
@@ -45,6 +57,29 @@ impl Endpoint {
     /// Whether the endpoint is usable for one of the [`PortNames`] of its Service.
     pub fn serves(&self, port: &str) -> bool {
         self.usable && self.ports.iter().any(|own| own == port)
+    }
+
+    /// Those of the `usable` endpoints of one port and family that the kube-proxy of a node chooses among, with the policy `Cluster`.
+    /// This follows `CategorizeEndpoints` in Kubernetes' `pkg/proxy/topology.go`.
+    pub fn choices<'a>(usable: &[&'a Self], node: &str, zone: Option<&str>) -> Vec<&'a Self> {
+        let ready: Vec<&Self> = usable.iter().copied().filter(|endpoint| !endpoint.terminating).collect();
+        if ready.is_empty() {
+            return usable.to_vec();
+        }
+
+        // Hints count only if every ready endpoint has some, and one is for this node or zone.
+        let hinted = |names_of: fn(&TopologyHints) -> &Vec<String>, own: Option<&str>| {
+            let mut found = Vec::new();
+            for &endpoint in &ready {
+                let names = endpoint.hints.as_deref().map(names_of).filter(|names| !names.is_empty())?;
+                if names.iter().any(|name| Some(name.as_str()) == own) {
+                    found.push(endpoint);
+                }
+            }
+            (!found.is_empty()).then_some(found)
+        };
+        let preferred = hinted(|hints| &hints.nodes, Some(node)).or_else(|| hinted(|hints| &hints.zones, zone));
+        preferred.unwrap_or(ready)
     }
 }
 
@@ -83,6 +118,11 @@ pub fn project_endpoints(slice: &EndpointSlice) -> Option<(ObjectKey, Vec<Endpoi
             address,
             hash: None,
             ports: ports.clone(),
+            hints: endpoint.hints.as_ref().map(|hints| {
+                let nodes = hints.for_nodes.iter().flatten().map(|node| node.name.clone()).collect();
+                let zones = hints.for_zones.iter().flatten().map(|zone| zone.name.clone()).collect();
+                Arc::new(TopologyHints { nodes, zones })
+            }),
         }
     });
     Some((ObjectKey::new(namespace, service.as_str()), endpoints.collect()))

@@ -43,7 +43,7 @@ pub use cluster::{ByKey, Cluster, SkippedObject};
 pub use component::Component;
 pub use configuration_state::{ConfigurationState, KernelSetting};
 pub use directory::open as open_directory;
-pub use endpoint::{Endpoint, project_endpoints};
+pub use endpoint::{Endpoint, TopologyHints, project_endpoints};
 pub use event::{Event, EventType, WriteError, WriteErrorClass};
 pub use families::{Families, Family, FamilyPolicy};
 pub use kubernetes::open as open_kubernetes;

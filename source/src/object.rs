@@ -167,7 +167,8 @@ impl PortNames {
         self.0.split_whitespace()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there is no name.
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }

@@ -1,7 +1,7 @@
 # Written by `make docs`: the defaults that were added after 0.1.0.
 nodeFailure.avoidEndpoints: null
 nodeFailure.moveAfterSeconds: 5
-nodeFailure.resetAfterSeconds: 10
+nodeFailure.resetAfterSeconds: null
 openshift.enabled: false
 prometheus.prometheusRule.addressesUnannounced.enabled: true
 prometheus.prometheusRule.addressesUnannounced.labels: {"severity":"critical"}

@@ -73,7 +73,7 @@ nodeFailure.avoidEndpoints: null
 nodeFailure.failEndpoints: false
 nodeFailure.maxUnavailable: 34
 nodeFailure.moveAfterSeconds: 5
-nodeFailure.resetAfterSeconds: 10
+nodeFailure.resetAfterSeconds: null
 openshift.enabled: false
 prometheus.metricsPort: 9120
 prometheus.namespace: ""

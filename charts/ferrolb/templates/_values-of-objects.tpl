@@ -62,6 +62,8 @@ The values that the installed objects show, by path, as JSON. They stand in for 
         {{- $_ := set $texts (first $parts) (ternary (last $parts) true (contains "=" .)) }}
       {{- end }}
     {{- end }}
+    {{- /* The default of 0.5.0. */}}
+    {{- if eq (get $texts "FERROLB_RESET_AFTER") "10" }}{{ $_ := unset $texts "FERROLB_RESET_AFTER" }}{{ end }}
     {{- range $setting, $path := get $settings $component }}
       {{- if hasKey $texts $setting }}
         {{- $value := get $texts $setting }}

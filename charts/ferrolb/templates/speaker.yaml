@@ -170,8 +170,10 @@ spec:
             {{- end }}
             - name: FERROLB_MOVE_AFTER
               value: {{ .Values.nodeFailure.moveAfterSeconds | int | quote }}
+            {{- if not (kindIs "invalid" .Values.nodeFailure.resetAfterSeconds) }}
             - name: FERROLB_RESET_AFTER
               value: {{ .Values.nodeFailure.resetAfterSeconds | int | quote }}
+            {{- end }}
             {{- if kindIs "bool" $values.ping }}
             - name: FERROLB_PING
               value: {{ $values.ping | quote }}

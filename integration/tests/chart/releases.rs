@@ -17,6 +17,8 @@ const RELEASES: [&str; 2] = ["0.1.0", "0.5.0"];
 /// Features that the values `everything` leave off.
 const FEATURES: &str =
     "routeDistribution.enabled=true,openshift.enabled=true,nodeFailure.failEndpoints=true,speaker.nodeSummaries=true";
+/// The values whose former default counts as unset.
+const FORMER_DEFAULTS: &str = "nodeFailure.resetAfterSeconds=null";
 
 fn released_values(version: &str) -> PathBuf {
     repository(&format!("integration/tests/chart/released/{version}.yaml"))
@@ -86,6 +88,32 @@ fn render(helm: &Helm, chart: &Path, arguments: &[&str]) -> Vec<Value> {
     documents(&helm.run(&line).unwrap_or_else(|error| panic!("{line:?}: {error}")))
 }
 
+/// Helm puts the values of the installed release in the place of the chart's (reuseValues in pkg/action/upgrade.go).
+fn chart_with_values_of(version: &str) -> (TempDir, PathBuf) {
+    let folder = TempDir::new().unwrap();
+    let chart = folder.path().join("ferrolb");
+    assert!(Command::new("cp").arg("-r").arg(repository("charts/ferrolb")).arg(&chart).status().unwrap().success());
+    fs::copy(released_values(version), chart.join("values.yaml")).unwrap();
+    (folder, chart)
+}
+
+#[test]
+fn speakers_get_a_time_for_resets_only_if_the_user_has_set_one() {
+    let Some(helm) = helm() else { return };
+    let today = repository("charts/ferrolb");
+    let (_folder, reused) = chart_with_values_of("0.5.0");
+    for (chart, value) in
+        [(&today, None), (&today, Some("0")), (&today, Some("10")), (&reused, None), (&reused, Some("5"))]
+    {
+        let flag = value.map(|value| format!("--set=nodeFailure.resetAfterSeconds={value}"));
+        let objects = render(&helm, chart, flag.as_deref().as_slice());
+        let speakers = objects.iter().find(|object| object["kind"] == "DaemonSet").unwrap();
+        let variables = speakers["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
+        let found = variables.iter().find(|variable| variable["name"] == "FERROLB_RESET_AFTER");
+        assert_eq!(found.and_then(|variable| variable["value"].as_str()), value, "{}", chart.display());
+    }
+}
+
 #[test]
 fn keys_that_the_values_of_a_release_lack_have_their_defaults() {
     let today = repository("charts/ferrolb");
@@ -93,16 +121,13 @@ fn keys_that_the_values_of_a_release_lack_have_their_defaults() {
     let features = ["--values", everything.to_str().unwrap(), "--set", FEATURES];
 
     for version in RELEASES {
-        // Helm puts the values of the installed release in the place of the chart's (reuseValues in pkg/action/upgrade.go).
         let released = released_values(version);
-        let folder = TempDir::new().unwrap();
-        let reused = folder.path().join("ferrolb");
-        assert!(Command::new("cp").arg("-r").arg(&today).arg(&reused).status().unwrap().success());
-        fs::copy(&released, reused.join("values.yaml")).unwrap();
+        let (_folder, reused) = chart_with_values_of(version);
 
         for helm in [helm(), helm4()].into_iter().flatten() {
             for more in [&[][..], &features] {
-                let over_defaults = [&["--values", released.to_str().unwrap()], more].concat();
+                let over_defaults =
+                    [&["--values", released.to_str().unwrap(), "--set", FORMER_DEFAULTS], more].concat();
                 let expected = render(&helm, &today, &over_defaults);
                 assert!(render(&helm, &reused, more) == expected, "{version} with {more:?}");
             }

@@ -66,7 +66,8 @@ impl Scene {
     }
 
     fn install(&self, scope: &str) {
-        let values = format!("{VALUES}{BGP}nodeFailure: {{avoidEndpoints: {scope}}}\n").replace("9s", "3s");
+        let values = format!("{VALUES}{BGP}nodeFailure: {{avoidEndpoints: {scope}, resetAfterSeconds: 10}}\n")
+            .replace("9s", "3s");
         self.stage.cluster.install(&values, &["--set=routeDistribution.enabled=false"]).unwrap();
         self.stage.speakers_are_whole();
     }

@@ -463,7 +463,7 @@ impl Process {
             self.observe(now, observation, &mut commands);
         }
         if self.check_thread.is_some() {
-            self.run_avoidance();
+            self.run_avoidance(now);
         }
         machine.had_session |= self.bgp.established().next().is_some();
         if let Some(unwritten) = self.statuses.take_unwritten() {

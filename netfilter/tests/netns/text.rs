@@ -37,7 +37,7 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
         Repeater { duplication: Duplication::Dup, output: "ferrolb-out".into(), index: 7, input: "ferrolb-in".into() };
     let ipv4 = dead_endpoints::Rules {
         avoided: [ip("10.244.3.2")].into(),
-        abandoned: [ip("10.244.3.2")].into(),
+        abandoned: [(Some(ip("192.0.2.1")), ip("10.244.3.2"))].into(),
         spared: [(ip("192.0.2.1"), ip("10.244.3.2"))].into(),
         silent: [ip("10.244.3.2")].into(),
         interfaces: [(2, "bond0".to_owned())].into(),
@@ -46,7 +46,7 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
     };
     let ipv6 = dead_endpoints::Rules {
         avoided: [ip("fd00:3::2")].into(),
-        abandoned: [].into(),
+        abandoned: [(None, ip("fd00:3::2"))].into(),
         spared: [(ip("2001:db8::1"), ip("fd00:3::2"))].into(),
         silent: [ip("fd00:3::2")].into(),
         interfaces: [(2, "bond0".to_owned()), (70_000, "cali1".to_owned())].into(),

@@ -45,7 +45,7 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
 
     let options = &node.snapshot().options;
     if options.checks.is_move() && !options.avoid_endpoints.is_none() {
-        let outages = node.outages(None);
+        let outages = node.outages();
         let sick = node.checks().report.iter().flat_map(|report| report.sick_nodes.keys());
         for name in sick.filter(|name| !outages.contains_key(*name)) {
             let message = "its endpoints are not avoided, since more than a third of the nodes are sick or dead";

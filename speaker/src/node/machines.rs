@@ -10,7 +10,10 @@ use ferrolb_source::Family;
 use super::{Node, Phase};
 use crate::checks::reachability::{MachineState, Probe, ProbeResult, Prober};
 use crate::network::is_outnumbered;
-use crate::plan::{Avoidance, Outage};
+use crate::plan::{Avoidance, Outage, reset_after};
+
+/// Time for which a dead node's idle clients wait for an API server. Kubernetes would have given the node up by then.
+const WITHOUT_API_SERVER: Duration = Duration::from_secs(60);
 
 impl Node {
     /// Makes the node report dead machines to the controller.
@@ -46,10 +49,12 @@ impl Node {
         }
     }
 
-    /// The nodes whose pods may not serve. Their connections are given up after `reset_after`; `None`: never.
-    pub fn outages(&self, reset_after: Option<Duration>) -> BTreeMap<NodeName, Outage> {
-        let outages = self.prober.outages(reset_after).filter(|(name, address, _)| self.has_address(name, *address));
-        let dead: BTreeMap<NodeName, Outage> = outages.map(|(name, _, outage)| (name.clone(), outage)).collect();
+    /// The nodes whose pods may not serve.
+    pub fn outages(&self) -> BTreeMap<NodeName, Outage> {
+        let mut dead = BTreeMap::new();
+        for (name, _, outage) in self.prober.outages().filter(|(name, address, _)| self.has_address(name, *address)) {
+            dead.insert(name.clone(), self.abandonment(name).unwrap_or(outage));
+        }
 
         let mut all = dead.clone();
         for (name, scopes) in self.checks.report.iter().flat_map(|report| &report.sick_nodes) {
@@ -136,9 +141,33 @@ impl Node {
         // The report needs no majority here, since the controller also checks the Node's Lease.
         self.reports.health(self.prober.unreachable());
 
-        if !self.has_majority() {
+        if self.is_cut_off() || !self.has_majority() {
             self.prober.doubt_deaths();
         }
+        if self.checks.api_server_failure.is_none() {
+            self.prober.api_server_answered();
+        }
+    }
+
+    /// The outage of a node that has been dead for so long that its clients are reset.
+    fn abandonment(&self, name: &NodeName) -> Option<Outage> {
+        let setting = self.snapshot.options.reset_after;
+        let downtime = self.prober.downtime(name.as_str())?;
+        if downtime.total < reset_after(setting)? {
+            return None;
+        }
+
+        let is_not_ready = self.snapshot.node(name).is_some_and(|object| object.ready == Some(false));
+        if setting.is_some() || is_not_ready || downtime.without_api_server >= WITHOUT_API_SERVER {
+            Some(Outage::GivenUp)
+        } else {
+            Some(Outage::Abandoned)
+        }
+    }
+
+    /// Whether this node has no carrier or sees no member. An API server that it still reaches may be cut off with it.
+    fn is_cut_off(&self) -> bool {
+        self.snapshot.view.members.len() <= 1 || self.network.local.as_ref().is_some_and(|local| local.has_lost_link)
     }
 
     /// Whether a node still has an address. Silence at a former one shows only that the node was renumbered.
@@ -151,7 +180,7 @@ impl Node {
     fn has_majority(&self) -> bool {
         let view = &self.snapshot.view;
         let mut missing: BTreeSet<&NodeName> = view.lost.keys().collect();
-        missing.extend(self.prober.outages(None).map(|(name, ..)| name));
+        missing.extend(self.prober.outages().map(|(name, ..)| name));
         missing.retain(|name| {
             !matches!(self.prober.state(name.as_str()), MachineState::Member | MachineState::WithoutSpeaker)
         });

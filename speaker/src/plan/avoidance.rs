@@ -4,13 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Instant;
 
 use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
 
 use super::outage::Outage;
+use super::resets::{AffectedService, Choice, Clients, Proxy, ResetTimers, reset_after};
 use super::{AvoidanceScope, Options};
+
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// The endpoints of the nodes that have an outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,8 +27,11 @@ pub struct Avoidance {
     pub spared: BTreeSet<(IpAddr, IpAddr)>,
     /// The endpoints of each Service, with their nodes.
     pub by_service: BTreeMap<ObjectKey, BTreeMap<IpAddr, NodeName>>,
-    /// The connections that have another endpoint to go to, by destination (`None`: any) and endpoint.
-    replaceable: BTreeSet<(Option<IpAddr>, IpAddr)>,
+    /// The connections that have another endpoint to go to.
+    replaceable: BTreeSet<Choice>,
+    /// Those of them that are reset.
+    resets: BTreeMap<Choice, Clients>,
+    timers: ResetTimers,
     /// The addresses of their Services; `None`: connections to any address are concerned.
     pub addresses: Option<BTreeSet<IpAddr>>,
 }
@@ -42,17 +49,26 @@ impl Health {
         match outage {
             None => Self::Healthy,
             Some(Outage::Lossy | Outage::Sick(_)) => Self::Sick,
-            Some(Outage::Suspected | Outage::Silent | Outage::Abandoned | Outage::Booting) => Self::Dead,
+            Some(Outage::Suspected | Outage::Silent | Outage::Abandoned | Outage::GivenUp | Outage::Booting) => {
+                Self::Dead
+            }
         }
     }
 }
 
 impl Avoidance {
-    /// The avoidance in a cluster with these outages.
+    /// The avoidance on the node `me`, in a cluster with these outages.
     ///
     /// An endpoint still counts if it is no longer ready, or only known from `before`: kube-proxy may learn of that later than the
     /// speaker, and leaves its connections.
-    pub fn new(options: &Options, cluster: &Cluster, outages: &BTreeMap<NodeName, Outage>, before: &Self) -> Self {
+    pub fn new(
+        now: Instant,
+        me: &NodeName,
+        options: &Options,
+        cluster: &Cluster,
+        outages: &BTreeMap<NodeName, Outage>,
+        before: &Self,
+    ) -> Self {
         let mut avoidance = Self::default();
         if outages.is_empty() {
             return avoidance;
@@ -104,7 +120,51 @@ impl Avoidance {
         }
 
         avoidance.addresses = (!is_for_all).then_some(addresses);
+        let zone = cluster.nodes.get(me.as_str()).and_then(|node| node.labels.get(ZONE_LABEL));
+        let proxy = Proxy { node: me.as_str(), zone };
+        avoidance.add_resets(now, proxy, options, cluster, outages, &before.timers);
         avoidance
+    }
+
+    /// Finds the connections that are reset. Where Services share an address or an endpoint, the most patient one decides.
+    fn add_resets(
+        &mut self,
+        now: Instant,
+        proxy: Proxy<'_>,
+        options: &Options,
+        cluster: &Cluster,
+        outages: &BTreeMap<NodeName, Outage>,
+        before: &ResetTimers,
+    ) {
+        let Some(delay) = reset_after(options.reset_after) else { return };
+        let mut resets: BTreeMap<Choice, Option<Clients>> = BTreeMap::new();
+        for (key, ingress, endpoints) in Self::services(options, cluster) {
+            let Some(dead) = self.by_service.get(key) else { continue };
+            let has_session_affinity = cluster.services.get(key).is_some_and(|service| service.has_session_affinity);
+            let service = AffectedService { key, endpoints, dead, has_session_affinity };
+            self.timers.follow(before, &service, proxy, now + delay);
+
+            let due = self.timers.clients(now, &service, outages);
+            for &endpoint in dead.keys() {
+                let own = due.get(&endpoint).copied();
+                let addresses = ingress.iter().copied().filter(|address| address.is_ipv4() == endpoint.is_ipv4());
+                for destination in addresses.map(Some).chain([None]) {
+                    let clients = resets.entry((destination, endpoint)).or_insert(own);
+                    *clients = own.min(*clients);
+                }
+            }
+        }
+
+        for (choice, clients) in resets {
+            if let Some(clients) = clients.filter(|_| self.replaceable.contains(&choice)) {
+                self.resets.insert(choice, clients);
+            }
+        }
+    }
+
+    /// The time after `now` at which more connections may be reset, although no input has changed.
+    pub fn next_deadline(&self, now: Instant) -> Option<Instant> {
+        self.timers.next_deadline(now)
     }
 
     /// The Services whose connections avoid dead endpoints, with their load balancer's addresses and all their endpoints. A speaker has
@@ -129,18 +189,16 @@ impl Avoidance {
 
     /// The avoided endpoints whose nodes answer no probe.
     pub fn silent(&self) -> impl Iterator<Item = IpAddr> {
-        let is_silent = |endpoint: &IpAddr| matches!(self.outage(*endpoint), Some(Outage::Silent | Outage::Abandoned));
-        self.avoided.iter().copied().filter(is_silent)
+        self.avoided.iter().copied().filter(|endpoint| self.is_silent(*endpoint))
     }
 
-    /// The endpoints whose connections are reset.
-    pub fn abandoned(&self) -> impl Iterator<Item = IpAddr> {
-        let endpoints = self.replaceable.iter().map(|(_, endpoint)| *endpoint);
-        endpoints.filter(|endpoint| self.outage(*endpoint) == Some(Outage::Abandoned))
+    /// The connections that are reset when their client sends, by destination (`None`: any) and endpoint.
+    pub fn abandoned(&self) -> impl Iterator<Item = (Option<IpAddr>, IpAddr)> {
+        self.resets.keys().copied()
     }
 
-    fn outage(&self, endpoint: IpAddr) -> Option<Outage> {
-        self.endpoints.get(&endpoint).map(|(_, outage)| *outage)
+    fn is_silent(&self, endpoint: IpAddr) -> bool {
+        matches!(self.endpoints.get(&endpoint), Some((_, Outage::Silent | Outage::Abandoned | Outage::GivenUp)))
     }
 
     /// The number of avoided endpoints on each node.
@@ -154,27 +212,32 @@ impl Avoidance {
 
     /// Whether [`ends`](Self::ends) may hold for connections for which it did not hold `before`.
     pub fn ends_more_than(&self, before: &Self) -> bool {
-        self.replaceable.iter().any(|connections @ (_, endpoint)| {
-            let outage = self.outage(*endpoint);
-            let is_new = outage != before.outage(*endpoint) || !before.replaceable.contains(connections);
-            is_new && matches!(outage, Some(Outage::Silent | Outage::Abandoned))
+        let is_newly_silent = |choice @ &(_, endpoint): &Choice| {
+            self.is_silent(endpoint) && !(before.is_silent(endpoint) && before.replaceable.contains(choice))
+        };
+        self.replaceable.iter().any(is_newly_silent)
+            || self.resets.iter().any(|(choice, clients)| before.resets.get(choice) < Some(clients))
+    }
+
+    /// Whether the entry of a connection is deleted at once, so that kube-proxy chooses again at its next packet.
+    pub fn ends(&self, connection: &Connection) -> bool {
+        choices(connection).any(|choice @ (_, endpoint)| {
+            // Without a reply, the client has nothing to lose yet.
+            let is_unanswered = !connection.has_reply && self.is_silent(endpoint) && self.replaceable.contains(&choice);
+            is_unanswered || self.resets.get(&choice) == Some(&Clients::All)
         })
     }
 
-    /// Whether the entry of a connection is deleted, so that kube-proxy chooses again at its next packet.
-    pub fn ends(&self, connection: &Connection) -> bool {
-        let Some(endpoint) = connection.endpoint else { return false };
-        if [Some(connection.destination.ip()), None].iter().all(|to| !self.replaceable.contains(&(*to, endpoint))) {
-            return false;
-        }
-
-        match self.outage(endpoint) {
-            Some(Outage::Abandoned) => true,
-            // The client has nothing to lose yet.
-            Some(Outage::Silent) => !connection.has_reply,
-            Some(Outage::Suspected | Outage::Booting | Outage::Lossy | Outage::Sick(_)) | None => false,
-        }
+    /// Whether a connection ends when its client sends.
+    pub fn ends_if_sending(&self, connection: &Connection) -> bool {
+        choices(connection).any(|choice| self.resets.contains_key(&choice))
     }
+}
+
+/// The keys under which a connection may be listed.
+fn choices(connection: &Connection) -> impl Iterator<Item = Choice> {
+    let destination = connection.destination.ip();
+    connection.endpoint.into_iter().flat_map(move |endpoint| [(Some(destination), endpoint), (None, endpoint)])
 }
 
 /// The endpoints of one Service whose nodes have an outage. Pod CIDRs would not do, since Calico's IPAM ignores them.

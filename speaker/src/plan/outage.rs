@@ -9,8 +9,10 @@ pub enum Outage {
     Suspected,
     /// The node answers no probe.
     Silent,
-    /// The node has been dead for so long that its connections are given up.
+    /// The node has been dead for so long that the clients that send to its pods are reset.
     Abandoned,
+    /// The same, and idle clients are reset too.
+    GivenUp,
     /// The node answers again, and its speaker is not back, has only just come back, or waits for Felix. After a reboot its pods may not run yet.
     Booting,
     /// The node is a member, and its link loses frames.

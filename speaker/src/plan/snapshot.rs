@@ -45,6 +45,9 @@ pub struct Options {
     /// The connections that avoid the endpoints of a dead node.
     #[serde(default, skip_serializing_if = "AvoidanceScope::is_none")]
     pub avoid_endpoints: AvoidanceScope,
+    /// Seconds after which all clients of a dead node's endpoints are reset, 0 for never; `None`: idle ones wait for Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_after: Option<u64>,
     /// The effect of the checks of this node.
     #[serde(default, skip_serializing_if = "CheckMode::is_move")]
     pub checks: CheckMode,

@@ -125,10 +125,11 @@ pub struct SpeakerArgs {
     /// pods, and to ClusterIPs) or none. Needs NET_ADMIN [default: external].
     #[arg(long, env = "FERROLB_AVOID_ENDPOINTS", value_name = "CONNECTIONS")]
     pub avoid_endpoints: Option<AvoidanceScope>,
-    /// Seconds for which a node must be dead before those connections to its endpoints are reset, at most 50; 0: never.
-    #[arg(long, env = "FERROLB_RESET_AFTER", value_name = "SECONDS", default_value_t = 10)]
+    /// Seconds for which a node must be dead before those connections to its endpoints are reset, at most 50; 0: never [default: 10 for
+    /// clients that send, and idle ones wait for Kubernetes].
+    #[arg(long, env = "FERROLB_RESET_AFTER", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(..=50))]
-    pub reset_after: u64,
+    pub reset_after: Option<u64>,
     /// Seconds for which a silent node is awaited where replacing it would end sessions, at most 5. With 0, cordons, hints and
     /// rebalancing move such addresses too.
     #[arg(long, env = "FERROLB_MOVE_AFTER", value_name = "SECONDS", default_value_t = 5)]
@@ -285,6 +286,7 @@ impl SpeakerArgs {
             // The address of the API server never waits.
             move_after: if control_plane.is_some() { Duration::ZERO } else { Duration::from_secs(self.move_after) },
             avoid_endpoints: self.avoid_endpoints.unwrap_or(AvoidanceScope::External),
+            reset_after: self.reset_after,
             checks: self.checks,
             ping: self.ping,
             labelled_nodes_only: self.compat_labelled_nodes_only,

@@ -335,10 +335,9 @@ impl Speaker {
     }
 
     fn set_avoidance(&self) {
-        let reset_after = Some(Duration::from_secs(self.args.reset_after)).filter(|time| !time.is_zero());
         self.avoidance.set(avoidance::AvoidanceInputs {
             is_ready: self.node.snapshot().view.ready,
-            outages: self.node.outages(reset_after),
+            outages: self.node.outages(),
             cluster: Arc::clone(&self.node.snapshot().cluster),
             tables: Arc::clone(&self.node.plan().tables),
             network: Arc::clone(self.node.network()),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Identity, LostMember, Scope};
+use ferrolb_gossip::{Identity, LostMember, NodeName, Scope};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{ObjectKey, Service};
 use ferrolb_speaker::Node;
@@ -13,7 +13,7 @@ use ferrolb_speaker::checks::CheckReport;
 use ferrolb_speaker::checks::reachability::ProbeResult;
 use ferrolb_speaker::network::LocalNode;
 use ferrolb_speaker::node::{Input, Observation};
-use ferrolb_speaker::plan::Outage::{self, Abandoned, Booting, Silent, Suspected};
+use ferrolb_speaker::plan::Outage::{self, Abandoned, Booting, GivenUp, Silent, Suspected};
 use ferrolb_speaker::plan::{Avoidance, AvoidanceScope};
 use ferrolb_speaker::rings::{Output, Rings, Spec};
 use proptest::collection::vec;
@@ -60,9 +60,25 @@ fn with_pods(pods: &[(u8, &str, bool)]) -> World {
     world
 }
 
+fn follow(world: &World, now: Instant, outages: &BTreeMap<NodeName, Outage>, before: &Avoidance) -> Avoidance {
+    Avoidance::new(now, &name("node-a"), &world.options, &world.cluster, outages, before)
+}
+
+/// The avoidance on node-a when nothing has changed for the time until a reset.
+fn settled(world: &World, outages: &BTreeMap<NodeName, Outage>) -> Avoidance {
+    let now = start();
+    let first = follow(world, now, outages, &Avoidance::default());
+    follow(world, now + Duration::from_secs(RESET_AFTER.into()), outages, &first)
+}
+
 impl Scene {
     fn new() -> Self {
+        Self::with_reset_after(None)
+    }
+
+    fn with_reset_after(seconds: Option<u64>) -> Self {
         let mut world = with_pods(&[(1, "node-a", true), (2, "node-b", true), (3, "node-c", true)]);
+        world.options.reset_after = seconds;
         let facts = Arc::new(ferrolb_gossip::Facts { boot_id: Some(1), ..Default::default() });
         world.view.facts.extend(NODES.map(|node| (name(node), Arc::clone(&facts))));
         let now = start();
@@ -99,7 +115,7 @@ impl Scene {
                 self.node.probed(self.now, &probe, if is_silent { ProbeResult::Silent } else { ProbeResult::Answered });
             }
         }
-        self.node.outages(Some(Duration::from_secs(RESET_AFTER.into()))).remove("node-c")
+        self.node.outages().remove("node-c")
     }
 }
 
@@ -108,7 +124,6 @@ fn an_outage_begins_at_once_and_lasts_for_as_long_as_the_node_has_endpoints() {
     let mut scene = Scene::new();
     scene.lose("node-c");
     assert_eq!([0, 10, 2, 600].map(|seconds| scene.run(seconds)), [Suspected, Silent, Abandoned, Abandoned].map(Some));
-    assert_eq!(scene.node.outages(None)["node-c"], Silent);
     assert!(scene.node.machines().unreachable().is_empty(), "reports end after a minute");
 
     scene.world.cluster = with_pods(&[(3, "node-c", false)]).cluster;
@@ -143,7 +158,7 @@ fn an_answer_ends_a_suspicion_at_once_and_a_death_soon_after_the_speaker_is_back
 }
 
 #[test]
-fn a_minority_resets_only_after_kubernetes_has_given_the_nodes_up() {
+fn a_node_that_sees_no_member_resets_nobody_and_counts_again_when_it_meets_one() {
     let mut scene = Scene::new();
     scene.lose("node-b");
     scene.lose("node-c");
@@ -153,7 +168,85 @@ fn a_minority_resets_only_after_kubernetes_has_given_the_nodes_up() {
         scene.world.node(node, |node| node.ready = Some(false));
     }
     scene.send_cluster();
-    assert_eq!(scene.run(15), Some(Abandoned));
+    assert_eq!(scene.run(300), Some(Silent));
+
+    scene.rejoin("node-b");
+    assert_eq!([9, 3].map(|seconds| scene.run(seconds)), [Silent, GivenUp].map(Some));
+}
+
+#[test]
+fn idle_clients_wait_for_kubernetes_or_for_a_minute_without_it_unless_a_time_is_set() {
+    let mut scene = Scene::new();
+    scene.lose("node-c");
+    assert_eq!(scene.run(100), Some(Abandoned));
+    scene.node.observe(scene.now, Observation::ApiServerFailure(Some(String::new())));
+    assert_eq!([58, 4].map(|seconds| scene.run(seconds)), [Abandoned, GivenUp].map(Some));
+
+    for (seconds, expected) in [(3, GivenUp), (0, Silent)] {
+        let mut scene = Scene::with_reset_after(Some(seconds));
+        scene.lose("node-c");
+        assert_eq!([3, 2, 100].map(|seconds| scene.run(seconds)), [Silent, expected, expected].map(Some));
+    }
+}
+
+#[test]
+fn the_time_until_a_reset_begins_with_a_living_pod_and_again_after_its_loss() {
+    let world = with_pods(&[(2, "node-b", true), (3, "node-c", true)]);
+    let began = start();
+    let mut avoidance = Avoidance::default();
+    for (seconds, other, is_reset) in [
+        (0, Some(Silent), false),
+        (20, None, false),
+        (29, Some(Outage::Sick(None)), false),
+        (31, None, false),
+        (40, None, false),
+        (41, None, true),
+    ] {
+        let mut outages = BTreeMap::from([(name("node-c"), GivenUp)]);
+        outages.extend(other.map(|outage| (name("node-b"), outage)));
+        let now = began + Duration::from_secs(seconds);
+        let next = follow(&world, now, &outages, &avoidance);
+        assert_eq!(next.ends_if_sending(&answered(vip(), 3)), is_reset, "{seconds} s");
+        assert!(next.ends_more_than(&avoidance) || !is_reset);
+        assert!(seconds != 40 || next.next_deadline(now) == Some(now + Duration::from_secs(1)));
+        avoidance = next;
+    }
+}
+
+#[test]
+fn only_a_pod_that_kube_proxy_chooses_on_this_node_is_a_reason_to_reset() {
+    let zone = |name: &str| format!("hints: {{forZones: [{{name: {name}}}]}}");
+    let node = |name: &str| format!("hints: {{forNodes: [{{name: {name}}}], forZones: [{{name: here}}]}}");
+    let terminating = || "conditions: {ready: false, serving: true}".to_owned();
+    let plain = || "conditions: {}".to_owned();
+    for (living, dead, has_affinity, is_reset) in [
+        (plain(), plain(), false, true),
+        (plain(), plain(), true, false),
+        (plain(), "conditions: {ready: false}".to_owned(), true, true),
+        (terminating(), plain(), false, false),
+        (terminating(), terminating(), false, true),
+        (zone("there"), zone("here"), false, false),
+        (zone("here"), zone("here"), false, true),
+        (zone("there"), zone("there"), false, true),
+        (plain(), zone("here"), false, true),
+        (node("node-b"), node("node-a"), false, false),
+        (node("node-b"), node("node-c"), false, true),
+    ] {
+        let mut world = with_pods(&[]);
+        let labels = serde_yaml::from_str("topology.kubernetes.io/zone: here").unwrap();
+        world.node("node-a", |node| node.labels = labels);
+        let service = Service { has_session_affinity: has_affinity, ..Service::clone(&world.cluster.services[&web()]) };
+        world.cluster.services.insert(web(), Arc::new(service));
+        let list = format!(
+            "[{{addresses: [{}], nodeName: node-b, {living}}}, {{addresses: [{}], nodeName: node-c, {dead}}}]",
+            pod(2),
+            pod(3)
+        );
+        world.cluster.endpoints.insert(web(), Arc::new(endpoints(&list)));
+
+        let avoidance = settled(&world, &[(name("node-c"), GivenUp)].into());
+        assert_eq!(avoidance.ends_if_sending(&answered(vip(), 3)), is_reset, "{list}, affinity: {has_affinity}");
+    }
 }
 
 #[test]
@@ -201,7 +294,7 @@ fn a_deleted_endpoint_is_avoided_until_its_address_appears_on_a_living_node() {
     let mut avoidance = Avoidance::default();
     for (second, expected) in [((3, "node-c", true), 1), ((2, "node-b", true), 1), ((3, "node-b", false), 0)] {
         let world = with_pods(&[(1, "node-a", true), second]);
-        avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &avoidance);
+        avoidance = follow(&world, start(), &outages, &avoidance);
         assert_eq!((avoidance.avoided.len(), avoidance.endpoints.len()), (expected, expected));
     }
 }
@@ -214,10 +307,10 @@ fn each_service_is_judged_by_its_own_slices() {
         Service { ingress: [address].into_iter().collect(), ..Service::clone(&world.cluster.services[&web()]) };
     world.cluster.services.insert(tenant.clone(), Arc::new(service));
 
-    let outages = [(name("node-c"), Abandoned)].into();
+    let outages = [(name("node-c"), GivenUp)].into();
     for pods in [&[(3, "node-c", true)][..], &[(1, "node-c", true), (3, "node-a", true)]] {
         world.cluster.endpoints.insert(tenant.clone(), Arc::clone(&with_pods(pods).cluster.endpoints[&web()]));
-        let avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default());
+        let avoidance = settled(&world, &outages);
         for (to, number, is_dead) in [(vip(), 3, true), (vip(), 1, false), (address, 3, false)] {
             let is_avoided = avoidance.avoided.contains(&pod(number)) && !avoidance.spared.contains(&(to, pod(number)));
             assert_eq!((is_avoided, avoidance.ends(&answered(to, number))), (is_dead, is_dead), "{pods:?}: {to}");
@@ -241,11 +334,10 @@ fn all_covers_a_service_of_which_the_speaker_has_only_the_slices() {
         (AvoidanceScope::All, Outage::Sick(Some(ferrolb_source::Family::V6)), &[]),
     ] {
         world.options.avoid_endpoints = scope;
-        let avoidance =
-            Avoidance::new(&world.options, &world.cluster, &[(name("node-c"), outage)].into(), &Avoidance::default());
+        let avoidance = settled(&world, &[(name("node-c"), outage)].into());
         assert_eq!(avoidance.avoided, expected.iter().copied().map(pod).collect());
         assert_eq!(
-            avoidance.ends(&answered([10, 96, 0, 1].into(), 3)),
+            avoidance.ends_if_sending(&answered([10, 96, 0, 1].into(), 3)),
             scope == AvoidanceScope::All && outage == Abandoned
         );
     }
@@ -255,10 +347,7 @@ fn all_covers_a_service_of_which_the_speaker_has_only_the_slices() {
 fn a_sick_endpoint_is_better_than_a_dead_one() {
     let world = with_pods(&[(2, "node-b", true), (3, "node-c", true)]);
     let outages = [(name("node-b"), Outage::Lossy), (name("node-c"), Silent)].into();
-    assert_eq!(
-        Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default()).avoided,
-        [pod(3)].into()
-    );
+    assert_eq!(settled(&world, &outages).avoided, [pod(3)].into());
 }
 
 #[test]
@@ -269,7 +358,7 @@ fn no_sick_node_is_avoided_if_more_than_a_third_would_be() {
     assert_eq!(scene.run(1), Some(Outage::Lossy));
 
     scene.lose("node-b");
-    assert_eq!((scene.run(1), scene.node.outages(None)["node-b"]), (None, Silent));
+    assert_eq!((scene.run(1), scene.node.outages()["node-b"]), (None, Silent));
 }
 
 fn answered(address: IpAddr, number: u8) -> Connection {
@@ -309,11 +398,11 @@ proptest! {
     #[test]
     fn only_endpoints_with_a_living_alternative_are_avoided_and_only_abandoned_ones_lose_answered_connections(
         pods in vec((0..8_u8, select(&NODES[..]), any::<bool>()), 0..8),
-        outage in select(&[Suspected, Silent, Abandoned, Booting][..]),
+        outage in select(&[Suspected, Silent, Abandoned, GivenUp, Booting][..]),
     ) {
         let world = with_pods(&pods);
         let outages = BTreeMap::from([(name("node-c"), outage)]);
-        let avoidance = Avoidance::new(&world.options, &world.cluster, &outages, &Avoidance::default());
+        let avoidance = settled(&world, &outages);
 
         let is_dead = |number| pods.iter().all(|(other, node, _)| *other != number || *node == "node-c");
         let has_living = pods.iter().any(|(number, _, is_ready)| *is_ready && !is_dead(*number));
@@ -321,9 +410,12 @@ proptest! {
             prop_assert_eq!(avoidance.avoided.contains(&pod(number)), is_dead(number) && has_living);
 
             let answered = answered(vip(), number);
-            prop_assert_eq!(avoidance.ends(&answered), is_dead(number) && has_living && outage == Abandoned);
+            let is_reset = is_dead(number) && has_living && matches!(outage, Abandoned | GivenUp);
+            let is_ready = pods.iter().any(|(other, _, is_ready)| *other == number && *is_ready);
+            prop_assert_eq!(avoidance.ends_if_sending(&answered), is_reset);
+            prop_assert_eq!(avoidance.ends(&answered), is_reset && (outage == GivenUp || !is_ready));
             let to_cluster_ip = Connection { destination: ([10, 96, 0, 1], 80).into(), ..answered };
-            prop_assert!(!avoidance.ends(&to_cluster_ip));
+            prop_assert!(!avoidance.ends_if_sending(&to_cluster_ip));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ferrolb_lab::{Defect, Lab, Options, ProbeOptions, RouteMode, Traffic, host_tools, skip};
+use ferrolb_lab::{Defect, Flow, Lab, Options, ProbeOptions, RouteMode, Traffic, host_tools, skip};
 
 use super::Scene;
 use crate::common::{WEB, beside, binary, failed_flows, kill_process, nodes, publish, shell, wait_until_avoided};
@@ -60,6 +60,59 @@ fn new_connections_avoid_a_dead_pod_and_only_its_clients_are_reset_also_with_a_r
     scene.wait_until_gone(&owner, "nft list tables", "ferrolb-dead");
     scene.lab.stop(&owner).unwrap();
     scene.wait_until_gone(&owner, "ip link", "ferrolb");
+}
+
+#[test]
+fn by_default_only_the_clients_that_send_leave_the_pods_of_a_silent_node() {
+    let Some(mut scene) = Scene::with_pods(3, 1, &[]) else { return };
+    for (file, port) in [("web.yaml", "port: 80, targetPort: 8080"), ("web-endpoints.yaml", "port: 8080")] {
+        let text = scene.lab.read(file).unwrap().unwrap();
+        let indent = if file == "web.yaml" { "  " } else { "" };
+        let with_udp = format!("ports:\n{indent}- {{name: udp, protocol: UDP, {port}}}\n");
+        scene.lab.apply(file, &text.replace("ports:\n", &with_udp)).unwrap();
+    }
+    for node in nodes(&scene.lab) {
+        let has_rule = |lab: &Lab| shell(lab, &node, "nft list table ip6 kube-proxy").contains("to_udp_").then_some(());
+        scene.lab.wait_for("the Service has UDP", has_rule).unwrap();
+    }
+    let owner = scene.open(&[[Traffic::Idle, Traffic::Busy, Traffic::Datagrams]; 20].concat());
+    let lab = &scene.lab;
+    let dead = beside(lab, &owner).remove(0);
+
+    // These UDP clients fall silent. They send for 3 s, so that conntrack keeps their entries for two minutes.
+    let send = "import socket, sys, time
+clients = [socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(40)]
+for port, client in enumerate(clients): client.bind(('', 2000 + port)); client.settimeout(20)
+for pause in 3, 0:
+    for client in clients: client.sendto(b'x', (sys.argv[1], 80)); client.recv(999)
+    time.sleep(pause)";
+    let ipv4 = scene.targets.iter().find(|target| target.is_ipv4()).unwrap().ip();
+    shell(lab, "client", &format!("python3 -c \"{send}\" {ipv4}"));
+    // The numbers of idle and of busy UDP flows to the dead pod.
+    let udp_flows = |lab: &Lab| {
+        let pod = format!("10.244.{}.2", dead.trim_start_matches("node-"));
+        let list = shell(lab, &owner, &format!("conntrack --dump --proto udp --reply-src {pod} 2>/dev/null"));
+        let is_idle = |line: &&str| (2000..2040).any(|port| line.contains(&format!("sport={port} dport=80 ")));
+        let idle = list.lines().filter(is_idle).count();
+        (idle, list.lines().count() - idle)
+    };
+    let (idle, busy) = udp_flows(lab);
+    assert!(idle > 0 && busy > 0);
+
+    let is_on_dead = |flow: &Flow| flow.backend.as_ref().unwrap().0 == dead;
+    let flows = scene.flows.check().unwrap();
+    let sending = flows.iter().filter(|flow| flow.traffic == Traffic::Busy && is_on_dead(flow)).count();
+    lab.cut(&dead).unwrap();
+    scene.wait_until_client_has(80 - sending);
+    let left = lab.wait_for("the busy UDP flows have moved", |lab| Some(udp_flows(lab)).filter(|(_, busy)| *busy == 0));
+    assert_eq!(left.unwrap(), (idle, 0));
+    assert!(!lab.ferrolb(&owner, &["metrics"]).unwrap().contains("ferrolb_connections_reset_total 0\n"));
+
+    lab.uncut(&dead).unwrap();
+    scene.wait_until_gone(&owner, "nft list tables", "ferrolb-dead");
+    for flow in scene.flows.check().unwrap().iter().filter(|flow| flow.traffic != Traffic::Datagrams) {
+        assert_eq!(flow.works(), flow.traffic == Traffic::Idle || !is_on_dead(flow), "{flow:?}");
+    }
 }
 
 #[test]

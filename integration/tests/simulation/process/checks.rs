@@ -1,6 +1,6 @@
 //! The results of a speaker's checks. The real announcer measures its link, and dry runs its data plane; the others follow from its defect.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use ferrolb_gossip::{Facts, Input, RingFacts};
 use ferrolb_l2::InterfaceCounters;
@@ -13,9 +13,6 @@ use ferrolb_speaker::plan::{Avoidance, CheckMode, Snapshot};
 use super::Process;
 use crate::kubernetes::{Defect, KubernetesState};
 use crate::machine::{INTERFACE, INTERFACE_NAME, Machine};
-
-/// The default of `--reset-after`.
-const RESET_AFTER: Duration = Duration::from_secs(10);
 
 impl Process {
     /// The checks find these defects.
@@ -48,9 +45,9 @@ impl Process {
     }
 
     /// Runs the thread that avoids endpoints.
-    pub(super) fn run_avoidance(&mut self) {
-        let Snapshot { options, cluster, .. } = self.node.snapshot();
-        self.avoidance = Avoidance::new(options, cluster, &self.node.outages(Some(RESET_AFTER)), &self.avoidance);
+    pub(super) fn run_avoidance(&mut self, now: Instant) {
+        let Snapshot { me, options, cluster, .. } = self.node.snapshot();
+        self.avoidance = Avoidance::new(now, me, options, cluster, &self.node.outages(), &self.avoidance);
     }
 
     /// Whether the announcer has results that the task has not seen.

@@ -88,7 +88,7 @@ impl Twin {
                 timeout: Duration::MAX,
                 mark: 0,
             };
-            if self.simulation.processes[&node].avoidance.ends(&connection)
+            if self.simulation.processes[&node].avoidance.ends_if_sending(&connection)
                 && self.answers(service, node, packet, endpoint)
             {
                 return Some(endpoint);

@@ -80,7 +80,16 @@ struct FormerMember {
     forget_at: Instant,
     outage: Option<Outage>,
     /// The time for which bursts have found the node dead, and the end of the last one.
-    dead_for: Option<(Duration, Instant)>,
+    dead_for: Option<(Downtime, Instant)>,
+}
+
+/// The time for which a node has been dead without interruption, while this node was in a position to judge.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Downtime {
+    /// The whole time.
+    pub total: Duration,
+    /// Its last part, in which this node has not reached the API server.
+    pub without_api_server: Duration,
 }
 
 // === impl Prober ===
@@ -150,6 +159,19 @@ impl Prober {
         for node in self.former.values_mut() {
             node.dead_for = None;
         }
+    }
+
+    /// Notes that the API server is reached, so that Kubernetes can give a dead node up.
+    pub fn api_server_answered(&mut self) {
+        for (downtime, _) in self.former.values_mut().filter_map(|node| node.dead_for.as_mut()) {
+            downtime.without_api_server = Duration::ZERO;
+        }
+    }
+
+    /// The downtime of a node; `None`: it is not dead, or that is in doubt.
+    pub fn downtime(&self, node: &str) -> Option<Downtime> {
+        let (downtime, _) = self.former.get(node)?.dead_for?;
+        Some(downtime)
     }
 
     /// Notes that an address has just answered a probe of the rings.
@@ -224,16 +246,12 @@ impl Prober {
         reported.filter_map(|(name, node)| Some((name.clone(), node.silence()?))).collect()
     }
 
-    /// The outages, each with its node and the address that is probed. A node is abandoned when it has been dead for `limit`.
-    pub fn outages(&self, limit: Option<Duration>) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
+    /// The outages, each with its node and the address that is probed.
+    pub fn outages(&self) -> impl Iterator<Item = (&NodeName, IpAddr, Outage)> {
         let booting =
             self.boots.booting().filter(|(name, _)| self.former.get(*name).is_none_or(|node| node.outage.is_none()));
         let booting = booting.map(|(name, address)| (name, address, Outage::Booting));
-        let former = self.former.iter().filter_map(move |(name, node)| {
-            let is_abandoned = node.dead_for.zip(limit).is_some_and(|((time, _), limit)| time >= limit);
-            let outage = if is_abandoned { Outage::Abandoned } else { node.outage? };
-            Some((name, node.address.ip(), outage))
-        });
+        let former = self.former.iter().filter_map(|(name, node)| Some((name, node.address.ip(), node.outage?)));
         former.chain(booting)
     }
 
@@ -299,8 +317,11 @@ impl FormerMember {
                 interval = SHORT_INTERVAL;
 
                 // A long gap between two bursts means that this node has stalled, and does not count as time for which the other was dead.
-                let (sum, last) = dead_before.unwrap_or((Duration::ZERO, now));
-                self.dead_for = Some((sum + (now - last).min(2 * SHORT_INTERVAL), now));
+                let (mut downtime, last) = dead_before.unwrap_or((Downtime::default(), now));
+                let step = (now - last).min(2 * SHORT_INTERVAL);
+                downtime.total += step;
+                downtime.without_api_server += step;
+                self.dead_for = Some((downtime, now));
             }
             ProbeResult::Silent => {
                 self.state = MachineState::Unverifiable;

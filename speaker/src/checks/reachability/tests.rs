@@ -65,7 +65,7 @@ impl Scene {
     }
 
     fn is_booting(&self) -> bool {
-        self.prober.outages(None).map(|(.., outage)| outage).eq([Outage::Booting])
+        self.prober.outages().map(|(.., outage)| outage).eq([Outage::Booting])
     }
 
     fn run(&mut self, time: Duration, result: ProbeResult) -> Vec<Probe> {
@@ -213,7 +213,8 @@ fn a_node_that_only_sends_is_avoided_but_not_dead() {
     let mut scene = Scene::after_departure();
     scene.run_with(SECOND * 30, |probe| if probe.tcp_ports().is_empty() { OneWay } else { Silent });
     assert_eq!(scene.prober.state("1"), MachineState::WithoutSpeaker);
-    assert_eq!(scene.prober.outages(Some(SECOND)).next().map(|(.., outage)| outage), Some(Outage::Silent));
+    assert_eq!(scene.prober.outages().next().map(|(.., outage)| outage), Some(Outage::Silent));
+    assert_eq!(scene.prober.downtime("1"), None);
 }
 
 #[test]
@@ -303,7 +304,7 @@ fn fuzzed_inputs_make_no_node_dead_without_evidence_and_leave_none_unprobed() {
 
 #[test]
 fn a_stall_of_its_new_speaker_does_not_end_the_boot_of_a_node() {
-    let outages = |scene: &Scene| scene.prober.outages(None).map(|(.., outage)| outage).collect::<Vec<_>>();
+    let outages = |scene: &Scene| scene.prober.outages().map(|(.., outage)| outage).collect::<Vec<_>>();
     for (result, meanwhile) in [(Answered, Outage::Booting), (Silent, Outage::Silent)] {
         let mut scene = Scene::after_departure();
         scene.run(SECOND, Silent);
@@ -340,7 +341,7 @@ fn the_boot_id_alone_decides_on_the_grace_whatever_answers_first() {
             scene.leave(1);
             scene.run(SECOND * 3, Silent);
             first_sign(&mut scene);
-            assert_eq!(scene.prober.outages(None).count(), 1);
+            assert_eq!(scene.prober.outages().count(), 1);
             scene.join(identity(1));
             assert!(scene.is_booting(), "its facts have not arrived");
 

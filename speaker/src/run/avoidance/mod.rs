@@ -7,6 +7,7 @@
 
 mod repeater;
 mod repeats;
+mod udp_flows;
 mod worker;
 
 use std::io;

@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::NodeName;
-use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, Rules, SENT_CHAIN, TABLE};
+use ferrolb_netfilter::dead_endpoints::{ARRIVED_CHAIN, RESET_CHAIN, Rules, SENT_CHAIN, TABLE};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
 use ferrolb_source::{Cluster, Location};
 use socket2::{Domain, Socket, Type};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 use super::repeater::{self, Redirector};
 use super::repeats::Repeats;
+use super::udp_flows;
 use crate::faults::AvoidanceState;
 use crate::metrics::AvoidanceMetrics;
 use crate::network::{Network, Obstacle};
@@ -47,6 +48,7 @@ pub(in crate::run) struct AvoidanceInputs {
 
 /// The state of the thread.
 pub(super) struct Worker {
+    me: NodeName,
     options: Options,
     is_plain_host: bool,
     gossip: SocketAddr,
@@ -66,8 +68,12 @@ pub(super) struct Worker {
     written: Option<Arc<Tables>>,
     /// For each family: the sent and the arrived packets, and what follows from them.
     repeats: BTreeMap<Family, (ChainCounter, ChainCounter, Repeats)>,
+    /// For each family: the segments that the table has answered with a reset.
+    reset_segments: BTreeMap<Family, ChainCounter>,
     /// The tasks that end connections.
     endings: JoinSet<io::Result<()>>,
+    /// The one of them that waits for UDP clients to send.
+    udp_flows: Option<AbortHandle>,
 }
 
 impl Worker {
@@ -81,6 +87,7 @@ impl Worker {
         let repeats = || (ChainCounter::new(SENT_CHAIN), ChainCounter::new(ARRIVED_CHAIN), Repeats::default());
         let state = AvoidanceState { is_requested: args.avoid_endpoints.is_some(), ..AvoidanceState::default() };
         Self {
+            me: args.node_name.as_str().into(),
             options: args.options(),
             is_plain_host: !matches!(args.source.parse(), Ok(Location::Kubernetes)),
             resets: Resets::new(gossip.port(), tables.clone(), metrics.reset.clone()),
@@ -96,7 +103,9 @@ impl Worker {
             ready_since: None,
             written: None,
             repeats: Family::ALL.map(|family| (family, repeats())).into(),
+            reset_segments: BTreeMap::new(),
             endings: JoinSet::new(),
+            udp_flows: None,
         }
     }
 
@@ -108,8 +117,11 @@ impl Worker {
         while is_running {
             let known = inputs.borrow_and_update().clone();
             self.check(&known);
+            let began = now();
             self.apply(known).await;
-            is_running = self.wait(&mut inputs, now() + CHECK_INTERVAL).await;
+            let next_check = now() + CHECK_INTERVAL;
+            let next_reset = self.state.borrow().avoidance.next_deadline(began).unwrap_or(next_check);
+            is_running = self.wait(&mut inputs, next_check.min(next_reset)).await;
         }
 
         self.write(Tables::new()).await.ok();
@@ -158,7 +170,7 @@ impl Worker {
         let before = Arc::clone(&self.state.borrow().avoidance);
         let mut avoidance = Avoidance::default();
         if self.repeater.is_ok() {
-            avoidance = Avoidance::new(&self.options, &known.cluster, &known.outages, &before);
+            avoidance = Avoidance::new(now(), &self.me, &self.options, &known.cluster, &known.outages, &before);
         }
         for (family, _) in self.repeats.iter().filter(|(_, (.., repeats))| repeats.is_suspended(now())) {
             avoidance.avoided.retain(|address| Family::of(*address) != *family);
@@ -173,14 +185,25 @@ impl Worker {
         }
 
         let avoidance = Arc::new(avoidance);
-        if avoidance.ends_more_than(&before) {
+        let ends_more = avoidance.ends_more_than(&before);
+        let has_resets = avoidance.abandoned().next().is_some();
+        if ends_more {
             let mask = rules.return_path.map_or(0, |(mask, _)| mask);
             self.endings.spawn(end_connections(self.resets.clone(), Arc::clone(&avoidance), mask));
+        }
+        if has_resets && before.abandoned().next().is_none() {
+            tracing::info!("resetting the clients that send to the endpoints of a dead node");
         }
         if avoidance.avoided.is_empty() && !before.avoided.is_empty() {
             tracing::info!("no endpoint is avoided any more");
         }
         self.publish(avoidance);
+        if ends_more && has_resets {
+            let task = self.endings.spawn(udp_flows::move_when_sending(self.resets.clone(), self.state.subscribe()));
+            if let Some(earlier) = self.udp_flows.replace(task) {
+                earlier.abort();
+            }
+        }
     }
 
     fn rules(&self, known: &AvoidanceInputs, avoidance: &Avoidance) -> Rules {
@@ -208,6 +231,14 @@ impl Worker {
             }
         }
 
+        for (family, table) in &tables {
+            if table.chains.contains_key(RESET_CHAIN) {
+                self.reset_segments.entry(*family).or_insert(ChainCounter::new(RESET_CHAIN));
+            }
+        }
+        self.reset_segments
+            .retain(|family, _| tables.get(family).is_some_and(|it| it.chains.contains_key(RESET_CHAIN)));
+
         self.written = Some(Arc::new(tables));
         self.tables.write(Desired { name, lifetime: Lifetime::Process, tables: self.written.clone() }).await
     }
@@ -224,6 +255,10 @@ impl Worker {
                 self.metrics.arrived.inc_by(arrived);
                 is_lost |= repeats.counted(now(), sent, arrived);
             }
+        }
+
+        for (&family, counter) in &mut self.reset_segments {
+            self.metrics.reset.inc_by(counter.take(&[family], &name).unwrap_or_default());
         }
 
         // Another program may have removed the filters, so the next check writes them again.

@@ -201,6 +201,11 @@ impl FactsTable {
         self.lost.iter().map(|(node, lost)| (node.clone(), lost.member.clone())).collect()
     }
 
+    /// The same, each with the time since which it is listed, and its last facts.
+    pub(crate) fn lost_since(&self) -> impl Iterator<Item = (&NodeName, Instant, &Facts)> {
+        self.lost.iter().map(|(node, lost)| (node, lost.since, &*lost.member.facts))
+    }
+
     /// Number of nodes that were declared down.
     pub(crate) fn lost_count(&self) -> u16 {
         u16::try_from(self.lost.len()).unwrap_or(u16::MAX)

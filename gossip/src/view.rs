@@ -24,13 +24,13 @@ pub struct View {
     /// that have published none (yet) are not listed.
     pub facts: BTreeMap<NodeName, Arc<Facts>>,
     /// Lost nodes: the last 256 members that were declared down and are not back. Members that left are not listed, nor
-    /// those that had published no facts.
+    /// those that had published no facts, nor those that are [gone for good](crate::Input::Nodes) or whose address a member has.
     pub lost: BTreeMap<NodeName, LostMember>,
     /// The last departure of up to 256 nodes. A node that has returned without a restart is not listed.
     pub departures: BTreeMap<NodeName, Departure>,
     /// Nodes that were declared down three times in ten minutes, whether they are alive or not. They leave this set ten
-    /// minutes after the last time. Leaving does not count. Each member counts for itself, so views may differ for a
-    /// while.
+    /// minutes after the last time. Leaving does not count, nor does the time in which this node was cut off. Each member counts for
+    /// itself, so views may differ for a while.
     pub flapping: BTreeSet<NodeName>,
     /// This node knows enough to claim addresses: it received the state of at least one member, or there is none.
     pub ready: bool,

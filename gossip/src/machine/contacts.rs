@@ -69,6 +69,11 @@ impl Contacts {
         departure.is_some_and(|departure| !std::mem::replace(&mut departure.left, true))
     }
 
+    /// Removes the departure of a node.
+    pub(super) fn forget(&mut self, name: &NodeName) {
+        self.departures.remove(name);
+    }
+
     pub(super) const fn departures(&self) -> &BTreeMap<NodeName, Departure> {
         &self.departures
     }

@@ -154,6 +154,7 @@ impl Gossip {
         }
         self.facts_digest = None;
         self.view_changed = true;
+        self.forget_former_members(now);
     }
 
     /// The members that are alive and have published facts, by the hash of their facts.

@@ -1,14 +1,18 @@
 //! Flapping: members that are declared down again and again.
 //!
-//! Each member counts for itself, and a planned leave is no failure. A node that returns from the smaller side of a partition counts a
-//! failure of its own. Once it is flapping, it does not blame the members that kept running.
+//! Each member counts for itself, and a planned leave is no failure. A node that is cut off loses all others, and counts that against
+//! none of them. So an outage of the whole network makes no node flapping.
+//!
+//! A node cannot tell such an outage from one of its own link. It learns that it is flapping from the members that greet it on its return.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::Gossip;
+use super::partition::HEALING_TIME;
 use super::timers::Task;
 use crate::identity::{Identity, NodeName};
+use crate::wire::Message;
 
 /// A node is flapping once it has been declared down this many times within [`WINDOW`].
 const FLAP_THRESHOLD: usize = 3;
@@ -29,9 +33,24 @@ const MAX_NODES: usize = 1_024;
 #[derive(Debug, Default)]
 pub(super) struct FlapDetector {
     downs: BTreeMap<NodeName, VecDeque<Instant>>,
-    /// The boot stamp with which each of these nodes first went down.
-    first_boots: BTreeMap<NodeName, u64>,
+    /// The last down event of each member that is not back.
+    absent: BTreeMap<NodeName, Down>,
+    /// Time until which members that go down are an effect of this node's own outage.
+    cut_off_until: Option<Instant>,
+    /// This node, with the time until which the others count it as flapping.
+    own: Option<(NodeName, Instant)>,
     flapping: BTreeSet<NodeName>,
+}
+
+/// A down event that may still be revised.
+#[derive(Debug, Clone, Copy)]
+struct Down {
+    at: Instant,
+    /// The boot stamp that the member had.
+    boot: u64,
+    /// Whether the event is counted. Otherwise the cluster has split into halves, and the event counts only if the member returns with
+    /// another boot stamp, as after a crash, a stall or a loss of its own link.
+    is_counted: bool,
 }
 
 // === impl FlapDetector ===
@@ -54,23 +73,42 @@ impl FlapDetector {
 
     /// Discards the last down event if it was a moment ago: the node left, and gossip was faster than its own message.
     fn discount(&mut self, now: Instant, node: &NodeName) {
+        self.absent.remove(node);
         let Some(downs) = self.downs.get_mut(node) else { return };
         if downs.back().is_some_and(|last| now.saturating_duration_since(*last) < LEAVE_DELAY) {
             downs.pop_back();
         }
     }
 
+    /// Takes back the last down event of each member that is not back.
+    fn suspend_absent(&mut self) {
+        for (node, down) in self.absent.iter_mut().filter(|(_, down)| down.is_counted) {
+            down.is_counted = false;
+            if let Some(downs) = self.downs.get_mut(node) {
+                downs.pop_back();
+            }
+        }
+    }
+
+    /// Removes a node that is gone for good.
+    pub(super) fn forget(&mut self, node: &NodeName) {
+        self.downs.remove(node);
+        self.absent.remove(node);
+        self.flapping.remove(node);
+    }
+
     /// Updates which nodes are flapping; `true` when that changed.
     fn update(&mut self, now: Instant) -> bool {
         let within = |first: Instant, last: Instant| last.saturating_duration_since(first) < WINDOW;
         self.downs.retain(|_, downs| downs.back().is_some_and(|last| within(*last, now)));
-        self.first_boots.retain(|node, _| self.downs.contains_key(node));
+        self.absent.retain(|_, down| within(down.at, now));
+        self.own.take_if(|(_, until)| *until <= now);
         let is_flapping = |downs: &VecDeque<Instant>| match (downs.iter().nth_back(FLAP_THRESHOLD - 1), downs.back()) {
             (Some(first), Some(last)) => within(*first, *last),
             _ => false,
         };
-        let flapping =
-            self.downs.iter().filter(|(_, downs)| is_flapping(downs)).map(|(node, _)| node.clone()).collect();
+        let others = self.downs.iter().filter(|(_, downs)| is_flapping(downs)).map(|(node, _)| node);
+        let flapping = others.chain(self.own.iter().map(|(node, _)| node)).cloned().collect();
         let changed = self.flapping != flapping;
         self.flapping = flapping;
         changed
@@ -87,34 +125,58 @@ impl FlapDetector {
 impl Gossip {
     /// Counts that a member was declared down.
     pub(super) fn count_down(&mut self, now: Instant, member: &Identity) {
-        self.flaps.count(now, &member.name);
-        self.flaps.first_boots.entry(member.name.clone()).or_insert(member.boot);
-        if self.flaps.update(now) {
-            self.view_changed = true;
-            self.schedule(now, WINDOW, Task::CheckFlapping);
-        }
-    }
-
-    /// Counts that this node was cut off, and so declared down by the larger part of the cluster.
-    pub(super) fn count_own_down(&mut self, now: Instant) {
-        let me = self.me.clone();
-        self.count_down(now, &me);
-    }
-
-    /// The flapping nodes. If this node is one, it has lost the members that kept their boot stamps by its own fault.
-    ///
-    /// The others stay listed. After outages of the whole network they count themselves too, and nodes that each expect the other to claim
-    /// an address would delay its failover.
-    pub(super) fn flapping_nodes(&self) -> BTreeSet<NodeName> {
-        let mut nodes = self.flaps.flapping().clone();
-        if nodes.contains(&self.me.name) {
-            for (name, member) in &self.members {
-                if self.flaps.first_boots.get(name) == Some(&member.boot) {
-                    nodes.remove(name);
-                }
+        if self.flaps.cut_off_until.is_none_or(|until| until <= now) {
+            self.flaps.count(now, &member.name);
+            if self.flaps.absent.len() < MAX_NODES {
+                self.flaps.absent.insert(member.name.clone(), Down { at: now, boot: member.boot, is_counted: true });
             }
         }
-        nodes
+        self.review_downs(now);
+    }
+
+    /// Takes back the down events that may be this node's own fault. Members go down one by one, so that shows only after the first ones.
+    pub(super) fn review_downs(&mut self, now: Instant) {
+        if self.partition.is_cut_off(now) {
+            self.flaps.suspend_absent();
+            self.flaps.absent.clear();
+            self.flaps.cut_off_until = Some(now + HEALING_TIME);
+        } else if self.partition.is_in_half() {
+            self.flaps.suspend_absent();
+        }
+        self.update_flapping(now, WINDOW);
+    }
+
+    /// Handles a member that has joined, and notifies it if it is flapping.
+    pub(super) fn count_return(&mut self, now: Instant, member: &Identity) {
+        if let Some(down) = self.flaps.absent.remove(&member.name)
+            && !down.is_counted
+            && down.boot != member.boot
+        {
+            self.flaps.count(now, &member.name);
+            self.update_flapping(now, WINDOW);
+        }
+
+        if self.flaps.flapping.contains(&member.name)
+            && let Some(last) = self.flaps.downs.get(&member.name).and_then(VecDeque::back)
+        {
+            let left = WINDOW.saturating_sub(now.saturating_duration_since(*last));
+            self.send(member.addr, &Message::Flapping(left.as_secs().try_into().unwrap_or(u16::MAX)));
+        }
+    }
+
+    /// Handles the message that a member counts this node as flapping.
+    pub(super) fn receive_flapping(&mut self, now: Instant, seconds: u16) {
+        let left = Duration::from_secs(seconds.into()).min(WINDOW);
+        self.flaps.own = Some((self.me.name.clone(), now + left));
+        self.update_flapping(now, left);
+    }
+
+    /// Updates which nodes are flapping. After a change, that is checked again when the `duration` has passed.
+    fn update_flapping(&mut self, now: Instant, duration: Duration) {
+        if self.flaps.update(now) {
+            self.view_changed = true;
+            self.schedule(now, duration, Task::CheckFlapping);
+        }
     }
 
     /// Discards the last down event of a member that turns out to have left on purpose.

@@ -173,9 +173,7 @@ impl Gossip {
                 || member_up && self.partition.is_returning(now)
                 || rejoined && !self.readiness.is_ready()
             {
-                if self.partition.is_cut_off(now) {
-                    self.count_own_down(now);
-                }
+                self.review_downs(now);
                 // The larger part of the cluster is back, or this node was declared down during a stall: others own its
                 // addresses. A renewed identity would still have the boot stamp under which this node's claims are
                 // valid: no member may see it.
@@ -192,11 +190,15 @@ impl Gossip {
                 let at = if matches!(timer, Timer::PeriodicGossip(_)) { self.ring.align(now, at) } else { at };
                 self.timers.add(at, Task::Swim(timer));
             }
-            if !notifications.is_empty() {
+            let has_notifications = !notifications.is_empty();
+            if has_notifications {
                 self.follow_members(now, &notifications);
             }
             for notification in notifications {
                 self.handle_notification(now, notification);
+            }
+            if has_notifications {
+                self.forget_former_members(now);
             }
         }
         self.check_readiness(now);
@@ -281,6 +283,7 @@ impl Gossip {
         }
         if self.is_listed(member) {
             self.introduce(&[member.addr], &claims);
+            self.count_return(now, member);
         }
     }
 

@@ -8,6 +8,7 @@
 //! * [`readiness`]: whether this node knows enough to claim addresses;
 //! * [`contacts`]: the last contact with each member;
 //! * [`flapping`]: members that go down again and again;
+//! * [`former`]: members that are gone for good;
 //! * [`claims`] and [`facts`]: claims and facts of all members;
 //! * [`push_pull`]: digests and transfers of the whole state;
 //! * [`compact`]: members that decode compact headers;
@@ -18,6 +19,7 @@ mod compact;
 mod contacts;
 mod facts;
 mod flapping;
+mod former;
 mod heartbeat;
 mod membership;
 mod partition;
@@ -41,6 +43,7 @@ use self::claims::LostClaim;
 use self::compact::CompactPeers;
 use self::contacts::Contacts;
 use self::flapping::FlapDetector;
+use self::former::FormerMembers;
 use self::heartbeat::HeartbeatRing;
 use self::partition::PartitionDetector;
 use self::push_pull::Pulls;
@@ -80,6 +83,9 @@ pub enum Input<'a> {
     },
     /// Addresses of the other nodes that should be members. Replaces the previous set.
     Seeds(Vec<SocketAddr>),
+    /// Names of the nodes that exist; `None`, as at the start: they are not known. Any other node is forgotten once it has been no member
+    /// for 10 s.
+    Nodes(Option<BTreeSet<NodeName>>),
     /// Claims addresses for this node. Those that it owns already are left as they are.
     Claim {
         /// The addresses.
@@ -178,6 +184,7 @@ pub struct Gossip {
     ring: HeartbeatRing,
     partition: PartitionDetector,
     flaps: FlapDetector,
+    former: FormerMembers,
     readiness: Readiness,
     /// Numbers of the last [`Input::Confirm`], and of the last one that was answered.
     confirm: u64,
@@ -239,6 +246,7 @@ impl Gossip {
             ring: HeartbeatRing::new(now),
             partition: PartitionDetector::default(),
             flaps: FlapDetector::default(),
+            former: FormerMembers::default(),
             readiness: Readiness::new(now),
             confirm: 0,
             confirmed: 0,
@@ -267,6 +275,7 @@ impl Gossip {
         match input {
             Input::Datagram { from, bytes } => self.receive(now, canonical(from), bytes),
             Input::Seeds(seeds) => self.set_seeds(now, seeds),
+            Input::Nodes(nodes) => self.set_nodes(now, nodes),
             Input::Claim { vips, view } => self.claim(now, vips, view.as_deref()),
             Input::Release(vips) => self.release(now, &vips),
             Input::Keys(keys) => {
@@ -318,7 +327,7 @@ impl Gossip {
             facts: self.member_facts(),
             lost: self.facts.lost(),
             departures: self.contacts.departures().clone(),
-            flapping: self.flapping_nodes(),
+            flapping: self.flaps.flapping().clone(),
             ready: self.readiness.is_ready(),
             confirmed: self.confirmed,
             version: self.view.version.wrapping_add(1),
@@ -365,6 +374,7 @@ impl Gossip {
             Task::Cleanup => self.clean_up(now),
             Task::ReportLostClaims { pause } => self.report_lost_claims(now, pause),
             Task::CheckFlapping => self.check_flapping(now),
+            Task::ForgetFormerMembers => self.forget_former_members(now),
             Task::FollowClaims => self.follow_claims(now),
         }
     }
@@ -413,6 +423,7 @@ impl Gossip {
             Message::FactsInventory(inventory) => self.receive_inventory(from, &inventory),
             Message::LostNodesRequest => self.send_lost_nodes(from),
             Message::LostNodes(fragments) => self.receive_lost_nodes(now, fragments),
+            Message::Flapping(seconds) => self.receive_flapping(now, seconds),
         }
     }
 

@@ -16,7 +16,7 @@ use crate::identity::Identity;
 
 /// Time for which a partition still matters after it has healed. By then all members have found each other again. Also
 /// the time after an outage of its own network in which a node attributes lost members to that outage.
-const HEALING_TIME: Duration = Duration::from_secs(10);
+pub(super) const HEALING_TIME: Duration = Duration::from_secs(10);
 
 /// Time after which a node in the larger part no longer counts the members that it has lost.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
@@ -156,6 +156,11 @@ impl PartitionDetector {
     /// own network was down is the smaller part.
     pub(super) fn is_cut_off(&self, now: Instant) -> bool {
         self.was_in(now, Part::Smaller)
+    }
+
+    /// Whether this node is in contact with exactly half of the members, and cannot tell which half has failed.
+    pub(super) fn is_in_half(&self) -> bool {
+        self.part == Part::Half
     }
 
     /// Whether this node was cut off by its own network, and is still waiting for other members. Any member that it

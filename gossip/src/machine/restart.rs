@@ -74,6 +74,7 @@ impl Gossip {
     /// Handles [`Input::Network`](super::Input::Network). Without members, the time to wait for them begins when the network is up.
     pub(super) fn update_network(&mut self, now: Instant, up: bool) {
         let returns = self.partition.update_network(now, up);
+        self.review_downs(now);
         if returns && self.other_members().is_empty() && !self.is_only_node() {
             self.readiness = Readiness::new(now);
             self.view_changed = true;

@@ -55,6 +55,8 @@ pub(super) enum Task {
     },
     /// Checks which members still go down and come back repeatedly.
     CheckFlapping,
+    /// Forgets the former members that are gone for good.
+    ForgetFormerMembers,
     /// Requests the state of a member after this node has left, to learn of the claims of its addresses' new owners.
     FollowClaims,
 }

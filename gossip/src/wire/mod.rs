@@ -72,10 +72,12 @@ pub(crate) enum Message {
     LostNodesRequest,
     /// Kind 14: last facts of nodes that were declared down.
     LostNodes(Vec<FactsFragment>),
+    /// Kind 15: the sender counts the receiver as flapping, for so many more seconds.
+    Flapping(u16),
 }
 
 /// Number of message kinds that this version knows.
-const KINDS: u8 = 15;
+const KINDS: u8 = 16;
 
 /// Reason why a message is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -261,6 +263,7 @@ mod tests {
                 }),
             ),
             (13, Message::LostNodesRequest),
+            (15, Message::Flapping(600)),
             (14, Message::LostNodes(FactsFragment::split(&me.name, 5, 1, &crate::Facts::default()))),
         ] {
             let mut bytes = message.encode().unwrap();

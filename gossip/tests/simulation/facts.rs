@@ -167,6 +167,119 @@ fn a_node_that_is_cut_off_three_times_calls_itself_flapping_and_no_other() {
 }
 
 #[test]
+fn outages_of_the_whole_network_make_no_node_flapping() {
+    for (seed, size) in (0..24).zip([2, 3, 4, 5].into_iter().cycle()) {
+        let loses_carrier = seed % 8 < 4;
+        let mut sim = Sim::cluster(seed, size);
+        for _ in 0..4 {
+            sim.isolate_all();
+            for (up, time) in [(false, secs(8)), (true, ms(seed * 100))] {
+                for node in sim.nodes().into_iter().filter(|_| loses_carrier) {
+                    sim.input(node, Input::Network { up });
+                }
+                sim.run_for(time);
+            }
+            sim.heal();
+            sim.run_for(secs(15));
+            assert!(sim.converged(), "seed {seed}");
+        }
+        for node in sim.nodes() {
+            assert_eq!(sim.view(node).flapping, [].into(), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_minority_that_is_cut_off_three_times_blames_no_node_of_the_majority() {
+    for seed in 0..5 {
+        let mut sim = Sim::cluster(seed, 5);
+        for _ in 0..3 {
+            sim.split([0, 1]);
+            sim.run_for(secs(8));
+            sim.heal();
+            sim.run_for(secs(15));
+        }
+        let minority = [Node(0).name(), Node(1).name()].into();
+        for node in sim.nodes() {
+            let flapping = &sim.view(node).flapping;
+            let is_right = if node < Node(2) { flapping.contains(&node.name()) } else { *flapping == minority };
+            assert!(is_right && flapping.is_subset(&minority), "seed {seed}, {node:?}: {flapping:?}");
+        }
+    }
+}
+
+#[test]
+fn of_two_nodes_the_one_that_stalls_or_loses_its_carrier_three_times_is_flapping() {
+    for stalls in [true, false] {
+        let mut sim = Sim::cluster(3, 2);
+        for _ in 0..3 {
+            if stalls {
+                sim.pause(Node(1), secs(5));
+            } else {
+                sim.split([1]);
+                sim.input(Node(1), Input::Network { up: false });
+                sim.run_for(secs(5));
+                sim.heal();
+                sim.input(Node(1), Input::Network { up: true });
+            }
+            sim.run_for(secs(10));
+        }
+        for node in sim.nodes() {
+            assert_eq!(sim.view(node).flapping, [Node(1).name()].into(), "{node:?}, stalls: {stalls}");
+        }
+    }
+}
+
+#[test]
+fn a_former_member_is_forgotten_once_its_node_is_deleted_also_by_a_node_that_inherits_it() {
+    let nodes = |count| Input::Nodes(Some((0..count).map(|number| Node(number).name()).collect()));
+    let remembers = |sim: &Sim, node| {
+        let (view, name) = (sim.view(node), Node(3).name());
+        [view.lost.contains_key(&name), view.departures.contains_key(&name), view.flapping.contains(&name)]
+    };
+    let mut sim = Sim::cluster(11, 4);
+    for round in 0..3 {
+        if round > 0 {
+            sim.start_node(Node(3), 0);
+        }
+        sim.publish(Node(3), "known");
+        // The speaker outlives its Node.
+        sim.input(Node(0), nodes(3));
+        sim.run_for(secs(15));
+        assert!(sim.converged());
+        sim.input(Node(0), nodes(4));
+        sim.crash(Node(3));
+        sim.run_for(secs(3));
+    }
+
+    sim.input(Node(0), nodes(3));
+    sim.input(Node(1), nodes(4));
+    assert_eq!(remembers(&sim, Node(0)), [true; 3]);
+    sim.run_for(secs(8));
+    assert_eq!([0, 1, 2].map(|node| remembers(&sim, Node(node))), [[false; 3], [true; 3], [true; 3]]);
+
+    sim.crash(Node(0));
+    sim.start_node(Node(0), 0);
+    sim.input(Node(0), nodes(3));
+    assert!(sim.run_until_or(secs(3), |sim| remembers(sim, Node(0))[0]).is_some());
+    assert!(sim.run_until_or(secs(11), |sim| !remembers(sim, Node(0))[0]).is_some());
+}
+
+#[test]
+fn a_lost_node_is_forgotten_once_a_member_has_its_address() {
+    let mut sim = Sim::cluster(12, 5);
+    for (node, address) in [(Node(3), Node(1)), (Node(4), Node(4))] {
+        let addresses = [address.addr().ip()].into();
+        sim.input(node, Input::Publish(Facts { addresses, ..Facts::default() }));
+    }
+    sim.run_for(secs(1));
+    sim.crash(Node(3));
+    sim.crash(Node(4));
+    sim.run_for(secs(15));
+    assert!(sim.view(Node(0)).lost.keys().eq([&Node(4).name()]));
+}
+
+#[test]
 fn a_node_that_leaves_again_and_again_is_not_flapping() {
     let mut sim = Sim::cluster(9, 4);
     for _ in 0..4 {

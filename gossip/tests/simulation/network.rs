@@ -246,6 +246,11 @@ impl Sim {
         self.side = side.into_iter().map(|number| (Node(number), 1)).collect();
     }
 
+    /// Cuts every node off from all others.
+    pub(crate) fn isolate_all(&mut self) {
+        self.side = self.nodes().into_iter().zip(0..).collect();
+    }
+
     pub(crate) fn heal(&mut self) {
         self.side.clear();
     }

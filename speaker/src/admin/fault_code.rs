@@ -329,6 +329,10 @@ fault_codes! {
     /// Grant `NET_ADMIN`, or admit the [dry run's packets](security.md#dry-runs) in the firewall. With IPVS or eBPF, monitor the
     /// Services from outside.
     ChecksLimited: Remark, 10;
+    /// A node's kube-proxy fails a [dry run](failures.md#dry-runs) after an outage of the API server.
+    Remedy:
+    /// Wait. 90 s after the outage, this becomes `dryRunFailed`.
+    ProxyCatchingUp: Remark, 0;
     /// A session that carries Services has no [BFD](bfd.md). Unless its own link goes down, the router uses a crashed node until the hold
     /// timer expires. Graceful restart adds its restart time.
     Remedy:

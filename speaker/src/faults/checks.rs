@@ -11,19 +11,28 @@ use crate::admin::{Fault, FaultCode, listed};
 use crate::checks::CheckReport;
 use crate::checks::links::Uplink;
 use crate::network::Obstacle;
-use crate::node::Node;
+use crate::node::{Node, Time};
 use crate::plan::Evidence;
 
 const OPEN_PORT: &str = "check that firewalls allow ICMP and the network plugin's traffic (Flannel: UDP 8472, Calico: UDP 4789 or IP-in-IP)";
+const CATCHING_UP: &str =
+    "kube-proxy has outdated rules on nodes that had lost the API server; it should catch up within 90 s";
 
-pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
+pub(super) fn check(now: Time, node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
     let me = &snapshot.me;
     let are_routes_explained =
         faults.iter().any(|it| matches!(it.code, FaultCode::PodsUnreachable | FaultCode::Waiting));
     let mut own = BTreeSet::new();
-    for (cause, names) in failing_nodes(node) {
+    for (cause, mut names) in failing_nodes(node) {
         let Some((code, remedy)) = remedy(cause) else { continue };
+        if cause == ImpairmentCause::NOT_TRANSLATED {
+            let failing = names.len();
+            names.retain(|name| !node.checks().reconnections.may_lag(now, name));
+            if names.len() < failing {
+                faults.push(Fault::new(FaultCode::ProxyCatchingUp, "Cluster", "nodes", CATCHING_UP));
+            }
+        }
         if is_common(node, cause, names.len()) {
             let names = listed(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
             faults.push(Fault::new(

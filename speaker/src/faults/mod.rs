@@ -44,7 +44,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     avoidance::check(node, &drivers.avoidance, &mut faults);
     pods::check(node, drivers, &mut faults);
     sessions::check(node, drivers, &mut faults);
-    checks::check(node, &mut faults);
+    checks::check(now, node, &mut faults);
     control_plane::check(node, drivers, &mut faults);
 
     // A speaker that is not ready does not know the other members, nor what they announce.

@@ -14,6 +14,8 @@ use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
 use ferrolb_l2::{CheckResult, Checks, Yielding};
 
 use super::hold_down::HoldDown;
+use super::reconnections::Reconnections;
+use super::time::Time;
 use super::{Node, Observation, Output};
 use crate::checks::CheckReport;
 use crate::checks::links::{self, Uplink, link_results, own_addresses};
@@ -34,6 +36,7 @@ pub(crate) struct LocalChecks {
     /// The last results of the thread `checks`; `None`: there are none yet.
     pub(crate) report: Option<Arc<CheckReport>>,
     pub(crate) api_server_failure: Option<String>,
+    pub(crate) reconnections: Reconnections,
 }
 
 impl LocalChecks {
@@ -137,8 +140,9 @@ impl Node {
         true
     }
 
-    /// Updates the announcer if a change of the impairments changes when it yields.
-    pub(super) fn follow_impairments(&mut self) {
+    /// Follows the impairments of all members, and updates the announcer if they change when it yields.
+    pub(super) fn follow_impairments(&mut self, now: Time) {
+        self.checks.reconnections.follow(now, &self.snapshot);
         if self.yielding() != self.checks.spec.yielding && !self.links.all().is_empty() {
             self.follow_witnesses();
         }

@@ -7,6 +7,7 @@ mod conflicts;
 mod disputes;
 mod facts;
 mod first_endpoints;
+mod former_nodes;
 mod hand_over;
 mod hold_down;
 mod interfaces;
@@ -18,6 +19,7 @@ mod mesh;
 mod observation;
 mod other_daemon;
 mod recent_claims;
+mod reconnections;
 mod references;
 mod reports;
 mod sessions;
@@ -26,7 +28,7 @@ mod time;
 mod timers;
 mod without_route;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -135,8 +137,9 @@ pub struct Node {
     configuration: InForce,
     boot_id: Option<u32>,
     phase: Phase,
-    /// The last values sent to gossip: whether this node is connected, and its facts.
+    /// The last values sent to gossip: whether this node is connected, the names of the Nodes, and its facts.
     connected: Option<bool>,
+    node_names: Option<BTreeSet<NodeName>>,
     facts: Option<Facts>,
     established: BTreeMap<String, BgpFamilies>,
     ring: Option<RingFacts>,
@@ -248,6 +251,7 @@ impl Node {
             configuration: InForce::default(),
             phase: Phase::default(),
             connected: None,
+            node_names: None,
             facts: None,
             established: BTreeMap::new(),
             boot_id: None,
@@ -270,6 +274,7 @@ impl Node {
                 timers.first_endpoints.follow(now, &self.snapshot.cluster, &cluster);
                 self.unreported.cluster = true;
                 self.configure(cluster);
+                self.publish_node_names();
             }
             Input::View(view) => {
                 timers.members(now, &self.snapshot.view, &view);
@@ -523,7 +528,7 @@ impl Node {
         timers.hold_down.update(now, &self.snapshot);
         self.snapshot.timers = timers.state(now);
         self.decided = Some(now);
-        self.follow_impairments();
+        self.follow_impairments(now);
         self.publish();
 
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));

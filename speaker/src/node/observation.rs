@@ -127,6 +127,9 @@ impl Node {
             self.ring.clone_from(facts);
             self.publish();
         }
+        if let Observation::ApiServerFailure(_) = &observation {
+            self.publish_node_names();
+        }
         if let Observation::Layer2(_) = &observation {
             self.follow_first_frames();
         }

@@ -93,7 +93,8 @@ impl Peers {
     }
 
     /// Follows gossip and the links of this node.
-    pub(super) fn follow(&mut self, now: Instant, Spec { view, local, .. }: &Spec) {
+    pub(super) fn follow(&mut self, now: Instant, spec: &Spec) {
+        let Spec { view, local, .. } = spec;
         for (name, facts) in view.facts.iter().filter(|(name, _)| **name != view.me.name) {
             if let Some(facts) = &facts.ring {
                 self.by_name.entry(name.clone()).or_insert_with(|| Peer::new(now, facts.clone()));
@@ -110,6 +111,31 @@ impl Peers {
             }
             peer.set_paths(now, local);
         }
+        self.forget_former_nodes(spec);
+    }
+
+    /// Removes the peers that neither gossip nor Kubernetes knows any more, and those whose address another node has. An answer does
+    /// not show which node has sent it, so it would keep them for ever.
+    fn forget_former_nodes(&mut self, Spec { view, nodes, local, .. }: &Spec) {
+        if self.by_name.values().all(Peer::has_speaker) {
+            return;
+        }
+
+        let mut taken: BTreeSet<IpAddr> = view.members.values().map(|member| member.addr.ip()).collect();
+        taken.extend(&local.addresses);
+        taken.extend(self.by_name.values().filter(|peer| peer.has_speaker()).flat_map(|peer| &peer.facts.addresses));
+        self.by_name.retain(|name, peer| {
+            if view.members.contains_key(name) {
+                return true;
+            }
+            let is_known =
+                view.lost.contains_key(name) || view.departures.contains_key(name) || nodes.contains_key(name);
+            let stays = is_known && peer.facts.addresses.iter().all(|address| !taken.contains(address));
+            if stays {
+                taken.extend(&peer.facts.addresses);
+            }
+            stays
+        });
     }
 
     /// Sets the peers in use. The last answer of a new one may be old, so it is probed at once.

@@ -15,6 +15,7 @@ mod eligibility;
 mod explain;
 mod faults;
 mod felix;
+mod former_nodes;
 mod impairments;
 mod journal;
 mod mesh;

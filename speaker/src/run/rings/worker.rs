@@ -83,10 +83,12 @@ impl Settings {
 // === impl RingInputs ===
 
 impl RingInputs {
-    /// Whether the spec is the same. A change of the cluster matters only through the plan, unless half of the nodes are lost.
+    /// Whether the spec is the same. A change of the cluster matters only through the plan, unless half of the nodes are lost
+    /// or a Node is deleted.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.view, &other.view)
             && (self.view.lost.len() < self.view.members.len() || Arc::ptr_eq(&self.cluster, &other.cluster))
+            && self.cluster.nodes.len() == other.cluster.nodes.len()
             && Arc::ptr_eq(&self.plan, &other.plan)
             && Arc::ptr_eq(&self.network, &other.network)
     }

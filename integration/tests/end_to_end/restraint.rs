@@ -17,7 +17,7 @@ const SPARE_PORT: &str = "ports: [{name: http, port: 80}, {name: metrics, port: 
 /// Felix's chain, which shows that a program enforces policies.
 const CALICO: &str = "nft 'table ip calico { chain filter-cali-to-wl-dispatch { drop; }; }'";
 /// Seconds within which any check but that of losses moves an address.
-const REACTION: u32 = 11;
+const REACTION: usize = 11;
 
 struct Scene {
     lab: Lab,
@@ -73,12 +73,15 @@ impl Scene {
     /// Checks that the router never takes these nodes out of the paths while a check could react, and then where connections arrive.
     #[track_caller]
     fn stays_at(&self, expected: &[(IpAddr, &str)]) {
-        let samples = format!("for _ in $(seq {}); do ip -oneline route; sleep 0.25; done", REACTION * 4);
-        let routes = shell(&self.lab, "tor-1", &samples);
+        let script = format!("for _ in $(seq {}); do echo sample; ip -oneline route; sleep 0.25; done", REACTION * 4);
+        let samples = shell(&self.lab, "tor-1", &script);
+        assert_eq!(samples.matches("sample").count(), REACTION * 4, "{samples}");
         for (address, numbers) in expected {
-            for route in routes.lines().filter(|route| route.starts_with(&format!("{address} "))) {
+            for sample in samples.split("sample").skip(1) {
+                // The router has no route at all while all nodes withdraw.
+                let route = sample.lines().find(|route| route.starts_with(&format!("{address} "))).unwrap_or_default();
                 let has_all = numbers.chars().all(|number| route.contains(&format!("10.10.0.1{number} ")));
-                assert!(has_all, "{route} lacks one of {numbers}: {:?}", self.faults());
+                assert!(has_all, "the route to {address}, {route:?}, lacks one of {numbers}: {:?}", self.faults());
             }
             self.arrives_at(*address, numbers);
         }

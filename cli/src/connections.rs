@@ -1,9 +1,9 @@
 //! The connections that nodes keep when addresses move, in `ferrolb status` and `ferrolb explain`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use ferrolb_speaker::admin::{Connections, ServiceStatus, Status};
+use ferrolb_speaker::admin::{Connections, MoveEffect, ServiceStatus, Status};
 
 use crate::output::table;
 use crate::speakers::Answers;
@@ -44,8 +44,42 @@ pub(crate) fn limits(answers: &Answers<ServiceStatus>) -> String {
     text
 }
 
-/// The part of `ferrolb explain`: a row for each node that still carries connections after a move, then the limits.
-pub(crate) fn of_service(answers: &Answers<ServiceStatus>) -> String {
+/// What a move of each address would do, in the words of the speaker on `node`. With BGP, only each node itself knows that it stays.
+pub(crate) fn move_effects(answers: &Answers<ServiceStatus>, node: &str) -> String {
+    let all = || answers.iter().flat_map(|(_, answer)| &answer.moves);
+    let own = answers.iter().filter(|(name, _)| *name == node).flat_map(|(_, answer)| &answer.moves);
+
+    let mut text = String::new();
+    for MoveEffect { address, ends_sessions, causes, move_after_seconds, .. } in own {
+        if !ends_sessions {
+            writeln!(text, "A move of {address} keeps its sessions.").ok();
+            continue;
+        }
+
+        writeln!(text, "A move of {address} would end sessions:").ok();
+        for cause in causes {
+            let remedy = cause.remedy.as_ref().map(|remedy| format!("; {remedy}")).unwrap_or_default();
+            writeln!(text, "  - {}{remedy}", cause.message).ok();
+        }
+        let stays: BTreeSet<_> = all().filter(|it| it.address == *address).flat_map(|it| &it.stays_on).collect();
+        for stay in stays {
+            writeln!(text, "  It stays on {}, although {}.", stay.node, stay.message).ok();
+        }
+        if *move_after_seconds > 0 {
+            writeln!(
+                text,
+                "  Cordons, hints and rebalancing do not move it, and in layer 2 a silent owner is awaited for {move_after_seconds} s. \
+                 With nodeFailure.moveAfterSeconds: 0, it moves at once."
+            )
+            .ok();
+        }
+    }
+    text
+}
+
+/// The part of `ferrolb explain`: a row for each node that still carries connections after a move, then the effect of a move as
+/// `node` sees it, and the limits.
+pub(crate) fn of_service(answers: &Answers<ServiceStatus>, node: &str) -> String {
     let mut rows = Vec::new();
     for (node, answer) in answers.iter() {
         let Connections { kept: true, held: Some(held @ 1..), ring, .. } = answer.connections.clone() else { continue };
@@ -53,7 +87,7 @@ pub(crate) fn of_service(answers: &Answers<ServiceStatus>) -> String {
         rows.push(vec![named(node), held.to_string(), ring]);
     }
 
-    let mut text = limits(answers);
+    let mut text = move_effects(answers, node) + &limits(answers);
     if !rows.is_empty() {
         text.insert_str(0, &table(&["NODE", "CONNECTIONS HELD", "PASSES PACKETS TO"], &rows));
     }
@@ -96,7 +130,11 @@ mod tests {
     #[test]
     fn holders_and_limits_are_listed_and_an_older_speaker_is_left_out() {
         let explained = |status: Status| {
-            json!(ServiceStatus { explanation: Explanation::default(), connections: status.connections })
+            json!(ServiceStatus {
+                explanation: Explanation::default(),
+                connections: status.connections,
+                moves: Vec::new()
+            })
         };
         let answers = cluster([
             ("a", Ok(explained(answer(false, Some(3), &[])))),
@@ -104,7 +142,7 @@ mod tests {
             ("c", Ok(json!(Explanation::default()))),
         ]);
         assert_eq!(
-            rows(of_service(&answers).trim_start())[1..],
+            rows(of_service(&answers, "a").trim_start())[1..],
             ["a 3 b", "A move can reset connections on b: no rules."]
         );
     }

@@ -100,7 +100,7 @@ fn view(answers: &Answers<ServiceStatus>, more_warnings: &[String], printer: Pri
         text = text + "\nThe address is shared with " + &explanation.shared_with.join(", ") + ".\n";
     }
     if explanation.pool.is_some() {
-        text += &connections::of_service(answers);
+        text += &connections::of_service(answers, node);
     }
     let other = |(node, other): &(&str, &Explanation)| {
         let differs = (&other.owner, &other.addresses) != (&explanation.owner, &explanation.addresses);

@@ -80,7 +80,7 @@ pub fn wait(args: &WaitArgs, invocation: &Invocation, printer: Printer) -> Resul
         let awaited = match answer {
             Ok(drain) => match traffic.or_else(|| connections(&drain)) {
                 Some(awaited) => awaited,
-                None => return printer.print(&drain, |_| result(&drain)),
+                None => return printer.print(&drain, |_| result(&drain) + &staying(&drain)),
             },
             // Later, the speaker's pod may only be restarting.
             Err(failure @ Failure::BadInput(_)) if last.is_none() => return Err(failure),
@@ -177,9 +177,21 @@ fn connections(Drain { active, idle, reset, .. }: &Drain) -> Option<String> {
     (active + idle > 0 && !reset).then(|| format!("still carries connections: {active} active, {idle} idle"))
 }
 
-fn result(Drain { node, active, idle, draining, services, .. }: &Drain) -> String {
+/// A line about the addresses that a drain does not move.
+fn staying(drain: &Drain) -> String {
+    let addresses: Vec<String> = drain.staying.iter().map(ToString::to_string).collect();
+    match named(&addresses) {
+        Some(named) => {
+            format!("A reboot ends the sessions at {named}, which the node keeps until its speaker stops.\n")
+        }
+        None => String::new(),
+    }
+}
+
+fn result(Drain { node, active, idle, draining, services, staying, .. }: &Drain) -> String {
     let state = match active + idle {
-        0 => "carries no connections".to_owned(),
+        0 if staying.is_empty() => "carries no connections".to_owned(),
+        0 => "carries no connections of addresses that have moved".to_owned(),
         _ => format!("has reset its connections: {active} active, {idle} idle"),
     };
     let warning = if *draining { "" } else { "; it is not cordoned, so it can get an address at any time" };

@@ -27,7 +27,8 @@ pub struct RingFacts {
     /// First and last addresses of ranges for which the node may have connections, besides the addresses that it has claimed. At most
     /// [`RingFacts::MAX_RANGES`].
     pub ranges: Vec<(IpAddr, IpAddr)>,
-    /// Whether the node can pass packets to all others that take part, so that a move keeps connections.
+    /// Whether the node knows of no lasting obstacle to passing packets to the others, so that a move keeps connections. Releases up to
+    /// 0.5.0 also say no while they start, are alone, or a node fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reaches_all: bool,
 }

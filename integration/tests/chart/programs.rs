@@ -149,6 +149,7 @@ fn reasons() -> Vec<Reason> {
         InUse { by: "MAC".into() },
         OwnedBy { owner: node() },
         Vacant { expected: node() },
+        AwaitingOwner { owner: node() },
         Disputed { owner: node() },
         NotReady,
         NotAMember,

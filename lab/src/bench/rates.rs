@@ -17,7 +17,9 @@ const TURN: Duration = Duration::from_millis(300);
 
 /// A lab whose speakers have this flag.
 pub(super) fn lab(flag: &str, options: Options) -> Result<Lab, Error> {
-    let lab = Lab::up(Options { speaker_flags: vec![flag.to_owned(), "--port=9120".to_owned()], ..options })?;
+    // A crash and a drain move the address alike, whether or not connections are kept.
+    let speaker_flags = [flag, "--port=9120", "--move-after=0"].map(str::to_owned).into();
+    let lab = Lab::up(Options { speaker_flags, ..options })?;
     lab.wait_for_members()?;
     // Packets pass two nodes in both labs.
     lab.endpoints_off(&lab.wait_for_owner(lab.wait_for_address(WEB)?)?)?;

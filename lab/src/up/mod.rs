@@ -29,7 +29,7 @@ use crate::missing::Missing;
 use crate::namespaces;
 use crate::options::{Api, Options};
 use crate::protocol::{Event, Setup};
-use crate::requirements::missing_for;
+use crate::requirements::{missing_for, missing_rewriting};
 
 /// Timeout of an orderly end, after which the lab is killed.
 const GRACE: Duration = Duration::from_secs(5);
@@ -93,7 +93,7 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
     let _cleanup = cluster.as_ref().map(|cluster| Cleanup::start("remove-cgroups", &cluster.cgroup)).transpose()?;
     let setup = Setup {
         name: up.name.clone(),
-        options: options.clone(),
+        options: with_quick_moves(options),
         kubernetes,
         cluster,
         lab: lab.clone(),
@@ -105,6 +105,17 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
         .build()
         .map_err(system("start the asynchronous runtime"))?;
     runtime.block_on(follow(listener, lab, setup, up))
+}
+
+/// The options with `--move-after=0` where this machine lets no speaker keep connections. Every move ends sessions there, so the
+/// speakers would await a crashed node, and ignore cordons. Other programs than the lab's own may lack the flag.
+fn with_quick_moves(options: &Options) -> Options {
+    let mut options = options.clone();
+    let is_set = options.speaker_flags.iter().any(|flag| flag.starts_with("--move-after"));
+    if !is_set && options.binaries.is_none() && missing_rewriting().is_some() {
+        options.speaker_flags.push("--move-after=0".to_owned());
+    }
+    options
 }
 
 fn cluster_setup(name: &str, requested: &cluster::Options, folder: &Path) -> Result<cluster::Setup, Error> {

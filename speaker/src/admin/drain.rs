@@ -13,8 +13,12 @@ pub struct Drain {
     pub node: String,
     /// Whether the node is draining.
     pub draining: bool,
-    /// Number of addresses that the node announces.
+    /// Number of addresses that the node announces, without those in `staying`.
     pub addresses: usize,
+    /// The addresses that the draining node keeps until its speaker stops, because a move would end their sessions. Those sessions are
+    /// neither counted nor reset. Releases up to 0.5.0 lack this.
+    #[serde(default)]
+    pub staying: Vec<IpAddr>,
     /// The Services whose endpoints on the node get connections from other nodes, as `namespace/name`.
     pub services: Vec<String>,
     /// The addresses of those endpoints, by Service. Releases before 0.5.0 lack them.

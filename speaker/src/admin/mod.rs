@@ -7,6 +7,7 @@ mod drain;
 mod fault;
 mod fault_code;
 mod kernel_state;
+mod move_effect;
 mod moves;
 mod overview;
 #[cfg(feature = "driver")]
@@ -28,6 +29,7 @@ pub use self::drain::Drain;
 pub use self::fault::Fault;
 pub use self::fault_code::{Definition, FaultCode, Sender, Severity};
 pub use self::kernel_state::KernelState;
+pub use self::move_effect::{MoveEffect, SessionLoss, StayingNode};
 pub use self::moves::Move;
 pub use self::overview::{Details, Overview};
 #[cfg(feature = "driver")]

@@ -52,6 +52,9 @@ pub struct ServiceStatus {
     /// The connections to the Service's addresses.
     #[serde(default)]
     pub connections: Connections,
+    /// What a move of each address would do to its sessions. Releases up to 0.5.0 lack this.
+    #[serde(default)]
+    pub moves: Vec<super::MoveEffect>,
 }
 
 impl Status {

@@ -38,7 +38,8 @@ impl Node {
     /// advertises for as long as possible.
     pub fn is_drained(&self) -> bool {
         let routes = &self.plan.bgp;
-        self.snapshot.is_drained() && routes.services.keys().all(|service| routes.draining.contains_key(service))
+        let has_other_path = |service| routes.draining.contains_key(service) || routes.staying.contains_key(service);
+        self.snapshot.is_drained() && routes.services.keys().all(has_other_path)
     }
 
     /// Starts the shutdown of this node.

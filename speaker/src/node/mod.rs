@@ -23,6 +23,7 @@ mod reconnections;
 mod references;
 mod reports;
 mod sessions;
+mod silent_nodes;
 mod subnets;
 mod time;
 mod timers;
@@ -241,7 +242,7 @@ impl Node {
             reports: Reports::new(snapshot.me.as_str()),
             unreported: PendingChanges::default(),
             // Facts without any would take a node that restarts out of all rings.
-            ring: snapshot.options.keep_connections.then(RingFacts::default),
+            ring: snapshot.options.keep_connections.then(|| RingFacts { reaches_all: true, ..RingFacts::default() }),
             snapshot,
             plan: Arc::default(),
             ranks: Ranks::default(),
@@ -277,7 +278,7 @@ impl Node {
                 self.publish_node_names();
             }
             Input::View(view) => {
-                timers.members(now, &self.snapshot.view, &view);
+                timers.members(now, &self.snapshot, &self.plan, &view);
                 self.sessions.connect_to_new_members(&self.snapshot.view, &view);
                 self.prober.members(instant, &view);
                 self.follow_departures(&view);
@@ -313,7 +314,10 @@ impl Node {
                 self.stalled = Some((self.requests, number));
                 return;
             }
-            Input::Departures(departures) => return self.journal.set_departures(departures),
+            Input::Departures(departures) => {
+                timers.silent.set_departures(&departures, self.snapshot.options.move_after);
+                return self.journal.set_departures(departures);
+            }
             Input::FirstFrames(frames) => return self.complete_moves(frames),
             Input::Shutdown => return self.shut_down(now),
         }

@@ -1,12 +1,12 @@
 //! Recent claims: vacant addresses that this node has claimed in the last minutes. When other nodes join, this node releases those above
 //! its share. That balances the nodes soon after a power loss, an installation or an update, while few connections depend on the addresses.
-//! A released address stays with its next owner.
+//! A released address stays with its next owner, and one that has returned to its former owner stays there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ferrolb_gossip::View;
+use ferrolb_gossip::{NodeName, View};
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
@@ -37,18 +37,23 @@ impl RecentClaims {
         self.claimed.is_empty()
     }
 
-    /// Notes the time if a member has joined or restarted.
-    pub(super) fn members(&mut self, now: Time, before: &View, after: &View) {
+    /// Notes the time if a member has joined or restarted. A node that is back while it is `awaited` has only paused.
+    pub(super) fn members(&mut self, now: Time, before: &View, after: &View, awaited: &BTreeSet<NodeName>) {
+        // After a fresh start of this node, all members seem to join.
+        if before.me.boot != after.me.boot {
+            self.claimed.clear();
+        }
         let known = |name| before.members.get(name).map(|node| node.boot);
-        if after.members.iter().any(|(name, node)| known(name) != Some(node.boot)) {
+        if after.members.iter().any(|(name, node)| known(name) != Some(node.boot) && !awaited.contains(name)) {
             self.joined = now;
         }
     }
 
     /// Adds the addresses without an owner that `plan` claims.
     pub(super) fn add(&mut self, now: Time, view: &View, plan: &NodePlan) {
-        let released = |vip| view.claims.get(vip).is_some_and(|held| held.claim.released);
-        for vip in plan.claims.iter().filter(|vip| plan.vacant.contains_key(*vip) && !released(*vip)) {
+        let is_settled =
+            |vip| view.claims.get(vip).is_some_and(|held| held.claim.released || held.claim.owner == view.me.name);
+        for vip in plan.claims.iter().filter(|vip| plan.vacant.contains_key(*vip) && !is_settled(*vip)) {
             self.claimed.entry(*vip).or_insert(now);
         }
     }

@@ -14,6 +14,7 @@ use super::disputes::Disputes;
 use super::first_endpoints::FirstEndpoints;
 use super::hold_down::HoldDown;
 use super::recent_claims::RecentClaims;
+use super::silent_nodes::SilentNodes;
 use super::subnets::FormerSubnets;
 use super::time::Time;
 use crate::plan::{Cause, HostState, NodePlan, Reason, Snapshot, Strategy, TimerState, Verdict};
@@ -103,6 +104,8 @@ pub struct Timers {
     pub(super) hold_down: HoldDown,
     #[serde(default, skip_serializing_if = "FirstEndpoints::is_empty")]
     pub(super) first_endpoints: FirstEndpoints,
+    #[serde(default, skip_serializing_if = "SilentNodes::is_empty")]
+    pub(super) silent: SilentNodes,
     /// See [`TimerState::in_use`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     in_use: BTreeSet<IpAddr>,
@@ -134,6 +137,7 @@ impl Timers {
             subnets: FormerSubnets::default(),
             hold_down: HoldDown::default(),
             first_endpoints: FirstEndpoints::default(),
+            silent: SilentNodes::default(),
             in_use: BTreeSet::new(),
             idle: BTreeSet::new(),
             expected_members: None,
@@ -141,7 +145,8 @@ impl Timers {
     }
 
     /// Handles a change of membership.
-    pub(super) fn members(&mut self, now: Time, before: &View, after: &View) {
+    pub(super) fn members(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan, after: &View) {
+        let before = &*snapshot.view;
         let boots = |view: &View| view.members.iter().map(|(name, node)| (name.clone(), node.boot)).collect::<Vec<_>>();
         if boots(before) != boots(after) {
             self.membership_changed = now;
@@ -150,7 +155,10 @@ impl Timers {
             self.rejoin_deadline = None;
         }
         self.unconfirmed = self.unconfirmed.filter(|number| after.confirmed < *number);
-        self.recent_claims.members(now, before, after);
+        let mut awaited: BTreeSet<NodeName> = self.silent.nodes().map(|node| node.name.clone()).collect();
+        self.silent.follow(now, snapshot, plan, after);
+        awaited.extend(self.silent.nodes().map(|node| node.name.clone()));
+        self.recent_claims.members(now, before, after, &awaited);
         let new = after.members.keys().filter(|name| !before.members.contains_key(*name)).count();
         self.joins = self.joins.wrapping_add(u32::try_from(new).unwrap_or(u32::MAX));
     }
@@ -194,6 +202,7 @@ impl Timers {
             in_use: self.in_use.clone(),
             idle: self.idle.clone(),
             first_endpoints: self.first_endpoints.by_service(),
+            silent: self.silent.nodes().cloned().collect(),
             impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
             rejoining: self.rejoin_deadline.is_some_and(|deadline| deadline > now) || self.unconfirmed.is_some(),
@@ -215,6 +224,7 @@ impl Timers {
             vacancy.deadline = now + CLAIM_WITHIN;
         }
         self.hand_overs.retain(|_, hand_over| hand_over.deadline > now);
+        self.silent.expire(now);
         self.subnets.expire(now);
         self.first_endpoints.expire(now);
         self.rejoin_deadline = self.rejoin_deadline.filter(|deadline| *deadline > now);
@@ -231,6 +241,7 @@ impl Timers {
         let later = later.chain(self.withdrawals.values().copied()).chain(self.disputes.deadlines());
         let later = later.chain(self.hold_down.deadlines());
         let pending = vacancies.chain(hand_overs).chain(self.rejoin_deadline).chain(self.subnets.deadlines());
+        let pending = pending.chain(self.silent.deadlines());
         pending.chain(self.first_endpoints.deadlines()).chain(later.filter(|at| *at > now)).min()
     }
 

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_gossip::{NodeName, rank};
+use ferrolb_gossip::{Claim, NodeName, rank};
 use serde::{Deserialize, Serialize};
 
 use super::eligibility::EligibleNodes;
-use super::priority::Demotion;
+use super::priority::{Demotion, Priority};
 use super::succession::{Ranks, Succession};
 use super::{Snapshot, Strategy};
+
+/// Number of turns for which a former owner comes first. After a fresh start, gossip may take half a second to become ready.
+const TURNS_OF_FORMER_OWNER: usize = 3;
 
 /// The eligible nodes of each address that is claimed.
 pub(super) type Eligible = BTreeMap<IpAddr, Arc<EligibleNodes>>;
@@ -29,6 +32,10 @@ pub(super) struct Election {
     pub(super) successors: Vec<NodeName>,
     /// Without an owner: all nodes that may claim, in order of name.
     pub(super) candidates: Arc<[NodeName]>,
+    /// Without an owner or successors: the silent owner, whose replacement would end sessions.
+    pub(super) awaited: Option<NodeName>,
+    /// With an owner: the reason why it would give the address up, if that ended no sessions.
+    pub(super) stays_despite: Option<Demotion>,
     /// With an owner: its planned replacement. Boxed, as it is rare and there are thousands of owners.
     pub(super) preemption: Option<Box<Preemption>>,
 }
@@ -65,6 +72,13 @@ pub(super) fn elect(snapshot: &Snapshot, addresses: &Eligible, ranks: &mut Ranks
     match snapshot.options.strategy {
         Strategy::Metallb => {
             let elect = |(vip, eligible): (&IpAddr, &Arc<EligibleNodes>)| {
+                for node in snapshot.timers.silent.iter().filter(|node| node.addresses.binary_search(vip).is_ok()) {
+                    if !snapshot.view.members.contains_key(&node.name)
+                        && succession.candidates(eligible, Some(Priority::of_silent(node))).all.is_empty()
+                    {
+                        return (*vip, Election { awaited: Some(node.name.clone()), ..Election::default() });
+                    }
+                }
                 let candidates = succession.candidates(eligible, None);
                 (*vip, Election { owner: succession.best(*vip, &candidates), ..Election::default() })
             };
@@ -79,37 +93,20 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
     let mut vacant = Vec::new();
     for (vip, eligible) in addresses {
         let claimant = snapshot.view.owner(*vip);
-        // A node that is impaired, draining or outside the subnet keeps what no better one can take.
-        let incumbent = claimant.filter(|claimant| {
-            let Some(own) = eligible.get(*claimant) else { return false };
-            own.demotion().is_none() || succession.candidates(eligible, Some(*own)).all.is_empty()
-        });
-        if let Some(owner) = incumbent {
+        if let Some(owner) = claimant.filter(|claimant| keeps(claimant, eligible, succession)) {
             succession.add(owner);
-            elected.push((*vip, Election { owner: Some(owner.clone()), ..Election::default() }));
+            let stays_despite = stays_despite(owner, eligible);
+            elected.push((*vip, Election { owner: Some(owner.clone()), stays_despite, ..Election::default() }));
         } else {
-            vacant.push((*vip, eligible, claimant));
+            vacant.push((*vip, eligible));
         }
     }
-    for (vip, eligible, claimant) in vacant {
-        let to_beat = claimant.and_then(|claimant| eligible.get(claimant)).copied();
-        let demotion = to_beat.zip(eligible.get(&snapshot.me)).and_then(|(owner, me)| owner.yields_to(*me));
-        let candidates = succession.candidates(eligible, to_beat);
-        let nodes = candidates.best().map_or(0, |best| candidates.of(best).len());
-        let released = snapshot.view.claims.get(&vip).map(|held| &held.claim).filter(|claim| claim.released);
-        let bound = if released.is_some() { succession.share(nodes) } else { succession.bound(nodes) };
-        let skipped = snapshot.timers.skipped.get(&vip).copied().unwrap_or(0);
-        let successors = succession.successors(vip, &candidates, bound, skipped);
-        if let Some(expected) = successors.first() {
+    for (vip, eligible) in vacant {
+        let election = fill_vacancy(snapshot, vip, eligible, succession);
+        if let Some(expected) = election.successors.first() {
             succession.add(expected);
         }
-        let releasing = released.filter(|claim| {
-            let owner = snapshot.view.members.get(&claim.owner);
-            owner.is_some_and(|owner| owner.boot == claim.boot && eligible.contains_key(&owner.name))
-        });
-        let outgoing = claimant.or(releasing.map(|claim| &claim.owner)).cloned();
-        let candidates = Arc::clone(&candidates.all);
-        elected.push((vip, Election { outgoing, demotion, successors, candidates, ..Election::default() }));
+        elected.push((vip, election));
     }
     // Collected at once: sorted insertion would leave the nodes of the map half empty.
     let mut elected = elected.into_iter().collect();
@@ -119,6 +116,72 @@ fn balanced(snapshot: &Snapshot, addresses: &Eligible, succession: &mut Successi
         rebalance(addresses, succession, &mut elected);
     }
     elected
+}
+
+/// Whether a node keeps an address that it has. One that is impaired, draining or outside the subnet keeps what no better one may take.
+fn keeps(node: &NodeName, eligible: &Arc<EligibleNodes>, succession: &mut Succession<'_>) -> bool {
+    let Some(own) = eligible.get(node) else { return false };
+    own.demotion().is_none() || succession.candidates(eligible, Some(*own)).all.is_empty()
+}
+
+/// The reason why an owner that keeps an address would give it up, if a move were harmless.
+fn stays_despite(owner: &NodeName, eligible: &EligibleNodes) -> Option<Demotion> {
+    let own = eligible.get(owner).filter(|own| own.demotion().is_some())?;
+    eligible.values().find_map(|other| own.would_yield_to(*other))
+}
+
+/// Elects the successors for an address that has no owner, or one that must give it up.
+fn fill_vacancy(
+    snapshot: &Snapshot,
+    vip: IpAddr,
+    eligible: &Arc<EligibleNodes>,
+    succession: &mut Succession<'_>,
+) -> Election {
+    let Snapshot { me, view, timers, .. } = snapshot;
+    let claimant = view.owner(vip);
+    let last = view.claims.get(&vip).map(|held| &held.claim);
+    let void = last.filter(|_| claimant.is_none());
+    let former = void.filter(|claim| returns(snapshot, claim, eligible, succession)).map(|claim| &claim.owner);
+
+    // An owner that is back is awaited only if it is going to take the address again.
+    let silent = void
+        .filter(|claim| former.is_some() || !view.members.contains_key(&claim.owner))
+        .and_then(|claim| timers.silent.iter().find(|node| node.name == claim.owner && node.boot == claim.boot));
+    let to_beat = claimant.and_then(|claimant| eligible.get(claimant)).copied();
+    let demotion = to_beat.zip(eligible.get(me)).and_then(|(owner, me)| owner.yields_to(*me));
+    let candidates = succession.candidates(eligible, to_beat.or(silent.map(Priority::of_silent)));
+
+    let nodes = candidates.best().map_or(0, |best| candidates.of(best).len());
+    let released = last.filter(|claim| claim.released);
+    let bound = if released.is_some() { succession.share(nodes) } else { succession.bound(nodes) };
+    let skipped = timers.skipped.get(&vip).copied().unwrap_or(0);
+    let successors = match former {
+        Some(former) if skipped < TURNS_OF_FORMER_OWNER || candidates.all.is_empty() => vec![former.clone()],
+        Some(_) => succession.successors(vip, &candidates, bound, skipped - TURNS_OF_FORMER_OWNER),
+        None => succession.successors(vip, &candidates, bound, skipped),
+    };
+
+    let releasing = released.filter(|claim| {
+        let owner = view.members.get(&claim.owner);
+        owner.is_some_and(|owner| owner.boot == claim.boot && eligible.contains_key(&owner.name))
+    });
+    Election {
+        outgoing: claimant.or(releasing.map(|claim| &claim.owner)).cloned(),
+        awaited: silent.filter(|_| successors.is_empty() && !eligible.is_empty()).map(|node| node.name.clone()),
+        demotion,
+        successors,
+        candidates: Arc::clone(&candidates.all),
+        ..Election::default()
+    }
+}
+
+/// Whether an address returns to the node of its last claim, which has lost its force. That node still has the sessions.
+fn returns(snapshot: &Snapshot, claim: &Claim, eligible: &Arc<EligibleNodes>, succession: &mut Succession<'_>) -> bool {
+    let Some((member, own)) = snapshot.view.members.get(&claim.owner).zip(eligible.get(&claim.owner)) else {
+        return false;
+    };
+    // Without a fresh start, the node has released the address. It does that for balance only where a move is harmless.
+    (member.boot != claim.boot || own.avoids_move_to(*own)) && keeps(&claim.owner, eligible, succession)
 }
 
 /// Plans to replace owners where a node of a higher preference is eligible.
@@ -153,12 +216,13 @@ fn release(
         let candidates = succession.candidates(eligible, None);
         let Some(best) = candidates.best() else { continue };
         let share = succession.share(candidates.of(best).len());
-        let moves = entry.owner.as_ref() == Some(me) && entry.preemption.is_none() && eligible.get(me) == Some(&best);
+        let Some(own) = eligible.get(me) else { continue };
+        let moves = entry.owner.as_ref() == Some(me) && entry.preemption.is_none() && own.ranking() == best;
         if !moves || succession.load(me) <= share {
             continue;
         }
         let to = succession.successors(*vip, &candidates, share, 0).into_iter().next();
-        if let Some(to) = to.filter(|to| succession.load(to) < share) {
+        if let Some(to) = to.filter(|to| succession.load(to) < share && !is_avoided(*own, eligible, to)) {
             succession.remove(me);
             succession.add(&to);
             entry.preemption = Some(Box::new(Preemption { to, cause: Cause::Balance }));
@@ -178,11 +242,17 @@ fn rebalance(addresses: &Eligible, succession: &mut Succession<'_>, elected: &mu
             continue;
         }
         let idle = nodes.iter().filter(|node| succession.load(node) * nodes.len() < addresses.len());
+        let idle = idle.filter(|node| !is_avoided(*priority, eligible, node));
         if let Some(to) = idle.min_by_key(|node| rank(node, *vip)) {
             entry.preemption = Some(Box::new(Preemption { to: to.clone(), cause: Cause::Balance }));
             return;
         }
     }
+}
+
+/// Whether balance is no reason to move an address from its owner to a node.
+fn is_avoided(owner: Priority, eligible: &EligibleNodes, to: &NodeName) -> bool {
+    eligible.get(to).is_some_and(|to| owner.avoids_move_to(*to))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::kept_connections::port_that_resets;
 use super::priority::{Priority, priority};
 use super::scopes::Scopes;
 use super::subnets::{MemberSubnets, ServiceSubnets};
-use super::{Reason, Snapshot, Strategy};
+use super::{AddressFamilies, Reason, Snapshot, Strategy};
 
 /// The nodes that may announce, with their priorities.
 pub(super) type EligibleNodes = BTreeMap<NodeName, Priority>;
@@ -139,8 +139,8 @@ struct CacheKey<'a> {
     policy: PartitionPolicy,
     /// The nodes with endpoints, and whether each has a ready one; `None`: `externalTrafficPolicy` is Cluster, so any node qualifies.
     local: Option<BTreeMap<&'a str, bool>>,
-    /// Whether the rings carry all ports; `None`: no node has only terminating endpoints.
-    is_kept: Option<bool>,
+    /// The families that a node's rings must serve for a move to be harmless; `None`: the Service has a port that no ring carries.
+    kept: Option<AddressFamilies>,
     subnets: ServiceSubnets,
     scopes: Scopes,
     ignores_hints: bool,
@@ -174,18 +174,14 @@ impl<'a> EligibilityCache<'a> {
             }
             nodes
         });
-        let is_kept = local
-            .iter()
-            .flatten()
-            .any(|(_, ready): (_, &bool)| !ready)
-            .then(|| port_that_resets(self.config, service).is_none());
+        let kept = port_that_resets(self.config, service).is_none().then(|| AddressFamilies::of(&service.ingress));
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
         let scopes = self.scopes.of_service(self.snapshot, service, endpoints);
         let ignores_hints = self.scopes.ignores_hints(self.snapshot, service, endpoints);
         let key =
-            CacheKey { advertisements: about_nodes.collect(), policy, local, is_kept, subnets, scopes, ignores_hints };
+            CacheKey { advertisements: about_nodes.collect(), policy, local, kept, subnets, scopes, ignores_hints };
         self.eligibility(&advertisements, key)
     }
 
@@ -288,8 +284,7 @@ fn verdict(
         // A preferred node was chosen, wherever it is.
         outside: if weight > 0 { 0 } else { priority.outside },
         terminating: !ready && is_balanced,
-        resets: is_balanced
-            && key.is_kept.is_some_and(|is_kept| !is_kept || !snapshot.keeps_connections(name.as_str())),
+        resets: !key.kept.is_some_and(|families| snapshot.keeps_connections(name.as_str(), families)),
         preference: Reverse(weight),
         ..priority
     })

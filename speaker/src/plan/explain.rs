@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bgp::{self, BgpExplanation};
 use super::eligibility::{Eligibility, EligibilityCache};
+use super::kept_connections::addresses_that_reset;
 use super::{Cause, Demotion, NodePlan, Preemption, Reason, ServiceParts, Snapshot, Strategy, control_plane, plan};
 
 /// The role of one node in announcing a Service by L2.
@@ -203,6 +204,9 @@ fn over_l2(
                 (None, _) if snapshot.options.control_plane.is_some() => {
                     "it stays there until the node or its API server fails".to_owned()
                 }
+                (None, Strategy::Balanced) if avoids_moves(snapshot, explanation, eligibility, owner) => {
+                    "it stays there until the node fails, leaves or becomes ineligible".to_owned()
+                }
                 (None, Strategy::Balanced) => {
                     "it stays there until the node fails, leaves, is drained or impaired, or becomes ineligible"
                         .to_owned()
@@ -217,6 +221,13 @@ fn over_l2(
             explanation.summary.clone()
         }
     }
+}
+
+/// Whether an owner keeps its addresses through cordons and hints. The ports of Services that share them count too.
+fn avoids_moves(snapshot: &Snapshot, explanation: &Explanation, eligibility: &Eligibility, owner: &NodeName) -> bool {
+    let (Some(config), Some(own)) = (&snapshot.config, eligibility.eligible.get(owner)) else { return false };
+    let with_port = addresses_that_reset(config, &snapshot.cluster);
+    own.avoids_resets && (own.resets || explanation.addresses.iter().any(|address| with_port.contains(address)))
 }
 
 fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owner: Option<&NodeName>) -> NodeVerdict {
@@ -236,18 +247,13 @@ fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owne
 
 /// The role of an eligible node that is not the owner.
 fn standby(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, demotion: Option<Demotion>) -> String {
-    let cause = match demotion {
-        None => return "stands by".to_owned(),
+    match demotion {
+        None => "stands by".to_owned(),
         Some(Demotion::OutsideSubnet) => {
             let missing = eligibility.subnets.missing_at(&snapshot.view, node);
             let missing: Vec<String> = missing.map(|subnet| subnet.to_string()).collect();
-            return format!("stands by: has no address in {}", missing.join(" or "));
+            format!("stands by: has no address in {}", missing.join(" or "))
         }
-        Some(Demotion::Impaired(cause)) => &cause.to_string(),
-        Some(Demotion::HeldDown(cause)) => &format!("it has recently reported that {cause}"),
-        Some(Demotion::Draining) => "it is draining",
-        Some(Demotion::Flapping) => "it was declared down repeatedly",
-        Some(Demotion::Terminating) => "its endpoints are terminating",
-    };
-    format!("stands by with lower priority: {cause}")
+        Some(cause) => format!("stands by with lower priority: {cause}"),
+    }
 }

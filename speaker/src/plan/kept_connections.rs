@@ -25,7 +25,7 @@ pub struct Destinations {
 
 /// The reason why the rings do not carry the sessions of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum NotKept {
+pub(crate) enum NotKept {
     /// The protocol is SCTP.
     Sctp,
     /// The protocol is UDP, and the annotation `keep-udp-flows` is `"false"`.
@@ -78,7 +78,7 @@ pub(super) fn kept_connections(options: &Options, config: Option<&Config>, clust
 }
 
 /// The first port of a Service whose sessions a move ends even where the rings work, with the reason. That is never [`NotKept::Dns`].
-pub(super) fn port_that_resets<'a>(config: &Config, service: &'a Service) -> Option<(&'a Port, NotKept)> {
+pub(crate) fn port_that_resets<'a>(config: &Config, service: &'a Service) -> Option<(&'a Port, NotKept)> {
     for port in &service.ports {
         match not_kept(Some(config), service, port) {
             None | Some(NotKept::Dns) => {}
@@ -86,6 +86,12 @@ pub(super) fn port_that_resets<'a>(config: &Config, service: &'a Service) -> Opt
         }
     }
     None
+}
+
+/// The addresses that have such a port, of whichever Service.
+pub(super) fn addresses_that_reset(config: &Config, cluster: &Cluster) -> BTreeSet<IpAddr> {
+    let services = cluster.services.values().filter(|service| port_that_resets(config, service).is_some());
+    services.flat_map(|service| &service.ingress).copied().collect()
 }
 
 fn not_kept(config: Option<&Config>, service: &Service, port: &Port) -> Option<NotKept> {

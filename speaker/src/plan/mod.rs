@@ -66,6 +66,7 @@ pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
 pub use kept_connections::Destinations;
+pub(crate) use kept_connections::{NotKept, port_that_resets};
 pub use lookup::find_service;
 pub use outage::Outage;
 pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, table_name};
@@ -74,9 +75,12 @@ pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use priority::Demotion;
 pub use reason::{CoveringRoute, Reason, UndefinedCommunity};
 pub(crate) use resets::reset_after;
+pub(crate) use router::AddressFamilies;
 pub use router::{DrainPhase, Identity, NetworkKind, RouterId};
 pub use session::{PeerType, Session};
-pub use snapshot::{ForeignOrigin, ForeignRoute, HostState, Liveness, Options, OtherSocket, Snapshot, TimerState};
+pub use snapshot::{
+    ForeignOrigin, ForeignRoute, HostState, Liveness, Options, OtherSocket, SilentNode, Snapshot, TimerState,
+};
 pub use sources::calico::{Compat, is_superseded};
 pub(crate) use sources::calico::{
     TUNNELS, all_blocks, awaits_felix, is_given_to_speaker, is_taking_over, lacks_daemon, without_bird,
@@ -132,6 +136,17 @@ pub struct Announcement {
     pub services: SmallVec<[ObjectKey; 1]>,
 }
 
+/// An address that a node keeps only because a move would end sessions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Stay {
+    /// The address.
+    pub address: IpAddr,
+    /// The owner in layer 2, or this node with BGP.
+    pub node: NodeName,
+    /// The reason why the address would move otherwise.
+    pub despite: Demotion,
+}
+
 /// Everything that this node should announce and claim.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodePlan {
@@ -158,6 +173,8 @@ pub struct NodePlan {
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// Addresses that will move although their owner is still eligible.
     pub preemptions: BTreeMap<IpAddr, Preemption>,
+    /// Addresses that stay on a node for the sake of their sessions, once for each Service and protocol.
+    pub stays: Vec<Stay>,
     /// The addresses that this node announces or may have to announce.
     pub watched: Arc<BTreeSet<IpAddr>>,
     /// Services that this node owns although it is outside the subnet of an address, with the reason as a sentence.
@@ -221,7 +238,8 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     plan.pod_networks = Arc::new(sources::pod_networks(snapshot, config));
     let services = sets.iter().filter_map(|set| Some((set.key, set.service?)));
     let (router, evaluation) = sources::router(snapshot, config, &plan.pod_networks, services);
-    plan.bgp = BgpPlan { draining: evaluation.draining, waits: router.waits.clone(), ..bgp::export(&router) };
+    let (draining, staying) = (evaluation.draining, evaluation.staying);
+    plan.bgp = BgpPlan { draining, staying, waits: router.waits.clone(), ..bgp::export(&router) };
     drop(router);
     let mut bgp_reasons = evaluation.reasons.into_iter();
     for set in &sets {
@@ -246,6 +264,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
             if let Some(reason) = &over_bgp {
                 plan.verdicts.push(verdict(Protocol::Bgp, reason, None));
             }
+            plan.add_stays(snapshot, set.key, *address, election);
             if reason.announces() {
                 let handing_over = matches!(reason, Reason::HandingOver { .. });
                 plan.l2.push(Announcement { handing_over, ..announcement(snapshot, config, set, *address, claim) });
@@ -372,9 +391,19 @@ impl NodePlan {
         self.l2.iter().map(announcement(false)).chain(self.expected.iter().map(announcement(true))).collect()
     }
 
+    /// Notes where an address of a Service stays for the sake of its sessions.
+    fn add_stays(&mut self, snapshot: &Snapshot, key: &ObjectKey, address: IpAddr, election: Option<&Election>) {
+        if let Some(Election { owner: Some(owner), stays_despite: Some(despite), .. }) = election {
+            self.stays.push(Stay { address, node: owner.clone(), despite: *despite });
+        }
+        if let Some(despite) = self.bgp.staying.get(key) {
+            self.stays.push(Stay { address, node: snapshot.me.clone(), despite: *despite });
+        }
+    }
+
     /// Adds what this node claims and releases after an election.
     fn claim(&mut self, snapshot: &Snapshot, vip: IpAddr, group: &Group<'_>, election: &Election) {
-        let Election { owner, outgoing, demotion, successors, candidates, preemption } = election;
+        let Election { owner, outgoing, demotion, successors, candidates, preemption, .. } = election;
         let me = Some(&snapshot.me);
         if outgoing.as_ref() == me && group.lacks_interface(&snapshot.me) {
             self.releases.push(vip);
@@ -432,6 +461,9 @@ fn l2_reason(snapshot: &Snapshot, set: &AddressSet<'_>, claim: IpAddr, election:
     }
     if let Some(reason) = &set.eligibility.no_quorum {
         return reason.clone();
+    }
+    if let Some(owner) = &election.awaited {
+        return blocker.unwrap_or(Reason::AwaitingOwner { owner: owner.clone() });
     }
     let successor = election.successors.first();
     let may_serve = blocker.is_none() && snapshot.view.owner(claim).is_some();

@@ -3,15 +3,18 @@
 //! Two questions have separate answers. [`Priority::yields_to`] says whether an owner gives its address up to another node, which needs
 //! a confirmed failure or a drain. The order of [`Priority`] then chooses among the nodes that may take an address, and prefers a node for
 //! any small reason.
+//!
+//! Where a move would end sessions, only a node that cannot serve gives an address up. The flag [`Priority::resets`] marks those moves.
 
 use std::cmp::Reverse;
+use std::fmt;
 
 use ferrolb_gossip::{ImpairmentCause, NodeName};
 
 use super::causes::{Causes, Evidence};
 use super::scopes::Scopes;
 use super::subnets::ServiceSubnets;
-use super::{Reason, Snapshot, Strategy};
+use super::{Reason, SilentNode, Snapshot, Strategy};
 
 /// The priority of an eligible node as a successor. The fields are compared in their order, and the smallest priority wins. Among nodes of
 /// equal priority, rank and load decide.
@@ -34,8 +37,12 @@ pub(super) struct Priority {
     pub(super) preference: Reverse<i32>,
     /// The checks that fail on some member, and have no result on this one.
     pub(super) unchecked: Causes,
-    /// A move to or from the node would reset connections. Set only while the endpoints of some node are terminating.
+    /// A move to or from the node would end sessions. This and the next fields are no part of the [ranking](Self::ranking).
     pub(super) resets: bool,
+    /// Such a move is made only if it must be. With `--move-after=0`, only terminating endpoints do not cause one.
+    pub(super) avoids_resets: bool,
+    /// The node is an owner that gossip has just lost.
+    pub(super) is_silent: bool,
 }
 
 /// The impairments of one weight.
@@ -80,7 +87,7 @@ pub(super) fn priority(
         return Err(Reason::NodeLabeledExcludeBalancers);
     }
 
-    let mut priority = Priority::default();
+    let mut priority = Priority { avoids_resets: !snapshot.options.move_after.is_zero(), ..Priority::default() };
     for found in snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&found.check())) {
         let is_proof = Evidence::of(found.cause) == Evidence::Proof;
         let failures = if is_proof { &mut priority.proofs } else { &mut priority.hints };
@@ -101,6 +108,20 @@ pub(super) fn priority(
     Ok(priority)
 }
 
+/// A clause about the node.
+impl fmt::Display for Demotion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OutsideSubnet => f.write_str("it has no address in the subnet"),
+            Self::Impaired(cause) => cause.fmt(f),
+            Self::HeldDown(cause) => write!(f, "it has recently reported that {cause}"),
+            Self::Draining => f.write_str("it is draining"),
+            Self::Flapping => f.write_str("it was declared down repeatedly"),
+            Self::Terminating => f.write_str("its endpoints are terminating"),
+        }
+    }
+}
+
 impl Failures {
     fn union(self, other: Self) -> Self {
         Self { confirmed: self.confirmed | other.confirmed, all: self.all | other.all }
@@ -110,6 +131,31 @@ impl Failures {
 // === impl Priority ===
 
 impl Priority {
+    /// The priority of an owner that is awaited, by what it reported before its silence.
+    pub(super) fn of_silent(node: &SilentNode) -> Self {
+        Self { resets: !node.keeps_connections, avoids_resets: true, is_silent: true, ..Self::default() }
+    }
+
+    /// The part that orders successors. Nodes learn at different times whose rings work, and must still agree on that order.
+    pub(super) const fn ranking(self) -> Self {
+        Self { resets: false, avoids_resets: false, ..self }
+    }
+
+    /// Whether a move from this node to `other` would end sessions, and is therefore made only if it must be.
+    pub(super) const fn avoids_move_to(self, other: Self) -> bool {
+        self.avoids_resets && (self.resets || other.resets)
+    }
+
+    /// Whether `other` may claim an address of this node.
+    pub(super) fn is_replaced_by(self, other: Self) -> bool {
+        if self.is_silent { !self.avoids_move_to(other) } else { self.yields_to(other).is_some() }
+    }
+
+    /// The reason why this node would leave an address to `other` if the move were harmless.
+    pub(super) fn would_yield_to(self, other: Self) -> Option<Demotion> {
+        self.ranking().yields_to(other.ranking())
+    }
+
     /// The causes of confirmed impairments.
     pub(super) fn impaired(self) -> Causes {
         self.proofs.confirmed | self.hints.confirmed
@@ -154,8 +200,10 @@ impl Priority {
             return (self.outside > other.outside).then_some(Demotion::OutsideSubnet);
         }
 
-        // A node that is about to stop serving takes an address only from one that has proved unable to serve.
-        let confirmed = if other.draining || other.terminating { self.proofs.confirmed } else { self.impaired() };
+        // Only a proof moves an address to a node that is about to stop serving, or at the cost of its sessions.
+        let is_avoided = self.avoids_move_to(other);
+        let needs_proof = other.draining || other.terminating || is_avoided;
+        let confirmed = if needs_proof { self.proofs.confirmed } else { self.impaired() };
 
         // The failure must be confirmed here, and the other node must pass that check and be out of its hold-down. A hold-down begins
         // before the confirmation and ends after the repair. So a fault of both nodes moves nothing, even if one notices it later.
@@ -169,7 +217,7 @@ impl Priority {
         // Without a failure to escape from, an address moves only to a node whose checks are at least as good.
         let is_no_worse = passed_only_here.is_empty() && other.impaired().is_subset(self.impaired() | self.unchecked);
         if self.draining != other.draining {
-            return (is_no_worse && self.draining).then_some(Demotion::Draining);
+            return (is_no_worse && self.draining && !is_avoided).then_some(Demotion::Draining);
         }
 
         // Terminating pods still serve their open connections, so the address stays if a move would reset those.

@@ -53,6 +53,11 @@ pub enum Reason {
         /// The node that is expected to claim it.
         expected: NodeName,
     },
+    /// The owner is silent, and a move would end sessions.
+    AwaitingOwner {
+        /// The owner.
+        owner: NodeName,
+    },
     /// A node that this node considers ineligible has taken the address.
     Disputed {
         /// The other node.
@@ -179,6 +184,7 @@ impl Reason {
             Self::InUse { by } => return ("inUse", by.to_string()),
             Self::OwnedBy { owner } => return ("notOwner", owner.to_string()),
             Self::Vacant { expected } => return ("vacant", expected.to_string()),
+            Self::AwaitingOwner { owner } => return ("awaitingOwner", owner.to_string()),
             Self::Disputed { owner } => return ("disputed", owner.to_string()),
             Self::NotAdvertised { pool } => return ("notAdvertised", pool.clone()),
             Self::NoUsableInterface { allowed: Interfaces::Named(names) } => {
@@ -233,6 +239,9 @@ impl fmt::Display for Reason {
             Self::InUse { by } => write!(f, "another host uses the address: {by}"),
             Self::OwnedBy { owner } => write!(f, "{owner} owns the address"),
             Self::Vacant { expected } => write!(f, "no node owns the address yet; {expected} is expected to claim it"),
+            Self::AwaitingOwner { owner } => {
+                write!(f, "{owner} is silent, and is awaited for some seconds because a move would end sessions")
+            }
             Self::Disputed { owner } => write!(
                 f,
                 "{owner} has taken the address, although this node considers it ineligible; one of the two has a stale \

@@ -13,7 +13,7 @@ use ferrolb_source::{Cluster, Node, ObjectKey};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::{AvoidanceScope, CheckMode, Strategy};
+use super::{AddressFamilies, AvoidanceScope, CheckMode, Strategy};
 use crate::control_plane::{ControlPlane, LocalState, NOT_READY};
 
 /// The flags that decisions depend on.
@@ -263,6 +263,22 @@ pub struct TimerState {
     pub idle: BTreeSet<IpAddr>,
     /// The nodes that have just got their first endpoint of a Service with the policy `Local`.
     pub first_endpoints: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
+    /// The nodes that have been silent for less than [`Options::move_after`].
+    pub silent: Vec<SilentNode>,
+}
+
+/// A node that gossip has just lost, or whose claims a fresh start has just voided.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SilentNode {
+    /// The node.
+    pub name: NodeName,
+    /// The boot stamp of its claims.
+    pub boot: u64,
+    /// Whether its last facts said that a move keeps connections.
+    pub keeps_connections: bool,
+    /// Under [`Strategy::Metallb`], which has no claims: the addresses that it owned, in order.
+    pub addresses: Vec<IpAddr>,
 }
 
 impl Snapshot {
@@ -341,9 +357,14 @@ impl Snapshot {
         is_new && !(name == self.me.as_str() && self.host.newly_translated.contains(service))
     }
 
-    /// Whether a member keeps the connections of an address that moves.
-    pub(super) fn keeps_connections(&self, name: &str) -> bool {
-        self.view.facts.get(name).and_then(|facts| facts.ring.as_ref()).is_some_and(|ring| ring.reaches_all)
+    /// Whether a member keeps the connections of addresses that move, in these families.
+    pub(crate) fn keeps_connections(&self, name: &str, families: AddressFamilies) -> bool {
+        let Some(facts) = self.view.facts.get(name) else {
+            return name == self.me.as_str() && self.options.keep_connections;
+        };
+        let Some(ring) = &facts.ring else { return false };
+        // A ring that is just starting has no addresses.
+        ring.reaches_all && (ring.addresses.is_empty() || AddressFamilies::of(&ring.addresses).is_superset(families))
     }
 
     /// Whether the Node object marks this node as drained.

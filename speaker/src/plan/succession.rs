@@ -91,9 +91,9 @@ impl Candidates {
     fn new(eligible: &EligibleNodes, to_beat: Option<Priority>) -> Self {
         let mut by_priority: BTreeMap<Priority, Vec<NodeName>> = BTreeMap::new();
         for (node, priority) in
-            eligible.iter().filter(|(_, priority)| to_beat.is_none_or(|owner| owner.yields_to(**priority).is_some()))
+            eligible.iter().filter(|(_, priority)| to_beat.is_none_or(|owner| owner.is_replaced_by(**priority)))
         {
-            by_priority.entry(*priority).or_default().push(node.clone());
+            by_priority.entry(priority.ranking()).or_default().push(node.clone());
         }
         let mut all: Vec<NodeName> = by_priority.values().flatten().cloned().collect();
         all.sort_unstable();
@@ -108,7 +108,7 @@ impl Candidates {
 
     /// The nodes of a priority.
     pub(super) fn of(&self, priority: Priority) -> &[NodeName] {
-        self.by_priority.get(&priority).map_or(&[], |nodes| nodes)
+        self.by_priority.get(&priority.ranking()).map_or(&[], |nodes| nodes)
     }
 }
 

@@ -9,6 +9,7 @@
 //! [`ferrolb_netfilter::ring`] describes the way of a packet. The machine runs beside the [`Node`](crate::Node), so no takeover waits for it.
 
 mod doubt;
+mod full_reach;
 mod holdings;
 mod members;
 mod path;
@@ -27,6 +28,7 @@ use ferrolb_netfilter::ring::{NextHop, Rules};
 
 pub use self::doubt::RESET_DELAY;
 use self::doubt::{Doubt, History};
+use self::full_reach::FullReach;
 use self::holdings::Holdings;
 use self::members::Owners;
 pub use self::members::{Member, Members, Role};
@@ -86,8 +88,7 @@ pub struct Rings {
     /// Whether the kernel has the rules of an earlier process, which stay until this one knows as much.
     has_inherited: bool,
     history: History,
-    /// See [`RingFacts::reaches_all`].
-    reaches_all: bool,
+    full_reach: FullReach,
     /// Time of the last input or deadline.
     now: Instant,
     /// Whether rules and status have to be computed again.
@@ -108,7 +109,7 @@ impl Rings {
             spec: spec.clone(),
             has_inherited,
             history: History::default(),
-            reaches_all: false,
+            full_reach: FullReach::Untried,
             now,
             is_dirty: true,
             kernel: None,
@@ -228,13 +229,10 @@ impl Rings {
 
         let local = &self.spec.local;
         let unusable = self.peers.unusable(local);
-        // The first probes of a node that joins must not make all others publish twice.
-        let is_joining = |name| self.peers.by_name.get(name).is_some_and(|peer| !peer.has_complete_facts());
-        self.reaches_all = unusable.len() < self.spec.view.members.len().saturating_sub(1)
-            && unusable.keys().all(|name| self.reaches_all && is_joining(name));
+        self.full_reach = self.full_reach.next(self.now, &self.spec.view, &self.peers, &unusable);
 
         let facts = RingFacts {
-            reaches_all: self.reaches_all,
+            reaches_all: self.full_reach.keeps_connections(),
             addresses: local.addresses.clone(),
             mac: local.mac,
             tunnel_port: local.tunnel_port,

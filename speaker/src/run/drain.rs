@@ -53,7 +53,9 @@ impl Speaker {
         let count = async move {
             let timeouts = Timeouts::read();
             let to_end = resets::find(|connection| {
-                let is_carried = destinations.is_carried(connection, &local);
+                // New connections keep arriving at an address that stays.
+                let is_carried = destinations.is_carried(connection, &local)
+                    && drain.staying.binary_search(&connection.destination.ip()).is_err();
                 let count = if timeouts.is_active(connection) { &mut drain.active } else { &mut drain.idle };
                 *count += u64::from(is_carried);
                 is_carried && drain.reset
@@ -79,6 +81,8 @@ impl Speaker {
         let me = snapshot.me.as_str();
         let announced = self.node.plan().verdicts.iter().filter(|verdict| verdict.announce);
         let addresses: BTreeSet<IpAddr> = announced.map(|verdict| verdict.address).collect();
+        let stays = self.node.plan().stays.iter().filter(|stay| stay.node == snapshot.me && snapshot.is_drained());
+        let staying: BTreeSet<IpAddr> = stays.map(|stay| stay.address).collect();
 
         let mut own_endpoints = BTreeMap::new();
         for (key, endpoints) in snapshot.cluster.endpoints.iter() {
@@ -95,7 +99,8 @@ impl Speaker {
         Drain {
             node: me.to_owned(),
             draining: snapshot.is_drained(),
-            addresses: addresses.len(),
+            addresses: addresses.difference(&staying).count(),
+            staying: addresses.intersection(&staying).copied().collect(),
             services: own_endpoints.keys().cloned().collect(),
             endpoints: own_endpoints,
             ..Drain::default()

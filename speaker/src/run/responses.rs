@@ -13,8 +13,8 @@ use super::bgp::{BgpSpeaker, with_sessions};
 use super::fib::{MainTable, parse_destination};
 use super::speaker::Speaker;
 use crate::admin::{
-    Address, Bgp, Condition, Connections, FaultCode, InUse, Interface, Layer2, Member, PendingRequest, Reply, Request,
-    Response, ServiceStatus,
+    Address, Bgp, Condition, Connections, FaultCode, InUse, Interface, Layer2, Member, MoveEffect, PendingRequest,
+    Reply, Request, Response, ServiceStatus,
 };
 use crate::checks::reachability::MachineState;
 use crate::faults;
@@ -110,7 +110,9 @@ impl Speaker {
             }
         }
         self.add_lost_endpoints(&key, &mut explanation);
-        Ok(ServiceStatus { connections: self.connections(Some(&explanation.addresses)), explanation })
+        let rings = self.rings.certain_state();
+        let moves = MoveEffect::of_service(self.node.snapshot(), self.node.plan(), rings.as_deref(), &explanation);
+        Ok(ServiceStatus { connections: self.connections(Some(&explanation.addresses)), moves, explanation })
     }
 
     pub(super) fn connections(&self, addresses: Option<&[IpAddr]>) -> Connections {

@@ -47,7 +47,8 @@ fn a_claim_of_a_dead_or_restarted_node_is_void() {
     let mut world = World::new();
     world.claim("node-c", 7);
     world.view.members.get_mut(&name("node-c")).unwrap().boot = 2;
-    assert_eq!(world.plan("node-b").claims, [vip()]);
+    assert!(world.plan("node-b").claims.is_empty(), "the former owner comes first");
+    assert_eq!(world.plan("node-c").claims, [vip()]);
     assert!(world.plan("node-c").l2.is_empty());
 }
 

@@ -12,6 +12,7 @@ mod disputes;
 mod drain;
 mod election;
 mod eligibility;
+mod ending_moves;
 mod explain;
 mod faults;
 mod felix;

@@ -104,7 +104,7 @@ fn a_route_is_withdrawn_only_after_another_node_must_have_advertised_its_own() {
 
 #[test]
 fn traffic_stays_with_terminating_pods_if_a_move_would_break_their_connections() {
-    for (ports, reaches_all) in [("{port: 80}", false), ("{port: 80}, {port: 443, protocol: UDP}", true)] {
+    for (ports, reaches_all) in [("{port: 80}", false), ("{port: 80}, {port: 443, protocol: SCTP}", true)] {
         assert_eq!(until(after(local(World::new(), ports, reaches_all), "node-b", ["ab", "Ab"]), attracts), None);
         assert_eq!(until(after(local(routed(), ports, reaches_all), "node-a", ["ab", "Ab"]), has_withdrawn), None);
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{self as gossip, Identity, View, WinningClaim};
+use ferrolb_gossip::{self as gossip, Facts, Identity, RingFacts, View, WinningClaim};
 use ferrolb_speaker::node::{Input, Output};
 use ferrolb_speaker::{Node, Strategy};
 
@@ -243,5 +243,23 @@ fn an_idle_address_that_returns_is_announced_only_by_its_next_owner() {
         node.handle(now, Input::Cluster(Arc::new(returned)));
         assert!(node.plan().vacant.contains_key(&vip()));
         assert!(announced(&node).is_empty(), "released: {is_released}");
+    }
+}
+
+#[test]
+fn addresses_whose_sessions_a_move_would_end_are_not_shared_out() {
+    for (reaches_all, rebalance, expected) in [(false, false, [12, 0]), (false, true, [12, 0]), (true, false, [6, 6])] {
+        let mut group = Group::new();
+        group.world.options.move_after = Duration::from_secs(5);
+        group.world.options.rebalance = rebalance;
+        let ring = Some(RingFacts { reaches_all, ..RingFacts::default() });
+        let facts = Arc::new(Facts { interfaces: [("eth0".to_owned(), [2; 6])].into(), ring, ..Facts::default() });
+        group.world.view.facts = ["node-a", "node-b"].map(|node| (name(node), Arc::clone(&facts))).into();
+
+        group.start(&["node-a"]);
+        group.advance(4);
+        group.start(&["node-b"]);
+        group.advance(300);
+        assert_eq!(group.sample().0, expected);
     }
 }

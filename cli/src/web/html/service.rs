@@ -83,6 +83,13 @@ fn facts(explanation: &Explanation, all: &[(&str, &Explanation)], answers: &Answ
             facts.push(("Connections", html! { (node_link(node)) " still carries " (held) }));
         }
     }
+    let effects = answers.iter().find(|(_, status)| status.explanation == *explanation);
+    for effect in effects.iter().flat_map(|(_, status)| &status.moves) {
+        for cause in &effect.causes {
+            facts
+                .push(("Connections", html! { "A move of " (effect.address) " would end sessions: " (cause.message) }));
+        }
+    }
     for limit in connections::limits(answers).lines() {
         facts.push(("Connections", html! { (limit) }));
     }

@@ -1,6 +1,7 @@
-//! Where rings cannot work, a move resets connections as it does without them, and the speakers say why.
+//! Where rings cannot work, an address moves only when it must, that move resets connections as it does without them, and the speakers say why.
 
 use std::process::Stdio;
+use std::time::Duration;
 
 use ferrolb_lab::Traffic;
 
@@ -26,7 +27,7 @@ pub(super) fn filter_source_addresses(scene: &Scene) {
 }
 
 #[test]
-fn behind_a_filter_of_source_addresses_no_ring_is_used() {
+fn behind_a_filter_of_source_addresses_an_address_stays_until_its_speaker_stops_and_the_drain_ends() {
     let Some(mut scene) = Scene::new(2, &[]) else { return };
     filter_source_addresses(&scene);
     for node in nodes(&scene.lab) {
@@ -39,13 +40,27 @@ fn behind_a_filter_of_source_addresses_no_ring_is_used() {
     let owner = scene.owner_beside("");
     scene.lab.endpoints_on(&[&owner]).unwrap();
     scene.open(&[Traffic::Idle, Traffic::Busy]);
-    scene.drain(&owner);
+    scene.says(&owner, &["explain", WEB, "--output", "json"], "\"sourceFilter\"");
+    scene.lab.drain(&owner).unwrap();
+    scene.says(&owner, &["explain", WEB], &format!("It stays on {owner}, although it is draining."));
+    let wait = ["wait", &owner, "--timeout=0", "--ignore-endpoints", "--reset"];
+    scene.says(&owner, &wait, &format!("A reboot ends the sessions at {} and 1 more", scene.vip));
+    scene.all_work("the drain");
+
+    // The pause outlasts what gossip tolerates, and ends with a fresh start.
+    scene.lab.pause_for(&owner, Duration::from_secs(2)).unwrap();
+    scene.lab.wait_for_members().unwrap();
+    assert_eq!(scene.owner_beside(""), owner);
+    scene.all_work("a pause of the owner");
+
+    scene.lab.stop(&owner).unwrap();
+    scene.owner_beside(&owner);
     scene.all_are_reset();
 }
 
 #[test]
 fn behind_a_firewall_that_sends_only_tracked_packets_no_connection_hangs() {
-    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    let Some(mut scene) = Scene::new(2, &["--move-after=0"]) else { return };
     let firewall = "nft 'table inet firewall { chain output { type filter hook output priority 0
         meta l4proto tcp ct state untracked drop; }; }'";
     shell(&scene.lab, "node-2", firewall);
@@ -85,12 +100,12 @@ fn a_speaker_removes_its_rules_on_another_data_plane_and_brings_them_back() {
 
 #[test]
 fn a_speaker_without_net_admin_announces_and_says_why_it_keeps_no_connections() {
-    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    let Some(mut scene) = Scene::new(2, &["--move-after=0"]) else { return };
     scene.lab.stop("node-2").unwrap();
     shell(&scene.lab, "node-2", "nft 'delete table ip ferrolb-rings; delete table ip6 ferrolb-rings'");
     let script = format!(
         "exec setpriv --bounding-set=-net_admin --inh-caps=-net_admin {} --source dir=/run/lab/source --node-name node-2 \
-         --keep-connections --cluster-id lab --gossip-profile relaxed --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/node-2.sock",
+         --keep-connections --move-after=0 --cluster-id lab --gossip-profile relaxed --gossip-key-file /run/lab/gossip.key --admin-socket /run/lab/node-2.sock",
         binary("ferrolb-speaker").display()
     );
     let mut speaker =

@@ -29,7 +29,9 @@ impl Reports {
         let (all, node) = (plan.draining.len(), &self.node);
         let marked = plan.draining.values().filter(|phase| **phase == DrainPhase::GracefulShutdown).count();
         let stay = plan.services.len().saturating_sub(marked);
-        let kept = if stay == 0 { String::new() } else { format!("; {stay} stay, as no other node announces them") };
+        let sessions = if plan.staying.is_empty() { "" } else { " or a move would end their sessions" };
+        let kept =
+            if stay == 0 { String::new() } else { format!("; {stay} stay, as no other node announces them{sessions}") };
         let (reason, message) = match phase {
             Some(DrainPhase::GracefulShutdown) => (
                 EventReason::BgpDraining,

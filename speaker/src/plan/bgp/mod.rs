@@ -24,7 +24,7 @@ pub use routes::{AttributeValue, RouteAttributes, RouteConflict, Weight};
 use self::covering::CoveringRoutes;
 pub(super) use self::covering::Receivers;
 use self::routes::AttributesByRoute;
-use super::{DrainPhase, Identity, Reason, Session, Wait};
+use super::{Demotion, DrainPhase, Identity, Reason, Session, Wait};
 
 /// The BGP sessions of this node, and the Adj-RIB-Out of each.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -46,6 +46,8 @@ pub struct BgpPlan {
     pub conflicts: Vec<RouteConflict>,
     /// While this node is draining: the Services that other nodes advertise too, with the phase of their withdrawal.
     pub draining: BTreeMap<ObjectKey, DrainPhase>,
+    /// The Services that this node would leave to others if that ended no sessions, with the reason.
+    pub staying: BTreeMap<ObjectKey, Demotion>,
     /// Attributes of the routes, for output.
     pub(crate) attributes: AttributesByRoute,
     /// The routes of this node that are kept from peers, by update group.

@@ -49,7 +49,7 @@ pub(in crate::plan) struct Exports {
 
 /// A set of address families: those of a Service's addresses, or those that a session carries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::plan) struct AddressFamilies {
+pub(crate) struct AddressFamilies {
     pub(in crate::plan) ipv4: bool,
     pub(in crate::plan) ipv6: bool,
 }
@@ -235,7 +235,7 @@ impl Exports {
 impl AddressFamilies {
     pub(in crate::plan) const ALL: Self = Self { ipv4: true, ipv6: true };
 
-    pub(in crate::plan) fn of(addresses: &[IpAddr]) -> Self {
+    pub(crate) fn of(addresses: &[IpAddr]) -> Self {
         Self { ipv4: addresses.iter().any(IpAddr::is_ipv4), ipv6: addresses.iter().any(IpAddr::is_ipv6) }
     }
 

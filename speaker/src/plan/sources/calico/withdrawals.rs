@@ -5,14 +5,16 @@ use std::net::IpAddr;
 
 use ferrolb_config::calico::{CalicoPeer, Remote};
 use ferrolb_gossip::{ImpairmentCause, NodeName};
+use ferrolb_netfilter::ring::MAX_MEMBERS;
 use ipnet::IpNet;
 
 use super::{Local, origins};
-use crate::plan::Demotion;
 use crate::plan::common_hints::common_hints;
+use crate::plan::kept_connections::addresses_that_reset;
 use crate::plan::priority::{Priority, priority};
 use crate::plan::scopes::Scopes;
 use crate::plan::subnets::ServiceSubnets;
+use crate::plan::{AddressFamilies, Demotion};
 
 /// Those of this node's `prefixes` that a better node advertises to a router too, each with the failed check.
 pub(super) fn withdrawals(local: &Local<'_>, prefixes: &BTreeSet<IpNet>) -> BTreeMap<IpNet, ImpairmentCause> {
@@ -23,6 +25,8 @@ pub(super) fn withdrawals(local: &Local<'_>, prefixes: &BTreeSet<IpNet>) -> BTre
     }
 
     let all_scopes = Scopes::of_members(snapshot);
+    let resetting = snapshot.config.iter().flat_map(|config| addresses_that_reset(config, &snapshot.cluster));
+    let resetting: BTreeSet<IpAddr> = resetting.collect();
     let mut successors = BTreeMap::new();
     let mut services = BTreeMap::<IpAddr, Vec<_>>::new();
     for (key, service) in snapshot.cluster.services.iter() {
@@ -47,13 +51,18 @@ pub(super) fn withdrawals(local: &Local<'_>, prefixes: &BTreeSet<IpNet>) -> BTre
 
         // Every node advertises a range, but a host route may need an endpoint.
         let of_host = services.get(&prefix.addr()).filter(|_| is_host);
+        let is_unsuitable = |node: &str| !snapshot.keeps_connections(node, AddressFamilies::of(&[prefix.addr()]));
+        let mut resets =
+            is_unsuitable(snapshot.me.as_str()) || addresses.iter().any(|address| resetting.contains(address));
         let mut eligible = vec![own];
         for (node, priority) in others {
             let mut of_host = of_host.into_iter().flatten();
             if of_host.all(|(key, service)| origins::is_host_route(local, node, key, service, prefix.addr())) {
                 eligible.push(*priority);
+                resets |= is_unsuitable(node);
             }
         }
+        let own = Priority { resets: resets || eligible.len() > MAX_MEMBERS, ..own };
 
         // A draining node may wait for Felix, and advertises nothing then.
         let common = common_hints(&eligible.iter().copied());

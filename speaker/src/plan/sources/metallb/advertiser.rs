@@ -15,9 +15,9 @@ use ferrolb_source::{Endpoint, Family, ObjectKey, Service, TrafficPolicy};
 use ipnet::IpNet;
 
 use super::conditions::{conflict, is_terminating, usable};
-use super::other_nodes::OtherNodes;
+use super::other_nodes::{OtherNodes, Replacement};
 use crate::control_plane::CONFLICTING_HOST;
-use crate::plan::kept_connections::port_that_resets;
+use crate::plan::kept_connections::addresses_that_reset;
 use crate::plan::priority::{Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
 use crate::plan::scopes::Scopes;
@@ -43,7 +43,10 @@ pub(super) struct Advertiser<'a, 'r> {
     conflicts: BTreeMap<(&'a str, Advertisements), Option<Reason>>,
     /// The addresses of all Services.
     addresses: OnceCell<BTreeSet<IpAddr>>,
+    /// Cache of [`addresses_that_reset`].
+    resetting: OnceCell<BTreeSet<IpAddr>>,
     pub(super) draining: BTreeMap<ObjectKey, DrainPhase>,
+    pub(super) staying: BTreeMap<ObjectKey, Demotion>,
 }
 
 // === impl Advertiser ===
@@ -72,7 +75,9 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             pools,
             conflicts: BTreeMap::new(),
             addresses: OnceCell::new(),
+            resetting: OnceCell::new(),
             draining: BTreeMap::new(),
+            staying: BTreeMap::new(),
         }
     }
 
@@ -150,7 +155,8 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         addresses.range(aggregate.network()..=aggregate.broadcast()).nth(1).is_some()
     }
 
-    /// The cause and phase of draining a Service; `None`: no better node advertises the Service in the same families.
+    /// The cause and phase of draining a Service; `None`: no better node advertises the Service in the same families, or a
+    /// withdrawal would end sessions without need.
     fn drain(
         &mut self,
         pool: &'a str,
@@ -162,9 +168,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         let endpoints = snapshot.cluster.endpoints_of(key);
         let terminating = service.traffic_policy == TrafficPolicy::Local
             && snapshot.options.strategy == Strategy::Balanced
-            && is_terminating(endpoints, snapshot.me.as_str()) == Some(true)
-            && snapshot.keeps_connections(snapshot.me.as_str())
-            && port_that_resets(self.config, service).is_none();
+            && is_terminating(endpoints, snapshot.me.as_str()) == Some(true);
 
         let cached = self.replacements.entry((self.scopes.of_service(snapshot, service, endpoints), terminating));
         let (own, others) = cached
@@ -176,15 +180,24 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             carried = carried.union(AddressFamilies::of_session(&neighbor.peer));
         }
         let families = carried.intersection(AddressFamilies::of(&service.ingress));
-        let (demotion, replaced) = others.replace(*own, pool, key, service)?;
-        if families == AddressFamilies::default() || !replaced.is_superset(families) {
+        let resetting = self.resetting.get_or_init(|| addresses_that_reset(self.config, &snapshot.cluster));
+        let resets = service.ingress.iter().any(|address| resetting.contains(address))
+            || !snapshot.keeps_connections(snapshot.me.as_str(), AddressFamilies::of(&service.ingress));
+        let Replacement { demotion, now, if_harmless } =
+            others.replace(Priority { resets, ..*own }, pool, key, service)?;
+        if families == AddressFamilies::default() || !if_harmless.is_superset(families) {
+            return None;
+        }
+        if !now.is_superset(families) {
+            self.staying.insert(key.clone(), demotion);
             return None;
         }
         let due = self.snapshot.timers.withdrawn.contains(key);
         let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
         self.draining.insert(key.clone(), phase);
         // The pods of a draining node may end before a drain would.
-        Some((if terminating && demotion == Demotion::Draining { Demotion::Terminating } else { demotion }, phase))
+        let hurries = terminating && !resets && demotion == Demotion::Draining;
+        Some((if hurries { Demotion::Terminating } else { demotion }, phase))
     }
 
     /// Whether this node must advertise a Service without a local endpoint, because no node with an endpoint advertises it to a router.

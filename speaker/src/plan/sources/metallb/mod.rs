@@ -16,7 +16,7 @@ use self::advertiser::Advertiser;
 pub(in crate::plan) use self::other_nodes::OtherNodes;
 use super::calico::is_peer_of_bird;
 use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Router};
-use crate::plan::{DrainPhase, PeerType, Reason, Snapshot, Wait, other_daemon};
+use crate::plan::{Demotion, DrainPhase, PeerType, Reason, Snapshot, Wait, other_daemon};
 
 /// The result of evaluating Services against the BGPAdvertisements.
 #[derive(Debug)]
@@ -25,6 +25,8 @@ pub(in crate::plan) struct Evaluation {
     pub(in crate::plan) reasons: Vec<Option<Reason>>,
     /// While this node is draining: the Services that other nodes advertise too, with the phase of their withdrawal.
     pub(in crate::plan) draining: BTreeMap<ObjectKey, DrainPhase>,
+    /// The Services that this node would leave to others if that ended no sessions, with the reason.
+    pub(in crate::plan) staying: BTreeMap<ObjectKey, Demotion>,
 }
 
 /// Adds the BGPPeers, and the routes of `services`. `need_pods`: whether routers get the pod networks without asking.
@@ -54,7 +56,7 @@ pub(super) fn add<'a>(
     for (key, service) in services {
         reasons.push(advertiser.evaluate(key, service));
     }
-    Evaluation { reasons, draining: advertiser.draining }
+    Evaluation { reasons, draining: advertiser.draining, staying: advertiser.staying }
 }
 
 /// Reason why this node has no session with a peer.

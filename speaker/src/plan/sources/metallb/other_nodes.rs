@@ -30,6 +30,17 @@ pub(in crate::plan) struct OtherNodes<'a> {
 /// Nodes that advertise a Service, with the address families in which routers receive it, and their priorities.
 type Advertising<'a> = Arc<[(&'a str, AddressFamilies, Priority)]>;
 
+/// The nodes that are better than this one for a Service.
+#[derive(Debug)]
+pub(super) struct Replacement {
+    /// The reason why they are better.
+    pub(super) demotion: Demotion,
+    /// The families that are advertised by nodes to which this one yields.
+    pub(super) now: AddressFamilies,
+    /// The same if a move ended no sessions.
+    pub(super) if_harmless: AddressFamilies,
+}
+
 // === impl OtherNodes ===
 
 impl<'a> OtherNodes<'a> {
@@ -62,33 +73,44 @@ impl<'a> OtherNodes<'a> {
         })
     }
 
-    /// The reason why a node with the priority `own` leaves a Service to these nodes, and the families in which the better ones advertise it.
+    /// Those of these nodes that are better for a Service than one with the priority `own`; `None`: that one is flawless.
     pub(super) fn replace(
         &mut self,
         own: Priority,
         pool: &'a str,
         key: &ObjectKey,
         service: &Service,
-    ) -> Option<(Demotion, AddressFamilies)> {
+    ) -> Option<Replacement> {
         let eligible = self.eligible(pool, key, service);
         let common = common_hints(&eligible.iter().map(|(.., priority)| *priority).chain([own]));
-        // Routers may send a connection to any of the nodes.
-        let resets = own.terminating
-            && (eligible.len() >= MAX_MEMBERS
-                || eligible.iter().any(|(node, ..)| !self.snapshot.keeps_connections(node)));
-        let own = Priority { resets, ..own.without(common) };
+        // Routers may send a connection to any of the nodes. The facts of a member that has just joined may be missing.
+        let Snapshot { view, timers, .. } = self.snapshot;
+        let families = AddressFamilies::of(&service.ingress);
+        let is_unsuitable =
+            |node: &str| view.facts.contains_key(node) && !self.snapshot.keeps_connections(node, families);
+        let own = Priority {
+            resets: own.resets
+                || eligible.len() >= MAX_MEMBERS
+                || eligible.iter().any(|(node, ..)| is_unsuitable(node)),
+            // Advertising a withdrawn route again would be the move that ends sessions.
+            avoids_resets: own.avoids_resets && !timers.withdrawn.contains(key),
+            ..own.without(common)
+        };
         // The hints of other nodes undo no drain.
-        let has_begun = own.draining && self.snapshot.timers.draining.contains(key);
+        let has_begun = own.draining && timers.draining.contains(key);
 
-        let mut families = AddressFamilies::default();
+        let (mut now, mut if_harmless) = (AddressFamilies::default(), AddressFamilies::default());
         for (_, advertised, other) in eligible.iter() {
             let other = if has_begun { Priority { hints: Failures::default(), ..*other } } else { *other };
             if own.yields_to(other.without(common)).is_some() {
-                families = families.union(*advertised);
+                now = now.union(*advertised);
+            }
+            if own.would_yield_to(other.without(common)).is_some() {
+                if_harmless = if_harmless.union(*advertised);
             }
         }
         // The reason is what separates this node from a flawless one.
-        Some((own.yields_to(Priority::default())?, families))
+        Some(Replacement { demotion: own.would_yield_to(Priority::default())?, now, if_harmless })
     }
 
     /// The nodes that may advertise a Service. With `externalTrafficPolicy: Local` only those with endpoints count.

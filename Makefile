@@ -13,7 +13,7 @@ RUN = $(CARGO) test --locked --workspace --no-fail-fast
 include make/tools.mk make/schedule.mk make/kernels.mk make/soak.mk make/lints.mk make/macos.mk
 
 .PHONY: help setup demo cluster-demo kind test-kernel test-arm64 test test-cluster test-long ci conformance released check simulation \
-  fuzz kubernetes bench soak chart image release release-test docs site fmt lint check-macos screenshot
+  fuzz kubernetes bench compare soak chart image release release-test docs site fmt lint check-macos screenshot
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -108,6 +108,12 @@ bench: setup $(if $(BINARIES),,image) ## Measure ferrolb, MetalLB, keepalived, B
 	  --bin lab --example deliver --example detect --example flood --example fleet --example bounds
 	install $(or $(BINARIES),$(IMAGE_BINARIES))/ferrolb{,-controller,-speaker} target/measure
 	target/measure/lab bench-page $(if $(PARTS),--parts $(PARTS))
+
+compare: setup ## Run the same events with ferrolb and MetalLB, and fail where ferrolb loses more clients (EVENTS=stall,cordon SERIES=3 SEED=7 JOBS=8 BINARIES=FOLDER; needs Go)
+	@lab/setup.sh compare
+	@$(SUBMAKE) kubernetes PROGRAMS='cluster metallb'
+	@$(BUILD_PROGRAMS) --quiet
+	@$(LAB) compare $(EVENTS:%=--events %) $(SERIES:%=--series %) $(SEED:%=--seed %) $(JOBS:%=--jobs %) $(BINARIES:%=--binaries %)
 
 soak: setup kubernetes node-modules ## Run the soak tests: 100,000 seeds of the simulation, 200 crashes and 1,000 faults in the lab, 100 on a cluster, 190 faults of the control plane
 

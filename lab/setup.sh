@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs what ferrolb's build, lab and tests need and this machine lacks. Idempotent; says what it does.
-# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [hosts] [kernel] [kernel-arm64] [arm64] [kind] [browser] [lint] [clang] [release] [conformance]: also the peer that benches compare with; what the nodes of
+# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [hosts] [kernel] [kernel-arm64] [arm64] [kind] [browser] [lint] [clang] [release] [conformance] [compare]: also the peer that benches compare with; what the nodes of
 # a cluster run, and who watches them; the routers of the lab; those and the others that BGP is tried with; the client that NDP is tried with;
-# what firewalld, ufw and the CNI plugins need; what boots Debian's kernel and tests on it; what emulates arm64; what compiles for it; what builds a node image for kind; the browser that tests the live page; what assembles for macOS; what packs a release and tests it; what Kubernetes' own tests run in pods.
+# what firewalld, ufw and the CNI plugins need; what boots Debian's kernel and tests on it; what emulates arm64; what compiles for it; what builds a node image for kind; the browser that tests the live page; what assembles for macOS; what packs a release and tests it; what Kubernetes' own tests run in pods; the router and the capture of the comparison with MetalLB.
 set -euo pipefail
 
 declare -A package=(
@@ -24,6 +24,7 @@ for extra in "$@"; do
     bgp) package+=([bird]=bird2 [gobgpd]=gobgpd [exabgp]=exabgp [bgpctl]=openbgpd [bgpdump]=bgpdump)
       [ -x /usr/lib/frr/bgpd ] || package[/usr/lib/frr/bgpd]=frr ;;
     conformance) package+=([nc.openbsd]=netcat-openbsd [wget]=wget) ;;
+    compare) package+=([bird]=bird2 [tcpdump]=tcpdump) ;;
     ndisc6) package+=([ndisc6]=ndisc6) ;;
     hosts) package+=([dbus-daemon]=dbus-daemon [iptables]=iptables [socat]=socat)
       [ -x /usr/lib/cni/bridge ] || package[/usr/lib/cni/bridge]=containernetworking-plugins
@@ -43,7 +44,7 @@ for extra in "$@"; do
     lint) package+=([shellcheck]=shellcheck) ;;
     clang) package+=([clang]=clang) ;;
     release) package+=([busybox]=busybox-static [docker-registry]=docker-registry [dpkg-deb]=dpkg [jq]=jq [openssl]=openssl [skopeo]=skopeo) ;;
-    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, hosts, kernel, kernel-arm64, arm64, kind, browser, lint, clang, release and conformance" >&2; exit 2 ;;
+    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, hosts, kernel, kernel-arm64, arm64, kind, browser, lint, clang, release, conformance and compare" >&2; exit 2 ;;
   esac
 done
 

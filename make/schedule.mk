@@ -46,7 +46,7 @@ schedule:
 rows: $(ROWS)
 
 part-packages:
-	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser) || $(SKIPPING)
+	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser compare) || $(SKIPPING)
 part-kubernetes:
 	@+$(STEP) kubernetes $(SUBMAKE) node-modules kubernetes PROGRAMS='cluster helm helm4 metallb'
 part-programs:

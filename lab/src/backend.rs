@@ -2,7 +2,8 @@
 //! and the sandbox process of a pod, which holds its namespaces.
 //!
 //! After the answer to [`ECHO`] the connection stays open for as long as it is used: the backend returns every byte. After the answer to
-//! [`DOWNLOAD`] only the backend sends. A datagram is answered like a request.
+//! [`DOWNLOAD`] only the backend sends. A datagram is answered like a request, and the answer names the process: a session does not
+//! outlive its server.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -53,7 +54,8 @@ pub(crate) fn serve(listen: SocketAddr, answer: &str) -> Result<u8, Error> {
                     Err(_) => sleep(ACCEPT_PAUSE).await,
                 },
                 Ok((_, client)) = datagrams.recv_from(&mut datagram) => {
-                    datagrams.send_to(&response(answer, client), client).await.ok();
+                    let process = format!("process {}\n", std::process::id());
+                    datagrams.send_to(&[response(answer, client), process.into_bytes()].concat(), client).await.ok();
                 }
                 Some(_) = connections.join_next() => {}
             }

@@ -5,6 +5,7 @@
 //! fd00:10:10::13, 02:00:00:00:00:03, and its pods are 10.244.3.0/24 and fd00:10:244:3::/64.
 
 mod mac;
+mod replacement;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,6 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 
 pub use self::mac::Mac;
+pub(crate) use self::replacement::host_of;
 use crate::variant::HostVariant;
 
 /// Most nodes a lab can have: their addresses end before the client's.
@@ -121,6 +123,9 @@ pub struct Host {
     /// The host's kinds, in the order in which they are set up.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub variants: BTreeSet<HostVariant>,
+    /// The name of the host's Node, if the host has replaced another; `None`: the Node has the host's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_name: Option<String>,
 }
 
 /// All hosts of a lab.
@@ -216,6 +221,7 @@ impl Host {
             pod: None,
             second_addresses: Vec::new(),
             variants: BTreeSet::new(),
+            new_name: None,
         }
     }
 
@@ -237,6 +243,7 @@ impl Host {
             pod: Some(pod),
             second_addresses: Vec::new(),
             variants: BTreeSet::new(),
+            new_name: None,
         }
     }
 }

@@ -24,6 +24,7 @@
 //! | [`apiserver::ControlPlane`] | etcd and kube-apiserver alone | Kubernetes |
 //! | [`cluster::Cluster`] | a lab whose hosts run kubelet, containerd and kube-proxy, or are kind's nodes | Kubernetes |
 //! | [`chaos`] | random faults; after each, exactly one node answers for an address | |
+//! | [`chaos::compare`] | the same events with ferrolb and with MetalLB, and what clients lose | |
 //! | [`consistency`] | random edits of Services while controllers are killed, with a checker of invariants | |
 //! | [`image`] | a container image without a container engine | OCI image layout |
 //!
@@ -53,6 +54,7 @@ pub mod cli;
 mod client;
 mod clock;
 pub mod cluster;
+mod conntrack;
 pub mod consistency;
 pub mod control_plane;
 mod defect;
@@ -71,6 +73,7 @@ mod namespaces;
 mod observer;
 mod options;
 pub mod ordinary;
+mod pools;
 mod privileges;
 mod probe;
 mod protocol;

@@ -55,6 +55,9 @@ pub struct Options {
     /// Start neither controller nor speakers.
     #[arg(long)]
     pub no_daemons: bool,
+    /// Run MetalLB's speakers in the place of ferrolb's. Needs `--api kube`.
+    #[arg(long)]
+    pub metallb: bool,
     /// Folder with ferrolb-controller, ferrolb-speaker and ferrolb; default: where `lab` is.
     #[arg(long)]
     pub binaries: Option<PathBuf>,
@@ -90,6 +93,7 @@ impl Default for Options {
             api: Api::default(),
             values: None,
             no_daemons: false,
+            metallb: false,
             binaries: None,
             echo: false,
         }
@@ -104,6 +108,9 @@ impl Options {
         }
         if self.hosts.contains(&HostVariant::Firewalld) && self.hosts.contains(&HostVariant::Ufw) {
             return Err("--host names two firewalls: choose firewalld or ufw".to_owned());
+        }
+        if self.metallb && self.api != Api::Kube {
+            return Err("--metallb needs an API server: add --api kube".to_owned());
         }
         Ok(())
     }

@@ -94,7 +94,7 @@ impl Backends {
                 Some(pod) if self != Self::HostNetwork => &pod.addresses,
                 _ => &node.addresses,
             };
-            endpoints.extend(addresses.iter().map(|address| (*address, Some(node.name.as_str()))));
+            endpoints.extend(addresses.iter().map(|address| (*address, Some(node.node_name()))));
         }
         endpoints
     }

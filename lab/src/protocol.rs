@@ -31,6 +31,8 @@ pub(crate) struct Setup {
     pub(crate) kubernetes: Option<PathBuf>,
     /// A whole Kubernetes on the hosts; none for a lab with daemons of its own.
     pub(crate) cluster: Option<cluster::Setup>,
+    /// MetalLB's speaker, which runs in the place of ferrolb's; none for a lab with ferrolb's speakers.
+    pub(crate) metallb_speaker: Option<PathBuf>,
     /// The binary `lab`.
     pub(crate) lab: PathBuf,
     /// The daemons to run; none for a lab without them.
@@ -184,6 +186,14 @@ pub enum Fault {
         node: String,
         /// The new address: 02:00:00:00:01:03.
         mac: Mac,
+    },
+    /// Crash a node, delete its Node, and boot a node with a new name in its place. Commands keep using the host's name.
+    Replace {
+        /// The node.
+        node: String,
+        /// Give the new node other addresses on the LAN.
+        #[arg(long)]
+        new_address: bool,
     },
     /// Kill the controller with SIGKILL and start it again.
     RestartController,

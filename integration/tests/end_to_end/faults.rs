@@ -170,6 +170,26 @@ fn ten_faults_at_random_leave_exactly_one_who_answers() {
 }
 
 #[test]
+fn nodes_with_new_names_replace_others_at_old_and_at_new_addresses() {
+    let Some((lab, addresses)) = dual_lab(Options::default()) else { return };
+    let target = LabTarget::with_ordinary_services(&lab, 1).unwrap();
+    for (node, at) in [("node-1", chaos::Addresses::Old), ("node-2", chaos::Addresses::New)] {
+        // This waits until all speakers have forgotten the former node.
+        target.inject(&Fault::Replace(node.to_owned(), at)).unwrap();
+    }
+    assert_eq!(lab.members("node-3").unwrap(), ["node-1-new1", "node-2-new2", "node-3"].map(str::to_owned).into());
+
+    // One new node announces, and the other has the only pod.
+    lab.endpoints_on(&["node-2"]).unwrap();
+    lab.drain("node-2").unwrap();
+    lab.drain("node-3").unwrap();
+    answerer(&lab, "client", &addresses, &["node-1".to_owned()]);
+    for address in addresses {
+        client_is_served(&lab, address);
+    }
+}
+
+#[test]
 fn an_idle_node_whose_address_goes_for_half_a_second_resets_no_connection() {
     let Some((lab, vip)) = lab_with(Options { services: 12, ..Options::default() }) else { return };
     let idle = nodes(&lab).into_iter().next().unwrap();

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
+use crate::layout::host_of;
+
 /// The faults that tell of the last ten minutes, and so of every fault of a run.
 const OF_THE_PAST: [&str; 2] = ["flapping", "addressConflict"];
 
@@ -26,6 +28,11 @@ impl Status {
     /// Whether the speaker finds nothing wrong at present.
     pub fn is_clean(&self) -> bool {
         self.present().next().is_none()
+    }
+
+    /// Whether a fault is about this Node, also one that tells of the past.
+    pub(super) fn blames(&self, node_name: &str) -> bool {
+        self.faults.iter().any(|fault| fault.object.strip_prefix("Node ") == Some(node_name))
     }
 
     fn present(&self) -> impl Iterator<Item = &ReportedFault> {
@@ -50,7 +57,9 @@ impl Blame {
                 let mut causes = self.suspects.clone();
                 // A Service may have lost any node.
                 if !object.starts_with("Service ") {
-                    causes.retain(|suspect| suspect == reporter || object.strip_prefix("Node ") == Some(suspect));
+                    causes.retain(|suspect| {
+                        suspect == reporter || object.strip_prefix("Node ").map(host_of) == Some(suspect)
+                    });
                 }
                 if causes.is_empty() {
                     return Some(format!("{reporter} has the fault {code} for {object} without a cause: {message}"));

@@ -62,10 +62,21 @@ pub enum Fault {
     Lose(u8),
     /// No frame is lost any more.
     LoseNothing,
+    /// The node loses power, its Node is deleted, and a node with a new name boots in its place.
+    Replace(String, Addresses),
     /// All faults of the node are repaired.
     Heal(String),
     /// The controller is killed and started again.
     RestartController,
+}
+
+/// The addresses of a node that replaces another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Addresses {
+    /// Those of the former node.
+    Old,
+    /// Others on the same LAN.
+    New,
 }
 
 // === impl Fault ===
@@ -100,6 +111,7 @@ impl Fault {
             Self::Reunite => "reunite",
             Self::Lose(_) => "loss",
             Self::LoseNothing => "no loss",
+            Self::Replace(..) => "replace",
             Self::Heal(_) => "heal",
             Self::RestartController => "controller",
         }
@@ -127,6 +139,7 @@ impl Fault {
         | Self::FillLog(node)
         | Self::BlockGossip(node)
         | Self::ReorderFamilies(node)
+        | Self::Replace(node, _)
         | Self::Heal(node) = self
         {
             return Some(node);
@@ -178,6 +191,8 @@ impl fmt::Display for Fault {
                 write!(f, " {node} for {time:?}")
             }
             Self::Impair(node, defect) => write!(f, " {node} {defect}"),
+            Self::Replace(node, Addresses::Old) => write!(f, " {node} at its address"),
+            Self::Replace(node, Addresses::New) => write!(f, " {node} at a new address"),
             Self::ReplaceKey(_, pause) => write!(f, " every {pause:?}"),
             Self::Rename(node, name) => write!(f, " {node} to {name}"),
             Self::ChangeMac(node, mac) => write!(f, " {node} to {mac}"),

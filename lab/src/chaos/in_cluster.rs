@@ -61,8 +61,8 @@ pub struct ClusterTarget<'a> {
 
 impl<'a> ClusterTarget<'a> {
     /// Kinds of faults that a cluster does not support: kubelets would restart what is paused or stopped and write a node's
-    /// addresses in their own order, and the routes to pods depend on interface names.
-    pub const WITHOUT: [&'static str; 5] = ["pause", "stop", "rename", "mac", "families"];
+    /// addresses in their own order, and the routes to pods depend on interface names. Only a lab can replace its nodes.
+    pub const WITHOUT: [&'static str; 6] = ["pause", "stop", "rename", "mac", "families", "replace"];
 
     /// Creates the Services `web` and `shop`, and the [ordinary] ones, on a dual-stack cluster whose chart announces in layer 2.
     ///
@@ -268,7 +268,12 @@ impl Target for ClusterTarget<'_> {
             | Fault::BlockGossip(_)
             | Fault::Lose(_)
             | Fault::LoseNothing => self.lab.inject(fault),
-            Fault::Pause(_) | Fault::Stop(_) | Fault::Rename(..) | Fault::ChangeMac(..) | Fault::ReorderFamilies(_) => {
+            Fault::Pause(_)
+            | Fault::Stop(_)
+            | Fault::Rename(..)
+            | Fault::ChangeMac(..)
+            | Fault::ReorderFamilies(_)
+            | Fault::Replace(..) => {
                 let kinds = Self::WITHOUT.join(",");
                 Err(Error::Refused { reason: format!("{fault}: not on a cluster; leave out {kinds}") })
             }

@@ -9,14 +9,14 @@ use std::time::Duration;
 use clap::ValueEnum as _;
 
 use super::blame::Status;
-use super::fault::Fault;
+use super::fault::{Addresses, Fault};
 use super::model::Vantage;
 use super::starvation::Starvation;
 use super::target::{Measurement, Target};
 use crate::defect::Defect;
 use crate::error::Error;
 use crate::lab::{Flows, Lab, Probe};
-use crate::layout::second_port;
+use crate::layout::{Host, second_port};
 use crate::ordinary;
 use crate::probe::{ProbeOptions, ProbeReport};
 use crate::protocol::Carrier;
@@ -32,6 +32,8 @@ const QUIET: Duration = Duration::from_millis(1_500);
 pub(super) const KEY_READ: Duration = Duration::from_secs(3);
 /// The manifest of the nodes.
 const NODES: &str = "nodes.yaml";
+/// The manifest of the [ordinary] Services.
+const ORDINARY: &str = "ordinary.yaml";
 /// Time without carrier during a link flap.
 const FLAP: Duration = Duration::from_millis(100);
 /// Script that sets `speaker` to the PID of a node's speaker, and `readers` to the PIDs of the processes that read its log.
@@ -88,7 +90,7 @@ impl<'a> LabTarget<'a> {
     pub fn with_ordinary_services(lab: &'a Lab, services: u16) -> Result<Self, Error> {
         let target = Self::new(lab, services);
         target.addresses()?;
-        lab.apply("ordinary.yaml", &ordinary::with_endpoints(lab.layout()))?;
+        lab.apply(ORDINARY, &ordinary::with_endpoints(lab.layout()))?;
         for name in ordinary::served() {
             lab.wait_for_address(&format!("{}/{name}", ordinary::NAMESPACE))?;
         }
@@ -115,9 +117,32 @@ impl<'a> LabTarget<'a> {
         Err(Error::Command { command: script.trim().to_owned(), message })
     }
 
+    /// A node as it is now.
+    fn host(&self, node: &str) -> Result<Host, Error> {
+        let host = self.lab.current_layout()?.node(node).cloned();
+        host.ok_or_else(|| Error::Refused { reason: format!("there is no node {node}") })
+    }
+
+    /// Replaces a node, and waits until all speakers know the new node and have forgotten the former one.
+    fn replace(&self, node: &str, addresses: Addresses) -> Result<(), Error> {
+        let former = self.host(node)?;
+        self.lab.replace(node, addresses == Addresses::New)?;
+        let layout = self.lab.current_layout()?;
+        if self.lab.read(ORDINARY)?.is_some() {
+            self.lab.apply(ORDINARY, &ordinary::with_endpoints(&layout))?;
+        }
+
+        let names: BTreeSet<String> = layout.nodes().map(|node| node.node_name().to_owned()).collect();
+        let has_forgotten = |node: &String| {
+            self.lab.members(node).is_some_and(|members| members == names)
+                && self.status(node).is_some_and(|status| !status.blames(former.node_name()))
+        };
+        let what = format!("all speakers have forgotten {} and know its successor", former.node_name());
+        self.lab.wait_for(&what, |_| self.nodes().iter().all(has_forgotten).then_some(()))
+    }
+
     fn lose_address(&self, node: &str, time: Duration) -> Result<(), Error> {
-        let addresses = self.lab.layout().node(node).map(|node| node.addresses.as_slice()).unwrap_or_default();
-        let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+        let addresses: Vec<String> = self.host(node)?.addresses.iter().map(ToString::to_string).collect();
         self.shell(node, REMOVE_ADDRESSES, &addresses.iter().map(String::as_str).collect::<Vec<_>>())?;
         crate::clock::pause(time);
         // Restores the addresses, and the routes that the kernel removed with them.
@@ -135,7 +160,7 @@ impl<'a> LabTarget<'a> {
 
     fn reorder_families(&self, node: &str) -> Result<(), Error> {
         let nodes = self.lab.read(NODES)?.unwrap_or_default();
-        self.lab.apply(NODES, &reordered(&nodes, node))?;
+        self.lab.apply(NODES, &reordered(&nodes, self.host(node)?.node_name()))?;
         self.lab.restart(node)
     }
 
@@ -202,6 +227,10 @@ impl Target for LabTarget<'_> {
 
     fn has_second_network(&self) -> bool {
         self.lab.layout().firewall().is_some()
+    }
+
+    fn replaces_nodes(&self) -> bool {
+        true
     }
 
     fn defects(&self) -> Vec<Defect> {
@@ -275,6 +304,7 @@ impl Target for LabTarget<'_> {
             Fault::BlockGossip(node) => self.shell(node, BLOCK_GOSSIP, &[]),
             Fault::ReplaceKey(number, pause) => self.replace_key(*number, *pause),
             Fault::ReorderFamilies(node) => self.reorder_families(node),
+            Fault::Replace(node, addresses) => self.replace(node, *addresses),
             Fault::Heal(node) => {
                 let script = [ADMIT_GOSSIP, FIND_READERS, CONTINUE].concat();
                 self.shell(node, &script, &[])?;

@@ -10,6 +10,7 @@
 //! - a node dies with its endpoints, which stay ready, and new connections stop failing within a bound all the same;
 //! - an established connection breaks only if a node that carries it is down, cut off from the client, or loses its link or address; a
 //!   silence of up to 4 s breaks none;
+//! - a node that another has replaced leaves every member list, and no fault names it;
 //! - no healthy node has a fault, beside the [ordinary](crate::ordinary) Services.
 //!
 //! The rules have these exceptions:
@@ -22,6 +23,7 @@
 //! connections are no violation when the kernel reports that a process of the target waited too long for a processor.
 
 mod blame;
+pub mod compare;
 mod fault;
 mod hosts;
 mod in_cluster;
@@ -41,7 +43,7 @@ use rand::rngs::StdRng;
 
 use self::blame::Blame;
 pub use self::blame::Status;
-pub use self::fault::Fault;
+pub use self::fault::{Addresses, Fault};
 pub use self::hosts::draw_hosts;
 pub use self::in_cluster::ClusterTarget;
 pub use self::in_lab::LabTarget;
@@ -149,6 +151,7 @@ pub fn run<T: Target>(
         partitioned: clock::now(),
     };
     run.model.has_second_network = target.has_second_network();
+    run.model.replaces_nodes = target.replaces_nodes() && !without.contains("replace");
     if !without.contains("impair") {
         run.model.defects = target.defects();
     }

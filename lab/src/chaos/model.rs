@@ -10,7 +10,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::fault::Fault;
+use super::fault::{Addresses, Fault};
 use crate::defect::Defect;
 use crate::layout::Mac;
 
@@ -65,6 +65,7 @@ pub(super) struct Model {
     gateway_side: Option<BTreeSet<String>>,
     loss: u8,
     pub(super) has_second_network: bool,
+    pub(super) replaces_nodes: bool,
     /// The defects that may be drawn, and the node that has one.
     pub(super) defects: Vec<Defect>,
     impaired: Option<String>,
@@ -89,6 +90,7 @@ impl Model {
             gateway_side: None,
             loss: 0,
             has_second_network: false,
+            replaces_nodes: false,
             defects: Vec::new(),
             impaired: None,
             changes: 0,
@@ -115,9 +117,23 @@ impl Model {
             let repair = !repairs.is_empty() && rng.random_range(0..repairs.len() + 2) >= 2;
             let drawn = if repair { repairs.choose(rng).cloned() } else { self.break_something(rng) };
             if let Some(fault) = drawn.filter(|fault| !without.contains(fault.kind()) && self.leaves_a_server(fault)) {
-                return fault;
+                return self.replacement(&fault, rng).unwrap_or(fault);
             }
         }
+    }
+
+    /// A replacement to inject instead of a crash, or instead of the repair of a node that is dead or has no speaker. All other nodes
+    /// have to be healthy, so that each must forget the former node.
+    fn replacement(&self, fault: &Fault, rng: &mut StdRng) -> Option<Fault> {
+        let (Fault::Kill(node) | Fault::Heal(node)) = fault else { return None };
+        let healthy = self.healthy();
+        let are_others_healthy = self.nodes.iter().all(|other| other == node || healthy.contains(other));
+        // The reader of a blocked log is not on the node, and would stay stopped.
+        if !self.replaces_nodes || !are_others_healthy || self.is(node, Health::LogBlocked) || rng.random() {
+            return None;
+        }
+        let addresses = if rng.random() { Addresses::Old } else { Addresses::New };
+        Some(Fault::Replace(node.clone(), addresses)).filter(|fault| self.leaves_a_server(fault))
     }
 
     /// Updates the model with an injected fault.
@@ -136,7 +152,7 @@ impl Model {
             }
             Fault::FillLog(node) => set(node, Health::LogBlocked),
             Fault::BlockGossip(node) => set(node, Health::GossipBlocked),
-            Fault::Heal(node) => {
+            Fault::Heal(node) | Fault::Replace(node, _) => {
                 set(node, Health::Healthy);
                 self.drained.remove(node);
             }
@@ -203,6 +219,7 @@ impl Model {
                     | Fault::ChangeMac(..)
                     | Fault::LoseAddress(..)
                     | Fault::UnplugSecond(..)
+                    | Fault::Replace(..)
             )
         });
         let usable = |model: &Self, node: &String| {
@@ -340,6 +357,7 @@ mod tests {
 
     fn drawn(seed: u64, count: usize) -> (Model, Vec<Fault>) {
         let mut model = Model::new((1..=4).map(|number| format!("node-{number}")).collect());
+        model.replaces_nodes = true;
         let mut rng = StdRng::seed_from_u64(seed);
         let faults = (0..count).map(|_| {
             let fault = model.draw(&mut rng, &BTreeSet::new());
@@ -361,7 +379,10 @@ mod tests {
     fn every_kind_of_fault_is_drawn_and_repaired() {
         let (_, faults) = drawn(1, 2_000);
         let kinds: BTreeSet<&str> = faults.iter().map(Fault::kind).collect();
-        assert_eq!(kinds.len(), 26, "{kinds:?}");
+        assert_eq!(kinds.len(), 27, "{kinds:?}");
+        for addresses in [Addresses::Old, Addresses::New] {
+            assert!(faults.iter().any(|fault| matches!(fault, Fault::Replace(_, drawn) if *drawn == addresses)));
+        }
     }
 
     #[test]

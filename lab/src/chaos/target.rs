@@ -25,6 +25,11 @@ pub trait Target {
         false
     }
 
+    /// Whether a node can be replaced by another.
+    fn replaces_nodes(&self) -> bool {
+        false
+    }
+
     /// The defects that a node can have.
     fn defects(&self) -> Vec<Defect> {
         Vec::new()

@@ -11,7 +11,7 @@ use super::probe::{self, ProbeArguments};
 use crate::cluster::{self, Machine};
 use crate::error::Error;
 use crate::observer::Protocol;
-use crate::{apiserver, backend, flows, image_root, namespaces, requirements, supervisor};
+use crate::{apiserver, backend, conntrack, flows, image_root, namespaces, requirements, supervisor};
 
 /// Hidden subcommands, with which the lab starts its own processes.
 #[derive(Debug, Subcommand)]
@@ -65,6 +65,9 @@ pub(super) enum Internal {
     /// Capture announcements in the current network namespace, until standard input ends.
     #[command(hide = true)]
     CaptureHere { protocol: Protocol },
+    /// Keep the conntrack table of the current network namespace full.
+    #[command(hide = true)]
+    FillConntrack { seconds: u32 },
     /// Execute a command that is killed when the thread that started this process ends.
     #[command(hide = true)]
     Tethered {
@@ -105,6 +108,7 @@ impl Internal {
             Self::FlowsHere => flows::here(),
             Self::AskHere(arguments) => answers::ask_here(&arguments),
             Self::CaptureHere { protocol } => answers::capture_here(protocol),
+            Self::FillConntrack { seconds } => conntrack::fill(seconds),
             Self::Tethered { parent, command } => apiserver::become_tethered(parent, &command),
             Self::Machine(machine) => cluster::hold(&machine),
             Self::FirstProcess(machine) => cluster::be_first_process(&machine),

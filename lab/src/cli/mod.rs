@@ -22,6 +22,7 @@ use self::internal::Internal;
 use self::probe::ProbeArguments;
 use crate::apibench::ApiBenchOptions;
 use crate::bench::{BenchOptions, PageOptions};
+use crate::chaos::compare::CompareOptions;
 use crate::error::{Error, chain};
 use crate::options::{Api, Options};
 use crate::protocol::Fault;
@@ -127,6 +128,9 @@ enum Verb {
     /// Inject random faults and check from outside, after each, that exactly one node answers for each address, that clients
     /// are served, and that planned moves lose no new connection. Exits with 0 only if all checks pass.
     Chaos(ChaosArguments),
+    /// Run the same events with ferrolb and with MetalLB's speakers, and print what clients lose. Exits with 0 only if ferrolb loses
+    /// no more, beyond chance and the prices in docs/metallb.md.
+    Compare(CompareOptions),
     /// Measure the controller on a real API server, beside a program that only patches. Exits with 0 only if all targets
     /// were met.
     Apibench(ApiBenchOptions),

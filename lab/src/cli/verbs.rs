@@ -8,6 +8,7 @@ use clap::ValueEnum as _;
 
 use super::common::{check, exec, init_pid, options_of_program};
 use super::{UpArguments, Verb, answers, chaos, cluster, probe, status};
+use crate::chaos::compare;
 use crate::consistency::{self, Plan};
 use crate::error::{Error, system};
 use crate::lab::Lab;
@@ -46,6 +47,7 @@ pub(super) fn run(name: &str, verb: Verb) -> Result<u8, Error> {
         Verb::Demo { api } => return Ok(u8::from(!demo::demo(api)?)),
         Verb::Bench(options) => return Ok(u8::from(!bench::bench(&options)?)),
         Verb::Chaos(arguments) => return chaos::run(&arguments),
+        Verb::Compare(options) => return Ok(u8::from(!compare::run(&options)?)),
         Verb::BenchPage(options) => return Ok(u8::from(!bench::write_page(&options)?)),
         Verb::Apibench(options) => return Ok(u8::from(!apibench::apibench(&options)?)),
         Verb::Churn { seed, short } => return churn(seed, short),

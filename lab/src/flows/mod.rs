@@ -1,5 +1,6 @@
 //! Flows that last through many faults: `lab flows-here`, which takes a [`Request`] in each line and answers with the state of all flows.
 
+mod arrivals;
 mod traffic;
 
 use std::collections::BTreeMap;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::arrivals::ARRIVAL_INTERVAL;
 use self::traffic::Client;
 use crate::clock;
 use crate::error::{Error, system};
@@ -15,6 +17,9 @@ use crate::report::print;
 
 /// Interval in which a check looks at the flows.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The default pause between two exchanges of a flow.
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// What a flow sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +34,12 @@ pub enum Traffic {
     Download,
     /// A UDP datagram of two fragments, 50 times a second. The flow breaks if the backend or the translation changes.
     Datagrams,
+    /// A short UDP datagram, 50 times a second. The flow breaks if the backend changes, or the address or port that the backend sees.
+    Session,
+    /// A new TCP connection 20 times a second. One without a handshake counts as a failure.
+    NewConnections,
+    /// A new UDP flow of one datagram 20 times a second. One without an answer counts as a failure.
+    NewFlows,
     /// 32 KiB in each direction, as often as possible.
     Flood,
     /// One short connection after the other, as fast as possible.
@@ -50,6 +61,8 @@ pub struct Flow {
     pub backend: Option<(String, IpAddr)>,
     /// Number of exchanges so far.
     pub exchanges: u64,
+    /// Number of new connections or flows that have failed so far.
+    pub failures: u64,
     /// Whether the flow got no new answers during the last check.
     pub is_stalled: bool,
     /// The error that has ended the flow.
@@ -62,6 +75,8 @@ pub(crate) enum Request {
     /// The target, the traffic and the source port of each new flow.
     Open(Vec<(SocketAddr, Traffic, u16)>),
     Close(Vec<u32>),
+    /// The pause between two exchanges, for the flows that are opened from now on.
+    Pace(Duration),
     /// Wait at most this long until every flow has got new answers or has ended.
     Check(Duration),
 }
@@ -88,15 +103,17 @@ impl Flow {
 pub(crate) fn here() -> Result<u8, Error> {
     let mut clients = BTreeMap::new();
     let mut ids = 0..;
+    let mut pause = PAUSE;
     for line in std::io::stdin().lines() {
         let request = line.and_then(|line| Ok(serde_json::from_str(&line)?)).map_err(system("read a request"))?;
         match request {
             Request::Open(flows) => {
                 for ((target, traffic, port), id) in flows.into_iter().zip(&mut ids) {
-                    clients.insert(id, Client::start(id, target, traffic, port));
+                    clients.insert(id, Client::start(id, target, traffic, port, pause));
                 }
             }
             Request::Close(closed) => clients.retain(|id, _| !closed.contains(id)),
+            Request::Pace(new) => pause = new,
             Request::Check(timeout) => {
                 clients.values().for_each(Client::begin_check);
                 let all_are_checked = || clients.values().all(|client| !client.flow().is_stalled).then_some(());

@@ -8,11 +8,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
+use super::arrivals::Arrivals;
 use super::{Flow, Traffic};
 use crate::backend::{CHUNK, CLIENT_HEADER, DOWNLOAD, ECHO};
 use crate::clock;
 
-const PAUSE: Duration = Duration::from_millis(20);
 const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(200);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The most that Linux allows, so that a flow without answers counts as stalled, and not as ended.
@@ -26,13 +26,16 @@ struct State {
     flow: Flow,
     /// The number of exchanges that ends the check.
     awaited: u64,
+    /// The pause between two exchanges.
+    pause: Duration,
 }
 
 impl Client {
     /// `port` is the source port of a long-lived TCP connection.
-    pub(super) fn start(id: u32, target: SocketAddr, traffic: Traffic, port: u16) -> Self {
-        let flow = Flow { id, target, traffic, backend: None, exchanges: 0, is_stalled: false, error: None };
-        let state = Arc::new(Mutex::new(State { flow, awaited: 0 }));
+    pub(super) fn start(id: u32, target: SocketAddr, traffic: Traffic, port: u16, pause: Duration) -> Self {
+        let flow =
+            Flow { id, target, traffic, backend: None, exchanges: 0, failures: 0, is_stalled: false, error: None };
+        let state = Arc::new(Mutex::new(State { flow, awaited: 0, pause }));
         let client = Self(Arc::clone(&state));
         std::thread::spawn(move || {
             let result = match traffic {
@@ -40,6 +43,9 @@ impl Client {
                 Traffic::Bulk | Traffic::Flood => client.echo(target, port, traffic, Traffic::BLOCK.into()),
                 Traffic::Download => client.download(target, port),
                 Traffic::Datagrams => client.datagrams(target),
+                Traffic::Session => client.session(target),
+                Traffic::NewConnections => client.arrivals(Arrivals::new(target, Type::STREAM)),
+                Traffic::NewFlows => client.arrivals(Arrivals::new(target, Type::DGRAM)),
                 Traffic::Requests => client.requests(target),
                 Traffic::Scan => client.scan(target),
             };
@@ -49,7 +55,7 @@ impl Client {
     }
 
     pub(super) fn flow(&self) -> Flow {
-        let State { flow, awaited } = &*self.0.lock();
+        let State { flow, awaited, .. } = &*self.0.lock();
         Flow { is_stalled: flow.error.is_none() && flow.exchanges < *awaited, ..flow.clone() }
     }
 
@@ -65,6 +71,11 @@ impl Client {
 
     fn count(&self) {
         self.0.lock().flow.exchanges += 1;
+    }
+
+    fn pause(&self) {
+        let pause = self.0.lock().pause;
+        clock::pause(pause);
     }
 
     /// Sends the request, and reads who has answered.
@@ -94,7 +105,7 @@ impl Client {
                 self.count();
             }
             if traffic != Traffic::Flood {
-                clock::pause(PAUSE);
+                self.pause();
             }
         }
         Ok(())
@@ -133,7 +144,43 @@ impl Client {
                 }
                 self.count();
             }
-            clock::pause(PAUSE);
+            self.pause();
+        }
+        Ok(())
+    }
+
+    fn session(&self, target: SocketAddr) -> io::Result<()> {
+        let socket = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0))?;
+        socket.connect(target)?;
+        socket.set_nonblocking(true)?;
+        let mut first = None;
+        while self.is_open() {
+            // Neither a lost datagram nor an ICMP error ends a session.
+            socket.send(b".").ok();
+            self.pause();
+
+            let mut buffer = [0; CHUNK];
+            while let Ok(length) = socket.recv(&mut buffer) {
+                let mut answer = buffer.get(..length).unwrap_or_default();
+                let is_same = *first.get_or_insert_with(|| answer.to_vec()) == answer;
+                let now = backend(&mut answer)?;
+                if !is_same {
+                    return Err(io::Error::other(format!("the answer now is {now:?}, or has another port or process")));
+                }
+                self.0.lock().flow.backend = Some(now);
+                self.count();
+            }
+        }
+        Ok(())
+    }
+
+    fn arrivals(&self, mut arrivals: Arrivals) -> io::Result<()> {
+        while self.is_open() {
+            match arrivals.advance()? {
+                Some(true) => self.count(),
+                Some(false) => self.0.lock().flow.failures += 1,
+                None => {}
+            }
         }
         Ok(())
     }
@@ -145,7 +192,7 @@ impl Client {
         }
         while self.is_open() {
             self.count();
-            clock::pause(PAUSE);
+            self.pause();
         }
         Ok(())
     }
@@ -153,16 +200,22 @@ impl Client {
 
 /// Connects from a source port.
 fn connect(target: SocketAddr, port: u16) -> io::Result<TcpStream> {
+    let socket = bound(target, Type::STREAM, port)?;
+    socket.connect(&target.into())?;
+    Ok(socket.into())
+}
+
+/// A socket for a target, with a source port.
+pub(super) fn bound(target: SocketAddr, kind: Type, port: u16) -> io::Result<Socket> {
     let source: SocketAddr = match target {
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, port).into(),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, port).into(),
     };
-    let socket = Socket::new(Domain::for_address(target), Type::STREAM, None)?;
+    let socket = Socket::new(Domain::for_address(target), kind, None)?;
     // The connection that last had this port may still be closing.
     socket.set_reuse_address(true)?;
     socket.bind(&source.into())?;
-    socket.connect(&target.into())?;
-    Ok(socket.into())
+    Ok(socket)
 }
 
 /// Reads a response. Returns the backend's node, and the client's address as the backend sees it.

@@ -179,6 +179,14 @@ impl Lab {
         self.inject(Fault::Undrain { node: node.to_owned() })
     }
 
+    /// Crashes a node, deletes its Node, and boots a node with a new name in its place.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] for a name that is no node, and in a cluster.
+    pub fn replace(&self, node: &str, new_address: bool) -> Result<(), Error> {
+        self.inject(Fault::Replace { node: node.to_owned(), new_address })
+    }
+
     /// Stops and starts a node's speaker, and returns when it sees as many members again as before.
     ///
     /// # Errors

@@ -19,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Flows {
     process: Child,
+    /// The name of the lab, and its nodes when flows were last opened.
+    lab: String,
     nodes: Vec<Host>,
 }
 
@@ -41,7 +43,7 @@ impl Lab {
         let mut command =
             self.command(host, &[wrapper, &[&binaries::lab()?.to_string_lossy(), "flows-here"]].concat())?;
         let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(system("start flows"))?;
-        Ok(Flows { process, nodes: self.layout().nodes().cloned().collect() })
+        Ok(Flows { process, lab: self.name().to_owned(), nodes: Vec::new() })
     }
 }
 
@@ -53,8 +55,14 @@ impl Flows {
     /// # Errors
     /// When the process has ended.
     pub fn open(&mut self, targets: &[SocketAddr], kinds: &[Traffic]) -> Result<(), Error> {
+        self.nodes = Lab::attach(&self.lab)?.layout().nodes().cloned().collect();
         let flows = targets.iter().flat_map(|target| kinds.iter().map(|kind| (*target, *kind, ports::next_of_flows())));
         self.ask(&Request::Open(flows.collect())).map(drop)
+    }
+
+    /// Sets the pause between two exchanges, for the flows that are opened from now on. Default: 20 ms.
+    pub(crate) fn pace(&mut self, pause: Duration) -> Result<(), Error> {
+        self.ask(&Request::Pace(pause)).map(drop)
     }
 
     /// Closes these flows.

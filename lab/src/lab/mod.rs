@@ -72,9 +72,7 @@ impl Lab {
     pub fn attach(name: &str) -> Result<Self, Error> {
         let layout = Layout::new(0, Family::default());
         let mut lab = Self { name: name.to_owned(), layout, process: None };
-        let state = lab.state()?;
-        lab.layout =
-            Layout::of(state.family, state.hosts.into_iter().map(|state| state.host).collect(), state.learned_routes);
+        lab.layout = lab.current_layout()?;
         Ok(lab)
     }
 
@@ -96,9 +94,18 @@ impl Lab {
         &self.name
     }
 
-    /// The hosts of the lab's network.
+    /// The hosts of the lab's network, as they were at the start.
     pub fn layout(&self) -> &Layout {
         &self.layout
+    }
+
+    /// The hosts as they are now, after replacements of nodes.
+    ///
+    /// # Errors
+    /// When the lab cannot be reached.
+    pub fn current_layout(&self) -> Result<Layout, Error> {
+        let state = self.state()?;
+        Ok(Layout::of(state.family, state.hosts.into_iter().map(|state| state.host).collect(), state.learned_routes))
     }
 
     /// The current state of the lab.

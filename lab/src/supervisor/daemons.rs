@@ -94,7 +94,7 @@ pub(super) fn daemons(
         let (key_file, socket) = (key_file.to_string_lossy(), socket.to_string_lossy());
         let own: &[&str] = &[
             "--node-name",
-            &node.name,
+            node.node_name(),
             "--ml-bindport",
             &gossip_port,
             "--gossip-key-file",

@@ -10,7 +10,7 @@ use crate::layout::{BACKEND_PORT, Family, Host, Layout};
 /// The manifest of the nodes.
 const NODES_FILE: &str = "nodes.yaml";
 /// The endpoints of the default service.
-const ENDPOINTS_FILE: &str = "web-endpoints.yaml";
+pub(super) const ENDPOINTS_FILE: &str = "web-endpoints.yaml";
 /// Creation time of all objects of a lab, the same in every run.
 const CREATED: &str = "2025-01-01T00:00:00Z";
 
@@ -90,10 +90,10 @@ spec:
 pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static str, String) {
     let mut text = String::new();
     for node in layout.nodes() {
-        let name = &node.name;
+        let name = node.node_name();
         let cidrs = node.pod.as_ref().map(|pod| pod.cidrs.as_slice()).unwrap_or_default();
         let (first, all) = (cidrs.first().cloned().unwrap_or_default(), quoted(cidrs));
-        let reflector = if layout.is_reflector(name) { ", ferrolb.io/route-reflector: \"\"" } else { "" };
+        let reflector = if layout.is_reflector(&node.name) { ", ferrolb.io/route-reflector: \"\"" } else { "" };
         write!(
             text,
             "---\n\
@@ -108,7 +108,7 @@ pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static st
              \x20 podCIDRs: [{all}]\n"
         )
         .ok();
-        if drained.contains(name) {
+        if drained.contains(&node.name) {
             text.push_str(
                 "\x20 unschedulable: true\n\
                  \x20 taints:\n\
@@ -163,7 +163,7 @@ fn endpoint_slice(nodes: &[&Host], service: &str, suffix: &str, address_type: &s
             "- addresses: [\"{address}\"]\n\
              \x20 conditions: {{ready: true, serving: true, terminating: false}}\n\
              \x20 nodeName: {}\n",
-            node.name
+            node.node_name()
         )
         .ok();
     }

@@ -59,7 +59,7 @@ impl Supervisor {
             Defect::StaleProxy => self.shell(node, &format!("{SIGNAL_PROXY} STOP || true")).await,
             Defect::LateProxy => self.shell(node, &format!("{SIGNAL_PROXY} STOP || true; {REMOVE_PROXY_RULES}")).await,
             Defect::PodRoutes => {
-                self.runner.ip_batch(node, &topology::static_pod_routes("delete", host, &self.layout)).await
+                self.runner.ip_batch(node, &topology::static_pod_routes("delete", host, &self.current_layout())).await
             }
             Defect::Forwarding => self.set_forwarding(node, 0).await,
             Defect::ForeignHost => self.foreign_address("replace").await,

@@ -1,5 +1,5 @@
 //! Faults of the nodes of a running lab: crash, pause, stop and start; cut its cable, take its carrier, its
-//! interface's name or hardware address; drain it. Each fault has its repair.
+//! interface's name or hardware address; drain or replace it. Each fault has its repair.
 //!
 //! Faults are injected one at a time, and each is remembered until it is repaired.
 
@@ -13,7 +13,7 @@ use super::{Supervisor, cluster, daemons, defaults, neighbours, topology};
 use crate::clock;
 use crate::defect::Defect;
 use crate::error::Error;
-use crate::layout::{Host, INTERFACE, Mac, SWITCH};
+use crate::layout::{Host, INTERFACE, Layout, Mac, SWITCH};
 use crate::options::Api;
 use crate::protocol::{Carrier, Exit};
 
@@ -29,6 +29,9 @@ pub(super) struct ActiveFaults {
     interfaces: BTreeMap<String, String>,
     /// Hardware addresses that are not those of the layout any more.
     macs: BTreeMap<String, Mac>,
+    /// The hosts that have replaced those of the layout, and the number of replacements so far.
+    successors: BTreeMap<String, Host>,
+    replacements: usize,
 }
 
 // === impl ActiveFaults ===
@@ -43,8 +46,9 @@ impl ActiveFaults {
         words
     }
 
-    /// The host with the hardware address that it has now.
+    /// The host with the name of its Node and the addresses that it has now.
     pub(super) fn host(&self, host: &Host) -> Host {
+        let host = self.successors.get(&host.name).unwrap_or(host);
         let mac = self.macs.get(&host.name).copied().unwrap_or(host.mac);
         Host { mac, ..host.clone() }
     }
@@ -57,6 +61,55 @@ impl ActiveFaults {
 // === impl Supervisor ===
 
 impl Supervisor {
+    /// The layout with the hosts as they are now.
+    pub(super) fn current_layout(&self) -> Layout {
+        let active = self.active.lock();
+        let hosts = self.layout.hosts().iter().map(|host| active.host(host)).collect();
+        Layout::of(self.layout.family(), hosts, self.layout.learned_routes())
+    }
+
+    /// Crashes a node, deletes its Node, and boots its successor.
+    pub(super) async fn replace_node(&self, node: &str, has_new_address: bool) -> Result<(), Error> {
+        let _one_at_a_time = self.one_fault.lock().await;
+        self.needs_own_objects()?;
+        let host = self.node(node)?;
+        self.crash(node).await?;
+
+        let layout = self.current_layout();
+        let others: Vec<Host> = layout.nodes().filter(|other| other.name != node).cloned().collect();
+        let mut drained = self.active.lock().drained.clone();
+        drained.remove(node);
+        let without = Layout::of(layout.family(), others.clone(), layout.learned_routes());
+        let (name, text) = defaults::nodes(&without, &drained);
+        self.store.apply(name, &text).await?;
+
+        let former = self.active.lock().host(host);
+        let successor = {
+            let mut active = self.active.lock();
+            active.replacements += 1;
+            let successor = layout.successor(&former, active.replacements, has_new_address);
+            active.successors.insert(node.to_owned(), successor.clone());
+            active.crashed.insert(node.to_owned());
+            successor
+        };
+        self.apply_drained(drained).await?;
+        if let Some(endpoints) = self.store.read(defaults::ENDPOINTS_FILE).await? {
+            let [old, new] = [&former, &successor].map(|host| format!("nodeName: {}\n", host.node_name()));
+            self.store.apply(defaults::ENDPOINTS_FILE, &endpoints.replace(&old, &new)).await?;
+        }
+        for other in &others {
+            self.restore_network_plugin(other).await?;
+        }
+
+        for spec in self.prepare_daemons().await? {
+            self.processes.redefine(spec);
+        }
+        self.repair(&[host]).await?;
+        let (old, new) = (former.node_name(), successor.node_name());
+        self.events.fault(format!("{new} at {} has replaced {old}", successor.address())).await;
+        Ok(())
+    }
+
     /// Crashes a node; it boots when it is healed.
     pub(super) async fn kill_node(&self, node: &str) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
@@ -237,6 +290,7 @@ impl Supervisor {
     pub(super) async fn change_mac(&self, node: &str, mac: Mac) -> Result<(), Error> {
         let _one_at_a_time = self.one_fault.lock().await;
         let host = self.node(node)?;
+        let host = self.active.lock().host(host);
         let interface = self.active.lock().interface(node).to_owned();
         self.runner.ip_batch(node, &format!("link set dev {interface} address {mac}\n")).await?;
         self.active.lock().macs.insert(node.to_owned(), mac);
@@ -267,7 +321,7 @@ impl Supervisor {
     }
 
     async fn apply_drained(&self, drained: BTreeSet<String>) -> Result<(), Error> {
-        let (name, text) = defaults::nodes(&self.layout, &drained);
+        let (name, text) = defaults::nodes(&self.current_layout(), &drained);
         self.store.apply(name, &text).await?;
         self.active.lock().drained = drained;
         Ok(())
@@ -302,7 +356,8 @@ impl Supervisor {
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
             self.plug(&topology::ports(&self.layout, &host.name), Carrier::Up).await?;
             self.set_up(host).await?;
-            for spec in self.processes.in_place(&host.name) {
+            let in_pod = self.layout.pod_of(&host.name).map(|pod| self.processes.in_place(&pod)).unwrap_or_default();
+            for spec in in_pod.into_iter().chain(self.processes.in_place(&host.name)) {
                 if !running(&spec.name) {
                     self.wait_for_prerequisite(&spec.name).await?;
                     self.processes.start(spec).await?;
@@ -318,7 +373,11 @@ impl Supervisor {
     /// the dying processes (a TCP reset, a leave message) gets out.
     pub(super) async fn crash(&self, host: &str) -> Result<(), Error> {
         self.plug(&topology::ports(&self.layout, host), Carrier::Down).await?;
-        self.processes.kill_all_in(host).await
+        self.processes.kill_all_in(host).await?;
+        match self.layout.pod_of(host) {
+            Some(pod) => self.processes.kill_all_in(&pod).await,
+            None => Ok(()),
+        }
     }
 
     /// Gives a crashed machine a fresh kernel: a new network namespace and a new cable. The caller starts its processes.
@@ -351,6 +410,7 @@ impl Supervisor {
 
     /// Restores addresses and routes after the interface or its carrier was down.
     async fn set_up(&self, host: &Host) -> Result<(), Error> {
+        let host = &self.active.lock().host(host);
         let interface = self.active.lock().interface(&host.name).to_owned();
         self.runner.ip_batch(&host.name, &topology::host_script(host, &self.layout, &interface)).await?;
         self.restore_network_plugin(host).await

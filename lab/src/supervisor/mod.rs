@@ -14,6 +14,7 @@ mod events;
 mod faults;
 mod kind;
 mod manifests;
+mod metallb;
 mod neighbours;
 mod network_plugin;
 mod processes;
@@ -49,7 +50,7 @@ use self::daemons::admin_socket;
 use self::events::Events;
 use self::faults::ActiveFaults;
 use self::manifests::Manifests;
-use self::processes::Processes;
+use self::processes::{Processes, Spec};
 use self::proxy::{LoadedRules, Objects, Proxy};
 use self::store::ObjectStore;
 use self::topology::Uplink;
@@ -271,13 +272,7 @@ impl Supervisor {
         }
         self.events.progress("starting processes").await;
         let backends = daemons::backends(&self.setup.lab, &self.layout);
-        let origin = self.store.origin().await?;
-        let options = &self.setup.options;
-        let (profile, more) = (options.profile.as_deref(), options.speaker_flags.as_slice());
-        let binaries = self.setup.binaries.as_ref();
-        let daemons =
-            binaries.map(|binaries| daemons::daemons(&self.setup.lab, binaries, &self.layout, &origin, profile, more));
-        for spec in backends.iter().cloned().chain(daemons.unwrap_or_default()) {
+        for spec in backends.iter().cloned().chain(self.prepare_daemons().await?) {
             self.processes.start(spec).await?;
         }
         for backend in &backends {
@@ -285,6 +280,22 @@ impl Supervisor {
         }
         self.events.emit(Event::Ready { layout: self.layout.clone() }).await;
         std::future::pending().await
+    }
+
+    /// Returns the specifications of the controller and of the present nodes' speakers, and applies the objects that they need.
+    async fn prepare_daemons(&self) -> Result<Vec<Spec>, Error> {
+        let Some(binaries) = &self.setup.binaries else { return Ok(Vec::new()) };
+        let (layout, origin) = (self.current_layout(), self.store.origin().await?);
+        let options = &self.setup.options;
+        let (profile, more) = (options.profile.as_deref(), options.speaker_flags.as_slice());
+        let mut specs = daemons::daemons(&self.setup.lab, binaries, &layout, &origin, profile, more);
+
+        if let Some(program) = &self.setup.metallb_speaker {
+            self.store.apply(metallb::PODS_FILE, &metallb::pods(&layout)).await?;
+            specs.retain(|spec| spec.name == daemons::CONTROLLER);
+            specs.extend(layout.nodes().map(|node| metallb::speaker(program, node)));
+        }
+        Ok(specs)
     }
 
     async fn listens(&self, place: &str, port: u16) -> Result<(), String> {
@@ -354,6 +365,7 @@ impl Supervisor {
             Fault::Undrain { node } => self.drain(&node, false).await?,
             Fault::Stop { node } => return Ok(Reply::Exited { exit: self.stop_speaker(&node).await? }),
             Fault::Start { node } => self.start_speaker(&node).await?,
+            Fault::Replace { node, new_address } => self.replace_node(&node, new_address).await?,
             Fault::RestartController => self.restart_controller().await?,
             Fault::Rolling => {
                 return Err(Error::Refused { reason: "a rolling update is made of stops and starts".to_owned() });
@@ -366,7 +378,7 @@ impl Supervisor {
     async fn endpoints_on(&self, nodes: &[String]) -> Result<(), Error> {
         self.needs_own_objects()?;
         let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        let (name, text) = defaults::endpoints_on(&self.layout, self.setup.options.services, &names)?;
+        let (name, text) = defaults::endpoints_on(&self.current_layout(), self.setup.options.services, &names)?;
         self.store.apply(name, &text).await?;
         let desired: BTreeSet<String> = nodes.iter().cloned().collect();
         let mut applied = self.applied.clone();

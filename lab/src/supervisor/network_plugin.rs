@@ -24,8 +24,9 @@ impl Supervisor {
         }
 
         let verb = if enabled { "replace" } else { "delete" };
-        for node in self.layout.machines() {
-            self.runner.ip_batch(&node.name, &topology::static_pod_routes(verb, node, &self.layout)).await?;
+        let layout = self.current_layout();
+        for node in layout.machines() {
+            self.runner.ip_batch(&node.name, &topology::static_pod_routes(verb, node, &layout)).await?;
         }
         self.network_plugin.store(enabled, Ordering::Relaxed);
         Ok(())
@@ -36,6 +37,6 @@ impl Supervisor {
         if host.pod.is_none() || !self.network_plugin.load(Ordering::Relaxed) {
             return Ok(());
         }
-        self.runner.ip_batch(&host.name, &topology::static_pod_routes("replace", host, &self.layout)).await
+        self.runner.ip_batch(&host.name, &topology::static_pod_routes("replace", host, &self.current_layout())).await
     }
 }

@@ -223,6 +223,13 @@ impl Processes {
         self.table.lock().get(name).map(|entry| entry.spec.clone())
     }
 
+    /// Replaces the specification from which a process is started the next time.
+    pub(super) fn redefine(&self, spec: Spec) {
+        if let Some(entry) = self.table.lock().get_mut(&spec.name) {
+            entry.spec = spec;
+        }
+    }
+
     /// Phase of the process `name`.
     pub(super) fn phase(&self, name: &str) -> Option<Phase> {
         self.table.lock().get(name).map(|entry| entry.phase.borrow().clone())

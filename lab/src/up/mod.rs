@@ -87,6 +87,7 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
         Api::Directory => None,
         Api::Kube => Some(apiserver::available()?.ok_or(Missing::Kubernetes)?),
     };
+    let metallb = if options.metallb { Some(apiserver::metallb()?.ok_or(Missing::Kubernetes)?) } else { None };
     let cluster = up.cluster.as_ref().map(|requested| cluster_setup(&up.name, requested, folder)).transpose()?;
     cluster::sweep(&up.name);
     // Dropped last: it waits until the control groups are gone.
@@ -96,6 +97,7 @@ fn run(up: &UpOptions) -> Result<u8, Error> {
         options: with_quick_moves(options),
         kubernetes,
         cluster,
+        metallb_speaker: metallb.map(|folder| folder.join("speaker")),
         lab: lab.clone(),
         binaries,
         holder_pid: std::process::id(),

@@ -7,21 +7,11 @@ use crate::bench::sole_owner;
 use crate::clock;
 use crate::cluster::{Cluster, METALLB_NAMESPACE, NAMESPACE, web};
 use crate::error::Error;
+use crate::pools::layer_2_pool;
 use crate::probe::ProbeOptions;
 
 /// The pool of [`VALUES`], for MetalLB.
-const RESOURCES: &str = "\
-apiVersion: metallb.io/v1beta1
-kind: IPAddressPool
-metadata: {name: default, namespace: metallb-system}
-spec: {addresses: [10.10.128.0/17]}
----
-apiVersion: metallb.io/v1beta1
-kind: L2Advertisement
-metadata: {name: default, namespace: metallb-system}
-spec: {ipAddressPools: [default]}
-";
-
+const POOL: &str = "10.10.128.0/17";
 /// Selects the speakers of either product.
 const SPEAKERS: &str = "--selector=app.kubernetes.io/component=speaker";
 
@@ -72,7 +62,7 @@ impl Product {
     pub(super) fn install(self, cluster: &Cluster) -> Result<(), Error> {
         match self {
             Self::Ferrolb => install_ferrolb(cluster, &[]),
-            Self::MetalLb => cluster.install_metallb(RESOURCES),
+            Self::MetalLb => cluster.install_metallb(&layer_2_pool(METALLB_NAMESPACE, POOL)),
         }
     }
 

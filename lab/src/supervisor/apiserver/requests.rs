@@ -18,7 +18,7 @@ const OF_THE_SERVER: [&str; 5] = ["creationTimestamp", "generation", "managedFie
 const NOT_FOUND: u16 = 404;
 
 /// Applies an object by server-side apply, with strict field validation. The status is left to the daemons, except for a
-/// Node's, since there is no kubelet to write it.
+/// Node's or a Pod's, since there is no kubelet to write it.
 pub(in super::super) async fn apply(client: &Client, object: &Value) -> Result<(), Error> {
     let (api, identity) = api_of(client, object).await?;
     let mut body = object.clone();
@@ -29,7 +29,9 @@ pub(in super::super) async fn apply(client: &Client, object: &Value) -> Result<(
     let parameters = PatchParams::apply(MANAGER).force().validation_strict();
     let applied = api.patch(&identity.name, &parameters, &Patch::Apply(&body)).await;
     applied.map_err(|error| failed("apply", &identity, error))?;
-    if let Some(status) = status.filter(|_| identity.version == "v1" && identity.kind == "Node") {
+    if let Some(status) =
+        status.filter(|_| identity.version == "v1" && ["Node", "Pod"].contains(&identity.kind.as_str()))
+    {
         // Server-side apply takes the type of an address for its key, and refuses the two InternalIPs of a dual-stack Node.
         let patch = Patch::Merge(json!({ "status": status }));
         let applied = api.patch_status(&identity.name, &PatchParams::default().validation_strict(), &patch).await;

@@ -15,6 +15,8 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
 use serde_json::Value;
 
+use crate::layout::host_of;
+
 /// Everything that the rules depend on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Objects {
@@ -226,7 +228,7 @@ fn endpoints(slice: &EndpointSlice, name: &str, transport: Protocol) -> Vec<Endp
     // The first address counts, as kube-proxy has it.
     let endpoint = |endpoint: &k8s_openapi::api::discovery::v1::Endpoint| {
         let address = SocketAddr::new(endpoint.addresses.first()?.parse().ok()?, port);
-        Some(Endpoint { address, node: endpoint.node_name.clone() })
+        Some(Endpoint { address, node: endpoint.node_name.as_deref().map(|name| host_of(name).to_owned()) })
     };
     ready.filter_map(endpoint).collect()
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::routed::ROUTER;
 use crate::bench::cluster::SERVICE;
 use crate::bench::cluster::installation::Installation;
 use crate::clock;
 use crate::defect::Defect;
 use crate::error::Error;
+use crate::pools::ROUTER;
 use crate::protocol::Carrier;
 
 /// Time for which a node is off during a reboot.

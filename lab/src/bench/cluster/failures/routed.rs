@@ -6,32 +6,16 @@ use crate::bench::cluster::SERVICE;
 use crate::bench::cluster::installation::Installation;
 use crate::cluster::successful;
 use crate::error::Error;
-use crate::layout::{NODES_ASN, router_asn};
 use crate::namespaces::LAB_FOLDER;
+use crate::pools::{ROUTER, routed_pool};
 
-pub(super) const ROUTER: &str = "tor-1";
 pub(super) const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 20, 0, 1));
 
-/// The Service and its configuration, which is the same for both products. Beside the required fields, it has the manual's hold time.
+/// The Service and its configuration, which is the same for both products.
 pub(super) fn manifests(installation: &Installation<'_>) -> String {
-    let namespace = installation.product.namespace();
-    let asn = router_asn(ROUTER);
+    let pool = routed_pool(installation.product.namespace(), &format!("{ADDRESS}/32"));
     format!(
-        "apiVersion: metallb.io/v1beta1
-kind: IPAddressPool
-metadata: {{name: routed, namespace: {namespace}}}
-spec: {{addresses: [{ADDRESS}/32]}}
----
-apiVersion: metallb.io/v1beta1
-kind: BGPAdvertisement
-metadata: {{name: routed, namespace: {namespace}}}
-spec: {{ipAddressPools: [routed]}}
----
-apiVersion: metallb.io/v1beta2
-kind: BGPPeer
-metadata: {{name: {ROUTER}, namespace: {namespace}}}
-spec: {{myASN: {NODES_ASN}, peerASN: {asn}, peerAddress: 10.10.0.4, holdTime: 9s}}
----
+        "{pool}---
 apiVersion: v1
 kind: Service
 metadata: {{name: routed, annotations: {{metallb.io/address-pool: routed}}}}

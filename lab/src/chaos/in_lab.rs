@@ -169,7 +169,11 @@ impl<'a> LabTarget<'a> {
         self.lab.impair(node, defect)?;
         // A stale kube-proxy shows only when pods move.
         if defect != Defect::StaleProxy {
-            self.lab.wait_for_fault(&self.nodes(), defect.fault_code())?;
+            // Soon after an outage of the API server, missing rules are only a remark.
+            let has_cause = |status: String| status.contains(defect.fault_code()) || status.contains("proxyCatchingUp");
+            let names_cause = |node: &String| self.lab.ferrolb(node, &["status", "--output=json"]).is_ok_and(has_cause);
+            let what = format!("the status has the fault {}", defect.fault_code());
+            self.lab.wait_for(&what, |_| self.nodes().iter().any(names_cause).then_some(()))?;
         }
 
         self.was_impaired.set(defect != Defect::ForeignHost);

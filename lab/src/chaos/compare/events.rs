@@ -50,6 +50,9 @@ pub(super) struct Event {
     pub(super) silent: &'static [Role],
     pub(super) prices: &'static [Price],
     pub(super) effect: Effect,
+    /// Whether a race decides if the router hashes flows anew: that of a keepalive with the hold time, or that of sessions which all
+    /// return at about the same time.
+    pub(super) has_bgp_race: bool,
     /// Whether the client keeps its ARP entries, as a router does.
     pub(super) has_router_client: bool,
     /// Whether the event is too long for a series.
@@ -89,7 +92,7 @@ const EVENTS: &[Event] = &[
     Event::new("replaced-elsewhere", &[TWO], |site| replace(site, Addresses::New)).with(Effect::OwnerFails),
     // The owner fails.
     Event::new("silent-2s", &[THREE, TWO_UNKEPT], |site| silence(site, Owner, 2_000)).with(Effect::OwnerFails),
-    Event::new("silent-4s", &[THREE], |site| silence(site, Owner, 4_000)).with(Effect::OwnerFails),
+    Event::new("silent-4s", &[THREE], |site| silence(site, Owner, 4_000)).with(Effect::OwnerFails).bgp_race(),
     Event::new("pause-8s", &[THREE], pause).with(Effect::OwnerFails),
     Event::new("bursts", &[TWO], |site| bursts(site, Owner)).with(Effect::OwnerFails),
     Event::new("crash", &[THREE, TWO, THREE_UNKEPT], |site| crash(site, Owner)).with(Effect::OwnerFails),
@@ -115,17 +118,26 @@ const EVENTS: &[Event] = &[
         .pods(&[Second, Third])
         .with(Effect::OwnerFails),
     // The whole site fails.
-    Event::new("switch-off-20s", &[THREE, TWO], |site| site.switch_off(seconds(20))).with(Effect::OwnerFails),
+    Event::new("switch-off-20s", &[THREE, TWO], |site| site.switch_off(seconds(20)))
+        .with(Effect::OwnerFails)
+        .bgp_race(),
     Event::new("switch-off-80s", &[THREE], |site| site.switch_off_beside_api_server(Owner))
         .with(Effect::OwnerFails)
+        .bgp_race()
         .long(),
     Event::new("switch-off-80s-other", &[THREE], |site| site.switch_off_beside_api_server(Second))
         .with(Effect::OwnerFails)
+        .bgp_race()
         .long(),
-    Event::new("late-port", &[THREE], |site| site.spanning_tree(&[])).with(Effect::OwnerFails).router_client(),
-    Event::new("spanning-tree", &[THREE], |site| site.spanning_tree(&["client"])).with(Effect::OwnerFails),
+    Event::new("late-port", &[THREE], |site| site.spanning_tree(&[]))
+        .with(Effect::OwnerFails)
+        .bgp_race()
+        .router_client(),
+    Event::new("spanning-tree", &[THREE], |site| site.spanning_tree(&["client"])).with(Effect::OwnerFails).bgp_race(),
     Event::new("power-cut", &[THREE], |site| site.cut_power(seconds(OFF))).with(Effect::OwnerFails),
-    Event::new("network-restart", &[THREE], |site| site.restart_networking(seconds(2))).with(Effect::OwnerFails),
+    Event::new("network-restart", &[THREE], |site| site.restart_networking(seconds(2)))
+        .with(Effect::OwnerFails)
+        .bgp_race(),
 ];
 
 impl Event {
@@ -139,6 +151,7 @@ impl Event {
             silent: &[],
             prices: &[],
             effect,
+            has_bgp_race: false,
             has_router_client: false,
             is_long: false,
         }
@@ -158,6 +171,10 @@ impl Event {
 
     const fn silent(self, silent: &'static [Role]) -> Self {
         Self { silent, prices: &[Price::SilentPod], effect: Effect::OtherFails, ..self }
+    }
+
+    const fn bgp_race(self) -> Self {
+        Self { has_bgp_race: true, ..self }
     }
 
     const fn router_client(self) -> Self {

@@ -63,7 +63,8 @@ impl Row {
         for protocol in Protocol::ALL {
             let mut worse = Vec::new();
             for client in Client::ALL {
-                let case = Case { protocol, client, keeps_connections, prices: &prices };
+                let case =
+                    Case { protocol, client, keeps_connections, has_bgp_race: event.has_bgp_race, prices: &prices };
                 match case.judge(loss(ferrolb, protocol, client), loss(metallb, protocol, client)) {
                     Verdict::NoWorse => {}
                     Verdict::Paid(price) => drop(self.prices.insert(price.number())),

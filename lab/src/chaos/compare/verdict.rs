@@ -64,6 +64,8 @@ pub(super) struct Case<'a> {
     pub(super) protocol: Protocol,
     pub(super) client: Client,
     pub(super) keeps_connections: bool,
+    /// Whether a race decides if the router hashes flows anew.
+    pub(super) has_bgp_race: bool,
     /// The prices that the event may cost.
     pub(super) prices: &'a [Price],
 }
@@ -93,7 +95,9 @@ impl Price {
 
 impl Case<'_> {
     pub(super) fn judge(&self, ferrolb: Loss, metallb: Loss) -> Verdict {
-        if self.is_chance(ferrolb.count, metallb.count) {
+        // Either product then loses none of these clients, or most of them.
+        let is_race = self.has_bgp_race && self.protocol == Protocol::Bgp && self.may_end_with_a_move();
+        if is_race || self.is_chance(ferrolb.count, metallb.count) {
             return Verdict::NoWorse;
         }
         match self.prices.iter().find(|price| self.explains(**price, ferrolb, metallb)) {
@@ -113,6 +117,11 @@ impl Case<'_> {
         ferrolb <= most
     }
 
+    /// Whether these are UDP sessions, which BGP never keeps and a proof gives up, or TCP connections that are not kept.
+    fn may_end_with_a_move(&self) -> bool {
+        self.client == Client::UdpSession || (!self.client.is_new() && !self.keeps_connections)
+    }
+
     fn explains(&self, price: Price, ferrolb: Loss, metallb: Loss) -> bool {
         let new_flows_for = |seconds| {
             let beyond = ferrolb.count.saturating_sub(arrivals_in(Duration::from_secs(seconds)));
@@ -123,8 +132,7 @@ impl Case<'_> {
                 let [ferrolb, metallb] = [ferrolb, metallb].map(|loss| loss.count - loss.at_silent_pods);
                 matches!(self.client, Client::BusyTcp | Client::UdpSession) && self.is_chance(ferrolb, metallb)
             }
-            // A kept TCP connection survives the move, while a node that fails a proof gives up its UDP sessions.
-            Price::Proof => self.client == Client::UdpSession || (!self.client.is_new() && !self.keeps_connections),
+            Price::Proof => self.may_end_with_a_move(),
             Price::FormerOwnerCrash => self.keeps_connections && new_flows_for(5),
             Price::FormerOwnerReboot => self.keeps_connections && new_flows_for(2),
         }
@@ -164,7 +172,7 @@ mod tests {
     use super::*;
 
     fn case(client: Client, prices: &[Price]) -> Case<'_> {
-        Case { protocol: Protocol::Layer2, client, keeps_connections: true, prices }
+        Case { protocol: Protocol::Layer2, client, keeps_connections: true, has_bgp_race: false, prices }
     }
 
     fn lost(count: u64) -> Loss {
@@ -187,6 +195,16 @@ mod tests {
             assert_eq!([judge(5, 0), judge(6, 0)], [NoWorse, Worse]);
             assert_eq!([judge(150, 100), judge(151, 100)], [NoWorse, Worse]);
         }
+    }
+
+    #[test]
+    fn a_race_at_the_router_excuses_only_its_sessions_that_are_not_kept() {
+        let verdicts = |protocol| {
+            Client::ALL
+                .map(|client| Case { protocol, has_bgp_race: true, ..case(client, &[]) }.judge(lost(12), lost(0)))
+        };
+        assert_eq!(verdicts(Protocol::Bgp), [Worse, Worse, Worse, Worse, NoWorse]);
+        assert_eq!(verdicts(Protocol::Layer2), [Worse; 5]);
     }
 
     #[test]

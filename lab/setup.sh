@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs what ferrolb's build, lab and tests need and this machine lacks. Idempotent; says what it does.
-# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [hosts] [kernel] [kernel-arm64] [arm64] [kind] [browser] [lint] [clang] [release] [conformance] [compare]: also the peer that benches compare with; what the nodes of
+# setup.sh [keepalived] [cluster] [routers] [bgp] [ndisc6] [hosts] [kernel] [kernel-arm64] [arm64] [kind] [browser] [quic] [lint] [clang] [release] [conformance] [compare]: also the peer that benches compare with; what the nodes of
 # a cluster run, and who watches them; the routers of the lab; those and the others that BGP is tried with; the client that NDP is tried with;
-# what firewalld, ufw and the CNI plugins need; what boots Debian's kernel and tests on it; what emulates arm64; what compiles for it; what builds a node image for kind; the browser that tests the live page; what assembles for macOS; what packs a release and tests it; what Kubernetes' own tests run in pods; the router and the capture of the comparison with MetalLB.
+# what firewalld, ufw and the CNI plugins need; what boots Debian's kernel and tests on it; what emulates arm64; what compiles for it; what builds a node image for kind; the browser that tests the live page; the client of HTTP/3; what assembles for macOS; what packs a release and tests it; what Kubernetes' own tests run in pods; the router and the capture of the comparison with MetalLB.
 set -euo pipefail
 
 declare -A package=(
@@ -37,6 +37,7 @@ for extra in "$@"; do
       [ -d /usr/share/doc/busybox-static ] || package[/usr/share/doc/busybox-static]=busybox-static ;;
     # Only a machine without a Docker engine builds a node image.
     kind) command -v dockerd >/dev/null || package+=([mmdebstrap]=mmdebstrap) ;;
+    quic) package+=([gtlsclient]=ngtcp2-client) ;;
     browser) package+=([chromedriver]=chromium-driver) ;;
     arm64) package+=([aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu)
       [ -f /usr/aarch64-linux-gnu/lib/libc.a ] || package[/usr/aarch64-linux-gnu/lib/libc.a]=libc6-dev-arm64-cross ;;
@@ -44,7 +45,7 @@ for extra in "$@"; do
     lint) package+=([shellcheck]=shellcheck) ;;
     clang) package+=([clang]=clang) ;;
     release) package+=([busybox]=busybox-static [docker-registry]=docker-registry [dpkg-deb]=dpkg [jq]=jq [openssl]=openssl [skopeo]=skopeo) ;;
-    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, hosts, kernel, kernel-arm64, arm64, kind, browser, lint, clang, release, conformance and compare" >&2; exit 2 ;;
+    *) echo "setup: unknown extra '$extra'; known are keepalived, cluster, routers, bgp, ndisc6, hosts, kernel, kernel-arm64, arm64, kind, browser, quic, lint, clang, release, conformance and compare" >&2; exit 2 ;;
   esac
 done
 

@@ -27,6 +27,9 @@ const IDLE: Duration = Duration::from_secs(600);
 pub(crate) const ECHO: &[u8] = b"GET /echo HTTP/1.1\r\n\r\n";
 /// Request for a [`CHUNK`] in each [`CHUNK_INTERVAL`], without end.
 pub(crate) const DOWNLOAD: &[u8] = b"GET /download HTTP/1.1\r\n\r\n";
+/// The start of a request for the same as the body of the response, which a proxy passes on.
+const STREAM: &[u8] = b"GET /stream ";
+const STREAM_HEAD: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n";
 pub(crate) const CHUNK: usize = 2_000;
 const CHUNK_INTERVAL: Duration = Duration::from_millis(20);
 /// The header with the client's address, as the backend sees it.
@@ -103,13 +106,14 @@ async fn respond(mut stream: TcpStream, response: Vec<u8>) {
             }
             head.extend(chunk.iter().take(count));
         }
-        stream.write_all(&response).await.map(|()| head)
+        let response = if head.starts_with(STREAM) { STREAM_HEAD } else { &response };
+        stream.write_all(response).await.map(|()| head)
     };
     // After a timeout or an error, the connection is simply closed.
     let Ok(Ok(head)) = timeout(REQUEST_TIMEOUT, conversation).await else { return };
     if head.starts_with(ECHO) {
         echo(stream).await;
-    } else if head.starts_with(DOWNLOAD) {
+    } else if head.starts_with(DOWNLOAD) || head.starts_with(STREAM) {
         // Not the machine's default: after heavy loss, BBR can pause for half a minute between two packets. Every kernel permits Reno.
         SockRef::from(&stream).set_tcp_congestion(b"reno").ok();
         while stream.write_all(&[b'.'; CHUNK]).await.is_ok() {

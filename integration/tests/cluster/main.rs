@@ -39,6 +39,7 @@ mod planned;
 mod plugin;
 mod pod_network;
 mod pods;
+mod quic;
 mod quickstart;
 mod routes;
 mod scraping;

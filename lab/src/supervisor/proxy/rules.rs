@@ -161,11 +161,11 @@ table {family} {TABLE} {{
   }}
   chain forward {{
     type filter hook forward priority 0
-    jump refused
+    ct state new jump refused
   }}
   chain local_output {{
     type filter hook output priority 0
-    jump refused
+    ct state new jump refused
   }}
 }}
 "

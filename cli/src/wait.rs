@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_config::addresses::parse_ip;
 use ferrolb_speaker::admin::{Drain, Request};
 use k8s_openapi::api::core::v1::Pod;
@@ -188,17 +189,23 @@ fn staying(drain: &Drain) -> String {
     }
 }
 
-fn result(Drain { node, active, idle, draining, services, staying, .. }: &Drain) -> String {
+fn result(Drain { node, active, idle, draining, services, staying, udp_flows, .. }: &Drain) -> String {
     let state = match active + idle {
         0 if staying.is_empty() => "carries no connections".to_owned(),
         0 => "carries no connections of addresses that have moved".to_owned(),
         _ => format!("has reset its connections: {active} active, {idle} idle"),
     };
     let warning = if *draining { "" } else { "; it is not cordoned, so it can get an address at any time" };
-    match named(services) {
-        Some(services) => {
-            format!("{node} {state}{warning}\nA reboot breaks the connections to its own pods of {services}.\n")
-        }
-        None => format!("{node} {state}{warning}\n"),
+    let mut lines = vec![format!("{node} {state}{warning}\n")];
+    if let Some(services) = named(services) {
+        lines.push(format!("A reboot breaks the connections to its own pods of {services}.\n"));
     }
+    if !udp_flows.is_empty() {
+        let flows: Vec<String> = udp_flows.iter().map(|(service, count)| format!("{count} of {service}")).collect();
+        lines.push(format!(
+            "A reboot ends the UDP sessions that it carries: {}. To wait for them, annotate their Service with {KEEP_UDP_FLOWS}=true.\n",
+            flows.join(", ")
+        ));
+    }
+    lines.concat()
 }

@@ -466,6 +466,7 @@ mod tests {
                 mac: Some([2; 6]),
                 tunnel_port: Some(1),
                 ranges: vec![(ipv6, ipv6); 100],
+                udp_flows: crate::UdpFlows::Uncounted,
             }),
             subnets: Some((0..16_u8).map(|number| IpNet::new_assert([number; 16].into(), 127).trunc()).collect()),
             impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),

@@ -90,5 +90,5 @@ pub use self::impairment::{Check, Impairment, ImpairmentCause, Scope};
 pub use self::key::{Key, KeyError, KeyRing, KeyRingError};
 pub use self::machine::{Gossip, Input, Output};
 pub use self::profile::{Profile, UnknownProfile};
-pub use self::ring_facts::RingFacts;
+pub use self::ring_facts::{RingFacts, UdpFlows};
 pub use self::view::{Departure, LostMember, View};

@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::tlv;
 
-/// Tags of the items: an address of 4 or 16 bytes, a hardware address, a port, two addresses, and an empty one.
+/// Tags of the items: an address of 4 or 16 bytes, a hardware address, a port, two addresses, and three empty ones.
 const ADDRESS: u8 = 1;
 const MAC: u8 = 2;
 const TUNNEL_PORT: u8 = 3;
 const RANGE: u8 = 4;
 const REACHES_ALL: u8 = 5;
+const NO_FLOWS: u8 = 6;
+const UNCOUNTED_FLOWS: u8 = 7;
 
 /// The facts of a node that takes part in rings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +33,29 @@ pub struct RingFacts {
     /// 0.5.0 also say no while they start, are alone, or a node fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reaches_all: bool,
+    /// The addresses for which the node may have UDP flows, besides those that it has claimed.
+    #[serde(default, skip_serializing_if = "UdpFlows::are_in_ranges")]
+    pub udp_flows: UdpFlows,
+}
+
+/// What a node knows of its UDP flows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum UdpFlows {
+    /// It may have some for any address in [`RingFacts::ranges`].
+    #[default]
+    InRanges,
+    /// It has only TCP connections there.
+    None,
+    /// Its speaker has started, and has not read conntrack yet. It may have some for any address.
+    Uncounted,
+}
+
+impl UdpFlows {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn are_in_ranges(&self) -> bool {
+        *self == Self::InRanges
+    }
 }
 
 // === impl RingFacts ===
@@ -94,6 +119,11 @@ impl RingFacts {
         if self.reaches_all {
             tlv::write(&mut out, REACHES_ALL, &[]);
         }
+        match self.udp_flows {
+            UdpFlows::InRanges => {}
+            UdpFlows::None => tlv::write(&mut out, NO_FLOWS, &[]),
+            UdpFlows::Uncounted => tlv::write(&mut out, UNCOUNTED_FLOWS, &[]),
+        }
         out
     }
 
@@ -110,6 +140,8 @@ impl RingFacts {
                     facts.ranges.extend(address(first).zip(address(last)));
                 }
                 REACHES_ALL => facts.reaches_all = true,
+                NO_FLOWS => facts.udp_flows = UdpFlows::None,
+                UNCOUNTED_FLOWS => facts.udp_flows = UdpFlows::Uncounted,
                 _ => {}
             }
         }
@@ -140,10 +172,13 @@ mod tests {
         #![proptest_config(cases())]
 
         #[test]
-        fn ranges_cover_all_addresses_and_are_read_as_written(all in prop::collection::btree_set(any::<IpAddr>(), 0..80)) {
+        fn ranges_cover_all_addresses_and_are_read_as_written(
+            all in prop::collection::btree_set(any::<IpAddr>(), 0..80),
+            udp_flows in prop::sample::select(&[UdpFlows::InRanges, UdpFlows::None, UdpFlows::Uncounted]),
+        ) {
             let addresses = all.iter().copied().take(2).collect();
             let ranges = RingFacts::ranges_of(&all);
-            let facts = RingFacts { addresses, mac: Some([2; 6]), tunnel_port: Some(7947), ranges, reaches_all: true };
+            let facts = RingFacts { addresses, mac: Some([2; 6]), tunnel_port: Some(7947), ranges, reaches_all: true, udp_flows };
             prop_assert_eq!(&RingFacts::decode(&facts.encode()).bounded(), &facts);
             prop_assert!(all.iter().all(|address| facts.covers(*address)));
         }
@@ -158,7 +193,7 @@ mod tests {
 
         #[test]
         fn fuzzed_items_give_facts_that_can_be_written_again(
-            items in prop::collection::vec((0..6_u8, prop::collection::vec(any::<u8>(), 0..34)), 0..40),
+            items in prop::collection::vec((0..9_u8, prop::collection::vec(any::<u8>(), 0..34)), 0..40),
         ) {
             let mut bytes = Vec::new();
             for (tag, value) in items {

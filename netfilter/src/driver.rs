@@ -19,7 +19,7 @@ pub use self::chains::{has_chain, has_legacy_chain};
 pub use self::conntrack::Conntrack;
 pub use self::dry_run_socket::DryRunSocket;
 pub use self::echo_socket::send_echo;
-pub use self::features::{can_repeat, can_rewrite, duplication, has_arp_family, translation};
+pub use self::features::{can_repeat, can_rewrite, duplication, has_arp_family, has_ingress_by_name, translation};
 pub use self::nftables::Nftables;
 pub use self::ping_socket::PingSocket;
 pub use self::probe_socket::ProbeSocket;

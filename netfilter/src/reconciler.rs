@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::change::{Change, REMOVAL, difference, renewal};
 use crate::table::{Family, SetKind, Table, Tables};
 
-const FAMILIES: [Family; 3] = [Family::Ipv4, Family::Ipv6, Family::Arp];
+const FAMILIES: [Family; 4] = [Family::Ipv4, Family::Ipv6, Family::Arp, Family::Netdev];
 /// Pause after a refusal.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Longest interval in which a lease is renewed. A short one is renewed three times in its duration.

@@ -11,7 +11,11 @@
 //!
 //! Members do not pass packets among themselves, because the rules of a node without a running speaker are out of date: they would skip
 //! newer members, whose connections would be reset. So only the first node's view counts, and the TTL is its position in the ring.
+//!
+//! Every datagram without an entry is stray, the first of a new flow too, and one that no member has opens a flow. That is final, and no
+//! delay of a reset protects it. So datagrams have a [ring of their own](DatagramRing).
 
+mod fragments;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +57,18 @@ pub struct Ring {
     pub last: Option<NextHop>,
 }
 
+/// The other nodes that may have a UDP flow to an address.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct DatagramRing {
+    /// The kept ports.
+    pub ports: BTreeSet<u16>,
+    /// The members, in the order in which they are tried; fewer than [`MAX_MEMBERS`]. One that leaves frees its place, and no other moves up:
+    /// a datagram that is under way would skip that one.
+    pub places: Vec<Option<NextHop>>,
+    /// Whether a silent node is expected back. A datagram that no member has is then dropped, except at [`DNS_PORT`].
+    pub awaits_member: bool,
+}
+
 /// The rules of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rules {
@@ -62,8 +78,8 @@ pub struct Rules {
     pub local_addresses: Vec<IpAddr>,
     /// Every address of a Service, with its ring.
     pub rings: BTreeMap<IpAddr, Arc<Ring>>,
-    /// The UDP ports whose flows are kept.
-    pub udp_ports: BTreeSet<(IpAddr, u16)>,
+    /// Every address that has a kept UDP port, with its ring.
+    pub datagram_rings: BTreeMap<IpAddr, DatagramRing>,
     /// The other nodes, each with the hardware address that its packets come from.
     pub senders: BTreeSet<([u8; 6], NextHop)>,
     /// Names of the interfaces at which packets of clients and other nodes arrive.
@@ -111,6 +127,15 @@ impl Duplication {
             Self::Dup => Statement::Dup(gateway, device.map(|(_, index)| index)),
             Self::Tee => Statement::Tee(gateway, device.map(|(name, _)| name.to_owned())),
         }
+    }
+}
+
+// === impl DatagramRing ===
+
+impl DatagramRing {
+    /// Whether the ring neither passes datagrams on nor drops them. No rule touches those of clients then.
+    pub fn is_empty(&self) -> bool {
+        !self.awaits_member && self.places.iter().all(Option::is_none)
     }
 }
 

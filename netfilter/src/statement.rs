@@ -19,6 +19,10 @@ pub enum Field {
     Ttl,
     /// `ip id`, or the low 16 bits of `ip6 flowlabel`.
     Tag,
+    /// `ip frag-off`, with the flags. IPv6 has none.
+    FragmentOffset,
+    /// `meta protocol`.
+    EtherType,
     /// `meta l4proto`.
     Protocol,
     /// `meta iifname`.

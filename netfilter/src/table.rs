@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::statement::{Field, Statement, Value, Verdict, is};
+use crate::statement::{Field, Statement, Value, Verdict, interface, is};
 
 /// The address family of a table. `inet` is missing since it has no `dup`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +15,8 @@ pub enum Family {
     Ipv6,
     /// `arp`, which has IPv4 addresses and the hooks `input` and `output`.
     Arp,
+    /// `netdev`, which has the hook `ingress`. Its fields are those of IPv4.
+    Netdev,
 }
 
 /// The tables that have one name, by family.
@@ -72,6 +74,8 @@ pub struct Chain {
 /// A point on the way of a packet through the kernel, and the type of a chain there: `filter`, `route` or `nat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hook {
+    /// Every frame that arrives at the interface with this name, which is padded with zeros.
+    Ingress([u8; 16]),
     /// Every packet that arrives.
     Prerouting,
     /// Packets for the node itself.
@@ -131,6 +135,15 @@ impl Family {
     /// Length of an address in octets.
     pub(crate) fn address_len(self) -> u32 {
         self.select(4, 16)
+    }
+}
+
+// === impl Hook ===
+
+impl Hook {
+    /// The hook `ingress` of an interface.
+    pub(crate) fn ingress(name: &str) -> Self {
+        Self::Ingress(interface(name).try_into().unwrap_or_default())
     }
 }
 

@@ -48,6 +48,7 @@ fn facts_of_0_5() -> Facts {
             tunnel_port: Some(7948),
             ranges: vec![(vip(1), vip(2))],
             reaches_all: true,
+            ..RingFacts::default()
         }),
         subnets: Some(["10.0.0.0/24".parse().unwrap()].into()),
         impairments: Some([ImpairmentCause::API_SERVER_NOT_READY, ImpairmentCause::FILTERED].map(impairment).into()),

@@ -18,6 +18,7 @@ const NFT_REG32_00: u32 = 8;
 const NFT_PAYLOAD_LL_HEADER: u32 = 0;
 const NFT_PAYLOAD_NETWORK_HEADER: u32 = 1;
 const NFT_PAYLOAD_TRANSPORT_HEADER: u32 = 2;
+const NFT_META_PROTOCOL: u32 = 1;
 const NFTA_CT_DREG: u16 = 1;
 const NFTA_CT_KEY: u16 = 2;
 const NFTA_CT_DIRECTION: u16 = 3;
@@ -110,6 +111,8 @@ fn locate(family: Family, field: Field) -> (Location, u32) {
         Field::Destination => (network(16, 24), family.address_len()),
         Field::Ttl => (network(8, 7), 1),
         Field::Tag => (network(4, 2), 2),
+        Field::FragmentOffset => (Location::Payload(NFT_PAYLOAD_NETWORK_HEADER, 6), 2),
+        Field::EtherType => (Location::Meta(MetaKey::Other(NFT_META_PROTOCOL)), 2),
         Field::Protocol => (Location::Meta(MetaKey::L4Proto), 1),
         Field::InputInterface => (Location::Meta(MetaKey::Iifname), 16),
         Field::OutputInterface => (Location::Meta(MetaKey::Oifname), 16),
@@ -195,7 +198,7 @@ fn store(family: Family, field: Field) -> Expressions {
         attributes.push(Payload::CsumFlags(ChecksumFlags::L4PseudoHeader));
     } else if base == NFT_PAYLOAD_TRANSPORT_HEADER {
         attributes.extend([Payload::CsumType(ChecksumType::Inet), Payload::CsumOffset(ICMP_CHECKSUM)]);
-    } else if base == NFT_PAYLOAD_NETWORK_HEADER && family == Family::Ipv4 {
+    } else if base == NFT_PAYLOAD_NETWORK_HEADER && matches!(family, Family::Ipv4 | Family::Netdev) {
         attributes.extend([Payload::CsumType(ChecksumType::Inet), Payload::CsumOffset(IPV4_CHECKSUM)]);
     }
     if family != Family::Arp && matches!(field, Field::Source | Field::Addresses | Field::Destination) {

@@ -35,6 +35,12 @@ pub fn has_arp_family() -> bool {
     accepts(Family::Arp, &[Change::AddChain("c", Some((Hook::Input, 0)))])
 }
 
+/// Whether a chain may hook into an interface that does not exist, as since Linux 6.16. Elsewhere such a chain would keep a saved ruleset
+/// from loading at the next boot.
+pub fn has_ingress_by_name() -> bool {
+    accepts(Family::Netdev, &[Change::AddChain("c", Some((Hook::ingress(TABLE), 0)))])
+}
+
 /// Whether the kernel has all that a repeated choice needs. It loads the modules now, and not when a node has died.
 pub fn can_repeat(repeater: &Repeater) -> bool {
     let restore = Statement::SetFrom(Field::DestinationPort, Field::OriginalDestinationPort);

@@ -18,6 +18,7 @@ const ELEMENTS: usize = 200;
 const NFT_DATA_VERDICT: u32 = 0xffff_ff00;
 const NF_ARP_IN: u32 = 0;
 const NF_ARP_OUT: u32 = 1;
+const NF_NETDEV_INGRESS: u32 = 0;
 
 /// Appends the messages of a change of a table.
 pub(super) fn append(batch: &mut Batch, family: Family, table: &str, change: &Change<'_>) {
@@ -78,6 +79,7 @@ pub(super) fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook,
         let (kind, number) = match hook {
             Hook::Input if family == Family::Arp => ("filter", NF_ARP_IN.into()),
             Hook::Output if family == Family::Arp => ("filter", NF_ARP_OUT.into()),
+            Hook::Ingress(_) => ("filter", NF_NETDEV_INGRESS.into()),
             Hook::Prerouting => ("filter", InetHookNumber::PreRouting),
             Hook::Input => ("filter", InetHookNumber::LocalIn),
             Hook::Forward => ("filter", InetHookNumber::Forward),
@@ -88,8 +90,12 @@ pub(super) fn chain(family: Family, table: &str, name: &str, hook: Option<(Hook,
             Hook::NatOutput => ("nat", InetHookNumber::LocalOut),
             Hook::NatPostrouting => ("nat", InetHookNumber::PostRouting),
         };
-        let hook = vec![nft::Hook::Number(HookNumber::Inet(number)), nft::Hook::Priority(priority.cast_unsigned())];
-        attributes.extend([ChainAttribute::Type(kind.to_owned()), ChainAttribute::Hook(hook)]);
+        let mut place =
+            vec![nft::Hook::Number(HookNumber::Inet(number)), nft::Hook::Priority(priority.cast_unsigned())];
+        if let Hook::Ingress(name) = hook {
+            place.push(nft::Hook::NetDeviceName(String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned()));
+        }
+        attributes.extend([ChainAttribute::Type(kind.to_owned()), ChainAttribute::Hook(place)]);
     }
     ChainMessage { attributes }
 }
@@ -133,9 +139,15 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
 /// The type by which `nft` prints a key (`enum datatypes` of nftables 1.0). The kernel only stores it.
 fn data_type(family: Family, field: Field) -> u32 {
     match field {
-        Field::Ttl | Field::Tag | Field::Transport { .. } | Field::Addresses | Field::OriginalZone => 4,
+        Field::Ttl
+        | Field::Tag
+        | Field::FragmentOffset
+        | Field::Transport { .. }
+        | Field::Addresses
+        | Field::OriginalZone => 4,
         Field::Source | Field::Destination | Field::OriginalSource | Field::OriginalDestination => family.select(7, 8),
         Field::SourceMac => 9,
+        Field::EtherType => 10,
         Field::ArpOperation => 11,
         Field::Protocol => 12,
         Field::SourcePort | Field::DestinationPort | Field::OriginalDestinationPort => 13,

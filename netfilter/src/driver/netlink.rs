@@ -194,6 +194,7 @@ impl From<Family> for NetfilterProtoFamily {
             Family::Ipv4 => Self::IPv4,
             Family::Ipv6 => Self::IPv6,
             Family::Arp => Self::ARP,
+            Family::Netdev => Self::NetDev,
         }
     }
 }

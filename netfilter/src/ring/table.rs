@@ -4,11 +4,12 @@
 //! the generation once, and each lookup reads it again). Such a packet is dropped, since kube-proxy would reset its connection.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::{Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
+use super::fragments::permit_fragments;
+use super::{DNS_PORT, DatagramRing, Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
 use crate::numbers::{BEFORE_CONNTRACK, RINGS, RINGS_AT_START};
 use crate::probe::{self, Answer};
 use crate::repeat::is_repeated;
@@ -16,7 +17,7 @@ use crate::statement::Field::{
     ConntrackState, ConntrackStatus, Destination, DestinationPort, InputInterface, InputType, Protocol, Source,
     SourceMac, SourcePort, Ttl,
 };
-use crate::statement::Operator::{Above, AtMost, Equal, NotEqual};
+use crate::statement::Operator::{Above, AtLeast, AtMost, Equal, NotEqual};
 use crate::statement::Statement::{self, Compare, CompareBits, In, NotIn, VerdictMap};
 use crate::statement::{
     ACCEPT, CONFIRMED, DROP, Field, ICMP_TYPE, TCP, UDP, Verdict, goto, has_bit, interface, is, is_no_syn, jump, octets,
@@ -76,6 +77,7 @@ impl Rules {
             if let Some(local) = self.local_addresses.iter().find(|address| Family::of(**address) == family) {
                 builder.stray_packets();
                 builder.rings();
+                builder.datagram_rings();
                 builder.senders();
                 builder.reset_delay();
                 builder.probe_segments();
@@ -105,28 +107,24 @@ impl Builder<'_> {
         // The original of a repeated packet has been round.
         self.rule("stray", [is_repeated(), ACCEPT]);
         // Also after the lease: other nodes need a moment to notice its end.
-        self.rule("stray", [CompareBits(Ttl, vec![AT_MEMBER.0], Equal, vec![AT_MEMBER.1]), goto("to-sender")]);
+        self.rule("stray", [is_at_member(), goto("to-sender")]);
         self.rule("stray", [NotIn(&[InputInterface], "uplinks"), goto("other-link")]);
         self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), jump("unknown")]);
         self.rule("stray", [is(Ttl, [AT_LAST_MEMBER]), DROP]);
         self.rule("stray", [Compare(Ttl, AtMost, vec![CLIENT_TTL]), set_ttl(FIRST_TTL)]);
         self.rule("stray", [Compare(Ttl, Above, vec![FIRST_TTL]), set_ttl(FIRST_TTL)]);
-        self.rule("stray", [VerdictMap(Destination, "rings")]);
+        self.rule("stray", [is(Protocol, [UDP]), VerdictMap(Destination, "datagram-rings")]);
+        self.rule("stray", [Compare(Protocol, NotEqual, vec![UDP]), VerdictMap(Destination, "rings")]);
         self.rule("stray", [DROP]);
 
         self.rule(PASSED_CHAIN, [Statement::RateOver(RATE_LIMIT), goto(DROPPED_CHAIN)]);
         self.rule(DROPPED_CHAIN, [Statement::Counter, DROP]);
         self.rule(PASSED_CHAIN, [Statement::Counter]);
 
-        let mut udp_ports = Set::new(SERVICE_PORT, SetKind::Plain, []);
-        for (address, port) in self.rules.udp_ports.iter().filter(|(address, _)| self.has_family(*address)) {
-            udp_ports.elements.insert([&octets(*address)[..], &port.to_be_bytes(), &[0, 0]].concat(), None);
-        }
         let uplinks = self.rules.uplinks.iter().chain(self.tunnel.map(|tunnel| &tunnel.name));
         let uplinks = uplinks.map(|name| interface(name));
         let uplinks = Set::new(&[InputInterface], SetKind::Lease(LEASE), uplinks);
         self.table.sets.insert("uplinks", uplinks);
-        self.table.sets.insert("udp-ports", udp_ports);
         self.address_set("addresses", self.rules.rings.keys());
     }
 
@@ -138,6 +136,8 @@ impl Builder<'_> {
         self.rule(name, [has_bit(ConntrackState, UNTRACKED), ACCEPT]);
         self.rule(name, [is(Protocol, [TCP]), is_no_syn(), goto("stray")]);
         self.rule(name, [is(Protocol, [UDP]), In(SERVICE_PORT, "udp-ports"), goto("stray")]);
+        // A member returns a datagram whatever its own ring is. Without a speaker, that is the empty ring of the former owner.
+        self.rule(name, [&[is(Protocol, [UDP]), is_at_member()][..], &is_from_node(), &[goto("stray")]].concat());
 
         // Destination unreachable, packet too big and time exceeded.
         for kind in self.family.select::<&[u8]>(&[3, 11], &[1, 2, 3]) {
@@ -161,13 +161,12 @@ impl Builder<'_> {
             return Verdict::Jump("unknown".to_owned());
         }
 
-        let name = format!("ring-{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(ring));
+        let name = ring_name(ring);
         if self.table.chains.contains_key(&name) {
             return Verdict::Jump(name);
         }
 
-        let ttls = (0..=FIRST_TTL).rev().step_by(2).take(MAX_MEMBERS - 1);
-        for (member, ttl) in ring.members.iter().zip(ttls) {
+        for (member, ttl) in ring.members.iter().zip(ttls()) {
             let pass = Statement::Verdict(self.next_hop(*member));
             self.rule(&name, [is(Ttl, [ttl]), pass]);
         }
@@ -177,6 +176,49 @@ impl Builder<'_> {
         } else {
             self.rule(&name, [goto("unknown")]);
         }
+        Verdict::Jump(name)
+    }
+
+    fn datagram_rings(&mut self) {
+        let mut rings = Set::new(&[Destination], SetKind::VerdictMap, []);
+        let mut ports = Set::new(SERVICE_PORT, SetKind::Plain, []);
+        for (address, ring) in &self.rules.datagram_rings {
+            if self.has_family(*address) && !ring.is_empty() {
+                rings.elements.insert(octets(*address), Some(self.datagram_ring(ring)));
+                for port in &ring.ports {
+                    ports.elements.insert([&octets(*address)[..], &port.to_be_bytes(), &[0, 0]].concat(), None);
+                }
+            }
+        }
+        self.table.sets.insert("datagram-rings", rings);
+        self.table.sets.insert("udp-ports", ports);
+
+        if self.family == Family::Ipv4 && self.rules.datagram_rings.keys().any(IpAddr::is_ipv4) {
+            self.table.hook("arrival", Hook::Prerouting, BEFORE_CONNTRACK);
+            self.rule("arrival", permit_fragments());
+        }
+    }
+
+    /// Adds the chain of a ring of datagrams, which all addresses with the same places share.
+    fn datagram_ring(&mut self, ring: &DatagramRing) -> Verdict {
+        let name = format!("datagram-{}", ring_name((&ring.places, ring.awaits_member)));
+        if self.table.chains.contains_key(&name) {
+            return Verdict::Jump(name);
+        }
+
+        for (place, ttl) in ring.places.iter().zip(ttls()) {
+            if let Some(member) = place {
+                let pass = Statement::Verdict(self.next_hop(*member));
+                self.rule(&name, [Compare(Ttl, AtLeast, vec![ttl]), set_ttl(ttl), pass]);
+            }
+        }
+        if ring.awaits_member {
+            self.rule(
+                &name,
+                [is(Protocol, [UDP]), Compare(DestinationPort, NotEqual, DNS_PORT.to_be_bytes().into()), DROP],
+            );
+        }
+        self.rule(&name, [set_ttl(FINAL_TTL), ACCEPT]);
         Verdict::Jump(name)
     }
 
@@ -213,8 +255,11 @@ impl Builder<'_> {
     }
 
     fn reset_delay(&mut self) {
+        // Only a member's word counts. A node that has lost its route to the link passes packets to its router, which sends them back.
         if self.rules.is_settled {
-            self.rule("unknown", [Compare(Ttl, NotEqual, vec![AT_LAST_MEMBER]), set_ttl(FINAL_TTL), ACCEPT]);
+            let reset = [set_ttl(FINAL_TTL), ACCEPT];
+            self.rule("unknown", [&[is(Ttl, [FIRST_TTL])][..], &reset].concat());
+            self.rule("unknown", [&[is_passed_on()][..], &is_from_node(), &reset].concat());
         }
 
         self.rule("unknown", [set_ttl(FINAL_TTL), jump("delay")]);
@@ -334,6 +379,24 @@ impl Builder<'_> {
 /// Matches a packet that another node has passed on or returned.
 pub(crate) fn is_passed_on() -> Statement {
     CompareBits(Ttl, vec![AT_MEMBER.0 & !1], Equal, vec![AT_MEMBER.1 & !1])
+}
+
+/// Matches a packet that another node has passed on.
+fn is_at_member() -> Statement {
+    CompareBits(Ttl, vec![AT_MEMBER.0], Equal, vec![AT_MEMBER.1])
+}
+
+fn is_from_node() -> [Statement; 2] {
+    [is_ethernet(), In(&[SourceMac], "nodes")]
+}
+
+/// The TTL with which a packet leaves for each place of a ring.
+fn ttls() -> impl Iterator<Item = u8> {
+    (0..=FIRST_TTL).rev().step_by(2).take(MAX_MEMBERS - 1)
+}
+
+fn ring_name(ring: impl Hash) -> String {
+    format!("ring-{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(ring))
 }
 
 fn is_ethernet() -> Statement {

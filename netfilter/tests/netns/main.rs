@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolb_netfilter::driver::{Connection, Conntrack};
-use ferrolb_netfilter::ring::{Duplication, NextHop, Ring, Rules, TunnelDevice};
+use ferrolb_netfilter::ring::{DatagramRing, Duplication, NextHop, Ring, Rules, TunnelDevice};
 use ferrolb_netfilter::statement::{Statement, Verdict};
 use ferrolb_netfilter::table::{Family, Table};
 use nix::sched::{CloneFlags, unshare};
@@ -26,6 +26,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 
+mod datagrams;
 mod packets;
 mod text;
 mod writer;
@@ -74,6 +75,8 @@ fn rules() -> Rules {
         let members = vec![on_link(near), NextHop { in_tunnel: true, ..on_link(far) }];
         Arc::new(Ring { members, last: Some(on_link(last)) })
     };
+    let datagrams =
+        |member| DatagramRing { ports: [443].into(), places: vec![None, Some(on_link(member))], awaits_member: true };
     Rules {
         instance: 7946,
         local_addresses: vec![ip("10.0.0.1"), ip("fd00::1")],
@@ -82,7 +85,7 @@ fn rules() -> Rules {
             (ip("192.0.2.2"), Arc::default()),
             (ip("2001:db8::1"), ring("fd00::2", "fd01::3", "fd00::4")),
         ]),
-        udp_ports: [(ip("192.0.2.1"), 443), (ip("2001:db8::1"), 443)].into(),
+        datagram_rings: [(ip("192.0.2.1"), datagrams("10.0.0.2")), (ip("2001:db8::1"), datagrams("fd00::2"))].into(),
         senders: [([2, 0, 0, 0, 0, 2], on_link("10.0.0.2")), ([2, 0, 0, 0, 0, 2], on_link("fd00::2"))].into(),
         uplinks: ["bond0".to_owned()].into(),
         reset_delay: Duration::from_millis(700),

@@ -10,7 +10,9 @@ use std::time::Duration;
 use ferrolb_netfilter::driver::ProbeSocket;
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::reset::ack;
-use ferrolb_netfilter::ring::{DROPPED_CHAIN, Duplication, MAX_MEMBERS, PASSED_CHAIN, RATE_LIMIT, Ring, Rules};
+use ferrolb_netfilter::ring::{
+    DROPPED_CHAIN, DatagramRing, Duplication, MAX_MEMBERS, NextHop, PASSED_CHAIN, RATE_LIMIT, Ring, Rules,
+};
 use ferrolb_netfilter::statement::{Statement, octets};
 use ferrolb_netfilter::table::Family;
 use nix::errno::Errno;
@@ -20,16 +22,16 @@ use socket2::{Domain, Protocol, Socket, Type};
 use crate::{DEADLINE, Writer, enter, ip, on_link, sh};
 
 /// The Service's address, the node's, the member's and the client's, in each family.
-const ADDRESSES: [[&str; 4]; 2] =
+pub(crate) const ADDRESSES: [[&str; 4]; 2] =
     [["192.0.2.1", "10.0.0.1", "10.0.0.2", "10.0.0.3"], ["2001:db8::1", "fd00::1", "fd00::2", "fd00::3"]];
-const PORT: u16 = 443;
+pub(crate) const PORT: u16 = 443;
 const MTU: u16 = 1_500;
 const RST: u8 = 0x04;
 
 /// Three namespaces on one link. The thread ends up in the node's.
-struct Network {
-    node: Writer,
-    member: Writer,
+pub(crate) struct Network {
+    pub(crate) node: Writer,
+    pub(crate) member: Writer,
     client: File,
     at_member: File,
     here: File,
@@ -66,21 +68,25 @@ fn wait_until_local(address: &str) {
 }
 
 /// The rules of a host whose ring has the other host in each of its places.
-fn rules(host: usize, other: u8) -> Rules {
+pub(crate) fn rules(host: usize, other: u8) -> Rules {
     let mut rules =
         Rules { uplinks: ["eth0".to_owned()].into(), reset_delay: Duration::from_secs(1), ..Rules::default() };
     for addresses in ADDRESSES {
         let next_hop = on_link(addresses.get(usize::from(other)).unwrap());
         rules.local_addresses.push(ip(addresses.get(host).unwrap()));
         rules.rings.insert(ip(addresses[0]), Arc::new(Ring { members: vec![next_hop; MAX_MEMBERS - 1], last: None }));
-        rules.udp_ports.insert((ip(addresses[0]), PORT));
+        rules.datagram_rings.insert(ip(addresses[0]), datagram_ring(vec![Some(next_hop); MAX_MEMBERS - 1]));
         rules.senders.insert(([2, 0, 0, 0, 0, other], next_hop));
     }
     rules
 }
 
+pub(crate) fn datagram_ring(places: Vec<Option<NextHop>>) -> DatagramRing {
+    DatagramRing { ports: [PORT].into(), places, awaits_member: false }
+}
+
 impl Network {
-    fn new(duplication: Duplication) -> Option<Self> {
+    pub(crate) fn new(duplication: Duplication) -> Option<Self> {
         let mut node = enter()?;
         let here = namespace();
         let path = |file: &File| format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
@@ -112,7 +118,7 @@ impl Network {
         Some(network)
     }
 
-    fn on_client<T>(&self, action: impl FnOnce() -> T) -> T {
+    pub(crate) fn on_client<T>(&self, action: impl FnOnce() -> T) -> T {
         setns(&self.client, CloneFlags::CLONE_NEWNET).unwrap();
         let result = action();
         setns(&self.here, CloneFlags::CLONE_NEWNET).unwrap();
@@ -120,7 +126,7 @@ impl Network {
     }
 
     /// Sends the first datagram of a flow, from a port that no other flow has had.
-    fn send(&self, [service, .., client]: [&str; 4], port: u16, ttl: u32) {
+    pub(crate) fn send(&self, [service, .., client]: [&str; 4], port: u16, ttl: u32) {
         let socket = self.on_client(|| UdpSocket::bind((client, port)).unwrap());
         socket.set_ttl(ttl).unwrap();
         socket2::SockRef::from(&socket).set_unicast_hops_v6(ttl).ok();
@@ -133,18 +139,18 @@ impl Network {
         socket.send_to(message, &target.into()).unwrap();
     }
 
-    fn crossings(&self) -> u64 {
+    pub(crate) fn crossings(&self) -> u64 {
         self.node.packets(PASSED_CHAIN).unwrap() + self.member.packets(PASSED_CHAIN).unwrap()
     }
 }
 
-fn server() -> UdpSocket {
+pub(crate) fn server() -> UdpSocket {
     let server = UdpSocket::bind(("::", PORT)).unwrap();
     server.set_read_timeout(Some(DEADLINE)).unwrap();
     server
 }
 
-fn next_client(server: &UdpSocket) -> SocketAddr {
+pub(crate) fn next_client(server: &UdpSocket) -> SocketAddr {
     server.recv_from(&mut []).unwrap().1
 }
 
@@ -347,6 +353,18 @@ async fn a_settled_node_resets_an_unknown_connection_at_its_first_packet() {
 }
 
 #[tokio::test]
+async fn a_packet_that_another_host_than_a_member_has_sent_back_causes_no_reset_at_once() {
+    let Some(mut network) = Network::new(Duplication::Dup) else { return };
+    network.node.write(Rules { is_settled: true, ..rules(1, 2) }.tables(Duplication::Dup, None)).unwrap();
+    let socket = network.on_client(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::TCP)).unwrap());
+
+    // As from a router, after the last place of the ring.
+    socket.set_ttl_v4(160).unwrap();
+    send_ack(&socket, 2_000);
+    sh("for try in $(seq 600); do nft list set ip t delayed | grep ' . 2000' && exit; sleep 0.1; done; false");
+}
+
+#[tokio::test]
 async fn no_packet_skips_its_ring_while_the_ring_changes_or_a_new_process_replaces_the_table() {
     let Some(mut network) = Network::new(Duplication::Dup) else { return };
     let [service, .., client] = ADDRESSES[0];
@@ -354,9 +372,9 @@ async fn no_packet_skips_its_ring_while_the_ring_changes_or_a_new_process_replac
     sh("for n in 4 5; do ip neighbour add 10.0.0.$n lladdr 02:00:00:00:00:0$n dev eth0; done");
     sh("nft 'table ip proxy { chain c { type filter hook prerouting priority -100; udp dport 443 counter drop; }; }'");
     let tables = |round: u32, is_starting| {
-        let ring = Ring { members: vec![on_link(&format!("10.0.0.{}", 4 + round % 2))], last: None };
-        let rings = [(ip(service), Arc::new(ring))].into();
-        Rules { rings, is_starting, local_addresses: vec![ip("10.0.0.1")], ..rules(1, 2) }
+        let ring = datagram_ring(vec![Some(on_link(&format!("10.0.0.{}", 4 + round % 2)))]);
+        let datagram_rings = [(ip(service), ring)].into();
+        Rules { datagram_rings, is_starting, local_addresses: vec![ip("10.0.0.1")], ..rules(1, 2) }
             .tables(Duplication::Dup, None)
     };
     network.node.write(tables(1, false)).unwrap();

@@ -56,7 +56,7 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
     [ipv4, ipv6].iter().flat_map(|rules| rules.tables(&repeater)).collect()
 }
 
-fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 9] {
+fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 10] {
     let networks =
         ["10.244.1.0/24", "fd00:1::/64", "10.244.0.0/24", "192.168.0.0/16"].map(|text| text.parse().unwrap());
     let addresses = [ip("192.0.2.1"), ip("2001:db8::1")].into();
@@ -65,6 +65,7 @@ fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Tab
         [ip("192.0.2.1"), ip("fe80::1")].map(|gateway| [(gateway, "bond0", 0x10), (gateway, "eth1.7", 0x30)]);
     [
         ("ring", tables(&rules())),
+        ("ring_ingress", rules().ingress_table(None).map(|table| (Family::Netdev, table)).into_iter().collect()),
         ("control_plane", control_plane(translation)),
         ("dead_endpoints", dead_endpoints()),
         ("dry_run", Family::ALL.map(|family| (family, dry_run::table(family, "ferrolb-in"))).into()),

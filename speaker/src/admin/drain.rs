@@ -30,4 +30,8 @@ pub struct Drain {
     pub idle: u64,
     /// Whether these connections were ended.
     pub reset: bool,
+    /// Number of UDP flows that the node carries besides, by Service. Such a flow may never end, so it counts as a connection only where the
+    /// Service's annotation asks for that.
+    #[serde(default)]
+    pub udp_flows: BTreeMap<String, u64>,
 }

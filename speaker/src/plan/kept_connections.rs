@@ -5,14 +5,18 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use ferrolb_config::Config;
+use ferrolb_gossip::{ImpairmentCause, Scope};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_netfilter::ring::DNS_PORT;
 use ferrolb_source::{Cluster, Port, Service};
 use ipnet::IpNet;
 
-use super::snapshot::Options;
+use super::causes::Evidence;
+use super::scopes::Scopes;
+use super::snapshot::{Options, Snapshot};
 
 /// Addresses and ports of Services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +25,8 @@ pub struct Destinations {
     pub addresses: BTreeSet<IpAddr>,
     /// The UDP ports.
     pub udp_ports: BTreeSet<(IpAddr, u16)>,
+    /// Longest time for which their datagrams wait for a silent node that may have their flows.
+    pub udp_wait: Duration,
 }
 
 /// The reason why the rings do not carry the sessions of a port.
@@ -49,9 +55,14 @@ impl Destinations {
         is_selected && !local.iter().any(|network| network.contains(&connection.source.ip()))
     }
 
+    /// Whether an address has a UDP port.
+    pub fn has_udp_port(&self, address: IpAddr) -> bool {
+        self.udp_ports_of(address).next().is_some()
+    }
+
     /// The UDP ports of one address.
-    pub fn udp_ports_of(&self, address: IpAddr) -> impl Iterator<Item = &(IpAddr, u16)> {
-        self.udp_ports.range((address, u16::MIN)..=(address, u16::MAX))
+    pub fn udp_ports_of(&self, address: IpAddr) -> impl Iterator<Item = u16> {
+        self.udp_ports.range((address, u16::MIN)..=(address, u16::MAX)).map(|(_, port)| *port)
     }
 }
 
@@ -74,7 +85,23 @@ pub(super) fn kept_connections(options: &Options, config: Option<&Config>, clust
             }
         }
     }
-    Destinations { addresses: addresses.into_iter().collect(), udp_ports }
+    Destinations { addresses: addresses.into_iter().collect(), udp_ports, udp_wait: options.move_after }
+}
+
+/// The scopes in which this node cannot serve, although it has a link. One that is cut off ends nothing.
+pub(super) fn failed_proofs(snapshot: &Snapshot) -> Vec<Scope> {
+    let mut own = snapshot.impairments(&snapshot.me).clone();
+    own.retain(|found| {
+        found.is_confirmed
+            && Evidence::of(found.cause) == Evidence::Proof
+            && ![ImpairmentCause::LINK_DEAD, ImpairmentCause::API_SERVER_NOT_READY].contains(&found.cause)
+    });
+    if own.is_empty() {
+        return Vec::new();
+    }
+
+    let counting = Scopes::of_members(snapshot);
+    own.iter().filter(|found| counting.0.contains(&found.check())).map(|found| found.scope).collect()
 }
 
 /// The first port of a Service whose sessions a move ends even where the rings work, with the reason. That is never [`NotKept::Dns`].

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use ferrolb_gossip::UdpFlows;
+
 use super::spec::Spec;
 
 /// Time after the end of an announcement in which routers and clients may still send new connections to the node.
@@ -13,6 +15,15 @@ const LINGER_AT_START: Duration = Duration::from_secs(10);
 /// Least pause between two readings of conntrack, and its least ratio to their duration.
 const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_RATIO: u32 = 50;
+
+/// The number of entries that conntrack has for an address.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Entries {
+    /// Those of TCP connections.
+    pub tcp: u64,
+    /// Those of UDP flows.
+    pub udp: u64,
+}
 
 /// The former addresses, and the schedule of the readings of conntrack.
 #[derive(Debug)]
@@ -29,6 +40,8 @@ struct Holding {
     was_announced: bool,
     /// `None`: not counted yet.
     connections: Option<u64>,
+    /// Whether UDP flows are among them, or may still come.
+    may_have_flows: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -37,16 +50,22 @@ enum Reading {
     RunningSince(Instant),
 }
 
+impl Holding {
+    const fn new(since: Instant, was_announced: bool) -> Self {
+        Self { since, was_announced, connections: None, may_have_flows: true }
+    }
+}
+
 impl Holdings {
     pub(super) fn new(now: Instant, spec: &Spec) -> Self {
-        let unknown = |address: &IpAddr| (*address, Holding { since: now, was_announced: false, connections: None });
+        let unknown = |address: &IpAddr| (*address, Holding::new(now, false));
         let former = spec.kept_connections.addresses.iter().map(unknown).collect();
         Self { former, reading: Reading::NotBefore(now) }
     }
 
     pub(super) fn follow(&mut self, now: Instant, before: &Spec, after: &Spec) {
         for address in before.announced.difference(&after.announced) {
-            self.former.insert(*address, Holding { since: now, was_announced: true, connections: None });
+            self.former.insert(*address, Holding::new(now, true));
         }
         let addresses = &after.kept_connections.addresses;
         self.former.retain(|address, _| addresses.contains(address) && !after.announced.contains(address));
@@ -70,14 +89,16 @@ impl Holdings {
     }
 
     /// Handles the result of a reading. Returns whether anything has changed.
-    pub(super) fn counted(&mut self, now: Instant, counts: &BTreeMap<IpAddr, u64>, took: Duration) -> bool {
+    pub(super) fn counted(&mut self, now: Instant, counts: &BTreeMap<IpAddr, Entries>, took: Duration) -> bool {
         let Reading::RunningSince(began) = self.reading else { return false };
         self.reading = Reading::NotBefore(now + (took * PAUSE_RATIO).clamp(PAUSE, LINGER));
 
         let mut is_changed = false;
         for (address, holding) in self.former.iter_mut().filter(|(_, holding)| holding.since <= began) {
-            let count = counts.get(address).copied().unwrap_or_default();
-            is_changed |= holding.connections.replace(count) != Some(count);
+            let Entries { tcp, udp } = counts.get(address).copied().unwrap_or_default();
+            let may_have_flows = udp > 0 || holding.was_announced && began < holding.since + LINGER;
+            is_changed |= holding.connections.replace(tcp + udp) != Some(tcp + udp);
+            is_changed |= std::mem::replace(&mut holding.may_have_flows, may_have_flows) != may_have_flows;
         }
 
         let before = self.former.len();
@@ -92,6 +113,19 @@ impl Holdings {
     pub(super) fn published(&self, spec: &Spec) -> BTreeSet<IpAddr> {
         let former = self.former.iter().filter(|(_, holding)| holding.was_announced || holding.connections > Some(0));
         former.map(|(address, _)| address).chain(&spec.routed).copied().collect()
+    }
+
+    /// What the other nodes need to know besides [`Holdings::published`] to pass datagrams.
+    pub(super) fn udp_flows(&self, spec: &Spec) -> UdpFlows {
+        let has_udp_port = |address: &IpAddr| spec.kept_connections.has_udp_port(*address);
+        let mut flows = if spec.routed.iter().any(has_udp_port) { UdpFlows::InRanges } else { UdpFlows::None };
+        for (_, holding) in self.former.iter().filter(|(address, it)| it.may_have_flows && has_udp_port(address)) {
+            if !holding.was_announced && holding.connections.is_none() {
+                return UdpFlows::Uncounted;
+            }
+            flows = UdpFlows::InRanges;
+        }
+        flows
     }
 
     /// The former addresses that have connections; `None`: some are not counted yet.

@@ -1,7 +1,7 @@
 //! The members of each address's ring.
 //!
 //! A node is a member if it announces the address, did so in the last minute, or still has connections to it. A node whose speaker is down,
-//! or has just started, is a member of every ring.
+//! or has just started, is a member of every ring. Silent probes remove a node only if it holds nothing, or gossip has lost it too.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -87,7 +87,7 @@ pub(super) fn of_addresses(spec: &Spec, peers: &Peers, former: &Owners) -> BTree
     // After its own start a node doubts the facts of all others. Those without a speaker are the likelier ones.
     unknown.sort_by_key(|(_, peer)| peer.has_speaker());
 
-    let mut shared: BTreeMap<Vec<Member>, Arc<Members>> = BTreeMap::new();
+    let mut shared: BTreeMap<(Family, Vec<Member>), Arc<Members>> = BTreeMap::new();
     let mut members = BTreeMap::new();
     for &address in &spec.kept_connections.addresses {
         let owners = spec.owners.get(&address).into_iter().chain(owners.remove(&address).unwrap_or_default());
@@ -97,8 +97,11 @@ pub(super) fn of_addresses(spec: &Spec, peers: &Peers, former: &Owners) -> BTree
             .chain(holders.map(|(node, _)| (Role::Holder, *node)))
             .chain(unknown.iter().map(|(node, _)| (Role::Unknown, *node)));
 
-        let nodes = select(spec, peers, Family::of(address), candidates);
-        let of_address = shared.entry(nodes).or_insert_with_key(|nodes| Arc::new(Members::new(nodes.clone())));
+        let family = Family::of(address);
+        let nodes = select(spec, peers, family, candidates);
+        let of_address = shared
+            .entry((family, nodes))
+            .or_insert_with_key(|(_, nodes)| Arc::new(Members::new(nodes.clone(), peers, family)));
         members.insert(address, Arc::clone(of_address));
     }
     members
@@ -146,16 +149,21 @@ fn select<'a>(
 // === impl Members ===
 
 impl Members {
-    fn new(nodes: Vec<Member>) -> Self {
+    fn new(nodes: Vec<Member>, peers: &Peers, family: Family) -> Self {
         let is_too_large = nodes.len() >= MAX_MEMBERS;
         let mut ring = Ring::default();
+        let mut silent = Vec::new();
         for member in nodes.iter().filter(|_| !is_too_large) {
             if let Reach::TwoWay(next_hop) = member.reach {
                 ring.members.push(next_hop);
             } else if let Reach::OneWay(next_hop) = member.reach {
                 ring.last.get_or_insert(next_hop);
+            } else if let Some(peer) = peers.by_name.get(&member.node) {
+                silent.extend(peer.unrefuted_way(family));
             }
         }
+        // These may swallow the packets that they do not have.
+        ring.members.append(&mut silent);
         Self { nodes, is_too_large, ring: Arc::new(ring) }
     }
 }

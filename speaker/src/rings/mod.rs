@@ -8,6 +8,7 @@
 //!
 //! [`ferrolb_netfilter::ring`] describes the way of a packet. The machine runs beside the [`Node`](crate::Node), so no takeover waits for it.
 
+mod datagrams;
 mod doubt;
 mod full_reach;
 mod holdings;
@@ -15,6 +16,7 @@ mod members;
 mod path;
 mod peers;
 mod spec;
+mod stale;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -26,15 +28,18 @@ use ferrolb_gossip::{NodeName, RingFacts};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{NextHop, Rules};
 
+use self::datagrams::Datagrams;
 pub use self::doubt::RESET_DELAY;
 use self::doubt::{Doubt, History};
 use self::full_reach::FullReach;
+pub use self::holdings::Entries;
 use self::holdings::Holdings;
 use self::members::Owners;
 pub use self::members::{Member, Members, Role};
 use self::peers::Peers;
 pub use self::peers::{Reach, tunnel_mac};
 pub use self::spec::Spec;
+pub use self::stale::StaleEntries;
 
 /// Time for the first probes, during which the rules of an earlier process stay.
 const FIRST_PROBES: Duration = Duration::from_millis(100);
@@ -48,8 +53,8 @@ pub enum Input {
     Answer(NextHop, Answer),
     /// The hardware address of a node that has answered, from the kernel's neighbour table.
     Neighbour(NextHop, [u8; 6]),
-    /// The result of [`Output::ReadConntrack`]: the number of connections to each address, and the time that the reading took.
-    Connections(BTreeMap<IpAddr, u64>, Duration),
+    /// The result of [`Output::ReadConntrack`]: the entries of each address, and the time that the reading took.
+    Connections(BTreeMap<IpAddr, Entries>, Duration),
 }
 
 /// An action for the driver.
@@ -59,7 +64,7 @@ pub enum Output {
     Kernel(Arc<Rules>, Option<Tunnel>),
     /// Send a probe from this address.
     Probe(IpAddr, NextHop),
-    /// Count the connections for which [`Spec::counts`] holds.
+    /// Count the connections for which [`Spec::counts`] holds, but delete the [`StaleEntries`] among them.
     ReadConntrack,
     /// Publish and show this state.
     Status(Arc<Status>),
@@ -85,6 +90,7 @@ pub struct Rings {
     peers: Peers,
     owners: Owners,
     holdings: Holdings,
+    datagrams: Datagrams,
     /// Whether the kernel has the rules of an earlier process, which stay until this one knows as much.
     has_inherited: bool,
     history: History,
@@ -106,6 +112,7 @@ impl Rings {
             peers: Peers::new(now),
             owners: Owners::default(),
             holdings: Holdings::new(now, &spec),
+            datagrams: Datagrams::default(),
             spec: spec.clone(),
             has_inherited,
             history: History::default(),
@@ -183,9 +190,10 @@ impl Rings {
         self.is_dirty = true;
     }
 
-    /// The next time at which a phase of the start ends, or the rings settle.
+    /// The next time at which a phase of the start ends, the rings settle, or datagrams stop waiting.
     fn next_phase(&self) -> Option<Instant> {
-        self.history.deadlines().chain([self.history.ready? + FIRST_PROBES]).filter(|at| *at > self.now).min()
+        let deadlines = self.history.deadlines().chain(self.datagrams.next_deadline);
+        deadlines.chain([self.history.ready? + FIRST_PROBES]).filter(|at| *at > self.now).min()
     }
 
     fn set_spec(&mut self, now: Instant, spec: Spec) {
@@ -220,7 +228,9 @@ impl Rings {
                 self.history.changed = Some(self.now);
             }
 
-            let kernel = (Arc::new(self.rules(&members, may_skip_member)), self.peers.tunnel(&self.spec));
+            let datagram_rings = self.datagrams.follow(self.now, &self.spec, &self.peers, &self.history, &members);
+            let rules = Rules { datagram_rings, ..self.rules(&members, may_skip_member) };
+            let kernel = (Arc::new(rules), self.peers.tunnel(&self.spec));
             if self.kernel.as_ref() != Some(&kernel) {
                 self.outputs.push_front(Output::Kernel(Arc::clone(&kernel.0), kernel.1.clone()));
                 self.kernel = Some(kernel);
@@ -237,6 +247,7 @@ impl Rings {
             mac: local.mac,
             tunnel_port: local.tunnel_port,
             ranges: RingFacts::ranges_of(&self.holdings.published(&self.spec)),
+            udp_flows: self.holdings.udp_flows(&self.spec),
         };
         let status = Status { facts, members, unusable, held: self.holdings.held() };
         self.outputs.push_back(Output::Status(Arc::new(status)));
@@ -250,7 +261,7 @@ impl Rings {
             instance: self.spec.instance(),
             local_addresses: self.spec.local.addresses.clone(),
             rings: members.iter().map(|(address, members)| (*address, Arc::clone(&members.ring))).collect(),
-            udp_ports: self.spec.kept_connections.udp_ports.clone(),
+            datagram_rings: BTreeMap::new(),
             senders: self.peers.senders(&self.spec),
             uplinks: self.spec.local.uplinks.clone(),
             reset_delay,

@@ -30,8 +30,12 @@ pub(super) struct Path {
     one_way: u8,
     /// The same for [`Answer::Lost`].
     lost: u8,
+    /// Number of other answers for which the last [`Answer::TwoWay`] still counts, however long the silence between them.
+    unrefuted: u8,
     /// Number of probes since the last satisfying answer.
     unanswered: u32,
+    /// Time of the first of them.
+    pub(super) unanswered_since: Instant,
     pub(super) next_probe: Instant,
     /// Whether the next probe is expected to end like the last one.
     pub(super) is_stable: bool,
@@ -39,7 +43,18 @@ pub(super) struct Path {
 
 impl Path {
     pub(super) const fn new(now: Instant, next_hop: NextHop) -> Self {
-        Self { next_hop, mac: None, two_way: 0, one_way: 0, lost: 0, unanswered: 0, next_probe: now, is_stable: false }
+        Self {
+            next_hop,
+            mac: None,
+            two_way: 0,
+            one_way: 0,
+            lost: 0,
+            unrefuted: 0,
+            unanswered: 0,
+            unanswered_since: now,
+            next_probe: now,
+            is_stable: false,
+        }
     }
 
     /// The best answer that still counts.
@@ -50,6 +65,12 @@ impl Path {
             (0, _, _) => Some(Answer::OneWay),
             _ => Some(Answer::TwoWay),
         }
+    }
+
+    /// Whether the way has worked, and only silence speaks against it. A node whose conntrack table is full drops the probes, and so does
+    /// a lossy link now and then, but both still carry their connections.
+    pub(super) const fn is_unrefuted(&self) -> bool {
+        self.unrefuted > 0
     }
 
     /// Probes at once, and at short intervals.
@@ -71,6 +92,9 @@ impl Path {
         self.one_way = self.one_way.saturating_sub(1);
         self.lost = self.lost.saturating_sub(1);
 
+        if self.unanswered == 0 {
+            self.unanswered_since = now;
+        }
         let rounds = self.unanswered / u32::from(ATTEMPTS);
         self.unanswered = self.unanswered.saturating_add(1);
         self.is_stable = self.unanswered >= ATTEMPTS_UNTIL_STABLE;
@@ -78,6 +102,8 @@ impl Path {
     }
 
     pub(super) fn answered(&mut self, now: Instant, answer: Answer, has_speaker: bool) {
+        self.unrefuted = if answer == Answer::TwoWay { ATTEMPTS } else { self.unrefuted.saturating_sub(1) };
+
         // This counts as silence, since the echo request may only have overtaken the segment.
         if answer == Answer::Lost {
             self.lost = ATTEMPTS;

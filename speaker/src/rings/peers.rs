@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use ferrolb_fib::tunnel::{Neighbor, Tunnel};
-use ferrolb_gossip::{Identity, NodeName, RingFacts};
+use ferrolb_gossip::{Identity, NodeName, RingFacts, UdpFlows};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{LEASE, NextHop};
 use ferrolb_netfilter::table::Family;
@@ -87,7 +87,8 @@ impl Peers {
             for own in &spec.local.addresses {
                 addresses.extend(internal_ips.iter().find(|address| address.is_ipv4() == own.is_ipv4()));
             }
-            let facts = RingFacts { addresses, tunnel_port: spec.local.tunnel_port, ..RingFacts::default() };
+            let tunnel_port = spec.local.tunnel_port;
+            let facts = RingFacts { addresses, tunnel_port, udp_flows: UdpFlows::Uncounted, ..RingFacts::default() };
             self.by_name.entry(name.clone()).or_insert_with(|| Peer::new(now, facts));
         }
     }
@@ -166,9 +167,9 @@ impl Peers {
         for peer in self.by_name.values_mut() {
             let has_speaker = peer.has_speaker();
             let Some(path) = peer.paths.iter_mut().find(|path| path.next_hop == next_hop) else { continue };
-            let before = path.answer();
+            let before = (path.answer(), path.is_unrefuted());
             path.answered(now, answer, has_speaker);
-            is_changed |= path.answer() != before;
+            is_changed |= (path.answer(), path.is_unrefuted()) != before;
 
             if !has_speaker {
                 peer.presence = Presence::Absent(now + LEASE);
@@ -309,10 +310,12 @@ impl Peer {
         matches!(self.presence, Presence::Member(_, None))
     }
 
+    pub(super) fn path(&self, family: Family) -> Option<&Path> {
+        self.paths.iter().find(|path| Family::of(path.next_hop.address) == family)
+    }
+
     pub(super) fn reach(&self, family: Family) -> Reach {
-        let Some(path) = self.paths.iter().find(|path| Family::of(path.next_hop.address) == family) else {
-            return Reach::OffLink;
-        };
+        let Some(path) = self.path(family) else { return Reach::OffLink };
         match path.answer() {
             Some(Answer::TwoWay) => Reach::TwoWay(path.next_hop),
             Some(Answer::OneWay) if self.has_speaker() => Reach::UnknownSender,
@@ -320,6 +323,12 @@ impl Peer {
             Some(Answer::Lost) => Reach::Filtered,
             None => Reach::Silent,
         }
+    }
+
+    /// The way to a node that still gossips, if that way has worked and no answers say otherwise.
+    pub(super) fn unrefuted_way(&self, family: Family) -> Option<NextHop> {
+        let path = self.path(family)?;
+        (self.has_speaker() && path.is_unrefuted()).then_some(path.next_hop)
     }
 
     fn set_member(&mut self, now: Instant, identity: &Identity, facts: &RingFacts) {

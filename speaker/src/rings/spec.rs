@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ferrolb_gossip::{NodeName, View};
+use ferrolb_gossip::{ImpairmentCause, NodeName, View};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, Protocol};
 use ipnet::IpNet;
@@ -70,6 +70,17 @@ impl Spec {
     /// The number that separates installations on the same nodes: their gossip port.
     pub fn instance(&self) -> u16 {
         self.view.me.addr.port()
+    }
+
+    /// Whether gossip has lost all other members.
+    pub(super) fn is_alone(&self) -> bool {
+        self.view.members.len() <= 1 && !self.view.lost.is_empty()
+    }
+
+    /// Whether this node has no carrier, or no neighbour answers it.
+    pub(super) fn is_cut_off(&self) -> bool {
+        let own = self.view.facts.get(&self.view.me.name).and_then(|facts| facts.impairments.as_ref());
+        self.local.has_lost_link || own.into_iter().flatten().any(|found| found.cause == ImpairmentCause::LINK_DEAD)
     }
 
     /// Whether a connection depends on a ring. Those of the node's own pods never pass another node.

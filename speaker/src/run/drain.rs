@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,17 +48,24 @@ impl Speaker {
         let destinations = Arc::clone(&self.node.plan().kept_connections);
         let mask = self.node.plan().tables.return_path.as_ref().map_or(0, |path| path.mask);
         let local = self.local_clients();
+        let unawaited = self.unawaited_udp_ports();
         let resets = self.avoidance.resets.clone();
         let tasks = self.io.clone();
         let count = async move {
             let timeouts = Timeouts::read();
             let to_end = resets::find(|connection| {
                 // New connections keep arriving at an address that stays.
-                let is_carried = destinations.is_carried(connection, &local)
-                    && drain.staying.binary_search(&connection.destination.ip()).is_err();
+                let stays = drain.staying.binary_search(&connection.destination.ip()).is_ok();
+                if stays || !destinations.is_carried(connection, &local) {
+                    return false;
+                }
+                if let Some(service) = unawaited.get(&connection.destination).filter(|_| !connection.is_tcp) {
+                    *drain.udp_flows.entry(service.clone()).or_default() += 1;
+                    return false;
+                }
                 let count = if timeouts.is_active(connection) { &mut drain.active } else { &mut drain.idle };
-                *count += u64::from(is_carried);
-                is_carried && drain.reset
+                *count += 1;
+                drain.reset
             });
             let to_end = to_end.await?;
 
@@ -105,6 +112,21 @@ impl Speaker {
             endpoints: own_endpoints,
             ..Drain::default()
         }
+    }
+
+    /// The UDP ports of the Services that do not ask for their flows to be kept, each with its Service.
+    fn unawaited_udp_ports(&self) -> BTreeMap<SocketAddr, String> {
+        let mut ports = BTreeMap::new();
+        for (key, service) in self.node.snapshot().cluster.services.iter() {
+            for port in service.ports.iter().filter(|port| port.protocol == "UDP") {
+                if service.keeps_udp_flows() != Ok(Some(true))
+                    && let Ok(port) = u16::try_from(port.port)
+                {
+                    ports.extend(service.ingress.iter().map(|address| ((*address, port).into(), key.to_string())));
+                }
+            }
+        }
+        ports
     }
 
     /// The addresses of this node and of its pods.

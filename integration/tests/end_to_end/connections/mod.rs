@@ -4,6 +4,7 @@ mod dead_endpoints;
 mod networks;
 mod obstacles;
 mod tunnel;
+mod udp;
 mod wait;
 
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +12,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use ferrolb_lab::releases::Release;
-use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, RouteMode, Traffic, missing_rewriting};
+use ferrolb_lab::{Carrier, Family, Flows, Lab, Options, Traffic, missing_rewriting};
 use serde_json::Value;
 
 use crate::common::{WEB, can_run, ferrolb, lab_with, nodes, settled_owner, shell, signal_process, target};
@@ -250,8 +251,9 @@ fn a_node_whose_addresses_return_one_by_one_resets_no_connection_of_another() {
     }
 
     let ipv4 = shell(&scene.lab, &second, "ip -4 -brief address show eth0 | awk '{ print $3 }'");
-    // A reset needs a route to the client. The default route would also take the ring's packets, until the speaker reacts.
-    shell(&scene.lab, &second, "ip -6 route add fd00:10:10::100 dev eth0; ip -6 route delete default");
+    // Until the speaker reacts, the default route takes the ring's packets to the router. Settled rings reset at the first packet.
+    let is_settled = |lab: &Lab| shell(lab, &second, "nft list chain ip6 ferrolb-rings unknown").contains("accept");
+    scene.lab.wait_for("the rings have settled", |lab| is_settled(lab).then_some(())).unwrap();
     shell(&scene.lab, &second, "ip address flush dev eth0 scope global");
     scene.flows.check_within(Duration::from_millis(400)).unwrap();
     shell(&scene.lab, &second, &format!("ip address add dev eth0 {ipv4}"));
@@ -262,42 +264,21 @@ fn a_node_whose_addresses_return_one_by_one_resets_no_connection_of_another() {
 }
 
 #[test]
-fn udp_flows_survive_only_with_the_annotation() {
-    // In a second network, the reply to a flow's first datagram needs the return path, although a ring has returned that datagram.
-    for networks in [1, 2] {
-        udp_flows(networks);
-    }
-}
+fn with_the_policy_local_a_node_gives_up_the_connections_of_an_endpoint_that_has_moved_with_its_address() {
+    let Some(mut scene) = Scene::new(2, &[]) else { return };
+    scene.lab.endpoints_on(&["node-1"]).unwrap();
+    let service = scene.lab.read("web.yaml").unwrap().unwrap();
+    scene.lab.apply("web.yaml", &service.replace("Policy: Cluster", "Policy: Local")).unwrap();
+    scene.owner_beside("node-2");
+    let is_local = |lab: &Lab| !shell(lab, "node-1", "nft list table ip6 kube-proxy").contains("mark set");
+    scene.lab.wait_for("the source is kept", |lab| is_local(lab).then_some(())).unwrap();
+    scene.open(&[Traffic::Idle]);
+    let entries = |lab: &Lab| shell(lab, "node-1", "conntrack --dump --proto tcp --dport 80").matches("ESTAB").count();
+    assert!(entries(&scene.lab) > 0);
 
-fn udp_flows(networks: u8) {
-    // A backend in its node's network would answer datagrams from the node's address.
-    let with_pods = Options { nodes: 2, networks, routes: Some(RouteMode::HostGw), ..Options::default() };
-    let Some(mut scene) = Scene::with(with_pods, &[]) else { return };
-    scene.lab.endpoints_off(&scene.owner_beside("")).unwrap();
-    let as_udp = |file| scene.lab.read(file).unwrap().unwrap().replace("TCP", "UDP");
-    let service = as_udp("web.yaml");
-    scene.lab.apply("web-endpoints.yaml", &as_udp("web-endpoints.yaml")).unwrap();
-    let annotated = |value| {
-        service.replace("metadata:\n", &format!("metadata:\n  annotations: {{ferrolb.io/keep-udp-flows: '{value}'}}\n"))
-    };
-    let have_rule = |lab: &Lab, command: &str, text: &str| {
-        let all_have = |lab: &Lab| nodes(lab).iter().all(|node| shell(lab, node, command).contains(text)).then_some(());
-        lab.wait_for(text, all_have).unwrap();
-    };
-
-    scene.lab.apply("web.yaml", &annotated("please")).unwrap();
-    scene.says("node-1", &["status"], "\"please\" is ignored");
-    have_rule(&scene.lab, "nft list table ip6 kube-proxy", "to_udp_");
-    let first = scene.open(&[Traffic::Datagrams]);
-    let second = scene.drain(&first);
-    scene.all_are_reset();
-
-    scene.lab.apply("web.yaml", &annotated("True")).unwrap();
-    have_rule(&scene.lab, "nft list set ip6 ferrolb-rings udp-ports", " . 80");
-    scene.open(&[Traffic::Datagrams]);
-    scene.lab.undrain(&first).unwrap();
-    scene.drain(&second);
-    scene.all_work("a move");
+    let endpoints = scene.lab.read("web-endpoints.yaml").unwrap().unwrap();
+    scene.lab.apply("web-endpoints.yaml", &endpoints.replace("node-1", "node-2")).unwrap();
+    scene.lab.wait_for("the entries are gone", |lab| (entries(lab) == 0).then_some(())).unwrap();
 }
 
 #[test]

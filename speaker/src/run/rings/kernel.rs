@@ -8,7 +8,7 @@ use ferrolb_fib::driver::TunnelWriter;
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::Family;
 use ferrolb_fib::tunnel::{Tunnel, TunnelRoutes};
-use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication};
+use ferrolb_netfilter::driver::{Nftables, ProbeSocket, can_rewrite, duplication, has_ingress_by_name};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::ring::{DROPPED_CHAIN, Duplication, NextHop, PASSED_CHAIN, Rules, TABLE, TunnelDevice};
 use ferrolb_netfilter::table::{self, Tables};
@@ -33,6 +33,7 @@ pub(in crate::run) struct Writers {
 pub(super) struct Kernel {
     writers: Writers,
     duplication: Duplication,
+    has_ingress: bool,
     tunnel: TunnelWriter,
     /// The last desired state, and the index of its tunnel device.
     desired: Option<(Arc<Rules>, Option<Tunnel>)>,
@@ -87,6 +88,7 @@ impl Kernel {
         Ok(Self {
             counters,
             duplication: duplication().ok_or(Obstacle::NoDuplication)?,
+            has_ingress: has_ingress_by_name(),
             tunnel: TunnelWriter::new(&writers.device),
             probes: ProbeSocket::open(instance, &writers.device).map_err(failed("open a socket for probes"))?,
             writers,
@@ -159,7 +161,10 @@ impl Kernel {
             port: tunnel.local.port(),
             remotes: tunnel.neighbors.iter().map(|neighbor| neighbor.remote).collect(),
         });
-        let tables = rules.tables(self.duplication, device.as_ref());
+        let mut tables = rules.tables(self.duplication, device.as_ref());
+        if self.has_ingress {
+            tables.extend(rules.ingress_table(device.as_ref()).map(|ingress| (table::Family::Netdev, ingress)));
+        }
         self.writers.write(Some(tables)).await.map_err(failed("write its nftables tables"))
     }
 

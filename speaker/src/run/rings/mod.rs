@@ -2,6 +2,7 @@
 //! speaker restarts.
 
 mod kernel;
+mod reading;
 mod worker;
 
 use std::io;

@@ -1,26 +1,25 @@
 //! The thread that runs [`Rings`] on the kernel.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ferrolb_fib::driver::neighbour_mac;
 use ferrolb_fib::links::Links;
 use ferrolb_gossip::View;
-use ferrolb_netfilter::driver::Conntrack;
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::NextHop;
 use ferrolb_source::{Cluster, Location};
 use tokio::sync::{mpsc, watch};
 
-use super::kernel::{Kernel, Writers, failed};
+use super::kernel::{Kernel, Writers};
+use super::reading::Reading;
 use crate::metrics::RingMetrics;
 use crate::network::{LocalNode, Network, Obstacle};
 use crate::plan::NodePlan;
-use crate::rings::{Input, Output, Rings, Spec, Status};
+use crate::rings::{Input, Output, Rings, Spec, StaleEntries, Status};
 use crate::run::args::SpeakerArgs;
 use crate::run::clock::{now, sleep_until};
 use crate::run::data_plane::{DataPlaneState, check_reverse_path, permits_rules};
@@ -62,13 +61,6 @@ pub(super) struct Worker {
     pub(super) state: watch::Sender<State>,
     pub(super) failure: watch::Sender<Option<Obstacle>>,
     links: Arc<Links>,
-}
-
-/// A running reading of conntrack.
-struct Reading {
-    conntrack: Conntrack,
-    counts: BTreeMap<IpAddr, u64>,
-    began: Instant,
 }
 
 // === impl Settings ===
@@ -154,7 +146,7 @@ impl Worker {
         let mut has_rules = kernel.has_rules();
         let mut rings = Rings::new(now(), spec, has_rules);
         // A kernel that cannot list its connections is reported before the first move.
-        let mut reading = Reading::start().and_then(|mut first| first.read_slice(rings.spec())).map(|_| None);
+        let mut reading = self.read(&rings).and_then(|mut first| first.read_slice(rings.spec())).map(|()| None);
         let mut next_check = now() + CHECK_INTERVAL;
         loop {
             while let Some(output) = rings.poll() {
@@ -167,7 +159,7 @@ impl Worker {
                         has_rules = true;
                     }
                     Output::Probe(source, next_hop) => kernel.send_probe(source, next_hop, rings.spec().local.link_mtu),
-                    Output::ReadConntrack => reading = Reading::start().map(Some),
+                    Output::ReadConntrack => reading = self.read(&rings).map(Some),
                     Output::Status(status) => self.publish(Ok(status)),
                 }
             }
@@ -189,7 +181,7 @@ impl Worker {
                 () = sleep_until(Some(next_check)) => {
                     self.suits_rings(&rings.spec().local)?;
                     kernel.repair().await;
-                    reading = reading.or_else(|_| Reading::start().map(Some));
+                    reading = reading.or_else(|_| self.read(&rings).map(Some));
                     kernel.count_packets(&self.settings.metrics);
                     next_check = now() + CHECK_INTERVAL;
                 }
@@ -207,6 +199,12 @@ impl Worker {
                 reading = running.advance(&mut rings);
             }
         }
+    }
+
+    /// Starts a reading of conntrack. The endpoints may be newer than the spec, which does not depend on them.
+    fn read(&self, rings: &Rings) -> Result<Reading, Obstacle> {
+        let (cluster, plan) = self.inputs.borrow().clone().map(|it| (it.cluster, it.plan)).unwrap_or_default();
+        Reading::start(StaleEntries::new(rings.spec(), &cluster, &plan.failed_proofs))
     }
 
     fn suits_rings(&self, local: &LocalNode) -> Result<(), Obstacle> {
@@ -253,33 +251,5 @@ impl Worker {
         }
         self.settings.metrics.set(state.as_deref().ok());
         self.state.send_modify(|published| *published = state);
-    }
-}
-
-// === impl Reading ===
-
-impl Reading {
-    fn start() -> Result<Self, Obstacle> {
-        let began = now();
-        Ok(Self { conntrack: Conntrack::dump().map_err(failed("read conntrack"))?, counts: BTreeMap::new(), began })
-    }
-
-    /// Reads on; `None`: the rings have got the result.
-    fn advance(mut self, rings: &mut Rings) -> Result<Option<Self>, Obstacle> {
-        if self.read_slice(rings.spec())? {
-            return Ok(Some(self));
-        }
-        rings.handle(now(), Input::Connections(self.counts, now() - self.began));
-        Ok(None)
-    }
-
-    /// Counts the next entries. Returns whether more follow.
-    fn read_slice(&mut self, spec: &Spec) -> Result<bool, Obstacle> {
-        let has_more = self.conntrack.read_slice(|connection| {
-            if spec.counts(&connection) {
-                *self.counts.entry(connection.destination.ip()).or_default() += 1;
-            }
-        });
-        has_more.map_err(failed("read conntrack (module nf_conntrack_netlink)"))
     }
 }

@@ -4,6 +4,10 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests may fail the test")]
 
+mod datagrams;
+mod fleet;
+mod stale;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,7 +18,7 @@ use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{MAX_MEMBERS, Rules};
 use ferrolb_speaker::network::LocalNode;
 use ferrolb_speaker::plan::Destinations;
-use ferrolb_speaker::rings::{Input, Output, RESET_DELAY, Rings, Spec};
+use ferrolb_speaker::rings::{Entries, Input, Output, RESET_DELAY, Rings, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -22,6 +26,7 @@ use rand::{RngExt as _, SeedableRng as _};
 /// An address in layer 2, and one that is advertised by BGP.
 const OWNED: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 const ROUTED: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(198, 51, 100, 1));
+const UDP_WAIT: Duration = Duration::from_secs(5);
 /// Longest delay of gossip, in milliseconds.
 const GOSSIP: u64 = 200;
 /// Time after which a node that has lost its rules is in no ring of a running speaker.
@@ -56,6 +61,7 @@ struct World {
     machines: BTreeMap<u8, Machine>,
     owner: Option<u8>,
     silence: Option<Silence>,
+    udp_ports: BTreeSet<(IpAddr, u16)>,
 }
 
 /// A node that the others do not hear.
@@ -89,8 +95,12 @@ fn node_at(address: IpAddr) -> u8 {
 }
 
 impl World {
-    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
     fn new(seed: u64, nodes: u8) -> Self {
+        Self::with_udp(seed, nodes, &[OWNED, ROUTED])
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    fn with_udp(seed: u64, nodes: u8, kept: &[IpAddr]) -> Self {
         let machine = || Machine {
             speaker: Speaker::Absent { is_lost: false },
             boot: 0,
@@ -101,8 +111,16 @@ impl World {
             next_view: None,
         };
         let machines = (1..=nodes).map(|node| (node, machine())).collect();
-        let mut world =
-            Self { seed, rng: StdRng::seed_from_u64(seed), now: Instant::now(), machines, owner: None, silence: None };
+        let udp_ports = kept.iter().map(|address| (*address, 443)).collect();
+        let mut world = Self {
+            seed,
+            rng: StdRng::seed_from_u64(seed),
+            now: Instant::now(),
+            machines,
+            owner: None,
+            silence: None,
+            udp_ports,
+        };
         (1..=nodes).for_each(|node| world.start(node));
         world.run(RESET_DELAY);
         world
@@ -139,7 +157,8 @@ impl World {
             view.facts.insert(name(node), Arc::new(Facts { ring, ..Facts::default() }));
         }
 
-        let kept_connections = Destinations { addresses: [OWNED, ROUTED].into(), ..Destinations::default() };
+        let kept_connections =
+            Destinations { addresses: [OWNED, ROUTED].into(), udp_ports: self.udp_ports.clone(), udp_wait: UDP_WAIT };
         let announced: BTreeSet<IpAddr> =
             [OWNED, ROUTED].into_iter().filter(|it| self.announcers(*it).contains(&me)).collect();
         let subnets = vec!["10.0.0.0/24".parse().unwrap()];
@@ -248,7 +267,8 @@ impl World {
                     }
                 }
                 Output::ReadConntrack => {
-                    let counts = self.machines[&node].connections.iter().map(|service| (*service, 1)).collect();
+                    let entries = Entries { tcp: 1, udp: 1 };
+                    let counts = self.machines[&node].connections.iter().map(|service| (*service, entries)).collect();
                     rings.handle(now, Input::Connections(counts, Duration::ZERO));
                 }
                 Output::Status(status) => facts = status.facts.clone(),
@@ -274,6 +294,14 @@ impl World {
                 assert!(is_complete || is_delayed, "seed {}: node {node} goes from {old:?} to {new:?}", self.seed);
             }
         }
+
+        for (service, old) in before.datagram_rings.iter().filter(|_| !after.is_starting) {
+            let new = &after.datagram_rings[service];
+            for (place, member) in new.places.iter().enumerate().filter(|(_, member)| member.is_some()) {
+                let has_moved = old.places.iter().position(|other| other == member).is_some_and(|was| was != place);
+                assert!(!has_moved, "seed {}: node {node} goes from {old:?} to {new:?}", self.seed);
+            }
+        }
     }
 
     fn answer(&self, from: u8, to: u8) -> Option<Answer> {
@@ -286,6 +314,16 @@ impl World {
 
     fn silence_between(&self, one: u8, other: u8) -> Option<Silence> {
         self.silence.filter(|silence| (silence.node == one) != (silence.node == other))
+    }
+
+    fn cut_off(&mut self, node: u8, cause: Cause, seconds: u64) {
+        self.silence = Some(Silence { node, cause, until: self.now + Duration::from_secs(seconds) });
+        self.changed();
+    }
+
+    fn reconnect(&mut self) {
+        self.silence = None;
+        self.changed();
     }
 
     /// Silences a node, while packets of all connections arrive at all nodes. Checks that none is reset that must survive.
@@ -341,6 +379,12 @@ impl World {
         rings
     }
 
+    /// The nodes that a node passes the datagrams for an address to, and whether it drops those that none has.
+    fn datagram_ring(&self, node: u8, service: IpAddr) -> (BTreeSet<u8>, bool) {
+        let ring = &self.machines[&node].rules.as_ref().unwrap().datagram_rings[&service];
+        (ring.places.iter().flatten().map(|hop| node_at(hop.address)).collect(), ring.awaits_member)
+    }
+
     fn open_connections(&mut self) {
         for service in [OWNED, ROUTED] {
             for node in self.announcers(service) {
@@ -371,6 +415,8 @@ impl World {
                     && !(is_one_way(other) && (is_full || self.has_recent_crash()))
                 {
                     assert!(members.contains(other), "{}, and {other} has a connection", context());
+                    let has_place = is_one_way(other) || self.datagram_ring(node, service).0.contains(other);
+                    assert!(has_place, "{}, but datagrams skip {other}", context());
                     found += 1;
                 }
             }
@@ -411,6 +457,7 @@ fn rings_have_every_holder_and_no_node_without_rules_and_shrink_to_the_announcin
         world.run(Duration::from_secs(70));
         for (node, service, members) in world.rings() {
             assert_eq!(members, &world.announcers(service) - &[node].into(), "seed {seed}: {service} at node {node}");
+            assert_eq!(world.datagram_ring(node, service), (members, false), "seed {seed}: {service} at node {node}");
         }
 
         world.open_connections();
@@ -429,6 +476,22 @@ fn an_address_of_more_than_sixteen_nodes_has_no_ring_and_the_others_keep_theirs(
             assert_eq!(members.len(), expected, "{service} at node {node} of {nodes}");
         }
     }
+}
+
+#[test]
+fn a_node_that_meets_a_member_after_its_link_was_down_waits_for_the_other_ports() {
+    let mut world = World::new(0, 3);
+    let delay = |world: &World| world.machines[&1].rules.as_ref().unwrap().reset_delay.as_secs();
+    world.run(Duration::from_secs(30));
+    world.cut_off(1, Cause::LostLink, 80);
+    world.lose_rules(3, Speaker::Absent { is_lost: true });
+    world.run(Duration::from_secs(80));
+
+    world.reconnect();
+    world.run(Duration::from_secs(25));
+    assert_eq!(delay(&world), 30);
+    world.run(Duration::from_secs(10));
+    assert_eq!(delay(&world), 0);
 }
 
 #[test]
@@ -455,111 +518,4 @@ fn resets_are_delayed_only_shortly_after_a_change_and_in_the_first_minute_withou
     assert!(!is_settled(&world));
     world.run(Duration::from_secs(2));
     assert!(is_settled(&world));
-}
-
-/// One speaker in a large cluster, in which each other node owns an address.
-struct Fleet {
-    rings: Rings,
-    rules: Arc<Rules>,
-    now: Instant,
-    rng: StdRng,
-}
-
-/// The address of a node in network 1, or of its Service in network 2.
-fn in_network(network: u8, node: u16) -> IpAddr {
-    let [high, low] = node.to_be_bytes();
-    [10, network, high, low].into()
-}
-
-impl Fleet {
-    fn new(seed: u64, nodes: u16) -> Self {
-        let world = World::new(seed, 1);
-        let mut spec = world.spec(1);
-        spec.local.subnets = vec!["10.0.0.0/8".parse().unwrap()];
-        for node in 2..=nodes {
-            let name = NodeName::from(format!("node-{node}").as_str());
-            let ring = Some(RingFacts { addresses: vec![in_network(1, node)], ..RingFacts::default() });
-            let view = Arc::make_mut(&mut spec.view);
-            view.members.insert(name.clone(), Identity::new(name.clone(), (in_network(1, node), 7946).into(), 1));
-            view.facts.insert(name.clone(), Arc::new(Facts { ring, ..Facts::default() }));
-            spec.owners.insert(in_network(2, node), name);
-            Arc::make_mut(&mut spec.kept_connections).addresses.insert(in_network(2, node));
-        }
-        Self { rings: Rings::new(world.now, spec, false), rules: Arc::default(), now: world.now, rng: world.rng }
-    }
-
-    /// Lets time pass while this share of the probes is lost, and returns the target of each probe.
-    fn run(&mut self, seconds: u64, loss: f64) -> Vec<IpAddr> {
-        let end = self.now + Duration::from_secs(seconds);
-        let mut targets = Vec::new();
-        loop {
-            let outputs: Vec<Output> = std::iter::from_fn(|| self.rings.poll()).collect();
-            for output in outputs {
-                if let Output::Kernel(rules, _) = output {
-                    self.rules = rules;
-                } else if let Output::Probe(_, next_hop) = output {
-                    targets.push(next_hop.address);
-                    if !self.rng.random_bool(loss) {
-                        self.rings.handle(self.now, Input::Answer(next_hop, Answer::TwoWay));
-                    }
-                }
-            }
-
-            self.now = self.rings.next_deadline().unwrap_or(end).clamp(self.now, end);
-            if self.now == end {
-                return targets;
-            }
-            self.rings.handle_deadline(self.now);
-        }
-    }
-
-    fn passes_to(&self, node: u16) -> bool {
-        self.rules.rings[&in_network(2, node)].next_hops().any(|hop| hop.address == in_network(1, node))
-    }
-}
-
-#[test]
-fn the_cost_at_rest_does_not_grow_with_the_cluster_and_lost_probes_change_no_ring() {
-    for seed in 0..2 {
-        for nodes in [10, 80, 1_000] {
-            for (loss, most_probes) in [(0.0, 12), (0.1, 20), (1.0, 12)] {
-                let mut fleet = Fleet::new(seed, nodes);
-                fleet.run(62, loss);
-                for _ in 0..5 {
-                    let probes = fleet.run(60, loss);
-                    let targets: BTreeSet<_> = probes.iter().collect();
-                    let context = format!("seed {seed}, {nodes} nodes, loss {loss}: {} probes", probes.len());
-                    assert!(probes.len() <= most_probes && (9..=12).contains(&targets.len()), "{context}");
-                    assert!((2..=nodes).all(|node| fleet.passes_to(node) == (loss < 1.0)), "{context}");
-                }
-            }
-        }
-    }
-}
-
-#[test]
-fn every_node_has_its_turn_and_a_change_of_all_firewalls_is_noticed_sooner() {
-    let mut fleet = Fleet::new(0, 80);
-    fleet.run(60, 0.0);
-    assert_eq!(BTreeSet::from_iter(fleet.run(400, 0.0)).len(), 79);
-
-    for loss in [1.0, 0.0] {
-        fleet.run(240, loss);
-        assert!((2..=80).all(|node| fleet.passes_to(node) == (loss < 1.0)), "loss {loss}");
-    }
-}
-
-#[test]
-fn a_former_owner_is_used_without_waiting_and_is_probed_at_once_and_regularly() {
-    let mut fleet = Fleet::new(0, 80);
-    fleet.run(62, 0.0);
-    let mut spec = fleet.rings.spec().clone();
-    spec.owners.insert(in_network(2, 70), name(1));
-    spec.announced.insert(in_network(2, 70));
-    fleet.rings.handle(fleet.now, Input::Spec(Box::new(spec)));
-
-    assert!(fleet.run(0, 1.0).is_empty() && fleet.passes_to(70));
-    assert!(fleet.run(1, 0.0).contains(&in_network(1, 70)));
-    fleet.run(31, 1.0);
-    assert!(!fleet.passes_to(70));
 }

@@ -95,7 +95,8 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
     // to a bfdd that does not run yet are lost.
     let clients = format!("vtysh --vty_socket {} -d zebra -c 'show zebra client summary'", folder.display());
     let daemons = vec![
-        daemon("zebra", "", "true", &[])?,
+        // Otherwise zebra deletes an IPv6 route before it adds the changed one, and clients get "no route" in between.
+        daemon("zebra", "", "true", &["--v6-rr-semantics"])?,
         daemon("bfdd", &bfd_profile(), &format!("{clients} >/dev/null 2>&1"), control)?,
         daemon("bgpd", &frr_configuration(host, layout), &format!("{clients} 2>/dev/null | grep -q '^bfd '"), &[])?,
     ];

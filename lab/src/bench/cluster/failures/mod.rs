@@ -83,7 +83,8 @@ impl Costs {
         has_flannel: bool,
     ) -> Result<(), Error> {
         let cluster = installation.cluster;
-        let manifests = routed::manifests(installation);
+        let manifests = routed::manifests(installation) + &udp_service(installation.address);
+        cluster.kubectl(&["annotate", "service", SERVICE, "metallb.io/allow-shared-ip=bench", "--overwrite"])?;
         cluster.apply(&manifests)?;
         cluster.kubectl(&["patch", "daemonset", SERVICE, "--patch", GRACE_PERIOD])?;
         cluster.kubectl(&["rollout", "status", "daemonset", SERVICE, "--timeout=2m"])?;
@@ -142,6 +143,21 @@ impl Costs {
         }
         table.print("failures")
     }
+}
+
+/// A Service that adds UDP ports to the layer 2 address. They must not slow down its TCP clients.
+fn udp_service(address: IpAddr) -> String {
+    format!(
+        "---
+apiVersion: v1
+kind: Service
+metadata: {{name: udp, annotations: {{metallb.io/allow-shared-ip: bench, metallb.io/loadBalancerIPs: {address}}}}}
+spec:
+  type: LoadBalancer
+  selector: {{app: {SERVICE}}}
+  ports: [{{name: quic, protocol: UDP, port: 443}}, {{name: dns, protocol: UDP, port: 53}}]
+"
+    )
 }
 
 /// Lets the owner of the layer 2 address fail, repairs it, and returns the cells.

@@ -3,6 +3,7 @@
 mod frames;
 mod idle_gossip;
 mod machines;
+mod rings;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -11,7 +12,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Config, Gossip, Input, Key, View};
-use ferrolb_source::Family;
 use ferrolb_speaker::node::Phase;
 use ferrolb_speaker::plan::{AvoidanceScope, CheckMode, Options};
 use rand::rngs::StdRng;
@@ -19,10 +19,10 @@ use rand::{RngExt, SeedableRng};
 
 use self::idle_gossip::GossipClock;
 use super::bgp::Bgp;
-use super::kubernetes::Defect;
+use super::kubernetes::{Connections, Defect};
 use super::log::Log;
-use super::machine::{Machine, links};
-use super::process::{CheckThread, Process, ThreadOutput};
+use super::machine::Machine;
+use super::process::{CheckThread, Process, RingThread, ThreadOutput};
 use super::router::Routers;
 use super::tcp::{Daemon, Socket, Tcp};
 use super::{KubernetesState, Network, Node};
@@ -45,6 +45,9 @@ const ROUTER_US: std::ops::Range<u64> = 1_000..2_000_000;
 
 /// Time until a change of the resources reaches a node through its watches, in microseconds.
 const WATCH_US: std::ops::Range<u64> = 500..20_000;
+
+/// The default of `--move-after`.
+const MOVE_AFTER: Duration = Duration::from_secs(5);
 
 /// A change that the checker has to look at.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -207,7 +210,7 @@ impl Simulation {
         let labelled_nodes_only = self.kubernetes.distribution.as_ref().is_some_and(|objects| objects.is_migrating());
         let control_plane = self.kubernetes.control_plane.clone();
         // Runs with routes to pods skip minutes in which nothing happens.
-        let is_off = self.kubernetes.distribution.is_some() || self.kubernetes.outdated.contains(&node);
+        let is_off = self.kubernetes.distribution.is_some();
         let checks = if is_off { CheckMode::Off } else { CheckMode::Move };
         let makes_dry_runs = self.kubernetes.has_data_plane && !is_off;
         let avoid_endpoints = if makes_dry_runs { AvoidanceScope::External } else { AvoidanceScope::None };
@@ -215,6 +218,8 @@ impl Simulation {
             labelled_nodes_only,
             checks,
             avoid_endpoints,
+            keep_connections: makes_dry_runs && self.kubernetes.connections != Connections::TurnedOff,
+            move_after: if makes_dry_runs { MOVE_AFTER } else { Duration::ZERO },
             ping: control_plane.is_none(),
             control_plane,
             ..Options::default()
@@ -227,6 +232,7 @@ impl Simulation {
         let mut process = Process::new(start_number, gossip, state, node.mac(), bgp, routers);
         if makes_dry_runs {
             process.check_thread = Some(CheckThread::new(self.now, seed));
+            process.ring_thread = (self.kubernetes.connections == Connections::Kept).then(RingThread::default);
         }
         process.check(self.defects.entry(node).or_default(), &self.kubernetes);
         self.processes.insert(node, process);
@@ -256,37 +262,6 @@ impl Simulation {
         self.log_of(node, || format!("stops for {} ms", time.as_millis()));
         self.changes.push(Change::Answers(node));
         self.schedule(until, Event::Resume { node, start_number });
-    }
-
-    /// Takes the gossip address from a node, or gives it back.
-    pub(crate) fn set_address(&mut self, node: Node, present: bool) {
-        self.network.set_address(node, present);
-        self.log_of(node, || (if present { "has its address again" } else { "loses its address" }).to_owned());
-        if let Some(machine) = self.machines.get_mut(&node) {
-            machine.kernel.set_links(links(node, &self.kubernetes, present));
-        }
-        if let Some(process) = self.processes.get_mut(&node) {
-            process.set_address(present);
-            self.wake_task(node);
-        }
-    }
-
-    /// Gives a machine one more defect, or repairs all.
-    pub(crate) fn set_defect(&mut self, node: Node, defect: Option<Defect>) {
-        let defects = self.defects.entry(node).or_default();
-        match defect {
-            Some(defect) => defects.push(defect),
-            None => defects.clear(),
-        }
-
-        if let Some(Machine { data_plane, .. }) = self.machines.get_mut(&node) {
-            data_plane.has_rules = !defects.contains(&Defect::FlushedProxy);
-            data_plane.forwards = !defects.contains(&Defect::ForwardingOff(Family::V4));
-        }
-        if let Some(process) = self.processes.get_mut(&node) {
-            process.check(defects, &self.kubernetes);
-            self.wake_task(node);
-        }
     }
 
     /// Gives a node another gossip key.
@@ -444,7 +419,7 @@ impl Simulation {
         let answering = if probes { self.answering_ports(node) } else { BTreeSet::new() };
         let Some(process) = self.processes.get_mut(&node).filter(|process| !process.is_paused()) else { return };
         if let Some(thread) = &mut process.check_thread {
-            thread.exchange_echoes(node, &self.machines);
+            thread.exchange_echoes(node, &self.machines, &self.network);
         }
         let machine = self.machines.get_mut(&node).unwrap();
         let writes = machine.kernel.writes();
@@ -486,6 +461,7 @@ impl Simulation {
         if !commands.is_empty() {
             self.wake_thread(node);
         }
+        self.run_rings(node);
         self.plan_runs(node);
     }
 

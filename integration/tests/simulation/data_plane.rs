@@ -78,12 +78,15 @@ impl DataPlane {
         let (_, cluster) = self.rules.iter().rfind(|(since, _)| *since <= now).unwrap();
         let mut choices = Vec::new();
         for (key, service) in cluster.services.iter().filter(|(_, it)| it.ingress.contains(&packet.destination)) {
-            let is_served = packet.port == Port::Tcp(service.ports[0].port.try_into().unwrap());
+            let is_served = match packet.port {
+                Port::Tcp(port) => service.ports[0].port == i32::from(port),
+                Port::Udp(port) => service.ports.iter().any(|it| it.protocol == "UDP" && it.port == i32::from(port)),
+            };
             if !self.has_rules || !is_served || service.has_source_ranges && packet.source != CLIENT {
                 continue;
             }
 
-            for endpoint in cluster.endpoints_of(key) {
+            for endpoint in cluster.endpoints_of(key).iter().filter(|endpoint| endpoint.usable) {
                 if service.traffic_policy == TrafficPolicy::Cluster
                     || endpoint.node == Some(self.node.to_string().into())
                 {

@@ -11,6 +11,7 @@ use ferrolb_config::{Labels, Origin, PartitionPolicy, Resource, Resources};
 use ferrolb_gossip::Profile;
 use ferrolb_source::{Cluster, Family, Node as KubernetesNode, ObjectKey, TrafficPolicy};
 use ferrolb_speaker::control_plane::ControlPlane;
+use ipnet::IpNet;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde::de::DeserializeOwned;
@@ -32,6 +33,9 @@ pub(crate) const ROUTER_ADDRESS: [u8; 4] = [10, 0, 255, 254];
 /// AS number of the router.
 pub(crate) const ROUTER_ASN: u32 = 64513;
 
+/// The pool that BGP does not advertise.
+pub(crate) const LAYER2_POOL: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(192, 168, 0, 0)), 16);
+
 /// Options of the router.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RouterOptions {
@@ -49,6 +53,17 @@ pub(crate) enum Defect {
     ApiServerUnreachable,
     ApiServerUnready,
     ApiServerStopped,
+}
+
+/// Whether connections are kept when an address moves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Connections {
+    #[default]
+    Kept,
+    /// `keepConnections: false`.
+    TurnedOff,
+    /// The speakers are asked to keep them, and the nodes have an obstacle.
+    Obstructed,
 }
 
 /// The resources of the simulated cluster.
@@ -77,8 +92,10 @@ pub(crate) struct KubernetesState {
     pub(crate) has_pod_cidrs: bool,
     /// The speakers' gossip profile.
     pub(crate) profile: Profile,
-    /// The nodes whose speakers make no checks, publish no impairments and avoid no endpoints.
-    pub(crate) outdated: BTreeSet<Node>,
+    /// Whether the nodes of such a data plane have rings.
+    pub(crate) connections: Connections,
+    /// The nodes that Kubernetes has given up, with their endpoints.
+    pub(crate) not_ready: BTreeSet<Node>,
 }
 
 // === impl KubernetesState ===
@@ -190,7 +207,7 @@ impl KubernetesState {
     }
 
     /// The nodes that may announce a Service, drained and impaired ones too.
-    fn able(&self, service: &LoadBalancer) -> impl Iterator<Item = Node> {
+    pub(crate) fn able(&self, service: &LoadBalancer) -> impl Iterator<Item = Node> {
         let may = |node: &Node| match service.policy {
             TrafficPolicy::Cluster => !service.endpoints.is_empty(),
             TrafficPolicy::Local => service.endpoints.contains(node),
@@ -253,6 +270,7 @@ impl KubernetesState {
                 internal_ips: vec![node.address(wire::Family::Ipv4).addr()],
                 pod_cidrs: self.has_pod_cidrs.then(|| node.pod_network(wire::Family::Ipv4)).into_iter().collect(),
                 drained: self.drained.contains(node),
+                ready: self.has_data_plane.then(|| !self.not_ready.contains(node)),
                 ..KubernetesNode::default()
             };
             cluster.nodes.insert(node.to_string(), Arc::new(object));
@@ -269,7 +287,7 @@ impl KubernetesState {
         }
         for (key, service) in &self.services {
             cluster.services.insert(key.clone(), Arc::new(service.object()));
-            cluster.endpoints.insert(key.clone(), Arc::new(service.endpoint_objects(self.revision)));
+            cluster.endpoints.insert(key.clone(), Arc::new(service.endpoint_objects(self.revision, &self.not_ready)));
         }
         Arc::new(cluster)
     }
@@ -289,10 +307,15 @@ impl KubernetesState {
             "dualStackAddressFamily": true,
             "bfdProfile": self.router.bfd.then_some("default"),
         });
+        let layer2 = IPAddressPoolSpec { addresses: vec![LAYER2_POOL.to_string()], ..pool.clone() };
+        let mut pools = vec![Resource { labels: policy, ..resource("IPAddressPool", "all", pool) }];
+        if self.addresses().any(|(address, _)| LAYER2_POOL.contains(&address)) {
+            pools.push(resource("IPAddressPool", "layer2", layer2));
+        }
         Resources {
-            pools: vec![Resource { labels: policy, ..resource("IPAddressPool", "all", pool) }],
+            pools,
             l2_advertisements: vec![resource("L2Advertisement", "all", L2AdvertisementSpec::default())],
-            bgp_advertisements: from_json("BGPAdvertisement", "all", json!({})),
+            bgp_advertisements: from_json("BGPAdvertisement", "all", json!({ "ipAddressPools": ["all"] })),
             bgp_peers: from_json("BGPPeer", ROUTER, router),
             bfd_profiles: from_json("BFDProfile", "default", json!({})),
             ..Resources::default()

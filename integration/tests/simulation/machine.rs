@@ -1,7 +1,7 @@
 //! A machine that has power: its kernel, and what else outlives a speaker.
 
-use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -10,6 +10,8 @@ use ferrolb_bgp::wire::Family;
 use ferrolb_fib::links::{Change, Link, Links};
 use ferrolb_fib::memory::MemoryKernel;
 use ferrolb_fib::routes::{BIRD, Gateway, Hop, MAIN_TABLE, OtherRoute, PROTOCOL, RouteEntry};
+use ferrolb_netfilter::connection::Connection;
+use ferrolb_netfilter::ring::Rules;
 use ipnet::IpNet;
 
 use super::bird::Bird;
@@ -38,6 +40,10 @@ pub(crate) struct Machine {
     pub(crate) kernel: MemoryKernel,
     pub(crate) tables: MemoryTables,
     pub(crate) data_plane: DataPlane,
+    /// The last rules of the rings, which outlive the speaker.
+    pub(crate) ring_rules: Option<Arc<Rules>>,
+    /// The entries of conntrack, by their clients.
+    pub(crate) conntrack: BTreeMap<SocketAddr, Connection>,
     pub(crate) bird: Option<Bird>,
     /// Whether a speaker has had a BGP session since the boot, and has left its marker.
     pub(crate) had_session: bool,
@@ -78,6 +84,8 @@ impl Machine {
             kernel,
             data_plane,
             tables: MemoryTables::default(),
+            ring_rules: None,
+            conntrack: BTreeMap::new(),
             bird: None,
             had_session: false,
             boot_id: BOOTS.fetch_add(1, Ordering::Relaxed),
@@ -89,6 +97,11 @@ impl Machine {
     pub(crate) fn uptime(&self, now: Instant) -> Duration {
         let (then, uptime) = self.uptime;
         uptime + now.saturating_duration_since(then)
+    }
+
+    /// Whether the rules of the rings know the way back to a node.
+    pub(crate) fn returns_packets_of(&self, node: Node) -> bool {
+        self.ring_rules.iter().flat_map(|rules| &rules.senders).any(|(mac, _)| *mac == node.mac().octets())
     }
 
     /// The routers that default routes lead to.

@@ -10,7 +10,7 @@
 //! * `Checker`: the invariants that hold all the same;
 //! * `run`: one random run with its checker, for Services or for the API server's address (without its discovery and local route);
 //! * `pods::run`: one random run of a cluster that distributes routes, with faults and a checker for these;
-//! * `twins`: one random run with ferrolb's reactions and one without, on a model of the `DataPlane`;
+//! * `twins`: the clients of ferrolb beside those of a model of MetalLB, on a model of the `DataPlane`;
 //! * `Recovery::measure`: how long recovery takes;
 //! * `split_with_quorum`: which part of a split cluster answers when its pool asks for a quorum;
 //! * `split_in_halves`, `stall`: whether owners keep their addresses over an interruption;

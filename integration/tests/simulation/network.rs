@@ -68,6 +68,11 @@ impl Network {
         self.part.extend(apart.iter().map(|node| (*node, next)));
     }
 
+    /// Returns a separated node to those that were never separated.
+    pub(crate) fn rejoin(&mut self, node: Node) {
+        self.part.remove(&node);
+    }
+
     /// Loses everything that `from` sends to `to`.
     pub(crate) fn cut(&mut self, from: Node, to: Node) {
         self.cut.insert((from, to));

@@ -6,6 +6,7 @@
 
 mod check_thread;
 mod checks;
+mod ring_thread;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -24,6 +25,7 @@ use ferrolb_speaker::node::{BgpCommand, Cause, Input as NodeInput, Node, Observa
 use ferrolb_speaker::plan::{Announcement, Avoidance, l2_peers};
 
 pub(crate) use self::check_thread::CheckThread;
+pub(crate) use self::ring_thread::RingThread;
 use super::bgp::Bgp;
 use super::checker::Invariant;
 use super::distribution::{Distribution, Values};
@@ -73,7 +75,10 @@ pub(crate) struct Process {
     /// The newest result of the checks, while the task has not seen it.
     checks: Vec<Observation>,
     pub(crate) check_thread: Option<CheckThread>,
+    pub(crate) ring_thread: Option<RingThread>,
     pub(crate) avoidance: Avoidance,
+    /// The avoidances whose connections have not been ended yet.
+    pub(crate) endings: Vec<Avoidance>,
     bgp: Bgp,
     routers: Routers,
     /// Events of BGP's sockets, while the process has not seen them.
@@ -132,7 +137,9 @@ impl Process {
             links_changed: true,
             checks: Vec::new(),
             check_thread: None,
+            ring_thread: None,
             avoidance: Avoidance::default(),
+            endings: Vec::new(),
             bgp,
             routers,
             socket_events: VecDeque::new(),
@@ -367,6 +374,7 @@ impl Process {
                 self.tables.next_deadline(),
                 self.probes.next_deadline(),
                 self.node.next_probe(),
+                self.ring_thread.as_ref().and_then(RingThread::next_deadline),
             ]);
         }
         deadlines.into_iter().flatten().min()

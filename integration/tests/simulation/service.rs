@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_bgp::wire;
 use ferrolb_source::{Endpoint, Family, Port, Service, TrafficPolicy};
 use serde_json::{from_value, json};
@@ -24,6 +25,10 @@ pub(crate) struct LoadBalancer {
     pub(crate) backends: Backends,
     pub(crate) has_unused_port: bool,
     pub(crate) has_source_ranges: bool,
+    /// A UDP port beside the TCP port, with the same endpoints.
+    pub(crate) udp_port: Option<u16>,
+    /// The annotation `keep-udp-flows`.
+    pub(crate) keeps_udp_flows: Option<bool>,
 }
 
 /// What the endpoints of a Service are.
@@ -39,21 +44,28 @@ pub(crate) enum Backends {
 }
 
 impl LoadBalancer {
-    /// The port that has endpoints.
+    /// The TCP port that has endpoints.
     pub(crate) fn port(&self) -> u16 {
         8000 + u16::from(self.number)
     }
 
+    /// The names of the ports that have endpoints.
+    const fn served_ports(&self) -> &'static str {
+        if self.udp_port.is_some() { "http/TCP datagrams/UDP" } else { "http/TCP" }
+    }
+
     pub(crate) fn object(&self) -> Service {
         let mut ports = vec![Port { protocol: "TCP".into(), port: self.port().into() }];
-        let mut names = "http/TCP";
+        ports.extend(self.udp_port.map(|port| Port { protocol: "UDP".into(), port: port.into() }));
+        let mut names = self.served_ports().to_owned();
         if self.has_unused_port {
             ports.push(Port { protocol: "TCP".into(), port: 9100 });
-            names = "http/TCP metrics/TCP";
+            names.push_str(" metrics/TCP");
         }
 
         Service {
             cluster_ips: vec![IpAddr::from([10, 96, 0, 1])].into(),
+            annotations: self.keeps_udp_flows.iter().map(|keeps| (KEEP_UDP_FLOWS, keeps.to_string())).collect(),
             load_balancer: true,
             traffic_policy: self.policy,
             ingress: self.addresses.clone().into(),
@@ -65,7 +77,7 @@ impl LoadBalancer {
     }
 
     /// The endpoints after so many rolling updates. Only those of IPv4 have addresses.
-    pub(crate) fn endpoint_objects(&self, revision: u8) -> Vec<Endpoint> {
+    pub(crate) fn endpoint_objects(&self, revision: u8, not_ready: &BTreeSet<Node>) -> Vec<Endpoint> {
         let mut endpoints = Vec::new();
         for (node, next) in self.endpoints.iter().zip(self.endpoints.iter().cycle().skip(1)) {
             let pod = IpAddr::from([172, 20, node.0, 2 + self.number + 32 * revision]);
@@ -77,11 +89,11 @@ impl LoadBalancer {
             };
             endpoints.push(Endpoint {
                 node: node.map(|node| node.to_string().into()),
-                usable: true,
+                usable: node.is_none_or(|node| !not_ready.contains(node)),
                 terminating: node.is_some_and(|node| self.terminating.contains(node)),
                 family: Some(Family::of(self.addresses[0])),
                 address: self.addresses[0].is_ipv4().then_some(address),
-                ports: from_value(json!("http/TCP")).unwrap(),
+                ports: from_value(json!(self.served_ports())).unwrap(),
                 ..Endpoint::default()
             });
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ferrolb_gossip::View;
 use ferrolb_speaker::node::Phase;
+use ipnet::IpNet;
 
 use super::cluster::Simulation;
 use super::kubernetes::ROUTER;
@@ -86,10 +87,15 @@ impl Simulation {
         self.processes.keys().copied().filter(advertises).collect()
     }
 
+    /// The addresses that a node advertises to the router.
+    pub(crate) fn advertised_by(&self, node: Node) -> BTreeSet<IpAddr> {
+        let prefixes = self.processes.get(&node).map(|process| process.bgp().advertised(&ROUTER.into()));
+        prefixes.iter().flatten().map(IpNet::addr).collect()
+    }
+
     /// The addresses that the router can reach.
     pub(crate) fn routed(&self) -> BTreeSet<IpAddr> {
-        let prefixes = self.processes.values().flat_map(|process| process.bgp().advertised(&ROUTER.into()));
-        prefixes.map(|prefix| prefix.addr()).collect()
+        self.processes.keys().flat_map(|node| self.advertised_by(*node)).collect()
     }
 }
 

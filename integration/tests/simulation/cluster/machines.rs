@@ -1,17 +1,20 @@
-//! The machines of the simulated cluster: power, TCP between their daemons, and BIRD.
+//! The machines of the simulated cluster: power, links, defects, TCP between their daemons, and BIRD.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ferrolb_bgp::driver::PORT;
+use ferrolb_fib::links::{Change as LinkChange, Link, Links};
 use ferrolb_fib::routes::RouteEntry;
+use ferrolb_source::Family;
 use rand::RngExt;
 
 use super::{Change, Event, Simulation};
 use crate::Node;
 use crate::bird::Bird;
 use crate::checker::Violation;
-use crate::machine::Machine;
+use crate::kubernetes::Defect;
+use crate::machine::{INTERFACE, Machine, links};
 use crate::network::KUBELET_PORT;
 use crate::tables::MemoryTables;
 use crate::tcp::{Call, Daemon, Socket};
@@ -44,6 +47,49 @@ impl Simulation {
             self.log_of(node, || "is killed".to_owned());
             self.execute(node, Daemon::Speaker, self.tcp.exit(node, Daemon::Speaker));
             self.changes.push(Change::Answers(node));
+        }
+    }
+
+    /// Takes the gossip address from a node, or gives it back.
+    pub(crate) fn set_address(&mut self, node: Node, present: bool) {
+        self.network.set_address(node, present);
+        self.log_of(node, || (if present { "has its address again" } else { "loses its address" }).to_owned());
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.kernel.set_links(links(node, &self.kubernetes, present));
+        }
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.set_address(present);
+            self.wake_task(node);
+        }
+    }
+
+    /// Gives a machine one more defect, or repairs all.
+    pub(crate) fn set_defect(&mut self, node: Node, defect: Option<Defect>) {
+        let defects = self.defects.entry(node).or_default();
+        match defect {
+            Some(defect) => defects.push(defect),
+            None => defects.clear(),
+        }
+
+        if let Some(Machine { data_plane, .. }) = self.machines.get_mut(&node) {
+            data_plane.has_rules = !defects.contains(&Defect::FlushedProxy);
+            data_plane.forwards = !defects.contains(&Defect::ForwardingOff(Family::V4));
+        }
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.check(defects, &self.kubernetes);
+            self.wake_task(node);
+        }
+    }
+
+    /// Takes the carrier from a node's link, or gives it back. The [`Network`](crate::Network) decides whether frames pass.
+    pub(crate) fn set_carrier(&mut self, node: Node, carrier: bool) {
+        let Some(machine) = self.machines.get_mut(&node) else { return };
+        let mut links = Links::clone(machine.kernel.links());
+        links.apply(LinkChange::Link(Link { carrier, ..links.get(INTERFACE).unwrap().clone() }));
+        machine.kernel.set_links(links.into());
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.set_address(process.has_address());
+            self.wake_task(node);
         }
     }
 

@@ -15,8 +15,8 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use crate::Node;
 use crate::machine::Machine;
+use crate::{Network, Node};
 
 pub(crate) struct CheckThread {
     rounds: Rounds,
@@ -49,10 +49,11 @@ impl CheckThread {
     }
 
     /// Carries the echo requests of the node `me`.
-    pub(crate) fn exchange_echoes(&mut self, me: Node, machines: &BTreeMap<Node, Machine>) {
+    pub(crate) fn exchange_echoes(&mut self, me: Node, machines: &BTreeMap<Node, Machine>, network: &Network) {
         for echo in self.requests.drain(..) {
             let host = Node::of_pod(echo.destination).or(Node::at(echo.destination)).unwrap();
-            let result = machines.get(&host).map(|to| machines[&me].data_plane.echo(&to.data_plane, echo));
+            let machine = machines.get(&host).filter(|_| network.passes_frames(me, host));
+            let result = machine.map(|to| machines[&me].data_plane.echo(&to.data_plane, echo));
             self.echoes.insert(echo, result.unwrap_or(EchoResult::Timeout));
         }
     }

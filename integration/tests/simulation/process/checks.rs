@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use ferrolb_gossip::{Facts, Input, RingFacts};
+use ferrolb_gossip::{Facts, Input};
 use ferrolb_l2::InterfaceCounters;
 use ferrolb_l2::driver::{InterfaceStatus, ObservedState};
 use ferrolb_source::Family;
@@ -25,13 +25,15 @@ impl Process {
             let families =
                 [Family::V4, Family::V6].into_iter().filter(|it| defects.contains(&Defect::ForwardingOff(*it)));
             let lacks_api_server = defects.contains(&Defect::ApiServerUnreachable);
-            self.checks = vec![
+            self.checks.extend([
                 Observation::ForwardingOff(families.collect()),
                 Observation::ApiServerFailure(lacks_api_server.then(String::new)),
-            ];
+            ]);
             if let Some(thread) = &mut self.check_thread {
                 thread.lacks_api_server = lacks_api_server;
-                self.checks.push(Observation::Rings(Some(RingFacts { reaches_all: true, ..RingFacts::default() })));
+                if self.ring_thread.is_none() {
+                    self.checks.push(Observation::Rings(None));
+                }
             }
         }
     }
@@ -47,7 +49,11 @@ impl Process {
     /// Runs the thread that avoids endpoints.
     pub(super) fn run_avoidance(&mut self, now: Instant) {
         let Snapshot { me, options, cluster, .. } = self.node.snapshot();
-        self.avoidance = Avoidance::new(now, me, options, cluster, &self.node.outages(), &self.avoidance);
+        let avoidance = Avoidance::new(now, me, options, cluster, &self.node.outages(), &self.avoidance);
+        if avoidance.ends_more_than(&self.avoidance) {
+            self.endings.push(avoidance.clone());
+        }
+        self.avoidance = avoidance;
     }
 
     /// Whether the announcer has results that the task has not seen.

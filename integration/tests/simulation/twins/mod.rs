@@ -1,5 +1,8 @@
-//! Twin runs: each seed runs once with the checks and the avoidance of endpoints, and once without. When both have settled, the
-//! reactions must have made nothing worse, for any Service in layer 2 and with BGP:
+//! Twin runs: ferrolb's speakers and a model of MetalLB's serve the same clients on the same machines. An even seed draws conditions of
+//! nodes, and an odd one events of the site.
+//!
+//! No open connection or UDP session may end that MetalLB keeps, except for the [`prices`]. When the cluster has settled, ferrolb's
+//! reactions must also have made nothing worse for new connections, to any Service in layer 2 and with BGP:
 //!
 //! * no more connections are lost, and none that works is reset;
 //! * no client that a filter refuses gets through;
@@ -10,17 +13,25 @@
 //!
 //! [`Twins::is_gamble`] has the one exception. So that doing nothing does not pass, a lone defect must also be mended.
 
+mod clients;
+mod kernel;
+mod metallb;
+mod prices;
+mod run;
 mod scenario;
-mod twin;
+mod site;
+mod world;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ferrolb_source::TrafficPolicy;
 
+use self::clients::Kind;
+use self::run::{Run, Twin};
 use self::scenario::{Condition, Scenario, Step, TENANT};
-use self::twin::Twin;
 use crate::data_plane::CLIENT;
+use crate::kubernetes::LAYER2_POOL;
 use crate::log::Log;
 use crate::service::LoadBalancer;
 use crate::{Node, from_environment, on_all_cores};
@@ -37,19 +48,19 @@ const HINTS: [Condition; 8] = [
     Condition::NoPodRoutes,
     Condition::NoApiServer,
 ];
-/// All nodes fail a hint, and some have no result (57, 186). A tenant's Services fail on some nodes (71). Some firewalls have never passed
-/// a dry run (396). The one node with routes to pods has a silent gateway (1089). A tenant misleads the probe (525).
-const TELLING_SEEDS: [u64; 6] = [57, 71, 186, 396, 525, 1089];
+/// All nodes fail a hint, and some have no result (114, 372). A tenant's Services fail on some nodes (142). Some firewalls have never passed
+/// a dry run (792). The one node with routes to pods has a silent gateway (2178). A tenant misleads the probe (1050).
+/// The switch is off (41). The owner's port is late (43, 47). A rack returns (51), and its second node meets its first (159).
+const TELLING_SEEDS: [u64; 11] = [41, 43, 47, 51, 114, 142, 159, 372, 792, 1050, 2178];
 const ROUNDING: f64 = 1e-9;
 
-/// Both runs of a seed.
+/// A scenario, and what has come of it.
 struct Twins {
     scenario: Scenario,
-    on: Twin,
-    off: Twin,
+    run: Run,
 }
 
-/// The nodes that get a Service's clients, in each run.
+/// The nodes that get a Service's clients: with ferrolb's reactions, and with MetalLB.
 #[derive(Debug)]
 struct Paths {
     on: BTreeSet<Node>,
@@ -57,28 +68,24 @@ struct Paths {
 }
 
 impl Twins {
-    fn run(seed: u64, keeps_log: bool) -> Self {
-        let scenario = Scenario::draw(seed);
-        let on = Twin::run(seed, &scenario, true, Log::new(keeps_log));
-        let off = Twin::run(seed, &scenario, false, Log::default());
-        Self { scenario, on, off }
-    }
-
     fn judge(&self) -> Result<(), String> {
-        self.on.simulation.check_speakers().map_err(|violation| violation.to_string())?;
+        let Run { simulation, metallb, first_owners, reelected, .. } = &self.run;
+        simulation.check_speakers().map_err(|violation| violation.to_string())?;
+        self.judge_clients()?;
+
         for (key, service) in self.scenario.kubernetes.services.iter().filter(|(key, _)| &*key.namespace != TENANT) {
             let address = service.addresses[0];
-            let routes =
-                Paths { on: self.on.simulation.next_hops(address), off: self.off.simulation.next_hops(address) };
-            self.judge_routes(service, &routes).map_err(|what| format!("{key} with BGP, {routes:?}: {what}"))?;
+            let candidates = metallb.candidates(simulation, service);
+            if !LAYER2_POOL.contains(&address) {
+                let routes = Paths { on: simulation.next_hops(address), off: candidates.clone() };
+                self.judge_routes(service, &routes).map_err(|what| format!("{key} with BGP, {routes:?}: {what}"))?;
+            }
 
-            let mut owners =
-                Paths { on: self.on.simulation.answering(address), off: self.off.simulation.answering(address) };
-            let is_chance = self.has_hint_at_boot()
-                || self.on.reelected.contains(&address)
-                || self.off.reelected.contains(&address);
-            if is_chance && owners.on.len() == 1 && owners.on.is_subset(&routes.off) {
-                // Without reactions, the same node could have been elected.
+            let owner = first_owners.get(&address).map(|first| metallb.neighbour(address, *first));
+            let off = owner.into_iter().filter(|node| candidates.contains(node)).collect();
+            let mut owners = Paths { on: simulation.answering(address), off };
+            if reelected.contains(&address) && owners.on.len() == 1 && owners.on.is_subset(&candidates) {
+                // MetalLB's hash could have chosen the same node.
                 owners.off.clone_from(&owners.on);
             }
             self.judge_paths(service, &owners).map_err(|what| format!("{key} in layer 2, {owners:?}: {what}"))?;
@@ -90,7 +97,7 @@ impl Twins {
         let left_for_hints = routes
             .off
             .difference(&routes.on)
-            .filter(|node| !self.has_proof(**node) && !self.terminates(service, **node))
+            .filter(|node| !self.has_proof(**node) && !self.departs(service, **node))
             .count();
         if left_for_hints * 2 > routes.off.len() {
             return Err("hints leave less than half of the paths".into());
@@ -99,15 +106,15 @@ impl Twins {
     }
 
     fn judge_paths(&self, service: &LoadBalancer, paths: &Paths) -> Result<(), String> {
-        let with = self.on.served(service, CLIENT, &paths.on);
-        let without = self.off.served(service, CLIENT, &paths.off);
+        let with = self.run.served(Twin::Ferrolb, service, CLIENT, &paths.on);
+        let without = self.run.served(Twin::MetalLb, service, CLIENT, &paths.off);
         if with + ROUNDING < without && !self.is_gamble(service, paths) {
-            return Err(format!("{with:.2} of the connections are served, and {without:.2} without reactions"));
+            return Err(format!("{with:.2} of the connections are served, and {without:.2} with MetalLB"));
         }
-        if let Some(endpoint) = paths.on.iter().find_map(|node| self.on.needless_reset(service, *node)) {
+        if let Some(endpoint) = paths.on.iter().find_map(|node| self.run.needless_reset(service, *node)) {
             return Err(format!("working connections to {endpoint} are reset"));
         }
-        for endpoint in paths.on.iter().flat_map(|node| self.on.needlessly_avoided(service, *node)) {
+        for endpoint in paths.on.iter().flat_map(|node| self.run.needlessly_avoided(service, *node)) {
             if !Node::of_pod(endpoint)
                 .is_some_and(|it| self.has_hint(it) && self.scenario.has(it, Condition::PodsDropPings))
             {
@@ -116,17 +123,20 @@ impl Twins {
         }
 
         // A move for a reason reaches the nodes with other filters, as any failover does.
-        let has_reason = |node: &Node| self.has_proof(*node) || self.has_hint(*node) || self.terminates(service, *node);
-        let is_refused = without > 0.0 && self.off.served(service, STRANGER, &paths.off) < ROUNDING;
-        if is_refused && !paths.off.iter().any(has_reason) && self.on.served(service, STRANGER, &paths.on) > 0.0 {
+        let has_reason = |node: &Node| self.has_proof(*node) || self.has_hint(*node) || self.departs(service, *node);
+        let is_refused = without > 0.0 && self.run.served(Twin::MetalLb, service, STRANGER, &paths.off) < ROUNDING;
+        if is_refused
+            && !paths.off.iter().any(has_reason)
+            && self.run.served(Twin::Ferrolb, service, STRANGER, &paths.on) > 0.0
+        {
             return Err("a refused client gets through".into());
         }
         if let Some(node) = paths.off.difference(&paths.on).find(|node| !has_reason(node)) {
             return Err(format!("{node} has lost the address without a reason"));
         }
         let is_needless = without > 0.0 && with < without + ROUNDING && !paths.off.is_subset(&paths.on);
-        // An address leaves the first pod that terminates at once.
-        if is_needless && self.scenario.are_nodes_alike() && !self.terminates(service, Node(0)) {
+        // An address leaves the first node that departs at once.
+        if is_needless && self.scenario.are_nodes_alike() && !self.departs(service, Node(0)) {
             return Err("the address has moved for a condition that all nodes have".into());
         }
         self.judge_benefit(service, paths, with)
@@ -149,6 +159,11 @@ impl Twins {
         let (Some(&Step::Begin(condition, node)), None, 0) = (events.next(), events.next(), service.number) else {
             return Ok(());
         };
+
+        // Only a proof is worth the sessions.
+        if self.move_ends_sessions(service) && !self.has_proof(node) && condition != Condition::Crashed {
+            return Ok(());
+        }
 
         // An address stays with a pod that may be out of the other nodes' reach.
         let mut sharing = self.scenario.kubernetes.services.values().filter(|it| it.addresses == service.addresses);
@@ -173,14 +188,10 @@ impl Twins {
         Ok(())
     }
 
-    /// Whether the nodes' loads differ between the twins from the first election on.
-    fn has_hint_at_boot(&self) -> bool {
-        let mut at_boot = self.scenario.steps.iter().take_while(|step| !matches!(step, Step::Start(_)));
-        at_boot.any(|step| matches!(step, Step::Begin(condition, _) if HINTS.contains(condition)))
-    }
-
-    fn terminates(&self, service: &LoadBalancer, node: Node) -> bool {
-        service.policy == TrafficPolicy::Local && self.scenario.has(node, Condition::Terminating)
+    /// Whether a node is cordoned, or its pods terminate.
+    fn departs(&self, service: &LoadBalancer, node: Node) -> bool {
+        self.run.simulation.kubernetes.drained().contains(&node)
+            || service.policy == TrafficPolicy::Local && self.scenario.has(node, Condition::Terminating)
     }
 
     fn has_proof(&self, node: Node) -> bool {
@@ -204,22 +215,36 @@ impl Twins {
 }
 
 #[test]
-fn reactions_make_nothing_worse() {
+fn no_client_is_worse_off_than_with_metallb() {
     let seeds: Vec<u64> = match from_environment("TWIN_SEED") {
         Some(seed) => vec![seed],
-        None => (0..from_environment("TWIN_SEEDS").unwrap_or(25)).chain(TELLING_SEEDS).collect(),
+        None => (0..from_environment("TWIN_SEEDS").unwrap_or(36)).chain(TELLING_SEEDS).collect(),
     };
+    let is_replay = seeds.len() == 1;
 
     let results = on_all_cores(seeds.len() as u64, |index| {
         let seed = seeds[usize::try_from(index).unwrap()];
-        let twins = Twins::run(seed, seeds.len() == 1);
-        for line in twins.on.simulation.log.lines() {
-            println!("{line}");
-        }
+        let scenario =
+            if seed.is_multiple_of(2) { Scenario::of_conditions(seed / 2) } else { Scenario::of_site(seed / 2) };
+        let twins = Twins { run: Run::new(seed / 2, &scenario, Log::new(is_replay)), scenario };
 
         let steps: Vec<&Step> = twins.scenario.steps.iter().filter(|step| !matches!(step, Step::Wait(_))).collect();
-        twins.judge().map_err(|what| format!("TWIN_SEED={seed}: {what}\n  {steps:?}"))
+        let connections = twins.scenario.kubernetes.connections;
+        let failure = twins.judge().err().map(|what| format!("TWIN_SEED={seed}: {what}\n  {connections:?}, {steps:?}"));
+        (failure, twins.run.clients.all, twins.run.simulation.log)
     });
-    let failures: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+
+    for line in results.iter().flat_map(|(.., log)| log.lines()) {
+        println!("{line}");
+    }
+    for kind in [Kind::Busy, Kind::Idle, Kind::Session] {
+        let clients = results.iter().flat_map(|(_, clients, _)| clients).filter(|client| client.kind == kind);
+        let with_ferrolb = clients.clone().filter(|client| client.end.is_some()).count();
+        let with_metallb = clients.clone().filter(|client| client.ends_with_metallb).count();
+        let count = clients.count();
+        println!("{kind:?}: of {count}, {with_ferrolb} end with ferrolb and {with_metallb} with MetalLB");
+        assert!(is_replay || count > with_metallb, "MetalLB keeps no client, so nothing is compared");
+    }
+    let failures: Vec<&str> = results.iter().filter_map(|(failure, ..)| failure.as_deref()).collect();
     assert!(failures.is_empty(), "{} of {} seeds:\n{}", failures.len(), seeds.len(), failures.join("\n"));
 }

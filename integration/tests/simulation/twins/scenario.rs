@@ -1,4 +1,4 @@
-//! What happens to both twins. It is drawn before either runs, so no reaction changes it.
+//! What happens to both twins. It is drawn before they run, so no reaction changes it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::fault::ms;
-use crate::kubernetes::Defect;
+use crate::kubernetes::{Connections, Defect};
 use crate::machine::GATEWAY;
 use crate::service::{Backends, LoadBalancer};
 use crate::{KubernetesState, Node, Simulation};
@@ -19,6 +19,7 @@ use crate::{KubernetesState, Node, Simulation};
 /// The namespace whose Services are wrong, and the backend of most of them.
 pub(super) const TENANT: &str = "tenant";
 const TENANT_BACKEND: [u8; 4] = [10, 0, 0, 201];
+pub(super) const DNS_PORT: u16 = 53;
 
 /// A state of a node that differs from the usual one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,6 +96,22 @@ pub(super) enum Step {
     Kill(Node),
     Begin(Condition, Node),
     RollingUpdate,
+    /// Clients open connections and sessions to all Services.
+    Open,
+    /// A speaker gets no processor time, while its kernel serves.
+    Stall(Node, Duration),
+    /// A node's port stops to forward frames, or begins again.
+    Disconnect(Node),
+    Reconnect(Node),
+    Carrier(Node, bool),
+    /// A node reports that the API server does not answer.
+    ApiServerTimeout(Node),
+    /// Kubernetes gives a disconnected node up, which this other node learns.
+    NotReady {
+        node: Node,
+        api_server: Node,
+    },
+    Uncordon(Node),
     Wait(Duration),
 }
 
@@ -106,12 +123,13 @@ pub(super) struct Scenario {
 
 impl Scenario {
     /// One or two conditions, each on one, most or all nodes. Pods and speakers are replaced in between.
-    pub(super) fn draw(seed: u64) -> Self {
+    pub(super) fn of_conditions(seed: u64) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let kubernetes = ordinary_cluster(rng);
+        let mut kubernetes = ordinary_cluster(rng);
+        add_sessions(&mut kubernetes, seed, 1);
         let mut nodes: Vec<Node> = kubernetes.nodes().iter().copied().collect();
         let mut scenario = Self { kubernetes, steps: nodes.iter().copied().map(Step::Start).collect() };
-        scenario.steps.push(Step::Wait(Duration::from_secs(6)));
+        scenario.steps.extend([Step::Wait(Duration::from_secs(6)), Step::Open]);
 
         let conditions = rng.random_range(1..=2);
         let of_pods = seed.is_multiple_of(5).then(|| rng.random_range(0..conditions));
@@ -150,6 +168,7 @@ impl Scenario {
             self.steps.extend([end, Step::Wait(ms(rng, 2_000..3_000)), Step::Kill(node), Step::Start(node)]);
             self.steps.push(Step::Wait(ms(rng, 0..4_000)));
         }
+        self.steps.push(Step::Open);
     }
 
     pub(super) fn has(&self, node: Node, condition: Condition) -> bool {
@@ -280,6 +299,29 @@ fn ordinary_cluster(rng: &mut StdRng) -> KubernetesState {
     let forged = LoadBalancer { number: 0, backends: Backends::Forged, ..on(9, &all) };
     kubernetes.services.insert(ObjectKey::new(TENANT, "forged"), forged);
     kubernetes
+}
+
+/// Adds Services with a UDP port, most of them in layer 2 alone. With every third seed, no connections are kept.
+pub(super) fn add_sessions(kubernetes: &mut KubernetesState, seed: u64, count: u8) {
+    let rng = &mut StdRng::seed_from_u64(!seed);
+    if seed % 3 == 1 {
+        kubernetes.connections = if rng.random() { Connections::TurnedOff } else { Connections::Obstructed };
+    }
+
+    for number in 10..10 + count {
+        let is_routed = rng.random_ratio(1, 4);
+        let address = if is_routed { [10, 3, rng.random(), number] } else { [192, 168, rng.random(), number] }.into();
+        let service = LoadBalancer {
+            addresses: vec![address],
+            number,
+            policy: if rng.random_ratio(1, 3) { TrafficPolicy::Local } else { TrafficPolicy::Cluster },
+            endpoints: kubernetes.nodes().clone(),
+            udp_port: Some(if rng.random_ratio(1, 4) { DNS_PORT } else { 7_000 }),
+            keeps_udp_flows: rng.random_ratio(1, 3).then(|| rng.random()),
+            ..LoadBalancer::default()
+        };
+        kubernetes.services.insert(ObjectKey::new("default", format!("udp-{number}")), service);
+    }
 }
 
 /// Gives the tenant more Services than all others have.

@@ -38,6 +38,12 @@ impl SilentNodes {
             return;
         }
 
+        // A node that was cut off or has stalled cannot tell for how long the others have been silent. Their ports may forward later.
+        let is_back = !view.ready && after.ready;
+        if is_back {
+            self.0.retain(|wait| !after.lost.contains_key(&wait.node.name));
+        }
+
         let mut add = |name: &NodeName, boot: u64, facts: &Facts| {
             if self.0.iter().any(|wait| wait.node.name == *name && wait.node.boot == boot) {
                 return;
@@ -49,11 +55,11 @@ impl SilentNodes {
                 keeps_connections: facts.ring.as_ref().is_some_and(|ring| ring.reaches_all),
                 addresses: if options.strategy == Strategy::Metallb { owned.collect() } else { Vec::new() },
             };
-            let counts_from_contact = view.me.boot == after.me.boot;
+            let counts_from_contact = !is_back && view.me.boot == after.me.boot;
             self.0.push(Wait { node, until: now + options.move_after, counts_from_contact });
         };
         for (name, lost) in &after.lost {
-            if view.lost.get(name).is_none_or(|known| known.boot != lost.boot) {
+            if is_back || view.lost.get(name).is_none_or(|known| known.boot != lost.boot) {
                 add(name, lost.boot, &lost.facts);
             }
         }

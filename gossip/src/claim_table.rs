@@ -165,6 +165,16 @@ impl ClaimTable {
         }
     }
 
+    /// Puts the claims that `owner` has taken over back in place of its own. Those of its own that other members have
+    /// received return from there.
+    pub(crate) fn undo_takeovers(&mut self, owner: &NodeName) {
+        for entry in self.entries.values_mut().filter(|entry| entry.winner.claim.owner == *owner) {
+            if let Some(before) = entry.taken_over.take_if(|before| before.owner != *owner) {
+                Arc::make_mut(&mut entry.winner).claim = *before;
+            }
+        }
+    }
+
     /// Updates which addresses have a living owner, after members changed.
     pub(crate) fn update_owners(&mut self, now: Instant, is_alive: impl Fn(&Claim) -> bool) {
         for entry in self.entries.values_mut() {

@@ -142,7 +142,7 @@ impl PartitionDetector {
     }
 
     /// Whether this node's own network is down, or was a moment ago.
-    fn network_failed(&self, now: Instant) -> bool {
+    pub(super) fn network_failed(&self, now: Instant) -> bool {
         self.network_down || self.network_back.is_some_and(|back| is_recent(now, back, HEALING_TIME))
     }
 
@@ -166,8 +166,9 @@ impl PartitionDetector {
     /// Whether this node was cut off by its own network, and is still waiting for other members. Any member that it
     /// then meets has newer state, even one that has just started.
     pub(super) fn is_returning(&self, now: Instant) -> bool {
-        self.part == Part::Smaller
-            && self.waiting_since.is_some_and(|since| is_recent(now, since, readiness::ALONE_TIMEOUT))
+        // A member's datagram may arrive before the news that the network is back.
+        let is_waiting = self.waiting_since.is_some_and(|since| is_recent(now, since, readiness::ALONE_TIMEOUT));
+        self.part == Part::Smaller && (self.network_down || is_waiting)
     }
 
     fn was_in(&self, now: Instant, part: Part) -> bool {
@@ -274,6 +275,7 @@ mod tests {
 
         partition.update_members(at(3), nodes(0..1).iter());
         partition.update_network(at(3), false);
+        assert!(partition.is_returning(at(3)), "a member may be the first sign that the network is back");
         partition.update_network(at(4), true);
         assert!(partition.is_returning(at(4)), "it was its own network");
         assert!(!partition.is_returning(at(7)), "it has found no member, and announces again");

@@ -145,6 +145,11 @@ impl Gossip {
         self.unconfirmed_down.clear();
         self.lost_claims.clear();
         self.pulls.clear();
+        // What this node took over without a network reached no client, so it must not count as the former owner.
+        if self.partition.network_failed(now) {
+            self.claims.undo_takeovers(&self.me.name);
+            self.state_changed();
+        }
         self.partition.reset();
         self.last_contact = now;
         self.ring = HeartbeatRing::new(now);

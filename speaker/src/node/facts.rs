@@ -3,12 +3,12 @@
 use ferrolb_gossip::{self as gossip, Facts};
 
 use super::{Node, Output};
-use crate::plan::{appears_draining, awaits_felix};
+use crate::plan::{Snapshot, appears_draining, awaits_felix};
 
 impl Node {
     /// Sends gossip the connectivity of this node and its facts for the other members, if they have changed.
     pub(super) fn publish(&mut self) {
-        let connected = self.snapshot.host.is_connected();
+        let connected = self.snapshot.host.is_connected() && !self.is_behind_dead_port();
         if self.connected.replace(connected) != Some(connected) {
             self.outputs.push_back(Output::Gossip(gossip::Input::Network { up: connected }));
         }
@@ -38,5 +38,14 @@ impl Node {
             self.facts = Some(facts.clone());
             self.outputs.push_back(Output::Gossip(gossip::Input::Publish(facts)));
         }
+    }
+
+    /// Whether the router and several nodes have fallen silent together, although the link has a carrier. The addresses that this node
+    /// takes over meanwhile reach no client, so gossip must void its claims when it is back, whichever member it meets first.
+    fn is_behind_dead_port(&self) -> bool {
+        let Snapshot { host, view, options, .. } = &self.snapshot;
+        let uplinks = &self.network.uplinks;
+        let has_router = uplinks.routers.iter().any(|(index, _)| Some(*index) == uplinks.gossip);
+        host.is_isolated && has_router && view.lost.len() > 1 && !options.move_after.is_zero()
     }
 }

@@ -50,8 +50,9 @@ const HINTS: [Condition; 8] = [
 ];
 /// All nodes fail a hint, and some have no result (114, 372). A tenant's Services fail on some nodes (142). Some firewalls have never passed
 /// a dry run (792). The one node with routes to pods has a silent gateway (2178). A tenant misleads the probe (1050).
-/// The switch is off (41). The owner's port is late (43, 47). A rack returns (51), and its second node meets its first (159).
-const TELLING_SEEDS: [u64; 11] = [41, 43, 47, 51, 114, 142, 159, 372, 792, 1050, 2178];
+/// The switch is off (41). The owner's port is late (43, 47). A rack returns (51), and its second node meets its first (159),
+/// or all nodes make a fresh start (375).
+const TELLING_SEEDS: [u64; 12] = [41, 43, 47, 51, 114, 142, 159, 372, 375, 792, 1050, 2178];
 const ROUNDING: f64 = 1e-9;
 
 /// A scenario, and what has come of it.

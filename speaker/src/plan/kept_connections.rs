@@ -134,8 +134,13 @@ fn not_kept(config: Option<&Config>, service: &Service, port: &Port) -> Option<N
     }
 }
 
-/// Whether a BGPAdvertisement selects a Service, from whichever nodes.
+/// Whether a range of Calico's or a BGPAdvertisement covers a Service, from whichever nodes.
 fn is_routed(config: &Config, service: &Service) -> bool {
+    let mut ranges = config.calico.iter().flat_map(|calico| &calico.services.load_balancer);
+    if ranges.any(|range| service.ingress.iter().any(|address| range.contains(address))) {
+        return true;
+    }
+
     let mut selecting = config.bgp_advertisements.iter().filter(|ad| ad.matches_service(&service.labels)).peekable();
     if selecting.peek().is_none() {
         return false;

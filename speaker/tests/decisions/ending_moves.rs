@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_api::EXCLUDE_LABEL;
+use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_gossip::{BgpFamilies, Departure, Facts, Impairment, ImpairmentCause, LostMember, RingFacts, Scope};
 use ferrolb_source::ObjectKey;
 use ferrolb_speaker::admin::MoveEffect;
@@ -14,6 +15,8 @@ use ferrolb_speaker::rings::{Reach, Status};
 use ferrolb_speaker::{Node, Strategy};
 
 use crate::bgp::{TOR, code};
+use crate::sources::{calico_tor, cluster};
+use crate::verdicts::service_range;
 use crate::world::{VIP, World, endpoints, name, service, start, vip, web};
 
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
@@ -173,6 +176,24 @@ fn only_a_proof_or_ineligibility_moves_an_address_at_the_cost_of_its_sessions() 
 fn a_udp_port_holds_an_address_only_with_bgp() {
     let moves = moves(|world| world.edit("ports: [{port: 443}, {port: 443, protocol: UDP}]"));
     assert_eq!(moves, [[true; 4], [false, false, true, true]]);
+}
+
+#[test]
+fn udp_flows_are_kept_by_default_only_in_layer_2_and_not_for_dns() {
+    let kept = |mut world: World, annotation: Option<&str>| {
+        world.options.keep_connections = true;
+        let mut udp = service("ports: [{port: 53, protocol: UDP}, {port: 443, protocol: UDP}]", VIP);
+        udp.annotations = annotation.iter().map(|value| (KEEP_UDP_FLOWS.into(), (*value).into())).collect();
+        world.cluster.services.insert(web(), Arc::new(udp));
+        world.plan("node-a").kept_connections.udp_ports_of(vip()).collect::<Vec<_>>()
+    };
+    let with_calico = || cluster(&serde_json::json!({}), &[calico_tor(&[]), service_range("10.0.0.0/22")]);
+
+    assert_eq!(kept(layer2(|_| {}), None), [443]);
+    assert!(kept(layer2(|_| {}), Some("false")).is_empty());
+    assert!(kept(routed(|_| {}), None).is_empty());
+    assert!(kept(with_calico(), None).is_empty());
+    assert_eq!(kept(routed(|_| {}), Some("true")), [53, 443]);
 }
 
 #[test]

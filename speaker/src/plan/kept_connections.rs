@@ -4,11 +4,11 @@
 //! at rest, and that costs nothing. With BGP it never is, so only Services that ask for it pay.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ferrolb_config::Config;
-use ferrolb_gossip::{ImpairmentCause, Scope};
+use ferrolb_gossip::{ImpairmentCause, NodeName, Scope};
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_netfilter::ring::DNS_PORT;
 use ferrolb_source::{Cluster, Port, Service};
@@ -28,6 +28,10 @@ pub struct Destinations {
     /// Longest time for which their datagrams wait for a silent node that may have their flows.
     pub udp_wait: Duration,
 }
+
+/// The nodes that fail a proof, each with its scope. Such a node gives up the UDP flows of the addresses that leave it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FailedProofs(pub Vec<(NodeName, Scope)>);
 
 /// The reason why the rings do not carry the sessions of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,20 +92,32 @@ pub(super) fn kept_connections(options: &Options, config: Option<&Config>, clust
     Destinations { addresses: addresses.into_iter().collect(), udp_ports, udp_wait: options.move_after }
 }
 
-/// The scopes in which this node cannot serve, although it has a link. One that is cut off ends nothing.
-pub(super) fn failed_proofs(snapshot: &Snapshot) -> Vec<Scope> {
-    let mut own = snapshot.impairments(&snapshot.me).clone();
-    own.retain(|found| {
-        found.is_confirmed
-            && Evidence::of(found.cause) == Evidence::Proof
-            && ![ImpairmentCause::LINK_DEAD, ImpairmentCause::API_SERVER_NOT_READY].contains(&found.cause)
-    });
-    if own.is_empty() {
-        return Vec::new();
+impl FailedProofs {
+    /// Those of all members. A dead link does not count, since a node that is cut off ends nothing.
+    pub(super) fn of_members(snapshot: &Snapshot) -> Self {
+        let counting = Scopes::of_members(snapshot);
+        let mut failed = Vec::new();
+        for name in snapshot.view.members.keys() {
+            for found in snapshot.impairments(name).iter().filter(|found| found.is_confirmed) {
+                if Evidence::of(found.cause) == Evidence::Proof
+                    && ![ImpairmentCause::LINK_DEAD, ImpairmentCause::API_SERVER_NOT_READY].contains(&found.cause)
+                    && counting.0.contains(&found.check())
+                {
+                    failed.push((name.clone(), found.scope));
+                }
+            }
+        }
+        Self(failed)
     }
 
-    let counting = Scopes::of_members(snapshot);
-    own.iter().filter(|found| counting.0.contains(&found.check())).map(|found| found.scope).collect()
+    /// Whether a node cannot serve a UDP port.
+    pub fn include(&self, node: &NodeName, port: SocketAddr) -> bool {
+        self.0.iter().filter(|(name, _)| name == node).any(|(_, scope)| match *scope {
+            Scope::All | Scope::Prefix(_) => scope.contains(port.ip()),
+            Scope::Udp(address, number) => port == (address, number).into(),
+            Scope::Tcp(..) => false,
+        })
+    }
 }
 
 /// The first port of a Service whose sessions a move ends even where the rings work, with the reason. That is never [`NotKept::Dns`].

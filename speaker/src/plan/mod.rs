@@ -47,7 +47,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{Config, Interfaces};
 use ferrolb_fib::plan::KernelPlan;
-use ferrolb_gossip::{Claim, Facts, ImpairmentCause, NodeName, Scope, View, WinningClaim};
+use ferrolb_gossip::{Claim, Facts, ImpairmentCause, NodeName, View, WinningClaim};
 use ferrolb_l2::{MacAddr, Peers};
 use ferrolb_source::{Cluster, ObjectKey, Protocol, Service};
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,7 @@ pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
 pub use explain::{Explanation, NodeVerdict, explain, explain_control_plane};
 pub use ferrolb_config::PartitionPolicy;
-pub use kept_connections::Destinations;
+pub use kept_connections::{Destinations, FailedProofs};
 pub(crate) use kept_connections::{NotKept, port_that_resets};
 pub use lookup::find_service;
 pub use outage::Outage;
@@ -96,7 +96,7 @@ pub use wait::Wait;
 use election::{Election, Eligible, elect};
 use eligibility::{Eligibility, EligibilityCache};
 use groups::{Group, Groups};
-use kept_connections::{failed_proofs, kept_connections};
+use kept_connections::kept_connections;
 use service_parts::ServiceParts;
 
 /// Whether this node announces one address of one Service over one protocol.
@@ -191,8 +191,8 @@ pub struct NodePlan {
     pub tables: Arc<TablePlan>,
     /// The destinations whose connections survive a move.
     pub kept_connections: Arc<Destinations>,
-    /// The scopes of the proofs that this node fails. It gives up the UDP flows of the addresses that leave it.
-    pub failed_proofs: Vec<Scope>,
+    /// The proofs that members fail.
+    pub failed_proofs: FailedProofs,
     /// The network of this node's pods.
     pub pod_network: PodNetworkPlan,
 }
@@ -293,7 +293,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     });
     plan.tables = Arc::new(TablePlan::new(snapshot, &plan));
     plan.kept_connections = Arc::new(kept_connections(&snapshot.options, Some(config), &snapshot.cluster));
-    plan.failed_proofs = failed_proofs(snapshot);
+    plan.failed_proofs = FailedProofs::of_members(snapshot);
     plan.pod_network = packet_rules::pod_network(snapshot, config, &plan.pod_networks);
     plan
 }

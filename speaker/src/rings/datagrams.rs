@@ -51,7 +51,10 @@ impl Datagrams {
             members.iter().filter(|(address, it)| !it.is_too_large && kept.has_udp_port(**address))
         {
             let mut places = before.remove(&address).unwrap_or_default();
-            assign(&mut places, peers, members);
+            let mut holders: Vec<&Member> =
+                members.nodes.iter().filter(|member| may_have_flows(peers, member)).collect();
+            holders.retain(|holder| !has_given_up(spec, &holder.node, address));
+            assign(&mut places, peers, &holders);
 
             let mut ring = DatagramRing { ports: kept.udp_ports_of(address).collect(), ..DatagramRing::default() };
             for place in &mut places {
@@ -73,8 +76,7 @@ impl Datagrams {
 }
 
 /// Frees the places of nodes that have no flows, and gives free ones to the nodes that may have some.
-fn assign(places: &mut Vec<Option<Place>>, peers: &Peers, members: &Members) {
-    let holders: Vec<&Member> = members.nodes.iter().filter(|member| may_have_flows(peers, member)).collect();
+fn assign(places: &mut Vec<Option<Place>>, peers: &Peers, holders: &[&Member]) {
     for place in places.iter_mut() {
         // A node without a speaker cannot say that its flows have ended.
         place.take_if(|Place { node, .. }| {
@@ -118,6 +120,15 @@ fn follow_probes(
         *place = None;
     }
     None
+}
+
+/// Whether an address has left a node that fails a proof for all of its ports. With a full conntrack table, it would swallow new flows.
+fn has_given_up(spec: &Spec, node: &NodeName, address: IpAddr) -> bool {
+    spec.owners.get(&address) != Some(node)
+        && spec
+            .kept_connections
+            .udp_ports_of(address)
+            .all(|port| spec.failed_proofs.include(node, (address, port).into()))
 }
 
 fn may_have_flows(peers: &Peers, member: &Member) -> bool {

@@ -46,7 +46,7 @@ pub(super) struct History {
     pub(super) ready: Option<Instant>,
     pub(super) changed: Option<Instant>,
     lost: Option<Instant>,
-    /// Time at which this node met a member after it was cut off.
+    /// Time at which this node got its link back or met a member, after it was cut off.
     pub(super) reconnected: Option<Instant>,
     /// Whether this node has been cut off since it last saw a member.
     was_cut_off: bool,
@@ -81,9 +81,10 @@ impl History {
                 self.awaited.insert(name.clone(), now + AWAITED_FOR);
             }
             self.lost = Some(now);
-            if self.was_cut_off {
-                self.reconnected = Some(now);
-            }
+        }
+        let has_link_again = before.local.has_lost_link && !after.local.has_lost_link;
+        if self.was_cut_off && (has_link_again || !after.is_alone()) {
+            self.reconnected = Some(now);
         }
         self.was_cut_off = after.is_alone() && (self.was_cut_off || after.is_cut_off());
         self.awaited.retain(|name, until| now < *until && !after.view.members.contains_key(name));

@@ -10,7 +10,7 @@ use ferrolb_source::{Cluster, Protocol};
 use ipnet::IpNet;
 
 use crate::network::{LocalNode, is_outnumbered};
-use crate::plan::{Destinations, NodePlan};
+use crate::plan::{Destinations, FailedProofs, NodePlan};
 
 /// The part of the speaker's knowledge that rings depend on.
 #[derive(Debug, Clone)]
@@ -23,6 +23,8 @@ pub struct Spec {
     pub is_in_minority: bool,
     /// The destinations whose connections are kept.
     pub kept_connections: Arc<Destinations>,
+    /// The nodes that have given up their UDP flows.
+    pub failed_proofs: FailedProofs,
     /// The node that announces each address in layer 2.
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// The addresses that this node announces, by any protocol.
@@ -57,6 +59,7 @@ impl Spec {
             is_in_minority: is_outnumbered(&view, cluster, view.lost.keys()),
             nodes: cluster.nodes.iter().map(|(name, node)| (name.as_str().into(), node.internal_ips.clone())).collect(),
             kept_connections: Arc::clone(&plan.kept_connections),
+            failed_proofs: plan.failed_proofs.clone(),
             routers: view.facts.get(&view.me.name).map_or(0, |facts| facts.established.len()),
             view,
             owners,

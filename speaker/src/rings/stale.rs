@@ -6,24 +6,26 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ferrolb_gossip::Scope;
+use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::{Cluster, TrafficPolicy};
 
 use super::spec::Spec;
+use crate::plan::FailedProofs;
 
 /// The test for such entries.
 #[derive(Debug)]
 pub struct StaleEntries {
     announced: BTreeSet<IpAddr>,
-    failed_proofs: Vec<Scope>,
+    me: NodeName,
+    failed_proofs: FailedProofs,
     /// The addresses of Services with the policy `Local`, each with an endpoint that is on another node.
     remote_endpoints: BTreeSet<(IpAddr, IpAddr)>,
 }
 
 impl StaleEntries {
-    /// The stale entries of a node that fails proofs in these scopes.
-    pub fn new(spec: &Spec, cluster: &Cluster, failed_proofs: &[Scope]) -> Self {
+    /// The stale entries of a node.
+    pub fn new(spec: &Spec, cluster: &Cluster) -> Self {
         let me = spec.view.me.name.as_str();
         let mut remote_endpoints = BTreeSet::new();
         for (key, service) in cluster.services.iter().filter(|(_, it)| it.traffic_policy == TrafficPolicy::Local) {
@@ -40,7 +42,12 @@ impl StaleEntries {
                 remote_endpoints.extend(service.ingress.iter().map(|address| (*address, *endpoint)));
             }
         }
-        Self { announced: spec.announced.clone(), failed_proofs: failed_proofs.to_vec(), remote_endpoints }
+        Self {
+            announced: spec.announced.clone(),
+            me: spec.view.me.name.clone(),
+            failed_proofs: spec.failed_proofs.clone(),
+            remote_endpoints,
+        }
     }
 
     /// Whether the entry of a connection that this node carries is stale.
@@ -59,11 +66,6 @@ impl StaleEntries {
         }
 
         // A TCP client notices a dead end by itself, and connects again from another port.
-        !connection.is_tcp
-            && self.failed_proofs.iter().any(|scope| match *scope {
-                Scope::All | Scope::Prefix(_) => scope.contains(destination.ip()),
-                Scope::Udp(address, port) => destination == (address, port).into(),
-                Scope::Tcp(..) => false,
-            })
+        !connection.is_tcp && self.failed_proofs.include(&self.me, destination)
     }
 }

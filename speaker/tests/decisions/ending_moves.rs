@@ -10,7 +10,7 @@ use ferrolb_source::ObjectKey;
 use ferrolb_speaker::admin::MoveEffect;
 use ferrolb_speaker::network::Obstacle;
 use ferrolb_speaker::node::{Input, Output};
-use ferrolb_speaker::plan::explain;
+use ferrolb_speaker::plan::{Reason, explain};
 use ferrolb_speaker::rings::{Reach, Status};
 use ferrolb_speaker::{Node, Strategy};
 
@@ -183,7 +183,7 @@ fn udp_flows_are_kept_by_default_only_in_layer_2_and_not_for_dns() {
     let kept = |mut world: World, annotation: Option<&str>| {
         world.options.keep_connections = true;
         let mut udp = service("ports: [{port: 53, protocol: UDP}, {port: 443, protocol: UDP}]", VIP);
-        udp.annotations = annotation.iter().map(|value| (KEEP_UDP_FLOWS.into(), (*value).into())).collect();
+        udp.annotations = annotation.iter().map(|value| (KEEP_UDP_FLOWS, *value)).collect();
         world.cluster.services.insert(web(), Arc::new(udp));
         world.plan("node-a").kept_connections.udp_ports_of(vip()).collect::<Vec<_>>()
     };
@@ -194,6 +194,18 @@ fn udp_flows_are_kept_by_default_only_in_layer_2_and_not_for_dns() {
     assert!(kept(routed(|_| {}), None).is_empty());
     assert!(kept(with_calico(), None).is_empty());
     assert_eq!(kept(routed(|_| {}), Some("true")), [53, 443]);
+}
+
+#[test]
+fn an_isolated_node_asks_the_router_to_avoid_it_only_where_that_ends_no_session() {
+    for (variants, asks) in [(&ENDING[..1], false), (&MOVING[..], true)] {
+        for (what, change) in variants {
+            let mut world = routed(*change);
+            world.host.is_isolated = true;
+            let verdicts = world.plan("node-a").verdicts;
+            assert_eq!(verdicts.iter().any(|it| matches!(it.reason, Reason::Impaired(..))), asks, "{what}");
+        }
+    }
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::{Cause, OWNED, Speaker, UDP_WAIT, World};
+use ferrolb_gossip::Scope;
+
+use crate::{Cause, OWNED, Speaker, UDP_WAIT, World, name};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -101,4 +103,31 @@ fn the_wait_starts_again_only_on_a_node_that_was_cut_off() {
         world.run(2 * SECOND);
         assert_eq!(ring(&world, 2), (vec![], false));
     }
+}
+
+#[test]
+fn the_wait_starts_again_when_the_link_of_a_lone_node_returns() {
+    let mut world = at_rest();
+    world.cut_off(2, Cause::LostLink, 80);
+    move_to(&mut world, 2);
+    world.run(80 * SECOND);
+
+    world.cut_off(2, Cause::Partition, 60);
+    world.run(4 * SECOND);
+    assert_eq!(ring(&world, 2), (vec![], true));
+    world.run(2 * SECOND);
+    assert_eq!(ring(&world, 2), (vec![], false));
+}
+
+#[test]
+fn datagrams_skip_a_former_owner_that_fails_a_proof() {
+    let mut world = at_rest();
+    world.failed_proofs.0.push((name(1), Scope::All));
+    world.changed();
+    world.run(SECOND);
+    assert_eq!(ring(&world, 2), (vec![1], false));
+
+    move_to(&mut world, 2);
+    world.run(SECOND);
+    assert_eq!(ring(&world, 2), (vec![], false));
 }

@@ -17,7 +17,7 @@ use ferrolb_gossip::{Facts, Identity, LostMember, NodeName, RingFacts, View};
 use ferrolb_netfilter::probe::Answer;
 use ferrolb_netfilter::ring::{MAX_MEMBERS, Rules};
 use ferrolb_speaker::network::LocalNode;
-use ferrolb_speaker::plan::Destinations;
+use ferrolb_speaker::plan::{Destinations, FailedProofs};
 use ferrolb_speaker::rings::{Entries, Input, Output, RESET_DELAY, Rings, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
@@ -62,6 +62,7 @@ struct World {
     owner: Option<u8>,
     silence: Option<Silence>,
     udp_ports: BTreeSet<(IpAddr, u16)>,
+    failed_proofs: FailedProofs,
 }
 
 /// A node that the others do not hear.
@@ -119,6 +120,7 @@ impl World {
             machines,
             owner: None,
             silence: None,
+            failed_proofs: FailedProofs::default(),
             udp_ports,
         };
         (1..=nodes).for_each(|node| world.start(node));
@@ -172,6 +174,7 @@ impl World {
             announced,
             routers: 1,
             local_clients: Vec::new(),
+            failed_proofs: self.failed_proofs.clone(),
             local: LocalNode {
                 addresses: vec![address(me)],
                 mac: Some([me; 6]),

@@ -7,7 +7,7 @@ use ferrolb_netfilter::connection::Connection;
 use ferrolb_source::Cluster;
 use ferrolb_speaker::rings::StaleEntries;
 
-use crate::{OWNED, World};
+use crate::{OWNED, World, name};
 
 #[test]
 fn a_failed_proof_ends_only_the_udp_flows_that_it_concerns_and_only_after_a_move() {
@@ -31,7 +31,8 @@ fn a_failed_proof_ends_only_the_udp_flows_that_it_concerns_and_only_after_a_move
         (Scope::Udp(OWNED, 444), false),
         (Scope::Tcp(OWNED, 443), false),
     ] {
-        let [former, owner] = [1, 2].map(|node| StaleEntries::new(&world.spec(node), &Cluster::default(), &[scope]));
+        world.failed_proofs.0 = vec![(name(1), scope), (name(2), scope)];
+        let [former, owner] = [1, 2].map(|node| StaleEntries::new(&world.spec(node), &Cluster::default()));
         assert_eq!(former.contains(&flow), is_concerned, "{scope:?}");
         assert!(!former.contains(&Connection { is_tcp: true, ..flow }) && !owner.contains(&flow), "{scope:?}");
     }

@@ -80,8 +80,7 @@ impl Process {
                 Output::Kernel(rules, _) => machine.ring_rules = Some(rules),
                 Output::Probe(_, next_hop) => probes.push(next_hop),
                 Output::ReadConntrack => {
-                    let failed_proofs = &self.node.plan().failed_proofs;
-                    let stale = StaleEntries::new(rings.spec(), &self.node.snapshot().cluster, failed_proofs);
+                    let stale = StaleEntries::new(rings.spec(), &self.node.snapshot().cluster);
                     machine.conntrack.retain(|_, it| !(rings.spec().counts(it) && stale.contains(it)));
 
                     let mut counts: BTreeMap<_, Entries> = BTreeMap::new();

@@ -203,8 +203,8 @@ impl Worker {
 
     /// Starts a reading of conntrack. The endpoints may be newer than the spec, which does not depend on them.
     fn read(&self, rings: &Rings) -> Result<Reading, Obstacle> {
-        let (cluster, plan) = self.inputs.borrow().clone().map(|it| (it.cluster, it.plan)).unwrap_or_default();
-        Reading::start(StaleEntries::new(rings.spec(), &cluster, &plan.failed_proofs))
+        let cluster = self.inputs.borrow().as_ref().map(|inputs| Arc::clone(&inputs.cluster)).unwrap_or_default();
+        Reading::start(StaleEntries::new(rings.spec(), &cluster))
     }
 
     fn suits_rings(&self, local: &LocalNode) -> Result<(), Obstacle> {

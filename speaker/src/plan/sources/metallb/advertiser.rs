@@ -108,10 +108,13 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             return Some(Reason::WaitingForProxy);
         }
 
-        // An isolated node cannot know whether another one advertises the Service, so it never withdraws.
+        // An isolated node cannot know whether another one advertises the Service, so it never withdraws. Its request to be avoided
+        // may arrive only after a short silence has ended, so it makes none where that would end sessions.
+        let is_isolated =
+            self.snapshot.host.is_isolated && (self.snapshot.options.move_after.is_zero() || !self.resets(service));
         let isolated = (Demotion::Impaired(ImpairmentCause::LINK_DEAD), DrainPhase::GracefulShutdown);
         let drain = self.drain(&pool.name, &advertisements, key, service);
-        let drain = drain.or(self.snapshot.host.is_isolated.then_some(isolated));
+        let drain = drain.or(is_isolated.then_some(isolated));
         if !matches!(drain, Some((_, DrainPhase::Withdrawn))) {
             self.advertise(key, service, advertisements, drain.is_some());
         }
@@ -155,6 +158,14 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         addresses.range(aggregate.network()..=aggregate.broadcast()).nth(1).is_some()
     }
 
+    /// Whether a move of a Service from this node would end sessions.
+    fn resets(&self, service: &Service) -> bool {
+        let Self { snapshot, config, .. } = self;
+        let resetting = self.resetting.get_or_init(|| addresses_that_reset(config, &snapshot.cluster));
+        service.ingress.iter().any(|address| resetting.contains(address))
+            || !snapshot.keeps_connections(snapshot.me.as_str(), AddressFamilies::of(&service.ingress))
+    }
+
     /// The cause and phase of draining a Service; `None`: no better node advertises the Service in the same families, or a
     /// withdrawal would end sessions without need.
     fn drain(
@@ -170,6 +181,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             && snapshot.options.strategy == Strategy::Balanced
             && is_terminating(endpoints, snapshot.me.as_str()) == Some(true);
 
+        let resets = self.resets(service);
         let cached = self.replacements.entry((self.scopes.of_service(snapshot, service, endpoints), terminating));
         let (own, others) = cached
             .or_insert_with_key(|(scopes, _)| replacements(snapshot, self.config, scopes, terminating))
@@ -180,9 +192,6 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             carried = carried.union(AddressFamilies::of_session(&neighbor.peer));
         }
         let families = carried.intersection(AddressFamilies::of(&service.ingress));
-        let resetting = self.resetting.get_or_init(|| addresses_that_reset(self.config, &snapshot.cluster));
-        let resets = service.ingress.iter().any(|address| resetting.contains(address))
-            || !snapshot.keeps_connections(snapshot.me.as_str(), AddressFamilies::of(&service.ingress));
         let Replacement { demotion, now, if_harmless } =
             others.replace(Priority { resets, ..*own }, pool, key, service)?;
         if families == AddressFamilies::default() || !if_harmless.is_superset(families) {

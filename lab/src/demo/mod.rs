@@ -71,9 +71,7 @@ pub(crate) fn demo(api: Api) -> Result<bool, Error> {
     report.step(&format!("{first}, the owner, crashes: link down, every process killed"))?;
     if let Some(missing) = crate::missing_rewriting() {
         report.say(&format!("Its pod is removed first: {missing}"))?;
-        report.say(
-            "For that reason too, the speakers run with --move-after=0. By default they would await it for 5 s.",
-        )?;
+        report.say("For that reason too, the speakers run with --move-after=0, and do not await it for 5 s.")?;
         lab.endpoints_off(&first)?;
     } else {
         report.say("Every node has a pod of the Service, and the dead pod stays among the endpoints.")?;

@@ -13,7 +13,7 @@ impl Node {
         // Plain hosts may have no Node objects, or each only its own. Without the API server, the list lacks the nodes that have joined since.
         let least = if cluster.authoritative { 1 } else { 2 };
         let is_complete = cluster.nodes.len() >= least && self.checks.api_server_failure.is_none();
-        let is_same = match &self.node_names {
+        let is_same = match &self.known_nodes {
             Some(names) => is_complete && names.iter().map(NodeName::as_str).eq(cluster.nodes.keys()),
             None => !is_complete,
         };
@@ -22,7 +22,7 @@ impl Node {
         }
 
         let names: BTreeSet<NodeName> = cluster.nodes.keys().map(|name| name.as_str().into()).collect();
-        self.node_names = is_complete.then_some(names);
-        self.outputs.push_back(Output::Gossip(gossip::Input::Nodes(self.node_names.clone())));
+        self.known_nodes = is_complete.then_some(names);
+        self.outputs.push_back(Output::Gossip(gossip::Input::Nodes(self.known_nodes.clone())));
     }
 }

@@ -140,7 +140,7 @@ pub struct Node {
     phase: Phase,
     /// The last values sent to gossip: whether this node is connected, the names of the Nodes, and its facts.
     connected: Option<bool>,
-    node_names: Option<BTreeSet<NodeName>>,
+    known_nodes: Option<BTreeSet<NodeName>>,
     facts: Option<Facts>,
     established: BTreeMap<String, BgpFamilies>,
     ring: Option<RingFacts>,
@@ -252,7 +252,7 @@ impl Node {
             configuration: InForce::default(),
             phase: Phase::default(),
             connected: None,
-            node_names: None,
+            known_nodes: None,
             facts: None,
             established: BTreeMap::new(),
             boot_id: None,

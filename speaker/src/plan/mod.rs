@@ -287,14 +287,7 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     merge_by_address(&mut plan.expected);
     plan.watched = Arc::new(watched.into_iter().collect());
     plan.reflectors = sources::reflectors(snapshot, config);
-    plan.kernel = Arc::new(KernelPlan {
-        return_path: snapshot.config.as_deref().and_then(|config| packet_rules::return_path(snapshot, config)),
-        ..sources::kernel_plan(snapshot, config, &plan.pod_networks)
-    });
-    plan.tables = Arc::new(TablePlan::new(snapshot, &plan));
-    plan.kept_connections = Arc::new(kept_connections(&snapshot.options, Some(config), &snapshot.cluster));
-    plan.failed_proofs = FailedProofs::of_members(snapshot);
-    plan.pod_network = packet_rules::pod_network(snapshot, config, &plan.pod_networks);
+    plan.add_kernel_state(snapshot, config);
     plan
 }
 
@@ -368,6 +361,18 @@ impl NodePlan {
             }
         }
         addresses
+    }
+
+    /// Adds the routes and packet rules, which follow from the verdicts.
+    fn add_kernel_state(&mut self, snapshot: &Snapshot, config: &Config) {
+        self.kernel = Arc::new(KernelPlan {
+            return_path: snapshot.config.as_deref().and_then(|config| packet_rules::return_path(snapshot, config)),
+            ..sources::kernel_plan(snapshot, config, &self.pod_networks)
+        });
+        self.tables = Arc::new(TablePlan::new(snapshot, self));
+        self.kept_connections = Arc::new(kept_connections(&snapshot.options, Some(config), &snapshot.cluster));
+        self.failed_proofs = FailedProofs::of_members(snapshot);
+        self.pod_network = packet_rules::pod_network(snapshot, config, &self.pod_networks);
     }
 
     /// The plan of a node without a configuration.

@@ -42,7 +42,7 @@ impl Row {
                 }
             }
             (Err(reason), _) | (_, Err(reason)) => {
-                row.failures.push(format!("not measured: {}", reason.replace('\n', " ")))
+                row.failures.push(format!("not measured: {}", reason.replace('\n', " ")));
             }
         }
         row

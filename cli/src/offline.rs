@@ -176,12 +176,18 @@ fn warn_of_unadvertised_pools(config: &Config) {
     }
 }
 
-/// Warns of annotations that request nothing: misspelt ones, those of other load balancers, and those that are written as labels.
+/// Warns of annotations that request nothing: misspelt ones, those of other load balancers, labels, and unknown values.
 fn warn_of_annotations(cluster: &Cluster) {
     for (name, service) in cluster.services.iter() {
         for key in annotations::unknown(&service.annotations) {
             let meant = annotations::meant(key).join(" or ");
             remark(format_args!("warning: Service {name}: annotation {key} has no effect; use {meant}"));
+        }
+        if let Err(value) = service.keeps_udp_flows() {
+            let key = annotations::KEEP_UDP_FLOWS;
+            remark(format_args!(
+                "warning: Service {name}: annotation {key}: {value:?} is ignored; write \"true\" or \"false\""
+            ));
         }
         for key in annotations::among_labels(&service.labels).filter(|key| service.annotations.get(key).is_none()) {
             remark(format_args!(

@@ -180,19 +180,17 @@ fn connections(Drain { active, idle, reset, .. }: &Drain) -> Option<String> {
 
 /// A line about the addresses that a drain does not move.
 fn staying(drain: &Drain) -> String {
-    let addresses: Vec<String> = drain.staying.iter().map(ToString::to_string).collect();
-    match named(&addresses) {
-        Some(named) => {
-            format!("A reboot ends the sessions at {named}, which the node keeps until its speaker stops.\n")
-        }
-        None => String::new(),
+    if drain.staying.is_empty() {
+        return String::new();
     }
+    let addresses: Vec<String> = drain.staying.iter().map(ToString::to_string).collect();
+    format!("A reboot ends the sessions at {}, which the node keeps until its speaker stops.\n", addresses.join(", "))
 }
 
 fn result(Drain { node, active, idle, draining, services, staying, udp_flows, .. }: &Drain) -> String {
     let state = match active + idle {
-        0 if staying.is_empty() => "carries no connections".to_owned(),
-        0 => "carries no connections of addresses that have moved".to_owned(),
+        0 if staying.is_empty() && udp_flows.is_empty() => "carries no connections".to_owned(),
+        0 => "has nothing more to wait for".to_owned(),
         _ => format!("has reset its connections: {active} active, {idle} idle"),
     };
     let warning = if *draining { "" } else { "; it is not cordoned, so it can get an address at any time" };

@@ -143,6 +143,13 @@ fn an_annotation_without_effect_is_named_with_the_one_to_write() {
 }
 
 #[test]
+fn an_unknown_value_of_the_annotation_for_udp_is_named() {
+    let cluster = CLUSTER.replace("{name: web, ", "{name: web, annotations: {ferrolb.io/keep-udp-flows: 'no'}, ");
+    let output = ferrolb(&["validate"], folder(&[("cluster.yaml", &cluster)]).path());
+    assert!(stderr_of(&output).contains("\"no\" is ignored"), "{}", stderr_of(&output));
+}
+
+#[test]
 fn a_conversion_says_that_route_distribution_stays_in_the_values() {
     let values = format!("{VALUES}routeDistribution: {{enabled: true, passwordSecret: mesh}}\n");
     let map = config_map("config", "one", "10.1.0.0/24") + "  routeDistribution: 'enabled: true'\n";

@@ -28,7 +28,7 @@ pub(super) fn check(now: Time, node: &Node, faults: &mut Vec<Fault>) {
         let Some((code, remedy)) = remedy(cause) else { continue };
         if cause == ImpairmentCause::NOT_TRANSLATED {
             let failing = names.len();
-            names.retain(|name| !node.checks().reconnections.may_lag(now, name));
+            names.retain(|name| !node.checks().reconnections.may_lag(now, name, snapshot.view.members.len()));
             if names.len() < failing {
                 faults.push(Fault::new(FaultCode::ProxyCatchingUp, "Cluster", "nodes", CATCHING_UP));
             }

@@ -58,7 +58,11 @@ impl Reconnections {
     }
 
     /// Whether the kube-proxy of a member may not have had the chance to learn of the latest changes.
-    pub(crate) fn may_lag(&self, now: Time, name: &NodeName) -> bool {
+    /// The outage must have hit half of the members: a node whose kube-proxy has lost its rules loses the API server for that reason.
+    pub(crate) fn may_lag(&self, now: Time, name: &NodeName, members: usize) -> bool {
+        if self.0.len() * 2 < members {
+            return false;
+        }
         match self.0.get(name) {
             Some(Connection::Lost) => true,
             Some(Connection::Restored(since)) => now < *since + CATCHES_UP_WITHIN,

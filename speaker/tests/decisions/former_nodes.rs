@@ -132,15 +132,17 @@ fn nodes_without_a_speaker_count_once_for_each_address_and_only_while_they_exist
     assert_eq!(scene.members(), ["first"]);
 }
 
+type History<'a> = &'a [(&'a [Impairment], u64)];
+
 #[test]
-fn a_kube_proxy_is_called_stuck_unless_its_node_has_just_regained_the_api_server() {
+fn a_kube_proxy_is_called_stuck_unless_half_of_the_nodes_have_just_regained_the_api_server() {
     let of_all = |cause, is_confirmed| Impairment { cause, scope: Scope::All, is_confirmed };
     let stale = of_all(ImpairmentCause::NOT_TRANSLATED, true);
     let [outage, held_down] = [true, false].map(|it| of_all(ImpairmentCause::API_SERVER_UNREACHABLE, it));
     let [stuck, lagging] = [FaultCode::DryRunFailed, FaultCode::ProxyCatchingUp];
 
     // The impairments of the other nodes, each with the seconds for which they last, and what is reported in the end.
-    let histories: [(&[(&[Impairment], u64)], FaultCode); 6] = [
+    let histories: [(History<'_>, FaultCode); 6] = [
         (&[(&[stale], 1)], stuck),
         (&[(&[outage], 300), (&[held_down, stale], 10), (&[stale], 70)], lagging),
         (&[(&[outage], 300), (&[held_down, stale], 10), (&[stale], 90)], stuck),
@@ -148,20 +150,22 @@ fn a_kube_proxy_is_called_stuck_unless_its_node_has_just_regained_the_api_server
         (&[(&[held_down], 10), (&[held_down, stale], 90)], stuck),
         (&[(&[stale], 10), (&[outage, stale], 60), (&[stale], 1)], stuck),
     ];
-    for (history, expected) in histories {
+    let of_two = histories.map(|(history, expected)| (history, &["node-b", "node-c"][..], expected));
+    let of_one = histories.map(|(history, _)| (history, &["node-b"][..], stuck));
+    for (history, others, expected) in of_two.into_iter().chain(of_one) {
         let mut world = World::new();
         let mut now = start();
         let (mut node, _) = world.machine("node-a", now);
         for (impairments, seconds) in history {
             let impairments = Some(impairments.iter().copied().collect());
             let facts = Arc::new(Facts { impairments, ..Facts::default() });
-            world.view.facts.extend(["node-b", "node-c"].map(|node| (name(node), Arc::clone(&facts))));
+            world.view.facts.extend(others.iter().map(|node| (name(node), Arc::clone(&facts))));
             world.send_view(&mut node, now);
             now += Duration::from_secs(*seconds);
         }
 
         let found = faults::of_node(node.time(now), &node, &DriverState::default());
         let codes = found.iter().map(|fault| fault.code).filter(|code| [stuck, lagging].contains(code));
-        assert_eq!(codes.collect::<BTreeSet<_>>(), [expected].into(), "{history:?}");
+        assert_eq!(codes.collect::<BTreeSet<_>>(), [expected].into(), "{others:?}: {history:?}");
     }
 }

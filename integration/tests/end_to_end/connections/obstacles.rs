@@ -44,7 +44,7 @@ fn behind_a_filter_of_source_addresses_an_address_stays_until_its_speaker_stops_
     scene.lab.drain(&owner).unwrap();
     scene.says(&owner, &["explain", WEB], &format!("It stays on {owner}, although it is draining."));
     let wait = ["wait", &owner, "--timeout=0", "--ignore-endpoints", "--reset"];
-    scene.says(&owner, &wait, &format!("A reboot ends the sessions at {} and 1 more", scene.vip));
+    scene.says(&owner, &wait, &format!("A reboot ends the sessions at {}, fd00:", scene.vip));
     scene.all_work("the drain");
 
     // The pause outlasts what gossip tolerates, and ends with a fresh start.

@@ -1,7 +1,7 @@
 //! The rings of datagrams.
 //!
 //! Every new UDP flow visits the ring, so a member that has died swallows flows that it never had. Only nodes that may have flows to the
-//! address are members, and only while they answer probes. When one falls silent, datagrams wait for it for a few seconds: once another
+//! address are members, and only while they answer probes or gossip. When one falls silent, datagrams wait for it for a few seconds: once another
 //! node has made an entry for a flow, its pod and its source address have changed for good.
 
 use std::collections::BTreeMap;
@@ -98,7 +98,7 @@ fn assign(places: &mut Vec<Option<Place>>, peers: &Peers, holders: &[&Member]) {
     }
 }
 
-/// Notes whether the node at a place answers, and returns the way to it if it does.
+/// Notes whether the node at a place has fallen silent, and returns the way to it otherwise.
 fn follow_probes(
     now: Instant,
     place: &mut Option<Place>,
@@ -108,9 +108,11 @@ fn follow_probes(
 ) -> Option<NextHop> {
     let Place { node, silent_since } = place.as_mut()?;
     let peer = peers.by_name.get(node)?;
-    if let Reach::TwoWay(next_hop) = peer.reach(family) {
+    let way =
+        if let Reach::TwoWay(next_hop) = peer.reach(family) { Some(next_hop) } else { peer.unrefuted_way(family) };
+    if way.is_some() {
         *silent_since = None;
-        return Some(next_hop);
+        return way;
     }
 
     if spec.view.members.contains_key(node) || spec.view.lost.contains_key(node) {
@@ -122,7 +124,7 @@ fn follow_probes(
     None
 }
 
-/// Whether an address has left a node that fails a proof for all of its ports. With a full conntrack table, it would swallow new flows.
+/// Whether an address has left a node that fails a proof for all of its ports.
 fn has_given_up(spec: &Spec, node: &NodeName, address: IpAddr) -> bool {
     spec.owners.get(&address) != Some(node)
         && spec

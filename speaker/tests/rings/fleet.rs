@@ -45,6 +45,7 @@ impl Fleet {
             spec.owners.insert(in_network(2, node), name);
             Arc::make_mut(&mut spec.kept_connections).addresses.insert(in_network(2, node));
         }
+        Arc::make_mut(&mut spec.kept_connections).udp_ports.insert((in_network(2, 2), 443));
         Self {
             rings: Rings::new(world.now, spec, false),
             rules: Arc::default(),
@@ -142,9 +143,10 @@ fn only_answers_remove_a_member_that_gossips_and_holds_connections() {
     let mut fleet = Fleet::new(0, 3);
     fleet.run(62, 0.0);
     fleet.run(600, 1.0);
-    assert!(!fleet.is_usable(2) && fleet.passes_to(2));
+    let gets_datagrams = |fleet: &Fleet| !fleet.rules.datagram_rings[&in_network(2, 2)].is_empty();
+    assert!(!fleet.is_usable(2) && fleet.passes_to(2) && gets_datagrams(&fleet));
 
     fleet.answer = Answer::Lost;
     fleet.run(1_300, 0.0);
-    assert!(!fleet.passes_to(2));
+    assert!(!fleet.passes_to(2) && !gets_datagrams(&fleet));
 }

@@ -98,10 +98,7 @@ const EVENTS: &[Event] = &[
     Event::new("crash", &[THREE, TWO, THREE_UNKEPT], |site| crash(site, Owner)).with(Effect::OwnerFails),
     Event::new("api-server-lost", &[THREE_UNKEPT], |site| site.without_api_server(Owner, seconds(15))),
     Event::new("proxy-stuck", &[THREE_UNKEPT], stuck_proxy).pods(&[Second]).paying(&[Price::Proof]),
-    Event::new("conntrack-full", &[THREE], |site| site.fill_conntrack(Owner, 45))
-        .with(Effect::OwnerFails)
-        .paying(&[Price::Proof])
-        .long(),
+    Event::new("conntrack-full", &[THREE], |site| site.fill_conntrack(Owner, 45)).with(Effect::OwnerFails).long(),
     // Another node fails.
     Event::new("former-owner-crash", &[THREE], |site| former_owner(site, crash))
         .pods(&[Second, Third])

@@ -250,7 +250,7 @@ fn only_a_pod_that_kube_proxy_chooses_on_this_node_is_a_reason_to_reset() {
 }
 
 #[test]
-fn the_rings_of_a_node_that_may_be_cut_off_delay_resets_until_kubernetes_has_given_the_others_up() {
+fn the_rings_of_a_node_that_sees_no_member_delay_resets_whatever_kubernetes_says_of_the_others() {
     let settles = |Scene { world, now, .. }: &Scene| {
         let spec = Spec::new(Arc::new(world.view.clone()), &world.cluster, &world.plan("node-a"), LocalNode::default());
         let mut rings = Rings::new(*now, spec, false);
@@ -268,7 +268,7 @@ fn the_rings_of_a_node_that_may_be_cut_off_delay_resets_until_kubernetes_has_giv
     for node in ["node-b", "node-c"] {
         scene.world.node(node, |node| node.ready = Some(false));
     }
-    assert!(settles(&scene));
+    assert!(!settles(&scene));
 }
 
 #[test]

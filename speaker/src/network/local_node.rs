@@ -29,6 +29,8 @@ pub struct LocalNode {
     pub has_lost_link: bool,
     /// Names of the links at which packets of clients arrive.
     pub uplinks: BTreeSet<String>,
+    /// Whether none of those has a carrier.
+    pub is_unplugged: bool,
     /// The largest MTU of those.
     pub mtu: u32,
     /// UDP port of the tunnel.
@@ -56,6 +58,7 @@ impl LocalNode {
             mac: link.mac.filter(|_| link.arp && !link.loopback),
             subnets: link.addresses.iter().map(IpNet::trunc).chain(link.on_link().into_keys()).collect(),
             has_lost_link: !link.carrier,
+            is_unplugged: !link.carrier && uplinks.iter().filter_map(|name| links.by_name(name)).all(|it| !it.carrier),
             // The link may be the loopback.
             link_mtu: link.mtu.min(mtu).try_into().unwrap_or(u16::MAX),
             mtu,

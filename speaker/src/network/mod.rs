@@ -42,7 +42,7 @@ pub struct Network {
 impl Network {
     pub(crate) fn new(snapshot: &Snapshot, host: &HostLinks, before: &Self) -> Self {
         let uplinks = Uplinks::new(snapshot, host);
-        let last = before.local.clone().map(|last| LocalNode { has_lost_link: true, ..last });
+        let last = before.local.clone().map(|last| LocalNode { has_lost_link: true, is_unplugged: false, ..last });
         let local = LocalNode::new(snapshot, &host.links, &uplinks).or(last);
         Self { links: Arc::clone(&host.links), uplinks, local }
     }

@@ -335,6 +335,7 @@ impl Node {
         }
         match self.phase {
             Phase::Working => {
+                self.prolong_waits_if_unplugged(now);
                 self.timers.get_or_insert_with(|| Timers::new(now)).expire(now);
                 self.decide(now);
                 if self.reports.next_deadline().is_some_and(|at| at <= now) {

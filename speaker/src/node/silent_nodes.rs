@@ -9,6 +9,7 @@ use std::time::Duration;
 use ferrolb_gossip::{Departure, Facts, NodeName, View};
 use serde::{Deserialize, Serialize};
 
+use super::Node;
 use super::time::Time;
 use crate::plan::{NodePlan, SilentNode, Snapshot, Strategy};
 
@@ -24,6 +25,19 @@ struct Wait {
     until: Time,
     /// Whether the silence counts from the last contact. After a fresh start of this node it does not, as the silence was its own.
     counts_from_contact: bool,
+}
+
+impl Node {
+    /// Lets no wait end while this node has no carrier. It would take the address, and announce it in the moment of its return.
+    pub(super) fn prolong_waits_if_unplugged(&mut self, now: Time) {
+        if let Some(timers) = &mut self.timers
+            && self.network.local.as_ref().is_some_and(|local| local.is_unplugged)
+        {
+            for wait in timers.silent.0.iter_mut().filter(|wait| wait.until <= now) {
+                wait.until = now + self.snapshot.options.move_after;
+            }
+        }
+    }
 }
 
 impl SilentNodes {

@@ -62,6 +62,8 @@ impl Datagrams {
 
                 let Some(Place { silent_since: Some(since), .. }) = *place else { continue };
                 let until = history.reconnected.map_or(since, |at| at.max(since)) + kept.udp_wait;
+                // Without a carrier, dropping costs nothing. It must be in force before that returns, since clients come at once.
+                ring.awaits_member |= spec.local.is_unplugged && !kept.udp_wait.is_zero();
                 if now < until {
                     ring.awaits_member = true;
                     self.next_deadline = Some(self.next_deadline.map_or(until, |other| other.min(until)));

@@ -30,6 +30,8 @@ pub struct Entries {
 pub(super) struct Holdings {
     former: BTreeMap<IpAddr, Holding>,
     reading: Reading,
+    /// The earliest time of a reading out of turn.
+    rested: Instant,
 }
 
 #[derive(Debug)]
@@ -40,6 +42,8 @@ struct Holding {
     was_announced: bool,
     /// `None`: not counted yet.
     connections: Option<u64>,
+    /// Whether BGP has advertised the address. In layer 2, the other nodes remember a former owner by themselves.
+    was_routed: bool,
     /// Whether UDP flows are among them, or may still come.
     may_have_flows: bool,
 }
@@ -52,7 +56,7 @@ enum Reading {
 
 impl Holding {
     const fn new(since: Instant, was_announced: bool) -> Self {
-        Self { since, was_announced, connections: None, may_have_flows: true }
+        Self { since, was_announced, connections: None, was_routed: false, may_have_flows: true }
     }
 }
 
@@ -60,12 +64,17 @@ impl Holdings {
     pub(super) fn new(now: Instant, spec: &Spec) -> Self {
         let unknown = |address: &IpAddr| (*address, Holding::new(now, false));
         let former = spec.kept_connections.addresses.iter().map(unknown).collect();
-        Self { former, reading: Reading::NotBefore(now) }
+        Self { former, reading: Reading::NotBefore(now), rested: now }
     }
 
     pub(super) fn follow(&mut self, now: Instant, before: &Spec, after: &Spec) {
         for address in before.announced.difference(&after.announced) {
-            self.former.insert(*address, Holding::new(now, true));
+            let holding = Holding { was_routed: before.routed.contains(address), ..Holding::new(now, true) };
+            self.former.insert(*address, holding);
+            // Datagrams visit this node until it has counted. It may have taken the address only while nobody heard it.
+            if let Reading::NotBefore(at) = &mut self.reading {
+                *at = self.rested.min(*at);
+            }
         }
         let addresses = &after.kept_connections.addresses;
         self.former.retain(|address, _| addresses.contains(address) && !after.announced.contains(address));
@@ -92,11 +101,12 @@ impl Holdings {
     pub(super) fn counted(&mut self, now: Instant, counts: &BTreeMap<IpAddr, Entries>, took: Duration) -> bool {
         let Reading::RunningSince(began) = self.reading else { return false };
         self.reading = Reading::NotBefore(now + (took * PAUSE_RATIO).clamp(PAUSE, LINGER));
+        self.rested = now + took * PAUSE_RATIO;
 
         let mut is_changed = false;
         for (address, holding) in self.former.iter_mut().filter(|(_, holding)| holding.since <= began) {
             let Entries { tcp, udp } = counts.get(address).copied().unwrap_or_default();
-            let may_have_flows = udp > 0 || holding.was_announced && began < holding.since + LINGER;
+            let may_have_flows = udp > 0 || holding.was_routed && began < holding.since + LINGER;
             is_changed |= holding.connections.replace(tcp + udp) != Some(tcp + udp);
             is_changed |= std::mem::replace(&mut holding.may_have_flows, may_have_flows) != may_have_flows;
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ferrolb_gossip::Scope;
+use ferrolb_gossip::{Scope, UdpFlows};
 
 use crate::{Cause, OWNED, Speaker, UDP_WAIT, World, name};
 
@@ -111,6 +111,7 @@ fn the_wait_starts_again_when_the_link_of_a_lone_node_returns() {
     world.cut_off(2, Cause::LostLink, 80);
     move_to(&mut world, 2);
     world.run(80 * SECOND);
+    assert_eq!(ring(&world, 2), (vec![], true));
 
     world.cut_off(2, Cause::Partition, 60);
     world.run(4 * SECOND);
@@ -130,4 +131,17 @@ fn datagrams_skip_a_former_owner_that_fails_a_proof() {
     move_to(&mut world, 2);
     world.run(SECOND);
     assert_eq!(ring(&world, 2), (vec![], false));
+}
+
+#[test]
+fn a_node_whose_takeover_reached_no_client_says_at_once_that_it_has_no_flows() {
+    let mut world = at_rest();
+    for _ in 0..2 {
+        for owner in [3, 1] {
+            move_to(&mut world, owner);
+            world.run(SECOND / 2);
+        }
+        let Speaker::Running(_, facts) = &world.machine(3).speaker else { panic!("no speaker") };
+        assert_eq!(facts.udp_flows, UdpFlows::None);
+    }
 }

@@ -179,6 +179,7 @@ impl World {
                 addresses: vec![address(me)],
                 mac: Some([me; 6]),
                 subnets,
+                is_unplugged: cause == Some(Cause::LostLink),
                 has_lost_link: cause == Some(Cause::LostLink),
                 ..LocalNode::default()
             },

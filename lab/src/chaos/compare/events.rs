@@ -115,7 +115,7 @@ const EVENTS: &[Event] = &[
         .pods(&[Second, Third])
         .with(Effect::OwnerFails),
     // The whole site fails.
-    Event::new("switch-off-20s", &[THREE, TWO], |site| site.switch_off(seconds(20)))
+    Event::new("switch-off-20s", &[THREE, TWO, TWO_UNKEPT], |site| site.switch_off(seconds(20)))
         .with(Effect::OwnerFails)
         .bgp_race(),
     Event::new("switch-off-80s", &[THREE], |site| site.switch_off_beside_api_server(Owner))

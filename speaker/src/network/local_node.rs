@@ -27,10 +27,10 @@ pub struct LocalNode {
     pub link_mtu: u16,
     /// Whether that link has lost its carrier or the gossip address.
     pub has_lost_link: bool,
+    /// Whether neither that link nor any that the addresses of Services depend on has a carrier.
+    pub is_unplugged: bool,
     /// Names of the links at which packets of clients arrive.
     pub uplinks: BTreeSet<String>,
-    /// Whether none of those has a carrier.
-    pub is_unplugged: bool,
     /// The largest MTU of those.
     pub mtu: u32,
     /// UDP port of the tunnel.
@@ -50,6 +50,11 @@ impl LocalNode {
         let others = link.addresses.iter().map(IpNet::addr).filter(is_other);
         let other = others.min_by_key(|address| !internal_ips.contains(address));
 
+        let serving: Vec<_> = uplinks.scopes.iter().filter(|(_, scopes)| !scopes.is_empty()).collect();
+        let has_carrier = |index: u32| links.get(index).is_some_and(|link| link.carrier);
+        let is_unplugged =
+            !link.carrier && !serving.is_empty() && !serving.iter().any(|(index, _)| has_carrier(**index));
+
         let uplinks = uplinks.names.clone();
         let mtu = uplinks.iter().filter_map(|name| Some(links.by_name(name)?.mtu)).max().unwrap_or(ETHERNET_MTU);
         Some(Self {
@@ -58,7 +63,7 @@ impl LocalNode {
             mac: link.mac.filter(|_| link.arp && !link.loopback),
             subnets: link.addresses.iter().map(IpNet::trunc).chain(link.on_link().into_keys()).collect(),
             has_lost_link: !link.carrier,
-            is_unplugged: !link.carrier && uplinks.iter().filter_map(|name| links.by_name(name)).all(|it| !it.carrier),
+            is_unplugged,
             // The link may be the loopback.
             link_mtu: link.mtu.min(mtu).try_into().unwrap_or(u16::MAX),
             mtu,

@@ -30,7 +30,9 @@ pub struct Entries {
 pub(super) struct Holdings {
     former: BTreeMap<IpAddr, Holding>,
     reading: Reading,
-    /// The earliest time of a reading out of turn.
+    /// Time of a reading out of turn.
+    extra_reading: Option<Instant>,
+    /// Time at which the pauses of all past readings would have ended. Readings out of turn may bring it up to [`LINGER`] ahead.
     rested: Instant,
 }
 
@@ -64,7 +66,7 @@ impl Holdings {
     pub(super) fn new(now: Instant, spec: &Spec) -> Self {
         let unknown = |address: &IpAddr| (*address, Holding::new(now, false));
         let former = spec.kept_connections.addresses.iter().map(unknown).collect();
-        Self { former, reading: Reading::NotBefore(now), rested: now }
+        Self { former, reading: Reading::NotBefore(now), extra_reading: None, rested: now }
     }
 
     pub(super) fn follow(&mut self, now: Instant, before: &Spec, after: &Spec) {
@@ -72,8 +74,8 @@ impl Holdings {
             let holding = Holding { was_routed: before.routed.contains(address), ..Holding::new(now, true) };
             self.former.insert(*address, holding);
             // Datagrams visit this node until it has counted. It may have taken the address only while nobody heard it.
-            if let Reading::NotBefore(at) = &mut self.reading {
-                *at = self.rested.min(*at);
+            if self.rested < now + LINGER {
+                self.extra_reading = Some(now);
             }
         }
         let addresses = &after.kept_connections.addresses;
@@ -83,7 +85,7 @@ impl Holdings {
     /// The time of the next reading. A node without former addresses reads nothing.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         match self.reading {
-            Reading::NotBefore(at) if !self.former.is_empty() => Some(at),
+            Reading::NotBefore(at) if !self.former.is_empty() => Some(self.extra_reading.unwrap_or(at).min(at)),
             Reading::NotBefore(_) | Reading::RunningSince(_) => None,
         }
     }
@@ -93,6 +95,7 @@ impl Holdings {
         let is_due = self.next_deadline().is_some_and(|at| at <= now);
         if is_due {
             self.reading = Reading::RunningSince(now);
+            self.extra_reading = None;
         }
         is_due
     }
@@ -101,7 +104,7 @@ impl Holdings {
     pub(super) fn counted(&mut self, now: Instant, counts: &BTreeMap<IpAddr, Entries>, took: Duration) -> bool {
         let Reading::RunningSince(began) = self.reading else { return false };
         self.reading = Reading::NotBefore(now + (took * PAUSE_RATIO).clamp(PAUSE, LINGER));
-        self.rested = now + took * PAUSE_RATIO;
+        self.rested = (self.rested.max(began) + took * PAUSE_RATIO).min(now + 2 * LINGER);
 
         let mut is_changed = false;
         for (address, holding) in self.former.iter_mut().filter(|(_, holding)| holding.since <= began) {

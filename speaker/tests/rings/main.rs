@@ -273,7 +273,7 @@ impl World {
                 Output::ReadConntrack => {
                     let entries = Entries { tcp: 1, udp: 1 };
                     let counts = self.machines[&node].connections.iter().map(|service| (*service, entries)).collect();
-                    rings.handle(now, Input::Connections(counts, Duration::ZERO));
+                    rings.handle(now, Input::Connections(counts, Duration::from_millis(60)));
                 }
                 Output::Status(status) => facts = status.facts.clone(),
             }

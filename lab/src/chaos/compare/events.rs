@@ -108,7 +108,7 @@ const EVENTS: &[Event] = &[
         .paying(&[Price::FormerOwnerReboot]),
     Event::new("other-crash", &[THREE], |site| crash(site, Third)).pods(&[Owner, Second]).with(Effect::OtherFails),
     Event::new("other-reboot", &[THREE], |site| reboot(site, Third)).pods(&[Owner, Second]).with(Effect::OtherFails),
-    Event::new("other-bursts", &[THREE], |site| bursts(site, Third)).with(Effect::OtherFails),
+    Event::new("other-bursts", &[THREE, TWO], |site| bursts(site, Second)).with(Effect::OtherFails),
     Event::new("other-silent-20s", &[THREE], |site| silence(site, Second, 20_000)).silent(&[Second]),
     Event::new("two-cut-off", &[THREE], |site| site.cut_off(&[Second, Third], seconds(20))).silent(&[Second, Third]),
     Event::new("rack-off", &[FIVE], |site| site.cut_off(&[Second, Third], seconds(15)))

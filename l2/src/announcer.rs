@@ -56,6 +56,8 @@ pub struct Announcer {
     watched: Arc<BTreeSet<IpAddr>>,
     reservations: BTreeMap<IpAddr, Reservation>,
     peers: Peers,
+    /// Time at which this node, which had lost all members, has met one.
+    rejoined: Option<Instant>,
     checks: Checks,
     /// Earliest time of the next request to a witness.
     next_request: Option<Instant>,
@@ -80,6 +82,7 @@ impl Announcer {
             watched: Arc::default(),
             reservations: BTreeMap::new(),
             peers: Peers::default(),
+            rejoined: None,
             checks: Checks::default(),
             next_request: None,
             announced_before_stall: BTreeSet::new(),
@@ -310,6 +313,9 @@ impl Announcer {
             self.revision += 1;
         }
 
+        if self.peers.members.is_empty() && !self.peers.lost.is_disjoint(&peers.members) {
+            self.rejoined = Some(now);
+        }
         self.peers = peers;
         let mut changed = false;
         for state in self.interfaces.values_mut() {

@@ -178,6 +178,11 @@ impl LinkCheck {
         self.is_silent() && !self.receives && self.gateway().is_some_and(|gateway| !gateway.is_down)
     }
 
+    /// Whether the link has neither answered nor fallen silent since the last [`restart`](Self::restart), and its gateway will tell.
+    pub(crate) fn is_undecided(&self) -> bool {
+        !self.is_confirmed && !self.is_silent() && self.gateway().is_some_and(|gateway| !gateway.is_down)
+    }
+
     /// Whether nothing calls for quick requests.
     fn is_at_rest(&self) -> bool {
         self.quick_requests == 0 && !self.losses.needs_requests()

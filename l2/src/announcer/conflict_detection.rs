@@ -136,7 +136,7 @@ const MAX_UNCONFIRMED: usize = 4;
 
 /// Time for gossip to resolve the conflict when a lost node that uses the address becomes a member again. Until then
 /// that node answers.
-const RESOLUTION_TIME: Duration = Duration::from_millis(200);
+pub(super) const RESOLUTION_TIME: Duration = Duration::from_millis(200);
 
 /// Hosts whose answer to a probe counts as an address conflict, so that they keep the address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

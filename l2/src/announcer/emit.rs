@@ -10,7 +10,7 @@ use std::time::Instant;
 use pnet_base::MacAddr;
 
 use super::Announcer;
-use super::conflict_detection::Step;
+use super::conflict_detection::{RESOLUTION_TIME, Step};
 use super::interface_state::InterfaceState;
 use super::io::{Output, Purpose, Transmit, Yielding};
 use super::schedule::Stage;
@@ -22,7 +22,7 @@ use crate::wire::ndp::{self, NdpFrame};
 impl Announcer {
     /// Sends what is due, as far as the rate limits allow.
     pub(super) fn emit(&mut self, now: Instant) {
-        let Self { interfaces, vips, gateways, outputs, rng, revision, peers, checks, .. } = self;
+        let Self { interfaces, vips, gateways, outputs, rng, revision, peers, rejoined, checks, .. } = self;
         for (&index, state) in interfaces.iter_mut() {
             let InterfaceState { interface, schedule, detection, defences, limits, check, .. } = state;
             let interface = &*interface;
@@ -67,10 +67,16 @@ impl Announcer {
                 u32::try_from(to_gateways(vip).count()).unwrap_or(u32::MAX).saturating_add(to_all)
             };
             // A node that receives nothing takes all others for dead, and would draw their clients.
-            let is_deaf = checks.yielding != Yielding::Never
-                && peers.members.is_empty()
-                && check.as_ref().is_some_and(LinkCheck::is_deaf);
+            let alone = check.as_ref().filter(|_| checks.yielding != Yielding::Never && peers.members.is_empty());
+            let is_deaf = alone.is_some_and(LinkCheck::is_deaf);
+            // After a short outage of this node, a repeat would draw clients from the owner before gossip has settled the claims.
+            let is_in_doubt =
+                alone.is_some_and(LinkCheck::is_undecided) || rejoined.is_some_and(|at| now < at + RESOLUTION_TIME);
             while let Some((vip, stage)) = schedule.next(now, limits, frames, rng) {
+                let is_repeat = matches!(stage, Stage::Round(_));
+                if is_repeat && (is_in_doubt || vips.get(&vip).is_some_and(|desired| desired.handing_over)) {
+                    continue;
+                }
                 if is_deaf {
                     if schedule.confirm(vip)
                         && let Some(desired) = vips.get_mut(&vip)

@@ -1,6 +1,7 @@
 //! Nodes that receive nothing, or that have another gossip key.
 
 use super::*;
+use crate::link_check::CheckedLink;
 
 const NODE: MacAddr = MacAddr(2, 0, 0, 0, 0, 0x77);
 
@@ -68,4 +69,51 @@ fn a_lost_node_causes_no_announcement_on_an_interface_without_the_address() {
     fixture.frame(ETH0 + 1, &arp::announcement(NODE, address));
     fixture.run_until(MS * 20_000);
     assert_eq!(fixture.take(), []);
+}
+
+/// The times of the announcements of a node that loses its only member, and takes an address over. `event` follows after 100 ms.
+fn announcements_of_a_lone_node(event: fn(&mut Fixture)) -> Vec<u128> {
+    let link = CheckedLink {
+        source: [192, 0, 2, 10].into(),
+        gateway: Some(CLIENT.into()),
+        gateway_interval: Duration::ZERO,
+        nodes: BTreeSet::new(),
+        lossy_nodes: BTreeSet::new(),
+        failed_nodes: 0,
+    };
+    let (links, yielding) = ([(ETH0, link)].into(), Yielding::IfCutOff);
+    let mut fixture = Fixture::announcing([]);
+    fixture.handle(Input::Peers(Peers { lost: [NODE].into(), ..Peers::default() }));
+    fixture.handle(Input::Checks(Checks { links, gossip_link: Some(ETH0), yielding, ..Checks::default() }));
+    fixture.announce([vip(1)]);
+    for at in 1..=600 {
+        fixture.now += MS;
+        fixture.announcer.handle_deadline(fixture.now);
+        fixture.settle();
+        if at == 100 {
+            event(&mut fixture);
+        }
+    }
+    fixture.times(vip(1), Purpose::Announce)
+}
+
+fn gateway_answers(fixture: &mut Fixture) {
+    let request = arp::gateway_request(mac(ETH0), [192, 0, 2, 10].into(), CLIENT, None);
+    fixture.frame(ETH0, &arp::reply(&request, CLIENT_MAC));
+}
+
+#[test]
+fn a_lone_node_repeats_its_announcement_only_once_its_link_has_worked() {
+    assert_eq!(announcements_of_a_lone_node(|_| {}), [5]);
+    assert_eq!(announcements_of_a_lone_node(gateway_answers), [5, 205, 505]);
+}
+
+#[test]
+fn a_node_repeats_no_announcement_while_gossip_settles_its_return_or_while_it_hands_over() {
+    assert_eq!(announcements_of_a_lone_node(|fixture| fixture.handle(Input::Peers(member(NODE)))), [5, 505]);
+    let hand_over = |fixture: &mut Fixture| {
+        gateway_answers(fixture);
+        fixture.handle(Input::Announce(vec![Announcement { handing_over: true, ..everywhere(vip(1)) }]));
+    };
+    assert_eq!(announcements_of_a_lone_node(hand_over), [5]);
 }

@@ -335,7 +335,6 @@ impl Node {
         }
         match self.phase {
             Phase::Working => {
-                self.prolong_waits_if_unplugged(now);
                 self.timers.get_or_insert_with(|| Timers::new(now)).expire(now);
                 self.decide(now);
                 if self.reports.next_deadline().is_some_and(|at| at <= now) {
@@ -529,6 +528,7 @@ impl Node {
     }
 
     fn decide(&mut self, now: Time) {
+        self.suspend_waits_while_unplugged(now);
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));
         timers.hold_down.update(now, &self.snapshot);
         self.snapshot.timers = timers.state(now);

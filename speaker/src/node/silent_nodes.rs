@@ -1,7 +1,8 @@
 //! The nodes that have fallen silent in the last seconds, and may only be pausing.
 //!
 //! A node is awaited from the moment at which its claims lose their force: gossip declares it down, or it makes a fresh start. A node
-//! that leaves is not awaited. The election decides for each address whether the wait matters.
+//! that leaves is not awaited. One that returns is awaited for another moment, until its facts are new. The election
+//! decides for each address whether the wait matters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,10 @@ use super::Node;
 use super::time::Time;
 use crate::plan::{NodePlan, SilentNode, Snapshot, Strategy};
 
-/// The nodes that are awaited. A node is listed once for each boot stamp.
+/// Time in which a node that returns learns that its link is back, and publishes that. Linux reports a carrier up to 1 s late.
+const NEW_FACTS_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// The nodes that are awaited. A node is listed once for each boot stamp, and once more when it has returned.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct SilentNodes(Vec<Wait>);
 
@@ -25,17 +29,21 @@ struct Wait {
     until: Time,
     /// Whether the silence counts from the last contact. After a fresh start of this node it does not, as the silence was its own.
     counts_from_contact: bool,
+    /// Whether this node has no carrier, so that `until` does not apply.
+    is_suspended: bool,
 }
 
 impl Node {
-    /// Lets no wait end while this node has no carrier. It would take the address, and announce it in the moment of its return.
-    pub(super) fn prolong_waits_if_unplugged(&mut self, now: Time) {
-        if let Some(timers) = &mut self.timers
-            && self.network.local.as_ref().is_some_and(|local| local.is_unplugged)
-        {
-            for wait in timers.silent.0.iter_mut().filter(|wait| wait.until <= now) {
+    /// Lets no wait run while this node has no carrier. It would take the address, and announce it in the moment of its return.
+    pub(super) fn suspend_waits_while_unplugged(&mut self, now: Time) {
+        let Some(timers) = &mut self.timers else { return };
+        let is_unplugged = self.network.local.as_ref().is_some_and(|local| local.is_unplugged);
+        for wait in timers.silent.0.iter_mut().filter(|wait| !wait.node.has_returned) {
+            if wait.is_suspended {
                 wait.until = now + self.snapshot.options.move_after;
+                wait.counts_from_contact = false;
             }
+            wait.is_suspended = is_unplugged;
         }
     }
 }
@@ -52,6 +60,16 @@ impl SilentNodes {
             return;
         }
 
+        self.0.retain(|wait| !wait.node.has_returned || after.members.contains_key(&wait.node.name));
+        let mut returned = Vec::new();
+        for Wait { node, .. } in &self.0 {
+            if !view.members.contains_key(&node.name) && after.members.contains_key(&node.name) {
+                let node = SilentNode { has_returned: true, ..node.clone() };
+                let until = now + options.move_after.min(NEW_FACTS_WITHIN);
+                returned.push(Wait { node, until, counts_from_contact: false, is_suspended: false });
+            }
+        }
+
         // A node that was cut off or has stalled cannot tell for how long the others have been silent. Their ports may forward later.
         let is_back = !view.ready && after.ready;
         if is_back {
@@ -59,7 +77,7 @@ impl SilentNodes {
         }
 
         let mut add = |name: &NodeName, boot: u64, facts: &Facts| {
-            if self.0.iter().any(|wait| wait.node.name == *name && wait.node.boot == boot) {
+            if self.0.iter().any(|Wait { node, .. }| node.name == *name && node.boot == boot && !node.has_returned) {
                 return;
             }
             let owned = plan.owners.iter().filter(|(_, owner)| *owner == name).map(|(address, _)| *address);
@@ -67,10 +85,11 @@ impl SilentNodes {
                 name: name.clone(),
                 boot,
                 keeps_connections: facts.ring.as_ref().is_some_and(|ring| ring.reaches_all),
+                has_returned: false,
                 addresses: if options.strategy == Strategy::Metallb { owned.collect() } else { Vec::new() },
             };
             let counts_from_contact = !is_back && view.me.boot == after.me.boot;
-            self.0.push(Wait { node, until: now + options.move_after, counts_from_contact });
+            self.0.push(Wait { node, until: now + options.move_after, counts_from_contact, is_suspended: false });
         };
         for (name, lost) in &after.lost {
             if is_back || view.lost.get(name).is_none_or(|known| known.boot != lost.boot) {
@@ -87,9 +106,10 @@ impl SilentNodes {
 
         // The claims of a node that is back with its boot stamp hold again.
         self.0.retain(|Wait { node, .. }| match after.members.get(&node.name) {
-            Some(member) => member.boot != node.boot,
+            Some(member) => member.boot != node.boot || node.has_returned,
             None => after.lost.contains_key(&node.name),
         });
+        self.0.append(&mut returned);
     }
 
     /// Counts each silence from the last contact, and ends the wait for nodes that have turned out to have left.
@@ -107,11 +127,11 @@ impl SilentNodes {
     }
 
     pub(super) fn expire(&mut self, now: Time) {
-        self.0.retain(|wait| wait.until > now);
+        self.0.retain(|wait| wait.is_suspended || wait.until > now);
     }
 
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Time> {
-        self.0.iter().map(|wait| wait.until)
+        self.0.iter().filter(|wait| !wait.is_suspended).map(|wait| wait.until)
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &SilentNode> {

@@ -143,7 +143,16 @@ fn fill_vacancy(
     let void = last.filter(|_| claimant.is_none());
     let former = void.filter(|claim| returns(snapshot, claim, eligible, succession)).map(|claim| &claim.owner);
 
-    // An owner that is back is awaited only if it is going to take the address again.
+    // The facts of an owner that has just returned may still be those of its outage.
+    if former.is_none()
+        && let Some(claim) = last.filter(|_| !eligible.is_empty())
+        && let Some(node) = timers.silent.iter().find(|node| node.has_returned && node.name == claim.owner)
+        && succession.candidates(eligible, Some(Priority::of_silent(node))).all.is_empty()
+    {
+        return Election { outgoing: claimant.cloned(), awaited: Some(node.name.clone()), ..Election::default() };
+    }
+
+    // After that moment, an owner that is back is awaited only if it is going to take the address again.
     let silent = void
         .filter(|claim| former.is_some() || !view.members.contains_key(&claim.owner))
         .and_then(|claim| timers.silent.iter().find(|node| node.name == claim.owner && node.boot == claim.boot));

@@ -277,6 +277,8 @@ pub struct SilentNode {
     pub boot: u64,
     /// Whether its last facts said that a move keeps connections.
     pub keeps_connections: bool,
+    /// Whether it has just become a member again, so that its facts may still be those of its outage.
+    pub has_returned: bool,
     /// Under [`Strategy::Metallb`], which has no claims: the addresses that it owned, in order.
     pub addresses: Vec<IpAddr>,
 }

@@ -283,7 +283,7 @@ fn an_owner_that_returns_with_a_fresh_start_gets_its_address_back() {
 }
 
 #[test]
-fn an_owner_that_returns_unable_to_serve_is_not_awaited() {
+fn an_owner_that_returns_unable_to_serve_is_awaited_only_until_its_facts_are_new() {
     let mut world = layer2(ENDING[0].1);
     let now = start();
     let (mut node, _) = world.machine("node-b", now);
@@ -297,7 +297,38 @@ fn an_owner_that_returns_unable_to_serve_is_not_awaited() {
     world.node("node-a", |node| node.network_unavailable = true);
     node.handle(now, Input::Cluster(Arc::new(world.cluster.clone())));
     send_view(&world, &mut node, now);
-    assert_eq!(node.plan().claims, [vip()]);
+    assert_eq!(takes_over_after(&mut node, now), Some(1_500));
+}
+
+#[test]
+fn the_facts_of_an_outage_end_no_session_when_the_owner_returns() {
+    let outages: [fn(&mut Facts); 2] = [|facts| facts.subnets = Some([].into()), |facts| facts.interfaces.clear()];
+    let cases = [(1, true), (1, false), (2, true), (2, false)];
+    for (outage, (boot, is_over)) in outages.into_iter().flat_map(|outage| cases.map(|case| (outage, case))) {
+        let mut world = layer2(ENDING[0].1);
+        for facts in world.view.facts.values_mut() {
+            Arc::make_mut(facts).subnets = Some([vip().into()].into());
+        }
+        let now = start();
+        let (mut node, _) = world.machine("node-b", now);
+        let mut healthy = world.view.clone();
+        lose_owner(&mut world);
+        send_view(&world, &mut node, now);
+
+        healthy.members.get_mut("node-a").unwrap().boot = boot;
+        world.view = healthy.clone();
+        outage(Arc::make_mut(world.view.facts.get_mut("node-a").unwrap()));
+        send_view(&world, &mut node, now);
+        assert!(node.plan().claims.is_empty(), "boot {boot}");
+
+        if is_over {
+            world.view = healthy;
+            send_view(&world, &mut node, now);
+        }
+        // After a fresh start, the owner has to claim again, which it never does here.
+        let expected = if is_over { (boot == 2).then_some(5_900) } else { Some(1_500) };
+        assert_eq!(takes_over_after(&mut node, now), expected, "boot {boot}");
+    }
 }
 
 #[test]

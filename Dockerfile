@@ -1,5 +1,5 @@
 # The image of ferrolb: static programs and nothing else. `make image` writes the same without a container engine.
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /ferrolb
 COPY . .

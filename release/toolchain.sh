@@ -4,9 +4,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# conda-forge's toolchain, for machines where rustup cannot add a target.
-conda_version=1.94
-
 fail() { echo "$*" >&2; exit 1; }
 
 case $1 in
@@ -33,13 +30,8 @@ if [[ $compiler != cc ]]; then
   export "CARGO_TARGET_${name^^}_LINKER=$compiler"
 fi
 
-conda=$PWD/target/tools/rust-$machine-$conda_version
-if [[ ! -d $(rustc --print target-libdir --target "$target") && ! -x $conda/bin/rustc ]]; then
-  rustup target add "$target" &>/dev/null ||
-    micromamba create --quiet --yes --prefix "$conda" --override-channels --channel conda-forge \
-      "rust=$conda_version" "rust-std-$target=$conda_version" >&2 ||
-    fail "neither rustup nor micromamba can install Rust's standard library for $target"
+if [[ ! -d $(rustc --print target-libdir --target "$target") ]]; then
+  rustup target add "$target" >&2 || fail "rustup cannot install Rust's standard library for $target"
 fi
-[[ ! -x $conda/bin/rustc ]] || export RUSTC=$conda/bin/rustc
 
 CARGO_BUILD_TARGET=$target exec "${@:2}"

@@ -246,7 +246,7 @@ impl Packet {
             self.required_min_rx,
             self.required_min_echo_rx,
         ];
-        for (chunk, word) in bytes.chunks_exact_mut(4).zip(words) {
+        for (chunk, word) in bytes.as_chunks_mut::<4>().0.iter_mut().zip(words) {
             chunk.copy_from_slice(&word.to_be_bytes());
         }
         bytes

@@ -58,7 +58,7 @@ pub(crate) fn move_effects(answers: &Answers<ServiceStatus>, node: &str) -> Stri
 
         writeln!(text, "A move of {address} would end sessions:").ok();
         for cause in causes {
-            let remedy = cause.remedy.as_ref().map(|remedy| format!("; {remedy}")).unwrap_or_default();
+            let remedy = cause.remedy.as_ref().map_or_default(|remedy| format!("; {remedy}"));
             writeln!(text, "  - {}{remedy}", cause.message).ok();
         }
         let stays: BTreeSet<_> = all().filter(|it| it.address == *address).flat_map(|it| &it.stays_on).collect();

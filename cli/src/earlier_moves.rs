@@ -30,7 +30,7 @@ pub(crate) fn read(args: &SpeakerArgs) -> Result<Vec<Move>, Failure> {
         services.into_iter().filter_map(|service| Some((service.uid(), service.status?))).collect();
     let mut moves = Vec::new();
     for event in &events {
-        for address in statuses.get(&event.involved_object.uid).map(ingress).unwrap_or_default() {
+        for address in statuses.get(&event.involved_object.uid).map_or_default(ingress) {
             moves.extend(of_event(event, address));
         }
     }

@@ -131,8 +131,7 @@ fn view(answers: &Answers<ServiceStatus>, more_warnings: &[String], printer: Pri
     let rows = peers.iter().map(|(node, peer)| (node.as_str(), peer));
     text + &answers
         .table(&headings, rows, |peer| peer_cells(peer, printer))
-        .map(|peers| "\n".to_owned() + &peers)
-        .unwrap_or_default()
+        .map_or_default(|peers| "\n".to_owned() + &peers)
 }
 
 /// The warnings of all speakers, and the addresses that every speaker considers unannounced unless the summary has the reason.

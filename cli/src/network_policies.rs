@@ -111,11 +111,10 @@ fn problem(node: &Node, firewalls: &[Pod], now: Timestamp) -> Option<String> {
 
         if !is_ready(pod) && !is_starting && !is_ending {
             problem = format!("pod {pod_name} is not ready, so NetworkPolicies do not apply to new pods; see its log");
-        } else if let Some(flag) = missing_family(pod, node) {
+        } else {
+            let flag = missing_family(pod, node)?;
             problem =
                 format!("pod {pod_name} lacks {flag}=true, so NetworkPolicies do not apply to that address family");
-        } else {
-            return None;
         }
     }
     Some(problem)

@@ -130,7 +130,7 @@ fn route_count(answer: &Answer) -> Option<usize> {
 
 async fn remove(args: &RemoveRoutesArgs, namespace: Option<&str>) -> Result<(), Failure> {
     let (client, speakers) = all_speakers(&args.speakers, namespace).await?;
-    let home = speakers.first().map(|speaker| speaker.namespace.clone()).unwrap_or_default();
+    let home = speakers.first().map_or_default(|speaker| speaker.namespace.clone());
     if let Some(name) = &args.scale_down
         && let Err(error) = scale_down(&client, &home, name).await
     {

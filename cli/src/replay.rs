@@ -38,7 +38,7 @@ pub fn replay(path: &Path, only_differences: bool, printer: Printer) -> Result<(
     }
     if *differing > 0 {
         let first = steps.iter().find(|step| !step.differences.is_empty());
-        let place = first.map(|step| step.place.as_str()).unwrap_or_default();
+        let place = first.map_or_default(|step| step.place.as_str());
         return Err(Failure::Failed(format!(
             "this build's outputs differ from the record after {differing} of {count} steps, first at \
              {place}; the inputs after it followed from the recorded outputs"

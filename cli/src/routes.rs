@@ -39,11 +39,11 @@ pub fn explain_route(speakers: Speakers<'_>, destination: &str, printer: Printer
         let headings = ["NETWORK", "FROM", "NEXT HOP", "LOCPRF", "PATH", "REMARKS"];
         let table = answers.table(&headings, paths, |RoutePath { peer, node, route }| {
             let from = node.as_ref().map_or_else(|| peer.clone(), |node| format!("{node} ({peer})"));
-            let preference = route.local_pref.map(|preference| preference.to_string()).unwrap_or_default();
+            let preference = route.local_pref.map_or_default(|preference| preference.to_string());
             let (path, remarks) = (route.as_path.clone(), route.remarks.join(", "));
             vec![route.prefix.clone(), from, route.next_hop.clone(), preference, path, remarks]
         });
-        text + &table.map(|table| "\n".to_owned() + &table).unwrap_or_default()
+        text + &table.map_or_default(|table| "\n".to_owned() + &table)
     })
 }
 

@@ -193,12 +193,12 @@ fn announcers(answers: &Answers<Status>, verdicts: &[(&str, &AddressStatus)], pr
     }
     if !parts.is_empty() {
         let harm = verdicts.iter().find_map(|(node, verdict)| verdict.harm(node));
-        return (parts.join("; "), harm.map(|text| printer.mark(false, &text)).unwrap_or_default());
+        return (parts.join("; "), harm.map_or_default(|text| printer.mark(false, &text)));
     }
 
     // Of the nodes that do not announce the address, the owner knows the reason best.
     let owner = verdicts.iter().find(|(node, verdict)| verdict.owner.as_deref() == Some(node));
-    let reason = owner.or(verdicts.first()).map(|(node, verdict)| verdict.sentence(node)).unwrap_or_default();
+    let reason = owner.or(verdicts.first()).map_or_default(|(node, verdict)| verdict.sentence(node));
     let by = if answers.cluster || owner.is_some() { printer.mark(false, "none") } else { "not this node".to_owned() };
     (by, reason)
 }

@@ -149,7 +149,7 @@ impl InForce {
 
     /// The problems for which the newest configuration is not in force.
     pub fn refused(&self) -> &[Problem] {
-        self.newest.as_ref().map(|newest| newest.refused.as_slice()).unwrap_or_default()
+        self.newest.as_ref().map_or_default(|newest| newest.refused.as_slice())
     }
 
     /// Whether the newest configuration is not the one in force: refused, or a candidate that waits.

@@ -48,7 +48,7 @@ impl GossipKeyArgs {
 pub async fn ensure(args: GossipKeyArgs, client: Client, namespace: String, shutdown: CancellationToken) {
     let Some((name, key)) = args.secret() else { return };
     let secrets = Api::namespaced(client, &namespace);
-    shutdown.run_until_cancelled(follow(&secrets, name, key)).await;
+    shutdown.run_until_cancelled(Box::pin(follow(&secrets, name, key))).await;
 }
 
 async fn follow(secrets: &Api<Secret>, name: &str, key: &str) {

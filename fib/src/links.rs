@@ -256,7 +256,7 @@ impl Links {
         let known = self.by_index.get_mut(&link.index);
         link.addresses = known.as_ref().map_or_else(Vec::new, |known| known.addresses.clone());
         // The kernel removes the IPv4 routes of a link that goes down, and does not notify of them.
-        link.routes = known.as_ref().filter(|_| link.up).map(|known| known.routes.clone()).unwrap_or_default();
+        link.routes = known.as_ref().filter(|_| link.up).map_or_default(|known| known.routes.clone());
         match known {
             Some(known) if *known == link => false,
             Some(known) => {

@@ -75,7 +75,7 @@ impl MemoryKernel {
             }
             self.notify(Notification::Link(old.index));
 
-            let kept = new.map(connected_routes).unwrap_or_default();
+            let kept = new.map_or_default(connected_routes);
             let connected = connected_routes(old);
             self.remove(|route| connected.contains(route) && !kept.contains(route));
             let is_up = new.is_some_and(|new| new.up);

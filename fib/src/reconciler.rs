@@ -341,7 +341,7 @@ fn as_part<P: Part>(part: &mut Option<P>) -> Option<&mut dyn Part> {
 /// `None` is a node without BGP.
 impl<R: Rib> Rib for Option<R> {
     fn take(&mut self, at_most: usize) -> Vec<(IpNet, BgpRoute)> {
-        self.as_mut().map(|rib| rib.take(at_most)).unwrap_or_default()
+        self.as_mut().map_or_default(|rib| rib.take(at_most))
     }
 
     fn mark_all_changed(&mut self) {

@@ -169,12 +169,12 @@ impl FactsTable {
 
     /// Fragments of the facts that a node published since `boot`.
     pub(crate) fn fragments(&self, node: &NodeName, boot: u64) -> Vec<FactsFragment> {
-        self.entry(node, boot).map(|entry| entry.fragments.clone()).unwrap_or_default()
+        self.entry(node, boot).map_or_default(|entry| entry.fragments.clone())
     }
 
     /// Fragments of the last facts of a node, of whichever boot.
     pub(crate) fn last_fragments(&self, node: &NodeName) -> Vec<FactsFragment> {
-        self.nodes.get(node).map(|entry| entry.fragments.clone()).unwrap_or_default()
+        self.nodes.get(node).map_or_default(|entry| entry.fragments.clone())
     }
 
     /// Removes all nodes but those for which `keep` holds.

@@ -85,7 +85,7 @@ impl Interfaces {
 /// Names of interfaces, in order. Small, since there is one list for each of thousands of addresses and most lists have one
 /// name. Copies share the names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct InterfaceNames(SmallVec<[Arc<str>; 1]>);
+pub struct InterfaceNames(SmallVec<Arc<str>, 1>);
 
 impl InterfaceNames {
     /// The names.
@@ -106,7 +106,7 @@ impl InterfaceNames {
 
 impl FromIterator<Arc<str>> for InterfaceNames {
     fn from_iter<I: IntoIterator<Item = Arc<str>>>(names: I) -> Self {
-        let mut names: SmallVec<_> = names.into_iter().collect();
+        let mut names: SmallVec<_, _> = names.into_iter().collect();
         names.sort_unstable();
         Self(names)
     }

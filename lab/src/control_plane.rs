@@ -198,7 +198,7 @@ impl ControlPlane {
     }
 
     fn spawn_kubernetes(&self, host: &str, program: &str, flags: &str) -> Result<(), Error> {
-        let control = self.lab.layout().host("control").map(|host| host.address().to_string()).unwrap_or_default();
+        let control = self.lab.layout().host("control").map_or_default(|host| host.address().to_string());
         let flags = flags.replace("unix://etcd.sock", &format!("http://{control}:2379"));
         self.spawn(host, program, &format!("'{}' {flags}", self.programs.join(program).display()))
     }

@@ -508,7 +508,7 @@ impl Layout {
 
     /// The gateway's addresses.
     pub fn gateways(&self) -> &[IpAddr] {
-        self.host("gateway").map(|host| host.addresses.as_slice()).unwrap_or_default()
+        self.host("gateway").map_or_default(|host| host.addresses.as_slice())
     }
 
     /// The bridge's own addresses, where there is an API server.

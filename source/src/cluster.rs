@@ -76,7 +76,7 @@ impl Cluster {
 
     /// The endpoints of a Service.
     pub fn endpoints_of(&self, service: &ObjectKey) -> &[Endpoint] {
-        self.endpoints.get(service).map(|endpoints| endpoints.as_slice()).unwrap_or_default()
+        self.endpoints.get(service).map_or_default(|endpoints| endpoints.as_slice())
     }
 }
 

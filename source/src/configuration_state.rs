@@ -83,7 +83,7 @@ impl ConfigurationState {
         let mut conditions = vec![(condition, status, reason.to_string(), message.clone())];
         conditions.extend(self.kernel.as_deref().map(kernel));
         let seconds = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-        let known = before.get("conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
+        let known = before.get("conditions").and_then(Value::as_array).map_or_default(Vec::as_slice);
         let conditions = conditions.into_iter().map(|(condition, status, reason, message)| {
             let is = |before: &Value, field: &str, text: &str| before.get(field).and_then(Value::as_str) == Some(text);
             let same =

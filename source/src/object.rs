@@ -22,7 +22,7 @@ use crate::calico::CalicoNode;
 use crate::families::{Families, Family, FamilyPolicy};
 
 /// Addresses of a Service, usually one.
-pub type Addresses = SmallVec<[IpAddr; 1]>;
+pub type Addresses = SmallVec<IpAddr, 1>;
 
 /// Namespace and name of a namespaced object; prints as `namespace/name`. Copies share the text.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -315,7 +315,7 @@ impl Service {
                 resource_version: service.metadata.resource_version.as_deref().unwrap_or_default().into(),
             },
             age,
-            labels: service.metadata.labels.as_ref().map(Labels::from).unwrap_or_default(),
+            labels: service.metadata.labels.as_ref().map_or_default(Labels::from),
             annotations: annotations.map(|(key, value)| (key.as_str(), value.as_str())).collect(),
             load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
             class: spec.load_balancer_class.as_deref().map(Box::from),
@@ -325,10 +325,10 @@ impl Service {
             families,
             family_policy,
             traffic_policy,
-            selector: selector.map(SmallMap::from).unwrap_or_default(),
+            selector: selector.map_or_default(SmallMap::from),
             ports: spec.ports.as_deref().unwrap_or_default().iter().map(port).collect(),
             external_ips: spec.external_ips.iter().flatten().filter_map(|ip| parse_ip(ip)).collect(),
-            ingress: service.status.as_ref().map(ingress).unwrap_or_default(),
+            ingress: service.status.as_ref().map_or_default(ingress),
             ingress_has_more: service.status.as_ref().is_some_and(has_more),
             has_session_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
             has_source_ranges: spec.load_balancer_source_ranges.as_ref().is_some_and(|ranges| !ranges.is_empty()),
@@ -462,7 +462,7 @@ impl Node {
         let cidrs = spec.and_then(|spec| spec.pod_cidrs.as_deref()).filter(|list| !list.is_empty());
         let cidrs = cidrs.or_else(|| spec.and_then(|spec| spec.pod_cidr.as_ref()).map(slice::from_ref));
         Self {
-            labels: node.metadata.labels.as_ref().map(Labels::from).unwrap_or_default(),
+            labels: node.metadata.labels.as_ref().map_or_default(Labels::from),
             internal_ips: ips(internal),
             other_ips: ips(others),
             pod_cidrs: cidrs.into_iter().flatten().filter_map(|cidr| cidr.parse().ok()).collect(),

@@ -67,7 +67,7 @@ impl ExcludedInterfaces {
                 let invalid = |error| ExclusionError::Content(at.to_owned(), error);
                 let content = yaml::document(&text).map_err(|error| invalid(error.into()))?;
                 let file: Option<File> = serde_json::from_value(content).map_err(|error| invalid(error.into()))?;
-                file.map(|file| file.announced_interfaces_to_exclude).unwrap_or_default()
+                file.map_or_default(|file| file.announced_interfaces_to_exclude)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound && path.is_none() => {
                 DEFAULT.map(str::to_owned).to_vec()

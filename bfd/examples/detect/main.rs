@@ -98,7 +98,7 @@ async fn detect(interval: u64, trials: u32) {
         ours.failed(&peer, trial).await;
         mine.push(at.elapsed().expect("time goes on"));
         eventually("bfdd detects the failure", || downs(&other).len() > seen).await;
-        let day = Duration::from_secs(86_400);
+        let day = Duration::from_hours(24);
         let since = at.duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let since = Duration::from_nanos(u64::try_from(since.as_nanos() % day.as_nanos()).unwrap_or_default());
         theirs.extend(downs(&other).get(seen).and_then(|down| down.checked_sub(since)));
@@ -184,7 +184,7 @@ async fn load(time: Duration) {
             .iter()
             .map(|(end, peer)| {
                 let observed = end.handle.observed().borrow().clone();
-                let counters = observed.sessions.get(peer).map(|session| session.status.counters).unwrap_or_default();
+                let counters = observed.sessions.get(peer).map_or_default(|session| session.status.counters);
                 (observed.realtime, counters)
             })
             .collect();

@@ -325,7 +325,7 @@ impl Worker {
             // Which port a session uses is not known before it is up.
             let error = if session.session.state() == State::Up { own } else { single_hop.or(multihop) };
             self.changed |= session.handle_outputs(
-                Some(port).filter(|_| own.is_none()),
+                own.is_none().then_some(port),
                 &used_ports,
                 error,
                 &self.echo_sockets,

@@ -59,7 +59,7 @@ pub(super) fn local_addresses(
         SocketAddr::V4(_) | SocketAddr::V6(_) => interface.addresses.contains(&local),
     });
     let index = interface.map(|interface| interface.index);
-    let mut addresses: Vec<IpAddr> = interface.map(|interface| interface.addresses.clone()).unwrap_or_default();
+    let mut addresses: Vec<IpAddr> = interface.map_or_default(|interface| interface.addresses.clone());
     // The loopback interface may have addresses that others reach, but ::1 and 127.0.0.0/8 are never among them.
     addresses.retain(|address| !address.is_loopback());
     let is_current = |address: &IpAddr| {

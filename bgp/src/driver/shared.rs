@@ -69,7 +69,7 @@ impl SharedState {
 
     /// Calls `action` with the RIB, and handles the outputs.
     pub(super) fn with_rib<T>(&self, action: impl FnOnce(&mut Rib) -> T) -> T {
-        let mut outputs = SmallVec::<[rib::Output; 4]>::new();
+        let mut outputs = SmallVec::<rib::Output, 4>::new();
         let result = {
             let mut rib = self.rib.lock();
             let result = action(&mut rib);

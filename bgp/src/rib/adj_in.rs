@@ -68,7 +68,7 @@ pub(super) struct AdjRibIn {
     pub(super) up: bool,
     pub(super) failure: Option<PeerFailure>,
     /// The paths to each prefix, in the order of their identifiers.
-    paths: PerFamily<Table<SmallVec<[Path; 1]>>>,
+    paths: PerFamily<Table<SmallVec<Path, 1>>>,
     counts: PerFamily<PathCounts>,
     /// The prefixes that the peer advertises while the import is closed.
     counted: PerFamily<HashSet<Key, foldhash::fast::RandomState>>,

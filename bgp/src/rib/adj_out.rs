@@ -113,7 +113,7 @@ impl AdjRibsOut {
     pub(super) fn enable_readvertisement(&mut self, peer: PeerId) -> [PerFamily<bool>; 2] {
         let Some(export) = self.leave_group(peer) else { return <_>::default() };
         self.join_group(peer, export.with_learned_routes());
-        self.peers.get(&peer).map(|adj_out| [adj_out.end_of_rib, adj_out.refresh]).unwrap_or_default()
+        self.peers.get(&peer).map_or_default(|adj_out| [adj_out.end_of_rib, adj_out.refresh])
     }
 
     /// Replaces the advertised next hops after the local addresses of `session` have changed.
@@ -212,7 +212,7 @@ impl AdjRibsOut {
 
     /// Takes the prefixes whose local route was advertised or withdrawn, if learned routes are re-advertised to the peer.
     pub(super) fn take_changed(&mut self, peer: PeerId) -> Vec<IpNet> {
-        self.peers.get_mut(&peer).map(|adj_out| std::mem::take(&mut adj_out.changed)).unwrap_or_default()
+        self.peers.get_mut(&peer).map_or_default(|adj_out| std::mem::take(&mut adj_out.changed))
     }
 
     pub(super) fn pull(&mut self, peer: PeerId, out: &mut BytesMut, at_most: usize) -> bool {

@@ -186,7 +186,7 @@ impl LearnedRibsOut {
 
     /// Numbers of advertised routes.
     pub(super) fn sent(&self, peer: PeerId) -> PerFamily<usize> {
-        self.peers.get(&peer).map(|peer| peer.counts).unwrap_or_default()
+        self.peers.get(&peer).map_or_default(|peer| peer.counts)
     }
 
     /// The routes that were advertised to a peer, by prefix.

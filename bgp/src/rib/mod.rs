@@ -391,7 +391,7 @@ impl Rib {
             let best = self.loc_rib.get(&prefix);
             LearnedRoute {
                 prefix,
-                next_hops: best.map(|best| learned::next_hops(best, &self.adj_in)).unwrap_or_default(),
+                next_hops: best.map_or_default(|best| learned::next_hops(best, &self.adj_in)),
                 local_pref: best.and_then(|best| best.attributes.local_pref).unwrap_or_default(),
             }
         };

@@ -77,8 +77,8 @@ fn merged(path2: &[u8], path4: &[u8], aggregator: Option<&[u8]>, aggregator4: Op
         attribute(0xc0, 17, path4),
     ]
     .concat();
-    list.extend(aggregator.map(|value| attribute(0xc0, 7, value)).unwrap_or_default());
-    list.extend(aggregator4.map(|value| attribute(0xc0, 18, value)).unwrap_or_default());
+    list.extend(aggregator.map_or_default(|value| attribute(0xc0, 7, value)));
+    list.extend(aggregator4.map_or_default(|value| attribute(0xc0, 18, value)));
     let bytes = update(&[], &list, &[8, 10]);
     let parameters = narrow(false);
     let update = one_update(&bytes, &parameters);

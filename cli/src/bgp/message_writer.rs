@@ -89,7 +89,7 @@ impl MessageWriter {
                 self.write((text + "\n").as_bytes())
             }
             MessageFormat::Text { verbose } => {
-                let node = node.map(|node| format!("{node} ")).unwrap_or_default();
+                let node = node.map_or_default(|node| format!("{node} "));
                 let missed = match recorded.missed {
                     0 => String::new(),
                     missed => format!("{node}{} {missed} messages before this one were missed\n", recorded.peer),

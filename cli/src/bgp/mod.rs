@@ -203,7 +203,7 @@ fn summary_cells(peer: &BgpPeer, printer: Printer) -> Vec<String> {
 fn listener_errors(bgp: &Bgp) -> String {
     let line = |listener: &BgpListener| {
         let error = listener.error.as_ref()?;
-        let vrf = listener.device.as_ref().map(|device| format!(" in VRF {device}")).unwrap_or_default();
+        let vrf = listener.device.as_ref().map_or_default(|device| format!(" in VRF {device}"));
         Some(format!("\n{}: cannot listen on port {}{vrf}: {error}\n", bgp.node, listener.port))
     };
     bgp.listeners.iter().filter_map(line).collect()
@@ -246,24 +246,24 @@ pub(crate) fn properties(peer: &BgpPeer) -> Vec<(String, String)> {
     line("type", Some(peer.peer_type.clone()).filter(|peer_type| !peer_type.is_empty()));
     line("mode", connects.map(str::to_owned));
     line("problem", peer.problem.clone());
-    let at = peer.last_error_at.as_ref().map(|at| format!(" ({at})")).unwrap_or_default();
+    let at = peer.last_error_at.as_ref().map_or_default(|at| format!(" ({at})"));
     line("last error", peer.last_error.as_ref().map(|error| format!("{error}{at}")));
     if let Some(session) = &peer.session {
         line("connection", Some(format!("{} - {}", session.local, session.remote)));
-        let host = session.host.as_ref().map(|host| format!(" ({host})")).unwrap_or_default();
+        let host = session.host.as_ref().map_or_default(|host| format!(" ({host})"));
         line("router id", Some(format!("{}, peer {}{host}", session.router_id, session.peer_router_id)));
         line("hold time", Some(format!("{} s", session.hold_time)));
         line("negotiated", Some(session.capabilities.join(", ")));
     }
     for family in &peer.families {
-        let unsent = family.unsent.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        let unsent = family.unsent.as_ref().map_or_default(|why| format!(": {why}"));
         let counts =
             format!("{} of {} prefixes sent, {} received{unsent}", family.sent, family.desired, family.received);
         line(&family.family, Some(counts));
     }
     if let Some(bfd) = &peer.bfd {
-        let detection = bfd.detection_ms.map(|ms| format!(", detection time {ms} ms")).unwrap_or_default();
-        let why = bfd.problem.as_ref().or(bfd.cause.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();
+        let detection = bfd.detection_ms.map_or_default(|ms| format!(", detection time {ms} ms"));
+        let why = bfd.problem.as_ref().or(bfd.cause.as_ref()).map_or_default(|why| format!(": {why}"));
         line("BFD", Some(format!("{} since {}{detection}{why}", bfd.state, bfd.since)));
         let echo = |returns| if returns { "in use" } else { "not in use: the packets do not return" }.to_owned();
         line("BFD echo", bfd.echo_returns.map(echo));

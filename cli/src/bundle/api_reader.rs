@@ -84,7 +84,7 @@ impl Reader {
                 }
                 Err(why) => return Err(why),
             };
-            let items = page.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take).unwrap_or_default();
+            let items = page.get_mut("items").and_then(Value::as_array_mut).map_or_default(std::mem::take);
             read += items.len();
             kept.extend(items.into_iter().filter_map(|mut item| keep(&mut item).then_some(item)));
             let token = page.pointer("/metadata/continue").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -112,5 +112,5 @@ pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
 
 /// The objects of a list.
 pub(super) fn items(list: &Value) -> &[Value] {
-    list.get("items").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+    list.get("items").and_then(Value::as_array).map_or_default(Vec::as_slice)
 }

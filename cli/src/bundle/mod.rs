@@ -106,7 +106,7 @@ pub fn support_bundle(
 
 /// The nodes whose pods are not asked. The later requests report any error.
 fn down_nodes(speakers: Speakers<'_>) -> DownNodes {
-    speakers.ask(&Request::Status).map(|answers| faults::down_nodes(&answers.parse())).unwrap_or_default()
+    speakers.ask(&Request::Status).map_or_default(|answers| faults::down_nodes(&answers.parse()))
 }
 
 /// Adds the answers of the speaker at the admin socket.

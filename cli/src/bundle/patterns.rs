@@ -86,7 +86,7 @@ impl Patterns {
 /// The text of a capture group; for an empty name, the whole match.
 fn part(found: &Captures<'_>, name: &str) -> String {
     let group = if name.is_empty() { found.get(0) } else { found.name(name) };
-    group.map(|group| group.as_str().to_owned()).unwrap_or_default()
+    group.map_or_default(|group| group.as_str().to_owned())
 }
 
 fn by_name(found: &Captures<'_>) -> String {

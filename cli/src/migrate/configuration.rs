@@ -85,7 +85,7 @@ impl Configuration {
     /// The ConfigMaps from whose legacy configuration ferrolb reads anything.
     pub(super) fn legacy_config_maps(&self) -> impl Iterator<Item = &DynamicObject> {
         self.objects.iter().filter(|map| {
-            let config = Some(text(map, "/data/config")).filter(|_| kind(map) == Kind::ConfigMap.info().kind);
+            let config = (kind(map) == Kind::ConfigMap.info().kind).then(|| text(map, "/data/config"));
             let object = ObjectRef::new(kind(map), "", map.name_any());
             ConfigMapData { config, ..ConfigMapData::default() }.read(&object) != Ok(Resources::default())
         })

@@ -185,7 +185,7 @@ impl Plan {
             problems.push("MetalLB is not installed; install it again".to_owned());
         }
 
-        let speaker = inventory.metallb.speaker.as_ref().map(ResourceExt::name_any).unwrap_or_default();
+        let speaker = inventory.metallb.speaker.as_ref().map_or_default(ResourceExt::name_any);
         let next = format!("kubectl --namespace {namespace} rollout status daemonset/{speaker}");
         let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
         let is_daemon_set =
@@ -450,7 +450,7 @@ pub(super) fn next(inventory: &Inventory, options: &Options<'_>) -> String {
     let (namespace, release) = (&inventory.namespace, options.release);
     if inventory.ferrolb.any().is_none() {
         let class = Some(inventory.class()).filter(|class| !class.is_empty());
-        let class = class.map(|class| format!(" --set loadBalancerClass={class}")).unwrap_or_default();
+        let class = class.map_or_default(|class| format!(" --set loadBalancerClass={class}"));
         return format!(
             "helm install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --wait, \
              then again: ferrolb migrate metallb --apply"

@@ -52,7 +52,7 @@ impl Release {
 
     /// Name and revision.
     pub(super) fn description(&self) -> String {
-        let label = |name: &str| self.secret.labels().get(name).map(String::as_str).unwrap_or_default();
+        let label = |name: &str| self.secret.labels().get(name).map_or_default(String::as_str);
         format!("{} (revision {})", label("name"), label("version"))
     }
 

@@ -256,7 +256,7 @@ async fn exit_status(status: Option<Status>, process: AttachedProcess, before: &
     if let Some(status) = status {
         return Ok(status);
     }
-    let why = process.join().await.err().map(|error| format!(": {}", with_causes(&error))).unwrap_or_default();
+    let why = process.join().await.err().map_or_default(|error| format!(": {}", with_causes(&error)));
     Err(ExecError::Failed(format!("the connection ended before the {before}{why}")))
 }
 

@@ -190,7 +190,7 @@ impl<'a> Speakers<'a> {
             Self::Local(socket) => {
                 let value = admin_socket::request(socket, request)?;
                 let speaker = Speaker {
-                    node: Responder::deserialize(&value).map(|responder| responder.node).unwrap_or_default(),
+                    node: Responder::deserialize(&value).map_or_default(|responder| responder.node),
                     ..Speaker::default()
                 };
                 Ok(Answers {

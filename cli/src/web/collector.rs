@@ -135,7 +135,7 @@ impl Collector {
             }
 
             let result = link.overview(revision, all, self.timeout).await;
-            revision = result.as_ref().map(|overview| overview.revision.clone()).unwrap_or_default();
+            revision = result.as_ref().map_or_default(|overview| overview.revision.clone());
             self.state.lock().record(now(), &node, all, result);
             if self.is_bundle() {
                 return;

@@ -41,7 +41,7 @@ impl Source {
             }
             Speakers::Cluster(args, namespace) => {
                 let (client, found) = args.find(namespace).await?;
-                let namespace = found.first().map(|speaker| speaker.namespace.clone()).unwrap_or_default();
+                let namespace = found.first().map_or_default(|speaker| speaker.namespace.clone());
                 Ok(Self::Cluster { client, args: args.clone(), namespace })
             }
         }

@@ -17,7 +17,7 @@ impl Reader {
         let spec = AddressPoolSpec {
             protocol: match part.get("protocol") {
                 Some(Value::String(protocol)) => protocol.clone(),
-                other => other.map(Value::to_string).unwrap_or_default(),
+                other => other.map_or_default(Value::to_string),
             },
             addresses: self.texts(part, "addresses", "192.0.2.0/24"),
             auto_assign: self.flag(part, "auto-assign"),

@@ -14,7 +14,7 @@ fn offered(yaml: &str) -> CopyOnWrite<Resources> {
 
 /// The pools in force.
 fn pools(in_force: &InForce) -> Vec<&str> {
-    in_force.config().map(|config| config.pools.keys().map(String::as_str).collect()).unwrap_or_default()
+    in_force.config().map_or_default(|config| config.pools.keys().map(String::as_str).collect())
 }
 
 fn unreadable(kind: &str) -> Problem {

@@ -184,7 +184,7 @@ impl Allocator {
     /// # Errors
     /// The addresses cannot be assigned; the allocator is unchanged.
     pub fn assign(&mut self, requester: &Requester<'_>, ips: &[IpAddr]) -> Result<(), AssignError> {
-        let mut ips = Addresses::from_slice(ips);
+        let mut ips = Addresses::from(ips);
         ips.sort_unstable();
         for ip in &ips {
             self.check(requester, *ip)?;
@@ -232,7 +232,7 @@ impl Allocator {
 
     /// Changes the number of Services in each pool that has one of `ips`.
     fn count_service(&mut self, ips: &[IpAddr], difference: isize) {
-        let mut pools: SmallVec<[PoolId; 2]> = ips.iter().filter_map(|ip| self.pool_of(*ip)).collect();
+        let mut pools: SmallVec<PoolId, 2> = ips.iter().filter_map(|ip| self.pool_of(*ip)).collect();
         pools.dedup();
         for pool in pools {
             if let Some(state) = self.pools.get_mut(pool.0) {
@@ -397,7 +397,7 @@ impl Allocator {
 
     /// The name of a pool.
     pub fn name(&self, pool: PoolId) -> Arc<str> {
-        self.pools.get(pool.0).map(|state| Arc::clone(&state.name)).unwrap_or_default()
+        self.pools.get(pool.0).map_or_default(|state| Arc::clone(&state.name))
     }
 
     /// The pool that contains an address, whether or not the address can be allocated.

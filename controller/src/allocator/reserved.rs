@@ -14,7 +14,7 @@ use super::{Allocator, AssignError};
 #[derive(Debug, Default)]
 pub(super) struct Reservations {
     by_key: HashMap<Arc<ObjectKey>, Addresses>,
-    by_address: HashMap<IpAddr, SmallVec<[Arc<ObjectKey>; 1]>>,
+    by_address: HashMap<IpAddr, SmallVec<Arc<ObjectKey>, 1>>,
 }
 
 // === impl Reservations ===

@@ -52,7 +52,7 @@ fn sharing_conflict(here: Option<&SharingKey>, there: Option<&SharingKey>) -> Sh
 #[derive(Debug, Default)]
 pub(super) struct Users {
     /// In order of name.
-    holders: SmallVec<[Arc<ObjectKey>; 1]>,
+    holders: SmallVec<Arc<ObjectKey>, 1>,
     /// `None`: the only holder does not share the address.
     shared: Option<Box<SharedPorts>>,
 }
@@ -179,7 +179,7 @@ impl Group {
         limit: Option<Position>,
         is_allowed: impl Fn(Position) -> bool,
     ) -> Option<Position> {
-        let taken: SmallVec<[&BTreeSet<Position>; 4]> = ports.iter().filter_map(|port| self.ports.get(port)).collect();
+        let taken: SmallVec<&BTreeSet<Position>, 4> = ports.iter().filter_map(|port| self.ports.get(port)).collect();
         if taken.iter().any(|positions| positions.len() == self.addresses.len()) {
             return None;
         }

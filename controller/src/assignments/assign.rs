@@ -99,7 +99,7 @@ impl Assigner<'_> {
         let chosen = if self.invalid.is_none() { self.complete(&in_grace) } else { Ok(()) };
         let failure = self.invalid.clone().or(chosen.err());
 
-        let mut ips = Addresses::from_slice(self.addresses());
+        let mut ips = Addresses::from(self.addresses());
         ips.extend(in_grace.iter().copied());
         ips.sort_unstable();
         self.report_new(&ips, outcome);
@@ -167,7 +167,7 @@ impl Assigner<'_> {
         }
 
         let is_required = self.service.family_policy == FamilyPolicy::RequireDualStack;
-        let mut families: SmallVec<[Family; 2]> = self.families.into();
+        let mut families: SmallVec<Family, 2> = self.families.into();
         if !is_required && !self.request.ips.is_empty() {
             // A Service that names its addresses is not exposed in another family.
             families.retain(|family| family.among(&self.status.ips).is_some());
@@ -209,7 +209,7 @@ impl Assigner<'_> {
         let mut of_family = self.status.pools().filter(|(ip, _)| Family::of(*ip) == family);
         let former = of_family.find_map(|(_, name)| self.allocator.pool(name)).filter(|pool| self.is_open(*pool));
 
-        let mut pools: SmallVec<[PoolId; 2]> = former.into_iter().chain(self.pool(family.other())).collect();
+        let mut pools: SmallVec<PoolId, 2> = former.into_iter().chain(self.pool(family.other())).collect();
         pools.retain(|pool| self.allocator.admit(&self.requester, *pool).is_ok());
         pick::first(self.allocator, &self.requester, &pools, &[family], &self.previous.ips())?.pop()
     }

@@ -25,7 +25,7 @@ const TOLERATED_OVERWRITES: u32 = 3;
 /// Number of failed writes of a status that get no event: an API server may be restarting.
 const TOLERATED_FAILURES: u32 = 4;
 /// Interval at which a warning is published again: API servers delete events after an hour.
-pub(crate) const REMIND_AFTER: Duration = Duration::from_secs(30 * 60);
+pub(crate) const REMIND_AFTER: Duration = Duration::from_mins(30);
 
 /// Observed status of a Service: that of the last event of the watch or of the last successful write.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ struct Overwrites {
 #[derive(Debug, Default)]
 pub(super) struct PendingStatus {
     /// Events to publish once the status is written, so that no event names an address that is not in the status.
-    pub(super) events: SmallVec<[ServiceEvent; 1]>,
+    pub(super) events: SmallVec<ServiceEvent, 1>,
     refusals: u32,
     /// Number of writes that failed for a reason that is not the Service's.
     failures: u32,

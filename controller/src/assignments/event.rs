@@ -29,7 +29,7 @@ impl ServiceEvent {
 }
 
 /// A hash of each event's reason and cause. Messages do not count: their numbers and names change while a cause lasts.
-pub(super) type Fingerprints = SmallVec<[u64; 2]>;
+pub(super) type Fingerprints = SmallVec<u64, 2>;
 
 /// Result of reconciling one Service.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(super) struct Outcome {
     /// Fingerprints of the previous reconciliation, whose events are already published.
     known: Fingerprints,
     /// New events in the order in which they happened.
-    pub(super) events: SmallVec<[ServiceEvent; 1]>,
+    pub(super) events: SmallVec<ServiceEvent, 1>,
     /// Fingerprints of all current events, new or not.
     pub(super) fingerprints: Fingerprints,
     /// Whether the Service waits for an address, or for a second one. It is reconciled again when an address becomes free.

@@ -32,7 +32,7 @@ pub(super) enum AllocationFailure {
     /// The requested pool has no free address.
     PoolFull(PoolId, Families),
     /// No eligible pool has a free address.
-    Exhausted(SmallVec<[PoolId; 4]>, Families),
+    Exhausted(SmallVec<PoolId, 4>, Families),
     /// The requested addresses are of other families than the Service.
     OtherFamilies(Addresses, Families),
     /// The requested addresses are in another pool than the requested one.
@@ -118,7 +118,7 @@ impl AllocationFailure {
     fn message(&self, allocator: &Allocator, requester: &Requester<'_>) -> String {
         let not_shared = |pools: &[PoolId], families: &[Family]| {
             let refusal = allocator.sharing_refusal(requester, pools, families);
-            refusal.map(|error| format!("; {error}")).unwrap_or_default()
+            refusal.map_or_default(|error| format!("; {error}"))
         };
         match self {
             Self::NoPools => "no address pool is configured".to_owned(),
@@ -176,7 +176,7 @@ pub(super) fn any(
     previous: &[IpAddr],
 ) -> Result<Addresses, AllocationFailure> {
     let families = service.cluster_families;
-    let mut alternatives: SmallVec<[Families; 3]> = SmallVec::from_slice(&[families]);
+    let mut alternatives: SmallVec<Families, 3> = SmallVec::from(&[families]);
     if families.len() == 2 && service.family_policy == FamilyPolicy::PreferDualStack {
         let primary = service.families.first().copied().unwrap_or(Family::V4);
         alternatives.extend([Families::only(primary), Families::only(primary.other())]);
@@ -191,11 +191,11 @@ pub(super) fn any(
     }
 
     // One family from a pinned pool beats both families from a general pool.
-    let mut pools: SmallVec<[PoolId; 4]> = allocator.pinned(requester).collect();
+    let mut pools: SmallVec<PoolId, 4> = allocator.pinned(requester).collect();
     if let Some(ips) = from(&pools).or_else(|| from(allocator.general())) {
         return Ok(ips);
     }
-    pools.extend_from_slice(allocator.general());
+    pools.extend(allocator.general());
     Err(AllocationFailure::Exhausted(pools, families))
 }
 

@@ -55,7 +55,7 @@ impl Statuses {
         let version = self.change(&key, |entry| {
             entry.write = WriteState::InFlight { changed: false };
             entry.unconfirmed.retain(|ip| !status.ips.contains(ip));
-            entry.unconfirmed.extend_from_slice(&status.ips);
+            entry.unconfirmed.extend(&status.ips);
             entry.service.version.clone()
         })?;
         Some(StatusWrite { key, version, status })

@@ -267,7 +267,7 @@ fn an_event_is_published_once_its_status_is_written() {
 
 #[test]
 fn a_service_that_waits_is_reminded_of_the_reason_every_half_an_hour() {
-    const HALF_AN_HOUR: Duration = Duration::from_secs(30 * 60);
+    const HALF_AN_HOUR: Duration = Duration::from_mins(30);
     let mut world = World::new(&[("default", "addresses: [10.0.0.1/32]")]);
     let begin = now();
     world.put("first", V4);

@@ -81,7 +81,7 @@ impl TlsArgs {
             TlsVersion::Tls12 => &[&rustls::version::TLS13, &rustls::version::TLS12],
             TlsVersion::Tls13 => &[&rustls::version::TLS13],
         };
-        let mut provider = ring::default_provider();
+        let mut provider = super::provider();
         self.choose_suites(&mut provider)?;
         self.choose_curves(&mut provider)?;
         let builder = ServerConfig::builder_with_provider(Arc::new(provider));

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -49,7 +48,7 @@ impl Identity {
             return Err(IdentityError::NoCertificate);
         }
         let key = PrivateKeyDer::from_pem_slice(key).map_err(IdentityError::Key)?;
-        let pair = CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(IdentityError::Pair)?;
+        let pair = CertifiedKey::from_der(chain, key, &super::provider()).map_err(IdentityError::Pair)?;
         Ok(Self(Arc::new(pair)))
     }
 

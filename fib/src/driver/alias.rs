@@ -9,7 +9,7 @@ use rtnetlink::packet_route::link::LinkAttribute::{self, IfAlias, IfName};
 use super::netlink::Netlink;
 
 fn attributes(index: u32) -> Option<Vec<LinkAttribute>> {
-    let request = GetLink(LinkUnspec::new_with_index(index).build());
+    let request = GetLink(LinkUnspec::new_with_ifindex(index).build());
     let NewLink(link) = Netlink::open().ok()?.get(request).ok()?? else { return None };
     Some(link.attributes)
 }
@@ -28,6 +28,5 @@ pub(super) fn link_name(index: u32) -> Option<String> {
 /// # Errors
 /// The link is gone, or the process lacks `CAP_NET_ADMIN`.
 pub fn set_alias(index: u32, text: String) -> io::Result<()> {
-    Netlink::open()?
-        .request(SetLink(LinkUnspec::new_with_index(index).append_extra_attribute(IfAlias(text)).build()), 0)
+    Netlink::open()?.request(SetLink(LinkUnspec::new_with_ifindex(index).append_attribute(IfAlias(text)).build()), 0)
 }

@@ -22,7 +22,7 @@ pub fn create_bridge(name: &str) -> io::Result<()> {
 /// # Errors
 /// The bridge is gone, or the process lacks `CAP_NET_ADMIN`.
 pub fn remove_bridge(index: u32) -> io::Result<()> {
-    Netlink::open()?.request(DelLink(LinkUnspec::new_with_index(index).build()), 0)
+    Netlink::open()?.request(DelLink(LinkUnspec::new_with_ifindex(index).build()), 0)
 }
 
 /// Sets the hardware address of the bridge with this index, which then no longer follows those of its ports.
@@ -30,7 +30,7 @@ pub fn remove_bridge(index: u32) -> io::Result<()> {
 /// # Errors
 /// The bridge is gone, or the process lacks `CAP_NET_ADMIN`.
 pub fn set_bridge_mac(index: u32, mac: [u8; 6]) -> io::Result<()> {
-    Netlink::open()?.request(SetLink(LinkUnspec::new_with_index(index).address(mac.into()).build()), 0)
+    Netlink::open()?.request(SetLink(LinkUnspec::new_with_ifindex(index).address(mac.into()).build()), 0)
 }
 
 /// Removes an address from the bridge with this index.

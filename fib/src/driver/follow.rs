@@ -17,11 +17,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::channel::mpsc::UnboundedReceiver;
 use futures::{FutureExt as _, StreamExt as _};
-use rtnetlink::packet_core::{NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_core::NetlinkPayload;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::sys::{AsyncSocket as _, SocketAddr};
+use rtnetlink::proto::NetlinkUnsolicitedStream;
+use rtnetlink::sys::AsyncSocket as _;
 use rtnetlink::{Handle, MulticastGroup, new_multicast_connection};
 use tokio::sync::watch;
 use tokio::time;
@@ -46,7 +46,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The kernel's rtnetlink notifications.
-type Notifications = UnboundedReceiver<(NetlinkMessage<RouteNetlinkMessage>, SocketAddr)>;
+type Notifications = NetlinkUnsolicitedStream<RouteNetlinkMessage>;
 
 /// A table of the kernel, or the part of one that is of interest.
 pub(super) trait Table: Clone + Default + PartialEq + Send + Sync + 'static {
@@ -110,14 +110,14 @@ async fn run<T: Table>(publish: &watch::Sender<Arc<T>>) {
 
 /// Follows the table on one socket. `dumped` is set when a dump has succeeded.
 async fn connect<T: Table>(publish: &watch::Sender<Arc<T>>, dumped: &mut bool) -> FollowError {
-    let (mut connection, handle, notifications) = match new_multicast_connection(T::GROUPS) {
+    let (connection, handle, notifications) = match new_multicast_connection(T::GROUPS) {
         Ok(connected) => connected,
         Err(error) => return FollowError::Connect(error),
     };
-    if let Err(error) = connection.socket_mut().socket_mut().set_rx_buf_sz(RECEIVE_BUFFER) {
+    if let Err(error) = connection.socket_ref().socket_ref().set_rx_buf_sz(RECEIVE_BUFFER) {
         tracing::debug!(error = &error as &dyn Error, "cannot resize the receive buffer");
     }
-    if let Err(error) = T::ROUTES.attach(connection.socket_mut().socket_mut()) {
+    if let Err(error) = T::ROUTES.attach(connection.socket_ref().socket_ref()) {
         tracing::debug!(error = &error as &dyn Error, "notifications of all routes are received");
     }
     let synced = pin!(sync(&handle, notifications, publish, dumped));
@@ -125,7 +125,7 @@ async fn connect<T: Table>(publish: &watch::Sender<Arc<T>>, dumped: &mut bool) -
         // In this order, so that the entries of a long dump are taken as they arrive instead of piling up.
         biased;
         error = synced => error,
-        () = connection => FollowError::Ended,
+        _ = connection => FollowError::Ended,
     }
 }
 
@@ -154,11 +154,12 @@ async fn sync<T: Table>(
             };
             // All that waits is applied before the table is published.
             while let Some(notification) = next {
-                match notification.map(|(message, _)| message.payload) {
-                    Some(NetlinkPayload::InnerMessage(notification)) => incomplete |= table.apply(notification),
-                    Some(NetlinkPayload::Overrun(_)) => return FollowError::Overrun,
-                    Some(_) => {}
-                    None => return FollowError::Ended,
+                let Some(Ok((message, _))) = notification else { return FollowError::Ended };
+                if let NetlinkPayload::Overrun(_) = message.payload {
+                    return FollowError::Overrun;
+                }
+                if let NetlinkPayload::InnerMessage(notification) = message.payload {
+                    incomplete |= table.apply(notification);
                 }
                 next = notifications.next().now_or_never();
             }

@@ -14,11 +14,12 @@ use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::LinkFlags;
 use rtnetlink::packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage};
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteVia};
+use rtnetlink::packet_route::route::RouteMessage;
 use rtnetlink::{Handle, MulticastGroup};
 
 use super::follow::Table;
 use super::neighbours::{hardware_address, neighbour_request};
+use super::route_message::next_hops;
 use crate::routes::Gateway;
 
 impl Table for Vec<Gateway> {
@@ -36,7 +37,7 @@ impl Table for Vec<Gateway> {
         let mut table = Self::new();
         for (index, address) in next_hops {
             // One request each: neighbour tables can be long.
-            let mac = get(handle.clone(), index, address).await.map_err(io::Error::other)?;
+            let mac = get(handle, index, address).await.map_err(io::Error::other)?;
             table.push(Gateway { index, address, mac });
         }
         Ok(table)
@@ -79,12 +80,14 @@ fn set_mac(table: &mut [Gateway], neighbour: &NeighbourMessage, mac: Option<[u8;
 
 /// Hardware address of one neighbour, if the kernel knows it. A kernel before Linux 5.0 does not answer; there notifications
 /// are the only source.
-async fn get(mut handle: Handle, index: u32, address: IpAddr) -> Result<Option<[u8; 6]>, rtnetlink::Error> {
+async fn get(handle: &Handle, index: u32, address: IpAddr) -> Result<Option<[u8; 6]>, rtnetlink::Error> {
     let mut request = NetlinkMessage::from(neighbour_request(index, address));
     request.header.flags = NLM_F_REQUEST;
     let mut answers = pin!(handle.request(request)?);
     while let Some(answer) = answers.next().await {
-        if let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewNeighbour(neighbour)) = answer.payload {
+        if let Ok(answer) = answer
+            && let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewNeighbour(neighbour)) = answer.payload
+        {
             return Ok(hardware_address(&neighbour));
         }
     }
@@ -95,37 +98,16 @@ fn is_default(route: &RouteMessage) -> bool {
     route.header.destination_prefix_length == 0
 }
 
-/// Gateways of a route with one next hop (`RTA_OIF` beside `RTA_GATEWAY` or `RTA_VIA`) or several (`RTA_MULTIPATH`).
+/// The gateways of a route, with the indexes of their links.
 fn gateways(route: &RouteMessage) -> impl Iterator<Item = (u32, IpAddr)> {
-    let single = route.attributes.iter().filter_map(|attribute| match attribute {
-        RouteAttribute::Oif(index) => Some((*index, &route.attributes)),
-        _ => None,
-    });
-    let several = route.attributes.iter().filter_map(|attribute| match attribute {
-        RouteAttribute::MultiPath(next_hops) => Some(next_hops),
-        _ => None,
-    });
-    let several = several.flatten().map(|next_hop| (next_hop.interface_index, &next_hop.attributes));
-    single.chain(several).filter_map(|(index, attributes)| Some((index, attributes.iter().find_map(address)?)))
-}
-
-fn address(attribute: &RouteAttribute) -> Option<IpAddr> {
-    match attribute {
-        RouteAttribute::Gateway(RouteAddress::Inet(address)) | RouteAttribute::Via(RouteVia::Inet(address)) => {
-            Some(IpAddr::V4(*address))
-        }
-        RouteAttribute::Gateway(RouteAddress::Inet6(address)) | RouteAttribute::Via(RouteVia::Inet6(address)) => {
-            Some(IpAddr::V6(*address))
-        }
-        _ => None,
-    }
+    next_hops(route).unwrap_or_default().into_iter().filter_map(|hop| Some((hop.interface, hop.gateway?)))
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
 
-    use rtnetlink::packet_route::route::RouteNextHop;
+    use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteNextHop, RouteNextHopAttribute, RouteVia};
 
     use super::*;
 
@@ -139,16 +121,17 @@ mod tests {
 
     #[test]
     fn gateways_are_read_from_routes_with_one_next_hop_and_with_several() {
-        let via = || RouteAttribute::Via(RouteVia::Inet6("fe80::1".parse().expect("an address")));
-        let [first, second] = [(7, RouteAttribute::Gateway(ROUTER)), (8, via())].map(|(index, gateway)| {
-            let mut next_hop = RouteNextHop::default();
-            next_hop.interface_index = index;
-            next_hop.attributes = vec![gateway];
-            next_hop
-        });
+        let via = || RouteVia::Inet6("fe80::1".parse().expect("an address"));
+        let [first, second] = [(7, RouteNextHopAttribute::Gateway(ROUTER)), (8, RouteNextHopAttribute::Via(via()))]
+            .map(|(index, gateway)| {
+                let mut next_hop = RouteNextHop::default();
+                next_hop.interface_index = index;
+                next_hop.attributes = vec![gateway];
+                next_hop
+            });
         let expected = [(7, "192.0.2.254".to_owned()), (8, "fe80::1".to_owned())];
         assert_eq!(found(vec![RouteAttribute::Oif(7), RouteAttribute::Gateway(ROUTER)]), expected[..1]);
-        assert_eq!(found(vec![via(), RouteAttribute::Oif(8)]), expected[1..]);
+        assert_eq!(found(vec![RouteAttribute::Via(via()), RouteAttribute::Oif(8)]), expected[1..]);
         assert_eq!(found(vec![RouteAttribute::MultiPath(vec![first, second])]), expected);
         assert_eq!(found(vec![RouteAttribute::Oif(7)]), [], "a route without a gateway");
     }

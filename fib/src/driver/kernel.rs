@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use rtnetlink::packet_core::{NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, RouteNextHopFlags};
-use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleHeader, RuleMessage};
+use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
 use super::alias::link_name;
@@ -224,13 +224,14 @@ fn rule_message(rule: &Rule) -> RuleMessage {
         Family::V6 => AddressFamily::Inet6,
     };
     let mut message = RuleMessage::default();
-    message.header = RuleHeader { family, action: RuleAction::ToTable, ..RuleHeader::default() };
+    message.header.family = family;
+    message.header.action = RuleAction::ToTable;
 
     let protocol = RuleAttribute::Protocol(PROTOCOL.into());
     message.attributes = match rule.selector.clone() {
-        Selector::Input(name) => vec![RuleAttribute::Priority(LOOP_RULE), RuleAttribute::Iifname(name), protocol],
+        Selector::Input(name) => vec![RuleAttribute::Priority(LOOP_RULE), RuleAttribute::IifName(name), protocol],
         // No release gives this rule a protocol. The device's name identifies it.
-        Selector::Output(name) => vec![RuleAttribute::Priority(TUNNEL_RULE), RuleAttribute::Oifname(name)],
+        Selector::Output(name) => vec![RuleAttribute::Priority(TUNNEL_RULE), RuleAttribute::OifName(name)],
         Selector::Mark { value, mask } => {
             vec![
                 RuleAttribute::Priority(RETURN_PATH_RULE),
@@ -252,8 +253,8 @@ fn own_rule(family: Family, message: &RuleMessage) -> Option<Rule> {
     for attribute in &message.attributes {
         match attribute {
             RuleAttribute::Table(number) => table = Some(*number),
-            RuleAttribute::Iifname(name) => selector = Some(Selector::Input(name.clone())),
-            RuleAttribute::Oifname(name) => selector = Some(Selector::Output(name.clone())),
+            RuleAttribute::IifName(name) => selector = Some(Selector::Input(name.clone())),
+            RuleAttribute::OifName(name) => selector = Some(Selector::Output(name.clone())),
             // The mark precedes its mask (Linux `fib_nl_fill_rule`).
             RuleAttribute::FwMark(mark) => value = *mark,
             RuleAttribute::FwMask(mask) => selector = Some(Selector::Mark { value, mask: *mask }),

@@ -9,12 +9,14 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 
-use futures::TryStreamExt as _;
+use futures::StreamExt as _;
 use ipnet::IpNet;
+use rtnetlink::packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
 use rtnetlink::packet_route::link::{InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkMessage, State};
 use rtnetlink::packet_route::route::{RouteHeader, RouteMessage, RouteType};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
+use rtnetlink::proto::NetlinkProtoError;
 use rtnetlink::{Handle, MulticastGroup};
 
 use super::follow::Table;
@@ -39,14 +41,8 @@ impl Table for Links {
     /// Links first, then addresses: the kernel runs one dump at a time for a socket, and an address needs its link.
     async fn dump(handle: &Handle) -> io::Result<Self> {
         let mut table = Self::default();
-        let mut links = pin!(handle.link().get().execute());
-        while let Some(message) = links.try_next().await.map_err(io::Error::other)? {
-            Table::apply(&mut table, RouteNetlinkMessage::NewLink(message));
-        }
-        let mut addresses = pin!(handle.address().get().execute());
-        while let Some(message) = addresses.try_next().await.map_err(io::Error::other)? {
-            Table::apply(&mut table, RouteNetlinkMessage::NewAddress(message));
-        }
+        apply_dump(&mut table, handle, RouteNetlinkMessage::GetLink(LinkMessage::default())).await?;
+        apply_dump(&mut table, handle, RouteNetlinkMessage::GetAddress(AddressMessage::default())).await?;
         Self::ROUTES.for_each(|route| apply_route(&mut table, &route, true)).await?;
         Ok(table)
     }
@@ -68,6 +64,23 @@ impl Table for Links {
         }
         needs_dump
     }
+}
+
+/// rtnetlink's own dumps fail if a link changes meanwhile, and on a node whose pods come and go, all may fail.
+async fn apply_dump(links: &mut Links, handle: &Handle, request: RouteNetlinkMessage) -> io::Result<()> {
+    let mut request = NetlinkMessage::from(request);
+    request.header.flags = NLM_F_REQUEST | NLM_F_DUMP;
+    let mut answers = pin!(handle.request(request).map_err(io::Error::other)?);
+    while let Some(answer) = answers.next().await {
+        match answer.map(|message| message.payload) {
+            Ok(NetlinkPayload::InnerMessage(object)) => drop(Table::apply(links, object)),
+            Ok(NetlinkPayload::Error(error)) => return Err(error.to_io()),
+            // A link with an attribute that cannot be decoded does not hide the others.
+            Ok(_) | Err(rtnetlink::Error::NetlinkProtoError(NetlinkProtoError::MalformedMessage { .. })) => {}
+            Err(error) => return Err(io::Error::other(error)),
+        }
+    }
+    Ok(())
 }
 
 fn apply_route(links: &mut Links, message: &RouteMessage, exists: bool) {
@@ -138,7 +151,7 @@ fn link(message: LinkMessage) -> Option<Link> {
         mac,
         up: flags.contains(LinkFlags::Up),
         carrier: flags.contains(LinkFlags::LowerUp) && running,
-        arp: !flags.contains(LinkFlags::Noarp),
+        arp: !flags.contains(LinkFlags::NoArp),
         broadcast: flags.contains(LinkFlags::Broadcast),
         loopback: flags.contains(LinkFlags::Loopback),
         master,

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_core::{NLM_F_CREATE, NLM_F_REPLACE};
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::address::{AddressAttribute, AddressScope, CacheInfo};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressCacheInfo, AddressScope};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType};
 use rtnetlink::{AddressMessageBuilder, LinkUnspec};
 
@@ -46,7 +46,7 @@ impl LocalRoutes {
         let mut netlink = Netlink::open()?;
         create_bridge(&self.device)?;
         let index = netlink.link(&self.device)?.ok_or(ErrorKind::NotFound)?.header.index;
-        netlink.request(RouteNetlinkMessage::SetLink(LinkUnspec::new_with_index(index).up().build()), 0)?;
+        netlink.request(RouteNetlinkMessage::SetLink(LinkUnspec::new_with_ifindex(index).up().build()), 0)?;
         Ok(index)
     }
 
@@ -102,11 +102,11 @@ pub(super) fn local_table_route(address: IpAddr, metric: u32) -> RouteMessage {
 }
 
 fn expiring_address(index: u32) -> RouteNetlinkMessage {
-    let mut lifetime = CacheInfo::default();
+    let mut lifetime = AddressCacheInfo::default();
     lifetime.ifa_valid = LIFETIME_SECONDS;
     lifetime.ifa_preferred = LIFETIME_SECONDS;
 
-    let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(index).address(DEVICE_ADDRESS, 32).build();
+    let mut address = AddressMessageBuilder::<Ipv4Addr>::new().ifindex(index).address(DEVICE_ADDRESS, 32).build();
     address.header.scope = AddressScope::Host;
     address.attributes.push(AddressAttribute::CacheInfo(lifetime));
     RouteNetlinkMessage::NewAddress(address)

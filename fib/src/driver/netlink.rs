@@ -12,13 +12,16 @@ use std::net::IpAddr;
 
 use rtnetlink::LinkUnspec;
 use rtnetlink::packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_EXCL, NLM_F_MULTIPART, NLM_F_REQUEST, NLMSG_DONE,
+    Emitable as _, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_EXCL, NLM_F_MULTIPART, NLM_F_REQUEST,
     NetlinkMessage, NetlinkPayload,
 };
 use rtnetlink::packet_route::link::LinkMessage;
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
-use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{Socket, SocketAddr};
+
+/// From Linux `include/uapi/linux/netlink.h`.
+pub(super) const NETLINK_ROUTE: i32 = 0;
+const NLMSG_DONE: u16 = 3;
 
 /// Requests in one write. The answers to all of them fit into the receive buffer, if all fail.
 pub(super) const BATCH: usize = 256;
@@ -45,14 +48,14 @@ pub(super) struct Netlink {
 
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        let socket = Socket::new(NETLINK_ROUTE)?;
         let port = socket.bind_auto()?.port_number();
         socket.connect(&SocketAddr::new(0, 0))?;
         socket.set_rx_buf_sz(SOCKET_BUFFER)?;
         // Kernels without these send longer errors, and routes of others in a dump.
         socket.set_cap_ack(true).ok();
-        socket.set_netlink_get_strict_chk(true).ok();
-        Ok(Self { socket, port, sequence: 0, sent: Vec::new(), received: Vec::with_capacity(DATAGRAM) })
+        socket.set_netlink_strict_chk(true).ok();
+        Ok(Self { socket, port, sequence: 0, sent: Vec::new(), received: vec![0; DATAGRAM] })
     }
 
     pub(super) const fn port(&self) -> u32 {
@@ -62,7 +65,7 @@ impl Netlink {
     /// Sends a request for one object; `None`: the kernel answers with an error.
     pub(super) fn get(&mut self, message: RouteNetlinkMessage) -> io::Result<Option<RouteNetlinkMessage>> {
         self.sent.clear();
-        self.encode(message, 0);
+        self.encode(message, 0)?;
         self.socket.send(&self.sent, 0)?;
 
         let mut found = None;
@@ -88,7 +91,7 @@ impl Netlink {
         mut take: impl FnMut(RouteNetlinkMessage),
     ) -> io::Result<bool> {
         self.sent.clear();
-        self.encode(message, NLM_F_DUMP);
+        self.encode(message, NLM_F_DUMP)?;
         self.socket.send(&self.sent, 0)?;
 
         let mut complete = true;
@@ -112,7 +115,7 @@ impl Netlink {
         self.sent.clear();
         for (position, (message, flags)) in requests.enumerate() {
             // Errors are answered in any case, success only where it is asked for.
-            self.encode(message, if position == last_position { flags | NLM_F_ACK } else { flags });
+            self.encode(message, if position == last_position { flags | NLM_F_ACK } else { flags })?;
         }
         self.socket.send(&self.sent, 0)?;
 
@@ -120,8 +123,8 @@ impl Netlink {
         self.receive(|answer| {
             let NetlinkPayload::Error(error) = answer.payload else { return false };
             let position = answer.header.sequence_number.wrapping_sub(first) as usize;
-            if error.code.is_some() {
-                refused.push((position, error.raw_code().abs()));
+            if !error.is_ack() {
+                refused.push((position, error.code.abs()));
             }
             position == last_position
         })?;
@@ -145,25 +148,21 @@ impl Netlink {
     }
 
     /// Appends a request.
-    fn encode(&mut self, message: RouteNetlinkMessage, flags: u16) {
+    fn encode(&mut self, message: RouteNetlinkMessage, flags: u16) -> io::Result<()> {
         self.sequence = self.sequence.wrapping_add(1);
         let mut message = NetlinkMessage::from(message);
         message.header.flags = NLM_F_REQUEST | flags;
         message.header.sequence_number = self.sequence;
-        message.finalize();
-        let begin = self.sent.len();
-        self.sent.resize(begin.saturating_add(message.buffer_len()).next_multiple_of(4), 0);
-        if let Some(place) = self.sent.get_mut(begin..) {
-            message.serialize(place);
-        }
+        message.emit(&mut self.sent).map_err(io::Error::other)?;
+        self.sent.resize(self.sent.len().next_multiple_of(4), 0);
+        Ok(())
     }
 
     /// Calls `take` with each answer, until it returns `true`. The socket is not used again after an error, so no answer is a late one.
     fn receive(&mut self, mut take: impl FnMut(NetlinkMessage<RouteNetlinkMessage>) -> bool) -> io::Result<()> {
         loop {
-            self.received.clear();
-            self.socket.recv(&mut self.received, 0)?;
-            for octets in messages(&self.received) {
+            let length = self.socket.recv(&mut self.received, 0)?;
+            for octets in messages(&self.received, length) {
                 let message = match NetlinkMessage::deserialize(octets) {
                     Ok(message) => message,
                     // Another program's route with an attribute that cannot be decoded does not hide the rest of a dump.
@@ -187,8 +186,8 @@ pub(super) const fn family_of(address: IpAddr) -> AddressFamily {
 fn spoils_dump(message: &NetlinkMessage<RouteNetlinkMessage>) -> bool {
     let error = match &message.payload {
         NetlinkPayload::InnerMessage(_) => 0,
-        NetlinkPayload::Done(done) => done.code.saturating_abs(),
-        NetlinkPayload::Error(error) => error.raw_code().saturating_abs(),
+        NetlinkPayload::Done(done) => done.code.unwrap_or_default().saturating_abs(),
+        NetlinkPayload::Error(error) => error.code.saturating_abs(),
         _ => return true,
     };
     message.header.flags & NLM_F_DUMP_INTR != 0 || (error != 0 && !NOTHING_TO_DUMP.contains(&error))
@@ -201,8 +200,9 @@ fn is_part_of_dump(message: &[u8]) -> bool {
     flags & NLM_F_MULTIPART != 0 && u16::from_ne_bytes([*kind_0, *kind_1]) != NLMSG_DONE
 }
 
-/// The messages of a datagram, by their `nlmsg_len`.
-pub(super) fn messages(mut datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
+/// The messages of the datagram at the start of a buffer, by their `nlmsg_len`.
+pub(super) fn messages(buffer: &[u8], received: usize) -> impl Iterator<Item = &[u8]> {
+    let mut datagram = buffer.get(..received).unwrap_or(buffer);
     std::iter::from_fn(move || {
         let length = usize::try_from(u32::from_ne_bytes(*datagram.first_chunk()?)).ok().filter(|length| *length > 0)?;
         let (message, rest) = datagram.split_at_checked(length.next_multiple_of(4)).unwrap_or((datagram, &[]));

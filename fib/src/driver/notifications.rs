@@ -9,11 +9,10 @@ use std::{fmt, io};
 use rtnetlink::MulticastGroup;
 use rtnetlink::packet_core::{NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, TokioSocket};
 use socket2::{SockFilter, SockRef};
 
-use super::netlink::{DATAGRAM, messages};
+use super::netlink::{DATAGRAM, NETLINK_ROUTE, messages};
 use super::route_message::entry;
 use crate::kernel::Notification;
 
@@ -43,11 +42,11 @@ impl Notifications {
         const RETURN: u16 = 0x06;
         const PORT: u32 = 12;
 
-        let mut subscriber = TokioSocket::new(NETLINK_ROUTE)?;
-        let socket = subscriber.socket_mut();
+        let subscriber = TokioSocket::new(NETLINK_ROUTE)?;
+        let socket = subscriber.socket_ref();
         socket.bind_auto()?;
         socket.set_rx_buf_sz(SOCKET_BUFFER)?;
-        SockRef::from(&*socket).attach_filter(&[
+        SockRef::from(socket).attach_filter(&[
             // Netlink has the byte order of the host, a filter reads that of the network.
             SockFilter::new(LOAD_WORD, 0, 0, PORT),
             SockFilter::new(JUMP_IF_EQUAL, 0, 1, own_port.to_be()),
@@ -65,31 +64,29 @@ impl Notifications {
         ] {
             socket.add_membership(group as u32)?;
         }
-        Ok(Self { socket: subscriber, datagram: Vec::with_capacity(DATAGRAM), pending: Vec::new() })
+        Ok(Self { socket: subscriber, datagram: vec![0; DATAGRAM], pending: Vec::new() })
     }
 
     /// Waits until there is something to [`take`](Self::take). Cancel-safe.
     pub(super) async fn wait(&mut self) -> io::Result<()> {
-        self.datagram.clear();
         let received = self.socket.recv(&mut self.datagram).await;
         self.keep(received)
     }
 
     pub(super) fn take(&mut self) -> io::Result<Vec<Notification>> {
         for _ in 0..AT_MOST {
-            self.datagram.clear();
             match self.socket.socket_ref().recv(&mut self.datagram, 0) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                received => self.keep(received.map(drop))?,
+                received => self.keep(received)?,
             }
         }
         Ok(std::mem::take(&mut self.pending))
     }
 
     /// Keeps what the socket has received.
-    fn keep(&mut self, received: io::Result<()>) -> io::Result<()> {
+    fn keep(&mut self, received: io::Result<usize>) -> io::Result<()> {
         match received {
-            Ok(()) => self.pending.extend(messages(&self.datagram).filter_map(notification)),
+            Ok(length) => self.pending.extend(messages(&self.datagram, length).filter_map(notification)),
             Err(error) if error.raw_os_error() == Some(OVERRUN) => self.pending.push(Notification::Overrun),
             Err(error) => return Err(error),
         }

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
 use rtnetlink::packet_core::{NLM_F_CREATE, NLM_F_EXCL};
-use rtnetlink::packet_route::RouteNetlinkMessage::{DelTrafficFilter, NewQueueDiscipline, NewTrafficFilter};
+use rtnetlink::packet_route::RouteNetlinkMessage::{DelFilter, NewFilter, NewQdisc};
 use rtnetlink::packet_route::tc::{
-    TcAction, TcActionAttribute, TcActionMirror, TcActionMirrorOption, TcActionOption, TcActionType, TcAttribute,
-    TcFilterU32, TcFilterU32Option, TcHandle, TcMessage, TcMirror, TcMirrorActionType, TcOption, TcU32Key,
+    TcAction, TcActionAttribute, TcActionGeneric, TcActionMirror, TcActionMirrorOption, TcActionOption, TcActionType,
+    TcAttribute, TcFilterU32, TcFilterU32Option, TcHandle, TcMessage, TcMirror, TcMirrorActionType, TcOption, TcU32Key,
     TcU32Selector, TcU32SelectorFlags,
 };
 
 use super::netlink::Netlink;
 
 /// The handle of an ingress qdisc.
-const INGRESS: TcHandle = TcHandle { major: 0xffff, minor: 0 };
+const INGRESS: TcHandle = TcHandle::new(0xffff, 0);
 /// Priority 1, for all protocols (`ETH_P_ALL`).
 const PRIORITY: u32 = 1 << 16 | 3_u16.to_be() as u32;
 /// The first hash table of u32, and the highest number of a filter in it.
@@ -56,12 +56,12 @@ impl Redirects {
         qdisc.header.parent = TcHandle::INGRESS;
         qdisc.header.handle = INGRESS;
         qdisc.attributes.push(TcAttribute::Kind("ingress".to_owned()));
-        netlink.create(NewQueueDiscipline(qdisc))?;
+        netlink.create(NewQdisc(qdisc))?;
 
         // A request without a priority deletes all filters.
         let mut all = TcMessage::with_index(redirects.device);
         all.header.parent = INGRESS;
-        netlink.request(DelTrafficFilter(all), 0)?;
+        netlink.request(DelFilter(all), 0)?;
         Ok(redirects)
     }
 
@@ -76,7 +76,7 @@ impl Redirects {
 
         let mut netlink = Netlink::open()?;
         for (_, number) in self.written.iter().filter(|(redirect, _)| !desired.contains(redirect)) {
-            netlink.request(DelTrafficFilter(self.filter(*number)), 0)?;
+            netlink.request(DelFilter(self.filter(*number)), 0)?;
         }
         self.written.retain(|redirect, _| desired.contains(redirect));
 
@@ -90,7 +90,7 @@ impl Redirects {
             let number = free.next().ok_or_else(|| io::Error::other("the node has too many interfaces"))?;
             let mut filter = self.filter(number);
             filter.attributes.push(TcAttribute::Options(redirect.options()));
-            match netlink.request(NewTrafficFilter(filter), NLM_F_CREATE | NLM_F_EXCL) {
+            match netlink.request(NewFilter(filter), NLM_F_CREATE | NLM_F_EXCL) {
                 Ok(()) => drop(self.written.insert(redirect.clone(), number)),
                 Err(error) if error.raw_os_error() == Some(ENODEV) => {}
                 Err(error) => return Err(error),
@@ -102,7 +102,7 @@ impl Redirects {
     fn filter(&self, number: u16) -> TcMessage {
         let mut filter = TcMessage::with_index(self.device);
         filter.header.parent = INGRESS;
-        filter.header.handle = TcHandle { major: HASH_TABLE, minor: number };
+        filter.header.handle = TcHandle::new(HASH_TABLE, number);
         filter.header.info = PRIORITY;
         filter.attributes.push(TcAttribute::Kind(TcFilterU32::KIND.to_owned()));
         filter
@@ -117,17 +117,15 @@ impl Redirect {
             let mut key = TcU32Key::default();
             (key.off, key.mask, key.val) = (offset.into(), mask, value);
             selector.keys.push(key);
-            selector.nkeys += 1;
         }
 
-        let mut mirror = TcMirror::default();
-        mirror.generic.action = TcActionType::Stolen;
-        mirror.eaction = TcMirrorActionType::IngressRedir;
-        mirror.ifindex = self.interface;
+        let mut generic = TcActionGeneric::default();
+        generic.action = TcActionType::Stolen;
+        let mirror = TcMirror::new(generic, TcMirrorActionType::IngressRedir, self.interface);
         let mut action = TcAction::default();
         action.attributes = vec![
             TcActionAttribute::Kind(TcActionMirror::KIND.to_owned()),
-            TcActionAttribute::Options(vec![TcActionOption::Mirror(TcActionMirrorOption::Parms(mirror))]),
+            TcActionAttribute::Options(vec![TcActionOption::Mirror(TcActionMirrorOption::Params(mirror))]),
         ];
         [TcFilterU32Option::Selector(selector), TcFilterU32Option::Action(vec![action])].map(TcOption::U32).into()
     }

@@ -4,14 +4,13 @@
 
 use std::io;
 
-use rtnetlink::packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_core::{Emitable as _, NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::route::{RouteFlags, RouteMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
-use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, Socket, SocketAddr, TokioSocket};
 use socket2::{SockFilter, SockRef};
 
-use super::netlink::{DATAGRAM, messages};
+use super::netlink::{DATAGRAM, NETLINK_ROUTE, messages};
 
 const RTM_NEWROUTE: u16 = 24;
 const RTM_DELROUTE: u16 = 25;
@@ -84,14 +83,13 @@ impl<'a> RouteFilter<'a> {
     /// Calls `visit` with each selected route of all tables.
     pub(super) async fn for_each(self, mut visit: impl FnMut(RouteMessage)) -> io::Result<()> {
         let socket = TokioSocket::new(NETLINK_ROUTE)?;
-        let mut datagram = Vec::with_capacity(DATAGRAM);
+        let mut datagram = vec![0; DATAGRAM];
         'families: for family in [AddressFamily::Inet, AddressFamily::Inet6] {
-            socket.send_to(&request(family), &SocketAddr::new(0, 0)).await?;
+            socket.send_to(&request(family)?, &SocketAddr::new(0, 0)).await?;
             loop {
-                datagram.clear();
-                socket.recv_from(&mut datagram).await?;
+                let length = socket.recv(&mut datagram).await?;
                 // A route with an attribute that cannot be decoded does not hide the others.
-                let passed = messages(&datagram).filter(|message| self.passes(message));
+                let passed = messages(&datagram, length).filter(|message| self.passes(message));
                 for message in passed.filter_map(|message| NetlinkMessage::deserialize(message).ok()) {
                     if let NetlinkPayload::Error(error) = message.payload {
                         return Err(error.to_io());
@@ -111,13 +109,12 @@ impl<'a> RouteFilter<'a> {
     }
 }
 
-fn request(family: AddressFamily) -> Vec<u8> {
+fn request(family: AddressFamily) -> io::Result<Vec<u8>> {
     let mut route = RouteMessage::default();
     route.header.address_family = family;
     let mut message = NetlinkMessage::from(RouteNetlinkMessage::GetRoute(route));
     message.header.flags = NLM_F_REQUEST | NLM_F_DUMP;
-    message.finalize();
-    let mut octets = vec![0; message.buffer_len()];
-    message.serialize(&mut octets);
-    octets
+    let mut octets = Vec::new();
+    message.emit(&mut octets).map_err(io::Error::other)?;
+    Ok(octets)
 }

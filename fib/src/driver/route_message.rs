@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopFlags,
-    RouteProtocol, RouteScope, RouteType, RouteVia,
+    RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopAttribute,
+    RouteNextHopFlags, RouteProtocol, RouteScope, RouteType, RouteVia,
 };
 
 use crate::routes::{Hop, MAIN_TABLE, NextHop, RouteEntry, RouteKind, Target};
@@ -23,23 +23,20 @@ pub(super) fn message(
     target: Option<&Target>,
 ) -> RouteMessage {
     let mut message = RouteMessage::default();
-    message.header = RouteHeader {
-        address_family: family(prefix.addr()),
-        destination_prefix_length: prefix.prefix_len(),
-        protocol,
-        scope: match target {
-            Some(Target::Link(_)) => RouteScope::Link,
-            // This matches any scope (Linux `fib_table_delete`).
-            None if table != MAIN_TABLE => RouteScope::NoWhere,
-            _ => RouteScope::Universe,
-        },
-        kind: match target {
-            None => RouteType::Unspec,
-            Some(Target::Unicast(_) | Target::Link(_)) => RouteType::Unicast,
-            Some(Target::Blackhole) => RouteType::BlackHole,
-            Some(Target::Unreachable) => RouteType::Unreachable,
-        },
-        ..RouteHeader::default()
+    message.header.address_family = family(prefix.addr());
+    message.header.destination_prefix_length = prefix.prefix_len();
+    message.header.protocol = protocol;
+    message.header.scope = match target {
+        Some(Target::Link(_)) => RouteScope::Link,
+        // This matches any scope (Linux `fib_table_delete`).
+        None if table != MAIN_TABLE => RouteScope::Nowhere,
+        _ => RouteScope::Universe,
+    };
+    message.header.kind = match target {
+        None => RouteType::Unspec,
+        Some(Target::Unicast(_) | Target::Link(_)) => RouteType::Unicast,
+        Some(Target::Blackhole) => RouteType::BlackHole,
+        Some(Target::Unreachable) => RouteType::Unreachable,
     };
     let attributes = &mut message.attributes;
     match u8::try_from(table) {
@@ -54,10 +51,13 @@ pub(super) fn message(
     if let Some(Target::Unicast(next_hops)) = target {
         if let [next_hop] = &**next_hops {
             if next_hop.on_link {
-                message.header.flags |= RouteFlags::Onlink;
+                message.header.flags |= RouteFlags::OnLink;
             }
             attributes.push(RouteAttribute::Oif(next_hop.interface));
-            attributes.push(gateway(prefix, next_hop));
+            attributes.push(match via(prefix, next_hop) {
+                Some(via) => RouteAttribute::Via(via),
+                None => RouteAttribute::Gateway(route_address(next_hop.gateway)),
+            });
         } else {
             let hop = |next_hop: &NextHop| {
                 let mut hop = RouteNextHop::default();
@@ -65,9 +65,12 @@ pub(super) fn message(
                 hop.hops = u8::try_from(next_hop.weight.clamp(1, 256) - 1).unwrap_or(u8::MAX);
                 hop.interface_index = next_hop.interface;
                 if next_hop.on_link {
-                    hop.flags |= RouteNextHopFlags::Onlink;
+                    hop.flags |= RouteNextHopFlags::OnLink;
                 }
-                hop.attributes = vec![gateway(prefix, next_hop)];
+                hop.attributes.push(match via(prefix, next_hop) {
+                    Some(via) => RouteNextHopAttribute::Via(via),
+                    None => RouteNextHopAttribute::Gateway(route_address(next_hop.gateway)),
+                });
                 hop
             };
             attributes.push(RouteAttribute::MultiPath(next_hops.iter().map(hop).collect()));
@@ -87,11 +90,11 @@ pub(super) fn route_address(address: IpAddr) -> RouteAddress {
     }
 }
 
-/// `RTA_GATEWAY`, or `RTA_VIA` for a router of the other version of IP.
-fn gateway(prefix: IpNet, next_hop: &NextHop) -> RouteAttribute {
+/// The `RTA_VIA` of a router of the other version of IP. Any other router is an `RTA_GATEWAY`.
+fn via(prefix: IpNet, next_hop: &NextHop) -> Option<RouteVia> {
     match (prefix, next_hop.gateway) {
-        (IpNet::V4(_), IpAddr::V6(address)) => RouteAttribute::Via(RouteVia::Inet6(address)),
-        (_, address) => RouteAttribute::Gateway(route_address(address)),
+        (IpNet::V4(_), IpAddr::V6(address)) => Some(RouteVia::Inet6(address)),
+        _ => None,
     }
 }
 
@@ -143,34 +146,41 @@ pub(super) fn metric(message: &RouteMessage) -> u32 {
 
 /// The next hops of a message; `None`: it has none.
 pub(super) fn next_hops(message: &RouteMessage) -> Option<Vec<Hop>> {
-    fn address(attributes: &[RouteAttribute]) -> Option<IpAddr> {
-        attributes.iter().find_map(|attribute| match attribute {
-            RouteAttribute::Gateway(RouteAddress::Inet(address)) | RouteAttribute::Via(RouteVia::Inet(address)) => {
-                Some(IpAddr::V4(*address))
-            }
-            RouteAttribute::Gateway(RouteAddress::Inet6(address)) | RouteAttribute::Via(RouteVia::Inet6(address)) => {
-                Some(IpAddr::V6(*address))
-            }
-            _ => None,
-        })
-    }
     let attributes = &message.attributes;
     attributes.iter().find_map(|attribute| match attribute {
         RouteAttribute::Oif(interface) => Some(vec![Hop {
             interface: *interface,
-            gateway: address(attributes),
+            gateway: attributes.iter().find_map(gateway_of_route),
             weight: 1,
-            on_link: message.header.flags.contains(RouteFlags::Onlink),
+            on_link: message.header.flags.contains(RouteFlags::OnLink),
         }]),
         RouteAttribute::MultiPath(hops) => {
             let hop = |hop: &RouteNextHop| Hop {
                 interface: hop.interface_index,
-                gateway: address(&hop.attributes),
+                gateway: hop.attributes.iter().find_map(gateway_of_hop),
                 weight: u16::from(hop.hops) + 1,
-                on_link: hop.flags.contains(RouteNextHopFlags::Onlink),
+                on_link: hop.flags.contains(RouteNextHopFlags::OnLink),
             };
             Some(hops.iter().map(hop).collect())
         }
         _ => None,
     })
+}
+
+fn gateway_of_route(attribute: &RouteAttribute) -> Option<IpAddr> {
+    use RouteAttribute::{Gateway, Via};
+    match *attribute {
+        Gateway(RouteAddress::Inet(address)) | Via(RouteVia::Inet(address)) => Some(address.into()),
+        Gateway(RouteAddress::Inet6(address)) | Via(RouteVia::Inet6(address)) => Some(address.into()),
+        _ => None,
+    }
+}
+
+fn gateway_of_hop(attribute: &RouteNextHopAttribute) -> Option<IpAddr> {
+    use RouteNextHopAttribute::{Gateway, Via};
+    match *attribute {
+        Gateway(RouteAddress::Inet(address)) | Via(RouteVia::Inet(address)) => Some(address.into()),
+        Gateway(RouteAddress::Inet6(address)) | Via(RouteVia::Inet6(address)) => Some(address.into()),
+        _ => None,
+    }
 }

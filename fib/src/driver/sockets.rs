@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::{fs, io};
 
+use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use netlink_packet_sock_diag::SockDiagMessage;
 use netlink_packet_sock_diag::constants::{AF_INET, AF_INET6, IPPROTO_TCP, TCP_LISTEN};
 use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, InetResponseHeader, SocketId, StateFlags};
-use rtnetlink::packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::sys::Socket;
-use rtnetlink::sys::protocols::NETLINK_SOCK_DIAG;
 
 use super::netlink::{DATAGRAM, messages};
+
+/// From Linux `include/uapi/linux/netlink.h`.
+const NETLINK_SOCK_DIAG: i32 = 4;
 
 /// A listener or an established connection. No address is IPv4-mapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,11 +92,10 @@ fn dump(
     request.serialize(&mut octets);
     netlink.send(&octets, 0)?;
 
-    let mut datagram = Vec::with_capacity(DATAGRAM);
+    let mut datagram = vec![0; DATAGRAM];
     loop {
-        datagram.clear();
-        netlink.recv(&mut datagram, 0)?;
-        for octets in messages(&datagram) {
+        let length = netlink.recv(&mut datagram, 0)?;
+        for octets in messages(&datagram, length) {
             match NetlinkMessage::deserialize(octets).map_err(io::Error::other)?.payload {
                 NetlinkPayload::InnerMessage(SockDiagMessage::InetResponse(response)) => {
                     sockets.insert(response.header.inode, socket(&response.header));

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use rtnetlink::packet_core::{NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE};
 use rtnetlink::packet_route::address::AddressScope;
 use rtnetlink::packet_route::link::{
-    AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoVxlan, LinkAttribute, LinkInfo, LinkMessage,
+    AfSpecInet, AfSpecUnspec, InetDevConfRequest, InfoData, InfoVxlan, LinkAttribute, LinkInfo, LinkMessage,
 };
 use rtnetlink::packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
@@ -20,7 +20,7 @@ const VNI: u32 = 179;
 /// The address of the device on every node. Without one, any `rp_filter` drops all that arrives (`__fib_validate_source` in Linux).
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(169, 254, 77, 1);
 /// The value of `rp_filter` that accepts a client's packet although the route to the client has another interface.
-pub(super) const LOOSE: i32 = 2;
+pub(super) const LOOSE: u32 = 2;
 
 /// The writer of a tunnel device. The device outlives it.
 #[derive(Debug)]
@@ -72,14 +72,13 @@ impl TunnelWriter {
         let replace = NLM_F_CREATE | NLM_F_REPLACE;
 
         // `/proc/sys` is read-only in a container.
-        let mut settings = InetDevConf::default();
-        settings.rp_filter = LOOSE;
+        let settings = vec![InetDevConfRequest::RpFilter(LOOSE)];
         let settings =
             LinkAttribute::AfSpecUnspec(vec![AfSpecUnspec::Inet(vec![AfSpecInet::DevConfRequest(settings)])]);
-        let link = LinkUnspec::new_with_index(index).mtu(tunnel.mtu).append_extra_attribute(settings).up().build();
+        let link = LinkUnspec::new_with_ifindex(index).mtu(tunnel.mtu).append_attribute(settings).up().build();
         netlink.request(RouteNetlinkMessage::SetLink(link), 0)?;
 
-        let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(index).address(ADDRESS, 32).build();
+        let mut address = AddressMessageBuilder::<Ipv4Addr>::new().ifindex(index).address(ADDRESS, 32).build();
         address.header.scope = AddressScope::Host;
         netlink.create(RouteNetlinkMessage::NewAddress(address))?;
 
@@ -103,7 +102,7 @@ impl TunnelWriter {
         let Some(link) = netlink.link(&self.name)?.filter(|link| has_options(link, [&InfoVxlan::Id(VNI)])) else {
             return Ok(());
         };
-        netlink.request(RouteNetlinkMessage::DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
+        netlink.request(RouteNetlinkMessage::DelLink(LinkUnspec::new_with_ifindex(link.header.index).build()), 0)
     }
 }
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use rtnetlink::packet_route::RouteNetlinkMessage::{DelLink, NewAddress, NewLink, NewRoute, SetLink};
 use rtnetlink::packet_route::address::AddressScope;
 use rtnetlink::packet_route::link::{
-    AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoKind, InfoVeth, LinkAttribute,
+    AfSpecInet, AfSpecUnspec, InetDevConfRequest, InfoData, InfoKind, InfoVeth, LinkAttribute,
 };
 use rtnetlink::packet_route::route::{RouteAttribute, RouteScope, RouteType};
 use rtnetlink::{AddressMessageBuilder, LinkMessageBuilder, LinkUnspec, LinkVeth};
@@ -32,25 +32,25 @@ pub fn create_veth_pair(output: &str, input: &str, has_ipv4: bool) -> io::Result
     // udev replaces an address that was not given at creation.
     let peer = LinkUnspec::new_with_name(input).address(MAC.into()).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth).name(output.to_owned());
-    let pair = pair.address(MAC.into()).set_info_data(InfoData::Veth(InfoVeth::Peer(peer)));
+    let pair = pair.address(MAC.into()).set_info_data(InfoData::Veth(vec![InfoVeth::Peer(peer)]));
     netlink.create(NewLink(pair.build()))?;
 
     let output = netlink.link(output)?.ok_or(ErrorKind::NotFound)?.header.index;
     let input = netlink.link(input)?.ok_or(ErrorKind::NotFound)?.header.index;
 
     // `/proc/sys` is read-only in a container.
-    let mut settings = InetDevConf::default();
-    settings.forwarding = 1;
-    settings.rp_filter = LOOSE;
-    settings.accept_local = 1;
+    let settings = vec![
+        InetDevConfRequest::Forwarding(1),
+        InetDevConfRequest::RpFilter(LOOSE),
+        InetDevConfRequest::AcceptLocal(1),
+    ];
     let settings = LinkAttribute::AfSpecUnspec(vec![AfSpecUnspec::Inet(vec![AfSpecInet::DevConfRequest(settings)])]);
-    for end in [LinkUnspec::new_with_index(input).append_extra_attribute(settings), LinkUnspec::new_with_index(output)]
-    {
+    for end in [LinkUnspec::new_with_ifindex(input).append_attribute(settings), LinkUnspec::new_with_ifindex(output)] {
         netlink.request(SetLink(end.address(MAC.into()).mtu(MTU).arp(false).up().build()), 0)?;
     }
 
     if has_ipv4 {
-        let mut address = AddressMessageBuilder::<Ipv4Addr>::new().index(input).address(ADDRESS, 32).build();
+        let mut address = AddressMessageBuilder::<Ipv4Addr>::new().ifindex(input).address(ADDRESS, 32).build();
         address.header.scope = AddressScope::Host;
         netlink.create(NewAddress(address))?;
     }
@@ -92,5 +92,5 @@ pub fn route_to_veth(address: IpAddr, end: &str) -> io::Result<()> {
 pub fn remove_veth_pair(end: &str) -> io::Result<()> {
     let mut netlink = Netlink::open()?;
     let Some(link) = netlink.link(end)? else { return Ok(()) };
-    netlink.request(DelLink(LinkUnspec::new_with_index(link.header.index).build()), 0)
+    netlink.request(DelLink(LinkUnspec::new_with_ifindex(link.header.index).build()), 0)
 }

@@ -120,8 +120,8 @@ impl Gossip {
         datagram: &'a [u8],
     ) -> Option<Cow<'a, [u8]>> {
         if !self.is_isolated(now) {
-            let to_filter = Some(datagram)
-                .filter(|_| !self.unconfirmed_down.is_empty() || self.partition.lost_at(now, to).is_some());
+            let to_filter =
+                (!self.unconfirmed_down.is_empty() || self.partition.lost_at(now, to).is_some()).then_some(datagram);
             let filtered =
                 to_filter.and_then(|datagram| without_updates(datagram, |update| self.withholds(now, update, to)));
             return Some(filtered.map_or(Cow::Borrowed(datagram), Cow::Owned));

@@ -38,7 +38,9 @@ impl Reviewer {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec![host.to_owned()]).unwrap().self_signed(&key).unwrap();
         let private = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
-        let tls = ServerConfig::builder()
+        let tls = ServerConfig::builder_with_provider(ferrolb_daemon::tls::provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![certificate.der().clone()], private)
             .unwrap();

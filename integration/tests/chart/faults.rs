@@ -75,7 +75,7 @@ fn the_reference_of_faults_is_current() {
         if code.is_fault() {
             let alert = alert(code).map_or_else(|| "none".to_owned(), |name| format!("`{name}`"));
             let delay = row.delay.as_secs();
-            let event = row.event.map(|(_, reason)| format!("`{reason}` ")).unwrap_or_default();
+            let event = row.event.map_or_default(|(_, reason)| format!("`{reason}` "));
             writeln!(faults, "| `{code}` | {meaning} | {remedy} |").unwrap();
             writeln!(reports, "| `{code}` | {alert} | {delay} s | {event}|").unwrap();
         } else {

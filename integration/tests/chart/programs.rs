@@ -127,7 +127,7 @@ fn flags(page: &mut String, program: &str, command: &Command) {
     for flag in command.get_arguments().filter(|flag| !flag.is_hide_set()) {
         let Some(name) = flag.get_long() else { continue };
         let code = |text: String| if text.is_empty() { text } else { format!("`{text}`") };
-        let variable = flag.get_env().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let variable = flag.get_env().map_or_default(|name| name.to_string_lossy().into_owned());
         let default: Vec<_> = flag.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
         let (variable, default) = (code(variable), code(default.join(",")));
         writeln!(page, "| `--{name}` | {variable} | {default} | {} |", meaning(flag)).unwrap();
@@ -136,7 +136,7 @@ fn flags(page: &mut String, program: &str, command: &Command) {
 
 /// The help of a flag as a cell of a table.
 fn meaning(flag: &Arg) -> String {
-    let help = flag.get_long_help().or(flag.get_help()).map(ToString::to_string).unwrap_or_default();
+    let help = flag.get_long_help().or(flag.get_help()).map_or_default(ToString::to_string);
     help.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
 }
 

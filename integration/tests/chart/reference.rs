@@ -127,7 +127,7 @@ fn row(rows: &mut String, place: &str, property: &Value, value: Option<&serde_ya
 fn description(property: &Value, resolved: &Value) -> String {
     let meaning = property["description"].as_str().or_else(|| resolved["description"].as_str());
     let meaning = meaning.unwrap_or_default();
-    let choices = property["enum"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let choices = property["enum"].as_array().map_or_default(Vec::as_slice);
     let choices: Vec<&str> = choices.iter().filter_map(Value::as_str).filter(|choice| !choice.is_empty()).collect();
     let unnamed = choices.iter().any(|choice| !meaning.contains(*choice));
     if unnamed { format!("{meaning} One of: {}.", choices.join(", ")) } else { meaning.to_owned() }
@@ -135,7 +135,7 @@ fn description(property: &Value, resolved: &Value) -> String {
 
 /// The fields of an entry, those below them behind a dot; the fields of a label selector are the same everywhere.
 fn fields(page: &mut String, schema: &Value, place: &str) {
-    let required = schema["required"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let required = schema["required"].as_array().map_or_default(Vec::as_slice);
     for (key, property) in schema["properties"].as_object().into_iter().flatten() {
         let list = property["items"].is_object();
         let below = if list { &property["items"] } else { property };

@@ -107,7 +107,7 @@ fn a_node_dies(stage: &Stage) {
         "with failEndpoints, a node crashed with a pod and the leader on it: gap {:?}; some of {} connections failed for {:?} ({} of them)",
         report.longest_gap(),
         report.attempts,
-        report.failing.map(|failing| failing.duration).unwrap_or_default(),
+        report.failing.map_or_default(|failing| failing.duration),
         report.failures,
     ));
     stage.cluster.wait_for("the event is written", |_| events_with_reason(stage, "EndpointsFailed").pop()).unwrap();

@@ -320,6 +320,6 @@ impl Fixture {
     }
 
     fn log(&self) -> String {
-        self.controller.as_ref().map(Process::log_tail).unwrap_or_default()
+        self.controller.as_ref().map_or_default(Process::log_tail)
     }
 }

@@ -53,7 +53,7 @@ impl Log {
 
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let node = self.node.map(|node| node.to_string()).unwrap_or_default();
+        let node = self.node.map_or_default(|node| node.to_string());
         write!(f, "{:>10.4}  {node:8}  {}", self.at.as_secs_f64(), self.what)
     }
 }

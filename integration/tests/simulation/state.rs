@@ -53,7 +53,7 @@ impl Simulation {
 
     /// The addresses for which a node would answer if it is not stopped.
     pub(crate) fn answered_by(&self, node: Node) -> BTreeSet<IpAddr> {
-        self.processes.get(&node).map(Process::answered).unwrap_or_default()
+        self.processes.get(&node).map_or_default(Process::answered)
     }
 
     /// The nodes with an Established BGP session.

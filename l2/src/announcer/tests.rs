@@ -221,7 +221,7 @@ impl Fixture {
     }
 
     pub(super) fn status(&mut self, vip: IpAddr) -> VipStatus {
-        self.announcer.status().remove(&vip).map(Arc::unwrap_or_clone).unwrap_or_default()
+        self.announcer.status().remove(&vip).map_or_default(Arc::unwrap_or_clone)
     }
 }
 

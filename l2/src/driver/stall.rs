@@ -40,5 +40,5 @@ impl Watchdog {
 
 /// Time since the machine was started, sleep included.
 fn since_boot() -> Duration {
-    clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default()
+    clock_gettime(ClockId::CLOCK_BOOTTIME).map_or_default(Duration::from)
 }

@@ -63,7 +63,7 @@ impl Report {
 
     /// Prints the figures as tables.
     pub(super) fn print(&self) -> Result<(), Error> {
-        let passes = self.all_at_once.as_ref().map(AllAtOnce::text).unwrap_or_default();
+        let passes = self.all_at_once.as_ref().map_or_default(AllAtOnce::text);
         report::print(&(passes + &report::figures(&self.figures)))?;
 
         if let Some(part) = &self.all_at_once {

@@ -34,7 +34,7 @@ pub(super) fn measure(report: &mut Report, options: &BenchOptions) -> Result<(),
     let lab = Lab::up(Options { profile, routers: routers.to_vec(), ..Options::default() })?;
     lab.wait_for_members()?;
     let nodes = lab.layout().node_names();
-    let router = lab.layout().routers().next().map(|router| router.name.clone()).unwrap_or_default();
+    let router = lab.layout().routers().next().map_or_default(|router| router.name.clone());
     lab.wait_for("every node has a session", |lab| {
         let up = |node: &String| Some(lab.ferrolb(node, &["bgp", "summary"]).ok()?.contains("Established"));
         nodes.iter().all(|node| up(node) == Some(true)).then_some(())

@@ -274,8 +274,7 @@ impl<T: Target> Run<'_, T> {
         }
         let connections = seen.connections();
         // Lost frames make failures that are no outage.
-        let mut outage =
-            seen.outage.filter(|_| fails_in_part && !lossy).map(|outage| outage.duration).unwrap_or_default();
+        let mut outage = seen.outage.filter(|_| fails_in_part && !lossy).map_or_default(|outage| outage.duration);
         if dying.is_some() && !lossy && starved.max(seen.longest_pause) <= TOLERATED {
             outage = seen.failing_for();
             if !routed && outage > DEATH_BOUND {
@@ -336,7 +335,7 @@ impl<T: Target> Run<'_, T> {
     /// The nodes that got the client's connections to the address when the target had last converged.
     fn owner(&self, address: &IpAddr) -> String {
         let in_layer_2 = self.converged.sides.first().and_then(|client| client.get(address));
-        in_layer_2.or(self.converged.next_hops.get(address)).map(names).unwrap_or_default()
+        in_layer_2.or(self.converged.next_hops.get(address)).map_or_default(names)
     }
 
     /// The address to probe: one that the faulty node owns, if any; otherwise all addresses in turn. Every second fault is
@@ -418,7 +417,7 @@ impl<T: Target> Run<'_, T> {
         }
 
         let required = self.model.required_next_hops();
-        let allowed = sides.into_iter().next().map(|client| client.candidates).unwrap_or_default();
+        let allowed = sides.into_iter().next().map_or_default(|client| client.candidates);
         for (address, hops) in &observed.next_hops {
             if hops.is_empty() || !hops.is_superset(&required) || !hops.is_subset(&allowed) {
                 let expected = if required.is_empty() { &allowed } else { &required };

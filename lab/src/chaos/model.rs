@@ -201,7 +201,7 @@ impl Model {
 
     /// The nodes that a router on the client's side must use. It may use the other candidates of that side, too.
     pub(super) fn required_next_hops(&self) -> BTreeSet<String> {
-        let mut required = self.sides().into_iter().next().map(|client| client.candidates).unwrap_or_default();
+        let mut required = self.sides().into_iter().next().map_or_default(|client| client.candidates);
         required.retain(|node| !self.drained.contains(node));
         required
     }

@@ -80,7 +80,7 @@ fn measure(root: u32, stop: &AtomicBool) -> Duration {
         }
         threads.retain(|_, (task, waits)| {
             let total = waited(task);
-            longest = longest.max(total.map(|total| waits.add(now, total)).unwrap_or_default());
+            longest = longest.max(total.map_or_default(|total| waits.add(now, total)));
             total.is_some()
         });
         clock::pause(EVERY);

@@ -81,7 +81,7 @@ impl DesiredService {
         let name =
             self.pool.or_else(|| ASKED.choose(rng).copied().filter(|_| rng.random_ratio(2, 3))).unwrap_or(SPLIT.name);
         let Some(pool) = Pool::named(name) else { return };
-        let mut draw = |v6| pool.addresses(v6).choose(rng).map(ToString::to_string).unwrap_or_default();
+        let mut draw = |v6| pool.addresses(v6).choose(rng).map_or_default(ToString::to_string);
         self.requested = Some(if self.policy == "SingleStack" {
             draw(self.v6_first)
         } else {

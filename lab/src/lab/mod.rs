@@ -192,7 +192,7 @@ impl Lab {
     /// When the lab cannot be reached.
     pub fn service_addresses(&self, service: &str) -> Result<Vec<IpAddr>, Error> {
         let service = self.state()?.services.into_iter().find(|state| state.name == service);
-        Ok(service.map(|service| service.addresses).unwrap_or_default())
+        Ok(service.map_or_default(|service| service.addresses))
     }
 
     /// The first address of a service, once it has one.
@@ -282,7 +282,7 @@ impl Lab {
 
     /// Events of the lab since its start: processes, faults, addresses. Empty for a lab that was attached to.
     pub fn history(&self) -> Vec<Event> {
-        self.process.as_ref().map(LabProcess::history).unwrap_or_default()
+        self.process.as_ref().map_or_default(LabProcess::history)
     }
 
     /// Runs a command in a place of the lab (a host, or `switch`) to its end.

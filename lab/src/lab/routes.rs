@@ -29,7 +29,7 @@ impl Lab {
         // `ip` prints nothing at all where there is nothing to show.
         let text = String::from_utf8_lossy(&output.stdout);
         let routes: Value = if text.trim().is_empty() { Value::Null } else { serde_json::from_str(&text)? };
-        let routes = routes.as_array().map(Vec::as_slice).unwrap_or_default();
+        let routes = routes.as_array().map_or_default(Vec::as_slice);
         let hops = routes.iter().flat_map(|route| {
             let several = route.get("nexthops").and_then(Value::as_array);
             several.map_or_else(|| vec![route], |several| several.iter().collect())

@@ -76,7 +76,7 @@ impl LongLived {
     pub(super) fn new(options: &ProbeOptions, began: Instant, ports: &mut SourcePorts) -> Result<Self, Error> {
         let (connection, kernel, _messages) = rtnetlink::new_connection().map_err(system("open a netlink socket"))?;
         let mut netlink = JoinSet::new();
-        netlink.spawn(connection);
+        netlink.spawn(async { drop(connection.await) });
         let mut pings = interval(PING_EVERY);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut new = Self {

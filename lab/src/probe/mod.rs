@@ -237,7 +237,7 @@ impl ProbeReport {
 
     /// The time from the first failed connection to the last.
     pub fn failing_for(&self) -> Duration {
-        self.failing.map(|failing| failing.duration).unwrap_or_default()
+        self.failing.map_or_default(|failing| failing.duration)
     }
 
     /// The figures of the long-lived connections.

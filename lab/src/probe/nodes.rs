@@ -127,7 +127,7 @@ fn echo_request(socket: &Socket) -> &'static [u8] {
 
 /// The node that this host sends packets for `address` to; none where it is no neighbour.
 pub(super) async fn owner(kernel: &Handle, address: IpAddr, nodes: &[NodeAddress]) -> Option<String> {
-    let mut neighbours = pin!(kernel.neighbours().get().execute());
+    let mut neighbours = pin!(kernel.neighbour().dump().execute());
     while let Some(Ok(neighbour)) = neighbours.next().await {
         if let Some((ip, mac)) = entry(&neighbour)
             && ip == address

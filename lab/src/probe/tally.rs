@@ -86,7 +86,7 @@ impl Tally {
             successes: self.successes,
             failures: self.failures.values().sum(),
             silent: length(open),
-            longest_gap: longer(self.gap, open).map(length).unwrap_or_default(),
+            longest_gap: longer(self.gap, open).map_or_default(length),
             open: 0,
             resets: 0,
         }

@@ -91,7 +91,7 @@ pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static st
     let mut text = String::new();
     for node in layout.nodes() {
         let name = node.node_name();
-        let cidrs = node.pod.as_ref().map(|pod| pod.cidrs.as_slice()).unwrap_or_default();
+        let cidrs = node.pod.as_ref().map_or_default(|pod| pod.cidrs.as_slice());
         let (first, all) = (cidrs.first().cloned().unwrap_or_default(), quoted(cidrs));
         let reflector = if layout.is_reflector(&node.name) { ", ferrolb.io/route-reflector: \"\"" } else { "" };
         write!(

@@ -245,7 +245,7 @@ impl Supervisor {
             Some(host) => drop(cables.loss_at.insert(host.to_owned(), percent)),
         };
         self.change_cables(change).await?;
-        let place = host.map(|host| format!(" at {host}")).unwrap_or_default();
+        let place = host.map_or_default(|host| format!(" at {host}"));
         self.events.fault(format!("{percent} % of frames are lost{place}")).await;
         Ok(())
     }
@@ -356,7 +356,7 @@ impl Supervisor {
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
             self.plug(&topology::ports(&self.layout, &host.name), Carrier::Up).await?;
             self.set_up(host).await?;
-            let in_pod = self.layout.pod_of(&host.name).map(|pod| self.processes.in_place(&pod)).unwrap_or_default();
+            let in_pod = self.layout.pod_of(&host.name).map_or_default(|pod| self.processes.in_place(&pod));
             for spec in in_pod.into_iter().chain(self.processes.in_place(&host.name)) {
                 if !running(&spec.name) {
                     self.wait_for_prerequisite(&spec.name).await?;

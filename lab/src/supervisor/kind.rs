@@ -15,7 +15,7 @@ use crate::layout::{BRIDGE, Host, HostKind, INTERFACE, SWITCH};
 use crate::namespaces::UNPRIVILEGED_CLIENT;
 
 /// Timeout of a command of kind or Docker; only a hang reaches it.
-const DEADLINE: Duration = Duration::from_secs(900);
+const DEADLINE: Duration = Duration::from_mins(15);
 /// Name of the node image in the lab's engine.
 const NODE_IMAGE: &str = "ferrolb-node:lab";
 /// Flags with which kind 0.33 runs a node (`pkg/cluster/internal/providers/docker/provision.go`). Its command line cannot stop

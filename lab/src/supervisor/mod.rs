@@ -414,7 +414,7 @@ impl Supervisor {
 
     async fn state(&self) -> Result<State, Error> {
         let links = self.runner.ip_json(SWITCH, &["link", "show"]).await?;
-        let links = links.as_array().map(Vec::as_slice).unwrap_or_default();
+        let links = links.as_array().map_or_default(Vec::as_slice);
         let is_up = |name: &str| {
             let port = links.iter().find(|link| link.get("ifname").is_some_and(|port| port == name));
             port.and_then(|link| link.get("operstate")).is_some_and(|state| state == "UP")

@@ -20,7 +20,7 @@ const DISCARD_PORT: u16 = 9;
 /// The hardware address that `place` has in its neighbour table for `address`.
 pub(super) async fn entry(runner: &Runner, place: &str, address: IpAddr) -> Result<Option<Mac>, Error> {
     let table = runner.ip_json(place, &["neigh", "show", "to", &address.to_string(), "dev", INTERFACE]).await?;
-    let rows = table.as_array().map(Vec::as_slice).unwrap_or_default();
+    let rows = table.as_array().map_or_default(Vec::as_slice);
     Ok(rows.iter().find_map(|row| row.get("lladdr")?.as_str()?.parse().ok()))
 }
 

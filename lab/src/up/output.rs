@@ -50,7 +50,7 @@ fn hosts(layout: &Layout) -> String {
     let mut text = String::from("\n");
     for host in layout.hosts() {
         let addresses: Vec<String> = host.addresses.iter().map(ToString::to_string).collect();
-        let pods = host.pod.as_ref().map(|pod| format!("  pods {}", pod.cidrs.join(", "))).unwrap_or_default();
+        let pods = host.pod.as_ref().map_or_default(|pod| format!("  pods {}", pod.cidrs.join(", ")));
         writeln!(text, "    {:<9} {}  {}{pods}", host.name, host.mac, addresses.join("  ")).ok();
     }
     text

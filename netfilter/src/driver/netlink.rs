@@ -7,7 +7,7 @@ use netlink_packet_netfilter::nftables::NfTablesMessage;
 use netlink_packet_netfilter::none::ControlMessage;
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_NETFILTER;
+use nix::libc::NETLINK_NETFILTER;
 use nix::sys::socket::{setsockopt, sockopt};
 
 use crate::table::Family;
@@ -31,9 +31,9 @@ pub(super) struct Batch(Vec<u8>);
 
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_NETFILTER)?;
+        let socket = Socket::new(NETLINK_NETFILTER)?;
         socket.bind_auto()?;
-        socket.set_non_blocking(true)?;
+        socket.set_nonblocking(true)?;
         socket.set_cap_ack(true)?;
         Ok(Self { socket })
     }
@@ -173,8 +173,9 @@ pub(super) fn is_overflow(error: &io::Error) -> bool {
 }
 
 fn datagram(socket: &Socket) -> io::Result<Vec<u8>> {
-    let mut datagram = Vec::with_capacity(DATAGRAM);
-    socket.recv(&mut datagram, 0)?;
+    let mut datagram = vec![0; DATAGRAM];
+    let length = socket.recv(&mut datagram, 0)?;
+    datagram.truncate(length);
     Ok(datagram)
 }
 

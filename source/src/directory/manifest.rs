@@ -317,8 +317,7 @@ impl Reader {
         };
         // A ConfigMap may be of another product.
         let is_used = known.info().read_for.is_some() && known != Kind::ConfigMap;
-        if let Some(problem) = Some(&object).filter(|_| is_used).and_then(|object| self.invalid_name(object, document))
-        {
+        if is_used && let Some(problem) = self.invalid_name(&object, document) {
             return self.invalid(problem);
         }
         match known {
@@ -328,7 +327,7 @@ impl Reader {
                 self.parse::<core::Node>(object, document, |node| Content::Node(Arc::new(Node::project(node))))
             }
             Kind::Namespace => self.parse::<core::Namespace>(object, document, |namespace| {
-                Content::Namespace(namespace.metadata.labels.as_ref().map(Labels::from).unwrap_or_default())
+                Content::Namespace(namespace.metadata.labels.as_ref().map_or_default(Labels::from))
             }),
             Kind::ConfigMap => self.config_map(object, document),
             Kind::IpAddressPool if self.is_status() => {

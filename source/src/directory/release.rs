@@ -91,7 +91,7 @@ pub(super) fn values(release: &Value, object: &ObjectRef, unread: &mut Vec<Probl
         unread.push(Problem::new(object.clone(), field.trim_start_matches('/').replace('/', "."), name, message));
     };
     for field in REFERENCES {
-        for entry in release.pointer(field).map(items).unwrap_or_default() {
+        for entry in release.pointer(field).map_or_default(items) {
             refuse(field, entry);
         }
     }

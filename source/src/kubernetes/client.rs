@@ -25,7 +25,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// Timeout of the answer to a PING frame. The same as in client-go.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// Read timeout of a component's connection: longer than a watch lasts.
-const COMPONENT_READ_TIMEOUT: Duration = Duration::from_secs(900);
+const COMPONENT_READ_TIMEOUT: Duration = Duration::from_mins(15);
 /// Read timeout of a command's connection.
 const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// File with the namespace of a pod.

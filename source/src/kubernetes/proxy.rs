@@ -56,7 +56,7 @@ fn matches(entry: &str, host: &str, port: u16) -> bool {
 
 /// A connector through a proxy. Its errors name the proxy, without the password.
 pub(super) fn connector(proxy: &Uri, tcp: HttpConnector, tls: ClientConfig) -> Result<Connector, BoxError> {
-    let parsed = Matcher::builder().all(proxy.to_string()).build().intercept(&Uri::from_static("https://server"));
+    let parsed = Matcher::builder().all(proxy.to_string()).build_lossy().intercept(&Uri::from_static("https://server"));
     let proxy = parsed.ok_or("the proxy's URL must begin with http://, https:// or socks5://")?;
     let uri = proxy.uri().clone();
     let name = format!("the proxy {uri} does not connect to the API server (NO_PROXY lists exceptions)");

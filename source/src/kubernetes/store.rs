@@ -58,7 +58,7 @@ pub(super) struct Store {
     /// Endpoints of all slices of each Service.
     endpoints: ByKey<Vec<Endpoint>>,
     /// EndpointSlices of each Service, in order; usually one.
-    slices: BTreeMap<ObjectKey, SmallVec<[ObjectKey; 1]>>,
+    slices: BTreeMap<ObjectKey, SmallVec<ObjectKey, 1>>,
     /// The last state without Services and endpoints, which change more often than all the rest; `None`: outdated.
     rest: Option<Cluster>,
 }
@@ -275,7 +275,7 @@ impl Store {
     }
 
     /// The endpoints of these slices; `None`: there are no slices.
-    fn endpoints_in(&self, slices: &SmallVec<[ObjectKey; 1]>) -> Option<Arc<Vec<Endpoint>>> {
+    fn endpoints_in(&self, slices: &SmallVec<ObjectKey, 1>) -> Option<Arc<Vec<Endpoint>>> {
         let objects = &self.tables.get(&Kind::EndpointSlice)?.objects;
         let mut all = slices.iter().filter_map(|slice| match objects.get(slice)? {
             Object::Slice(slice) => Some(&slice.endpoints),
@@ -326,7 +326,9 @@ impl Store {
     fn without_services(&self) -> Cluster {
         let mut cluster = Cluster { namespace: self.namespace.clone(), authoritative: true, ..Cluster::default() };
         for (kind, table) in &self.tables {
-            cluster.problems.extend(Some(*kind).filter(|_| table.unknown).and_then(not_installed));
+            if table.unknown {
+                cluster.problems.extend(not_installed(*kind));
+            }
             if table.denied && *kind == Kind::AddressPool {
                 let message = "RBAC forbids listing and watching its objects; apply the roles of this release";
                 cluster.suspects.push(Problem::new(definition(*kind), "", "", message));

@@ -231,7 +231,7 @@ async fn what_a_killed_writer_left_behind_is_removed_and_what_is_being_written_i
     ]);
     let file = |name: &str| folder.path().join("status").join(name);
     let hours_ago =
-        file("services/default/.late.4712.tmp").metadata().unwrap().modified().unwrap() - Duration::from_secs(2 * 3600);
+        file("services/default/.late.4712.tmp").metadata().unwrap().modified().unwrap() - Duration::from_hours(2);
     for name in ["services/default/.web.4711.tmp", "services/default/old.yaml", "ipaddresspools/.notes"] {
         fs::File::options().append(true).open(file(name)).unwrap().set_modified(hours_ago).unwrap();
     }

@@ -84,7 +84,7 @@ fn check_from(uplinks: &Uplinks, source: IpAddr, link: &Link, snapshot: &Snapsho
 
 /// One address of the node on a link for each family, IPv4 first.
 pub(crate) fn own_addresses(link: &Link, snapshot: &Snapshot) -> Vec<IpAddr> {
-    let internal = snapshot.node(&snapshot.me).map(|node| node.internal_ips.as_slice()).unwrap_or_default();
+    let internal = snapshot.node(&snapshot.me).map_or_default(|node| node.internal_ips.as_slice());
     let mut addresses: Vec<IpAddr> = link.subnets().map(|subnet| subnet.addr()).collect();
     addresses.sort_by_key(|address| {
         (address.is_ipv6(), *address != snapshot.view.me.addr.ip(), !internal.contains(address))

@@ -50,7 +50,7 @@ pub(super) fn check(now: Time, node: &Node, faults: &mut Vec<Fault>) {
             } else if code == FaultCode::LinkFailed {
                 own.insert(cause);
             } else if cause != ImpairmentCause::NO_POD_ROUTES || !are_routes_explained {
-                let details = details(node, cause).map(|text| text + "; ").unwrap_or_default();
+                let details = details(node, cause).map_or_default(|text| text + "; ");
                 faults.push(with_details(code, me, cause, &format!("{details}{remedy}")));
             }
         }

@@ -11,7 +11,7 @@ use crate::plan::{assumed_release, competing_pools};
 
 pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
     let snapshot = node.snapshot();
-    let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map(|node| node.labels.clone()).unwrap_or_default();
+    let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map_or_default(|node| node.labels.clone());
     for problem in node.problems() {
         let mut fault = Fault::from(problem);
         if problem.forbids_announcement(&labels) {

@@ -11,7 +11,7 @@ use crate::node::{COMPONENT, Time};
 use crate::plan::Snapshot;
 
 /// Interval at which an event is repeated: API servers delete events after an hour.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
+const REPEAT_INTERVAL: Duration = Duration::from_mins(30);
 /// Least time between two events of a fault that comes and goes.
 const RELAPSE_INTERVAL: Duration = Duration::from_secs(60);
 /// Time that the controller has for a new Service. Until then, its lack of an address is no fault.

@@ -26,8 +26,8 @@ pub(crate) struct ReturnRoutes {
 impl ReturnRoutes {
     pub(crate) fn of(node: &Node) -> Self {
         let path = node.plan().kernel.return_path.as_ref();
-        let (routes, ignored) = path.map(|path| path.routes(node.links().all())).unwrap_or_default();
-        let refused = node.kernel_report().map(|report| report.refused_tables.clone()).unwrap_or_default();
+        let (routes, ignored) = path.map_or_default(|path| path.routes(node.links().all()));
+        let refused = node.kernel_report().map_or_default(|report| report.refused_tables.clone());
         Self { routes, ignored, refused }
     }
 

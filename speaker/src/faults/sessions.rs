@@ -54,7 +54,7 @@ pub fn of_sessions(bgp: &Bgp) -> Vec<Fault> {
     let mut faults: Vec<Fault> = bgp.peers.iter().filter_map(of_peer).collect();
     for listener in &bgp.listeners {
         if let Some(error) = &listener.error {
-            let vrf = listener.device.as_ref().map(|device| format!(" in VRF {device}")).unwrap_or_default();
+            let vrf = listener.device.as_ref().map_or_default(|device| format!(" in VRF {device}"));
             let message = format!("passive sessions{vrf} cannot be accepted: {error}");
             faults.push(Fault::new(FaultCode::SessionDown, "Port", listener.port, message));
         }
@@ -114,5 +114,5 @@ fn without_bfd(peer: &BgpPeer) -> Option<Fault> {
 }
 
 fn with_colon(cause: Option<&String>) -> String {
-    cause.map(|cause| format!(": {cause}")).unwrap_or_default()
+    cause.map_or_default(|cause| format!(": {cause}"))
 }

@@ -51,7 +51,7 @@ pub struct JournalEntry {
     /// The address.
     pub address: IpAddr,
     /// The Services with this address.
-    pub services: SmallVec<[ObjectKey; 1]>,
+    pub services: SmallVec<ObjectKey, 1>,
     /// Epoch of this node's claim; 0 in a strategy without claims.
     pub epoch: u64,
     /// The previous owner.

@@ -498,7 +498,7 @@ impl Node {
     /// Offers the resources of the source. Returns whether they have changed.
     fn offer_configuration(&mut self) -> bool {
         let Snapshot { me, cluster, .. } = &self.snapshot;
-        let labels = cluster.nodes.get(me.as_str()).map(|node| node.labels.clone()).unwrap_or_default();
+        let labels = cluster.nodes.get(me.as_str()).map_or_default(|node| node.labels.clone());
         let forbids = |problem: &Problem| problem.forbids_announcement(&labels);
         self.configuration.offer(&cluster.resources, &cluster.problems, forbids)
     }

@@ -11,8 +11,7 @@ impl Node {
     pub fn awaited_reference(&self) -> Option<String> {
         let (snapshot, view) = (&self.snapshot, &self.snapshot.view);
         let config = snapshot.config.as_ref()?;
-        let labels =
-            snapshot.cluster.nodes.get(snapshot.me.as_str()).map(|node| node.labels.clone()).unwrap_or_default();
+        let labels = snapshot.cluster.nodes.get(snapshot.me.as_str()).map_or_default(|node| node.labels.clone());
         // A member whose facts have not arrived may have the routes.
         let mut others = view.members.keys().filter(|name| **name != snapshot.me).map(|name| view.facts.get(name));
 

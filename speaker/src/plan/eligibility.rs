@@ -332,7 +332,7 @@ fn advertisements<'a>(config: &'a Config, service: &Service) -> Result<(&'a Pool
 /// The interfaces on which this node announces a Service: those of all advertisements that select the node.
 pub(super) fn interfaces(snapshot: &Snapshot, config: &Config, service: &Service) -> Interfaces {
     let labels = snapshot.node(&snapshot.me).map(|node| &node.labels);
-    let advertisements = advertisements(config, service).map(|(_, found)| found).unwrap_or_default();
+    let advertisements = advertisements(config, service).map_or_default(|(_, found)| found);
     let covers = |ad: &&L2Advertisement| labels.is_none_or(|labels| ad.covers_node(labels));
     let interfaces = union(advertisements.iter().copied().filter(covers).map(|ad| &ad.interfaces));
     // A node that is handing over may no longer be selected by any advertisement: it uses the interfaces of its successors.

@@ -13,7 +13,7 @@ use super::{AddressSet, Reason, Snapshot};
 
 /// Services with common addresses, in order; rarely more than one.
 #[derive(Debug)]
-pub(super) struct Group<'a>(pub(super) SmallVec<[&'a AddressSet<'a>; 1]>);
+pub(super) struct Group<'a>(pub(super) SmallVec<&'a AddressSet<'a>, 1>);
 
 /// All groups.
 #[derive(Debug, Default)]

@@ -38,7 +38,7 @@ pub fn find_service(snapshot: &Snapshot, text: &str) -> Result<ObjectKey, String
     if let (Some(address), "32" | "128") = (parse_ip(namespace), name) {
         return by_address(snapshot, address);
     }
-    let hint = by_name(snapshot, name).map(|other| format!("; there is {other}")).unwrap_or_default();
+    let hint = by_name(snapshot, name).map_or_default(|other| format!("; there is {other}"));
     Err(format!("there is no Service {text} of type LoadBalancer{hint}"))
 }
 

@@ -133,7 +133,7 @@ pub struct Announcement {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub handing_over: bool,
     /// The Services with this address, in order; rarely more than one.
-    pub services: SmallVec<[ObjectKey; 1]>,
+    pub services: SmallVec<ObjectKey, 1>,
 }
 
 /// An address that a node keeps only because a move would end sessions.

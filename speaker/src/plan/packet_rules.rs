@@ -163,7 +163,7 @@ fn ping(snapshot: &Snapshot, plan: &NodePlan) -> Ping {
         }
     }
 
-    let mut node_addresses = snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default();
+    let mut node_addresses = snapshot.node(&snapshot.me).map_or_default(|node| node.internal_ips.clone());
     node_addresses.extend(snapshot.host.networks.iter().map(IpNet::addr));
     Ping { addresses, node_addresses }
 }
@@ -186,7 +186,7 @@ pub(super) fn pod_network(snapshot: &Snapshot, config: &Config, pods: &PodNetwor
     let exceptions = pods.all().flat_map(|(_, node)| &node.networks).chain(&spec.masquerade_exceptions);
     PodNetworkPlan::Present(PodNetwork {
         networks: pods.own().to_vec(),
-        node_addresses: snapshot.node(&snapshot.me).map(|node| node.internal_ips.clone()).unwrap_or_default(),
+        node_addresses: snapshot.node(&snapshot.me).map_or_default(|node| node.internal_ips.clone()),
         mtu: spec.mtu,
         has_containerd: snapshot.node(&snapshot.me).is_some_and(|node| node.has_containerd),
         unmasqueraded: spec.masquerade.then(|| exceptions.copied().collect()),

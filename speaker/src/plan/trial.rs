@@ -92,7 +92,7 @@ impl Trial {
 
     /// The routes that a peer receives, by prefix.
     pub fn advertised(&self, peer: &str) -> Vec<AdvertisedRoute> {
-        self.peers.get(peer).map(|(id, _)| self.rib.advertised(*id)).unwrap_or_default()
+        self.peers.get(peer).map_or_default(|(id, _)| self.rib.advertised(*id))
     }
 
     /// The route to a prefix that a peer advertises.

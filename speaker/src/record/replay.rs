@@ -291,7 +291,7 @@ impl Player {
     }
 
     fn remark(&mut self, what: &str) {
-        let time = self.replay.acts.last().map(|step| step.time).unwrap_or_default();
+        let time = self.replay.acts.last().map_or_default(|step| step.time);
         self.add(time, vec![what.to_owned()], Vec::new(), Vec::new());
     }
 

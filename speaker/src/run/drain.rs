@@ -132,7 +132,7 @@ impl Speaker {
     /// The addresses of this node and of its pods.
     fn local_clients(&self) -> Vec<IpNet> {
         let snapshot = self.node.snapshot();
-        let mut local = snapshot.node(&snapshot.me).map(|node| node.pod_cidrs.clone()).unwrap_or_default();
+        let mut local = snapshot.node(&snapshot.me).map_or_default(|node| node.pod_cidrs.clone());
         let own = self.node.links().all().iter().flat_map(|link| &link.addresses);
         local.extend(own.map(|network| IpNet::from(network.addr())));
         local

@@ -72,7 +72,7 @@ impl Speaker {
             pod_network: self.pod_network.as_ref().map(PodNetworkThread::problems),
             has_cni_file: self.pod_network.as_ref().is_some_and(PodNetworkThread::has_cni_file),
             leftovers: self.leftovers.found.borrow().clone(),
-            unselected_nodes: self.daemon_set.as_ref().map(DaemonSet::unselected_nodes).unwrap_or_default(),
+            unselected_nodes: self.daemon_set.as_ref().map_or_default(DaemonSet::unselected_nodes),
             control_plane: self.endpoint.as_ref().map(|endpoint| endpoint.observed(self.address)),
         }
     }

@@ -160,7 +160,7 @@ const fn why_no_routes(owner: Owner, has_config: bool) -> &'static str {
 
 /// The clauses about the Node of the pods at a destination.
 fn describe_pods(PodsAt { node, session, fault }: &PodsAt) -> String {
-    let session = session.as_ref().map(|state| format!(" (session {state})")).unwrap_or_default();
+    let session = session.as_ref().map_or_default(|state| format!(" (session {state})"));
     match fault {
         Some((_, cause)) => format!("; Node {node}{session}: {cause}"),
         None => format!("; Node {node}{session}"),

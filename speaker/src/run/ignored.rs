@@ -42,7 +42,7 @@ pub struct IgnoredArgs {
 impl IgnoredArgs {
     /// Names and values of those that are set.
     pub(super) fn given(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string()).unwrap_or_default();
+        let path = |path: &Option<PathBuf>| path.as_ref().map_or_default(|path| path.display().to_string());
         let all = [
             ("--host", self.host.clone()),
             ("--ml-labels", self.ml_labels.clone()),

@@ -248,11 +248,11 @@ impl Speaker {
         let status = self.node.links().layer2();
         let address = |announcement: &Announcement| {
             let vip = status.vips.get(&announcement.vip);
-            let counters = vip.map(|vip| vip.counters).unwrap_or_default();
+            let counters = vip.map_or_default(|vip| vip.counters);
             Address {
                 address: announcement.vip,
                 services: announcement.services.iter().map(ToString::to_string).collect(),
-                interfaces: vip.map(|vip| vip.interfaces.names().map(str::to_owned).collect()).unwrap_or_default(),
+                interfaces: vip.map_or_default(|vip| vip.interfaces.names().map(str::to_owned).collect()),
                 requests_received: counters.requests_received,
                 responses_sent: counters.responses_sent,
                 gratuitous_sent: counters.gratuitous_sent,

@@ -58,7 +58,7 @@ fn bfd_begins_after_five_seconds_without_bgp_since_the_router_may_wait_for_it() 
             let Output::Bgp(BgpCommand::SetBfd(sessions)) = output else { return None };
             Some(sessions.len())
         };
-        take_outputs(node).into_iter().filter_map(count).last()
+        take_outputs(node).into_iter().filter_map(count).next_back()
     };
     node.observe(now, links());
     assert_eq!(bfd_sessions(&mut node), None, "BGP comes first");

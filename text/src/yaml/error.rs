@@ -17,7 +17,7 @@ pub(super) fn too_deep(line: usize) -> YamlError {
 /// The error of a key that begins with what looks like indentation.
 pub(super) fn indentation_error(text: &str, key: &str) -> YamlError {
     let line = text.lines().position(|line| line.contains(key)).unwrap_or_default() + 1;
-    let cause = Confusable::first_in(key).map(|found| found.to_string()).unwrap_or_default();
+    let cause = Confusable::first_in(key).map_or_default(|found| found.to_string());
     YamlError(format!("is not valid YAML: line {line} has {cause}"))
 }
 

@@ -113,7 +113,7 @@ pub fn has_misplaced_extension(path: &Path) -> bool {
 /// The text is not valid YAML, has several documents, or is a long list.
 pub fn document(text: &str) -> Result<Value, YamlError> {
     let mut parts = parts(text);
-    let first = parts.next().transpose()?.map(|part| part.value).unwrap_or_default();
+    let first = parts.next().transpose()?.map_or_default(|part| part.value);
     match parts.next().transpose()? {
         Some(next) if next.document == 0 => Err(YamlError("is a long list; it must be a mapping".to_owned())),
         Some(next) if !next.value.is_null() => {

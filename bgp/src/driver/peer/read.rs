@@ -138,7 +138,7 @@ impl Task {
             local,
             remote,
             local_asn: self.config.session.own_asn(),
-            remote_asn: session.map(|session| session.received.asn).unwrap_or_default(),
+            remote_asn: session.map_or_default(|session| session.received.asn),
             four_octet_as: parameters.is_none_or(|parameters| parameters.four_octet_as),
             add_path,
             // A copy: a slice would keep the whole buffer alive.

@@ -27,7 +27,7 @@ pub struct Notification {
     /// Error subcode.
     pub subcode: u8,
     /// Data, as the error code defines it.
-    pub data: SmallVec<[u8; 16]>,
+    pub data: SmallVec<u8, 16>,
 }
 
 // === impl Notification ===
@@ -35,7 +35,7 @@ pub struct Notification {
 impl Notification {
     /// Any NOTIFICATION. Data that does not fit into a message of 4,096 octets is cut.
     pub fn new(code: u8, subcode: u8, data: &[u8]) -> Self {
-        Self { code, subcode, data: SmallVec::from_slice(data.get(..MAX_DATA).unwrap_or(data)) }
+        Self { code, subcode, data: SmallVec::from(data.get(..MAX_DATA).unwrap_or(data)) }
     }
 
     /// Message Header Error (RFC 4271 section 6.1).
@@ -151,7 +151,7 @@ impl Notification {
     pub(super) fn decode(body: &[u8]) -> Self {
         let mut cursor = Cursor::new(body);
         let (code, subcode) = (cursor.u8().unwrap_or(0), cursor.u8().unwrap_or(0));
-        Self { code, subcode, data: SmallVec::from_slice(cursor.rest()) }
+        Self { code, subcode, data: SmallVec::from(cursor.rest()) }
     }
 
     /// Appends the message.

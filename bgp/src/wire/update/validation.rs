@@ -102,9 +102,9 @@ fn check_as_path(value: &[u8], four_octet_as: bool, external: bool) -> Result<()
         let width = if four_octet_as { 4 } else { 2 };
         let asns = cursor.take(usize::from(count) * width).ok_or(AttributeErrorKind::SegmentOverrun)?;
         let zero = if four_octet_as {
-            asns.chunks_exact(4).any(|asn| *asn == [0; 4])
+            asns.as_chunks::<4>().0.contains(&[0; 4])
         } else {
-            asns.chunks_exact(2).any(|asn| *asn == [0; 2])
+            asns.as_chunks::<2>().0.contains(&[0; 2])
         };
         if zero {
             return Err(AttributeErrorKind::AsZero);

@@ -115,7 +115,7 @@ impl<'a> Speakers<'a> {
         let sentence = |(peer, prefix): (String, IpNet)| {
             let mut services = self.cluster.services.iter();
             let service = services.find(|(_, service)| service.ingress.iter().any(|address| prefix.contains(address)));
-            let service = service.map(|(key, _)| format!(" of Service {key}")).unwrap_or_default();
+            let service = service.map_or_default(|(key, _)| format!(" of Service {key}"));
             format!(
                 "only {node} advertises {prefix}{service} to BGPPeer {peer}, which would have no path while that node moves; let a \
                  second node advertise it (check the other nodes' speakers; with externalTrafficPolicy Local, start a pod there)"
@@ -155,8 +155,7 @@ impl<'a> Speakers<'a> {
     async fn ask_metallb(&self, node: &str, pods: &[&Pod]) -> Result<Observation, String> {
         let states = Sessions::read(self.client, pods).await?;
         // The pod and its log are gone once the node has returned.
-        let error =
-            states.last_error.as_ref().map(|error| format!("; its last error is {error:?}")).unwrap_or_default();
+        let error = states.last_error.as_ref().map_or_default(|error| format!("; its last error is {error:?}"));
 
         let mut sessions = BTreeMap::new();
         for (name, session) in self.plan(node, Product::Metallb).sessions {

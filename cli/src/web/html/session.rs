@@ -74,13 +74,8 @@ pub(super) fn view(model: &Model<'_>, node: &str, peer: &str, filter: &str, deta
 fn facts(model: &Model<'_>, session: &Session<'_>) -> Markup {
     let Session { node, peer, health } = *session;
     // The state of a session that is down changes with each attempt to connect.
-    let since = peer
-        .since
-        .as_ref()
-        .filter(|_| peer.is_established())
-        .map(|since| format!(" since {since}"))
-        .unwrap_or_default();
-    let state = model.node(node).map(node_state).unwrap_or_default();
+    let since = peer.since.as_ref().filter(|_| peer.is_established()).map_or_default(|since| format!(" since {since}"));
+    let state = model.node(node).map_or_default(node_state);
     let more = bgp::properties(peer);
 
     let mut facts = vec![

@@ -104,7 +104,7 @@ impl CertRotator {
     async fn round(&mut self) -> Result<Duration, RoundError> {
         let now = Timestamp::now();
         let secret = self.objects.secret().await?;
-        let before = secret.as_ref().map(SecretData::from).unwrap_or_default();
+        let before = secret.as_ref().map_or_default(SecretData::from);
         let after = match decide(&before, &self.service, now) {
             Decision::Keep { identity, until } => {
                 self.serve(&before, identity).await?;

@@ -94,7 +94,7 @@ pub(crate) fn nodes(lab: &Lab, daemons: &[Option<&str>]) -> String {
     }
     for (number, daemon) in (1..).zip(daemons) {
         for known in ["", ", ferrolb.io/bgp-daemon: ferrolb", ", ferrolb.io/bgp-daemon: none"] {
-            let label = daemon.map(|daemon| format!(", ferrolb.io/bgp-daemon: {daemon}")).unwrap_or_default();
+            let label = daemon.map_or_default(|daemon| format!(", ferrolb.io/bgp-daemon: {daemon}"));
             let of = |label: &str| format!("hostname: node-{number}, kubernetes.io/os: linux{label}}}");
             text = text.replace(&of(known), &of(&label));
         }

@@ -101,7 +101,7 @@ impl Run {
     fn play(&mut self) -> Result<(), Violation> {
         // The first installation, on machines that have run for long.
         for node in self.nodes() {
-            self.simulation.boot(node, Duration::from_secs(86_400));
+            self.simulation.boot(node, Duration::from_hours(24));
             self.begin_booting(node, 0..2_000);
         }
         if self.simulation.rng().random_bool(0.8) {

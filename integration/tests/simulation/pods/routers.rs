@@ -62,7 +62,7 @@ impl Verdicts {
             return;
         }
         for key in snapshot.cluster.services.keys() {
-            let verdicts = explain(snapshot, key).unwrap().bgp.map(|bgp| bgp.peers).unwrap_or_default();
+            let verdicts = explain(snapshot, key).unwrap().bgp.map_or_default(|bgp| bgp.peers);
             let peers = verdicts.into_iter().filter(|verdict| verdict.announced).map(|verdict| verdict.peer);
             self.peers.insert(key.clone(), peers.collect());
         }

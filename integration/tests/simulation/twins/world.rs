@@ -22,7 +22,7 @@ pub(super) fn reaches_clients(simulation: &Simulation, node: Node) -> bool {
 
 /// The endpoints among which kube-proxy on a node chooses.
 pub(super) fn choices(simulation: &Simulation, node: Node, packet: Packet) -> Vec<IpAddr> {
-    simulation.machines.get(&node).map(|it| it.data_plane.choices(simulation.now(), packet)).unwrap_or_default()
+    simulation.machines.get(&node).map_or_default(|it| it.data_plane.choices(simulation.now(), packet))
 }
 
 /// The machine of an endpoint.

@@ -156,7 +156,7 @@ impl<'a> Site<'a> {
     /// The name of the Node with that role.
     pub(super) fn node_name(&self, role: Role) -> Result<String, Error> {
         let layout = self.lab.current_layout()?;
-        Ok(layout.node(&self.node(role)).map(|node| node.node_name().to_owned()).unwrap_or_default())
+        Ok(layout.node(&self.node(role)).map_or_default(|node| node.node_name().to_owned()))
     }
 
     /// Puts the pods on these nodes; on all, without a role.
@@ -193,7 +193,7 @@ impl<'a> Site<'a> {
     pub(super) fn stall_all(&self, time: Duration) -> Result<(), Error> {
         let mut arguments = vec![time.as_secs_f64().to_string()];
         for process in self.lab.state()?.processes.iter().filter(|process| process.name.starts_with("speaker-")) {
-            arguments.push(process.pid.map(|pid| pid.to_string()).unwrap_or_default());
+            arguments.push(process.pid.map_or_default(|pid| pid.to_string()));
         }
         let script = r#"time=$1; shift; kill -STOP "$@"; sleep $time; kill -CONT "$@""#;
         shell(self.lab, SWITCH, script, &arguments.iter().map(String::as_str).collect::<Vec<_>>())

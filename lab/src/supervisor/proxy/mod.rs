@@ -155,8 +155,7 @@ impl Proxy {
         }
         let keys: BTreeSet<&String> = before.services.keys().chain(now.services.keys()).collect();
         for key in keys {
-            let addresses =
-                |objects: &Objects| objects.services.get(key).map(|s| s.addresses.clone()).unwrap_or_default();
+            let addresses = |objects: &Objects| objects.services.get(key).map_or_default(|s| s.addresses.clone());
             let (old, new) = (addresses(before), addresses(now));
             if old != new {
                 self.events.emit(Event::Addresses { service: key.clone(), addresses: new }).await;

@@ -54,7 +54,7 @@ impl Reports {
     pub(super) fn poll_assigned(&mut self) -> Option<Report> {
         let key = self.assigned.pop_front()?;
         let moved = self.services.get_mut(&key).and_then(|entry| entry.moved.take());
-        let origin = moved.as_ref().map(|moved| format!(" (moved {moved})")).unwrap_or_default();
+        let origin = moved.as_ref().map_or_default(|moved| format!(" (moved {moved})"));
 
         let (service, protocol) = key;
         let message = format!("announcing from node \"{}\" with protocol \"{}\"{origin}", self.node, protocol.name());

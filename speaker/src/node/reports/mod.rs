@@ -46,7 +46,7 @@ const REASSERT_BATCH: usize = 1000;
 struct ServiceStatus {
     details: Arc<Details>,
     /// Sorted.
-    addresses: SmallVec<[IpAddr; 1]>,
+    addresses: SmallVec<IpAddr, 1>,
 }
 
 /// The part of a status that many Services share.

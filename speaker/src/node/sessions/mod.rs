@@ -156,7 +156,7 @@ impl Sessions {
     /// Applies a new plan or a change of the Node object.
     pub(super) fn plan(&mut self, now: Time, snapshot: &Snapshot, plan: &NodePlan) {
         let node = snapshot.cluster.nodes.get(snapshot.me.as_str());
-        let internal_ips = node.map(|node| node.internal_ips.clone()).unwrap_or_default();
+        let internal_ips = node.map_or_default(|node| node.internal_ips.clone());
         let same = self.node.internal_ips == internal_ips
             && self.identity == plan.bgp.identity
             && self.next_hop_interfaces == plan.bgp.next_hop_interfaces;

@@ -236,7 +236,7 @@ impl Subject<'_> {
     fn verdict(&self, neighbor: &Neighbor) -> PeerVerdict {
         let name = &neighbor.peer.name;
         let session = self.plan.sessions.get(name.as_str());
-        let prefixes = session.map(|session| covering(&session.routes, self.addresses)).unwrap_or_default();
+        let prefixes = session.map_or_default(|session| covering(&session.routes, self.addresses));
         let (code, reason) = if prefixes.is_empty() { self.why_not(neighbor) } else { self.why(neighbor) };
         PeerVerdict {
             peer: name.clone(),

@@ -61,7 +61,7 @@ pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
         if let Some((_, advertised)) = services.last_mut().filter(|(key, _)| key == service.key) {
             let all: BTreeSet<&Arc<str>> = advertised.peers.iter().chain(&**peers).collect();
             advertised.peers = all.into_iter().cloned().collect();
-            advertised.addresses.extend_from_slice(service.addresses);
+            advertised.addresses.extend(service.addresses);
             continue;
         }
         let advertised = AdvertisedService { addresses: service.addresses.clone(), peers: Arc::clone(peers) };

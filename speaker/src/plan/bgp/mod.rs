@@ -116,7 +116,7 @@ impl BgpPlan {
     /// The routes of this node that are kept from a peer, each with the reason, in order.
     pub fn rejected(&self, peer: &str) -> &[(IpNet, Arc<str>)] {
         let group = self.rejections.iter().find(|group| group.peers.iter().any(|name| **name == *peer));
-        group.map(|group| group.routes.as_slice()).unwrap_or_default()
+        group.map_or_default(|group| group.routes.as_slice())
     }
 
     /// Each distinct route set, with the first of its peers.

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use crate::plan::PeerType;
 
 /// Indices in [`Router::advertisements`](super::Router::advertisements), ascending.
-pub(in crate::plan) type Advertisements = SmallVec<[usize; 4]>;
+pub(in crate::plan) type Advertisements = SmallVec<usize, 4>;
 
 /// What tells neighbours apart. A router keeps only one of two sessions that have all of this in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -177,7 +177,7 @@ impl Worker {
         }
 
         let rules = self.rules(&known, &avoidance);
-        let tables = self.repeater.as_ref().map(|it| rules.tables(&it.repeater)).unwrap_or_default();
+        let tables = self.repeater.as_ref().map_or_default(|it| rules.tables(&it.repeater));
         let has_probed = self.ready_since.is_some_and(|since| since + FIRST_PROBES <= now());
         // A refused table is a fault of its own.
         if (has_probed || self.written.is_some() || !tables.is_empty()) && self.write(tables).await.is_err() {

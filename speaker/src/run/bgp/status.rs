@@ -79,12 +79,12 @@ fn peer(sessions: &Sessions, config: &PeerConfig, clock: Clock) -> BgpPeer {
     BgpPeer {
         name: config.name.to_string(),
         node: sessions.node_of(&config.name).map(ToString::to_string),
-        peer_type: sessions.type_of(&config.name).map(|peer_type| peer_type.to_string()).unwrap_or_default(),
+        peer_type: sessions.type_of(&config.name).map_or_default(|peer_type| peer_type.to_string()),
         remote: label(config),
         asn: session.map(|session| session.received.asn).or(configured),
         local_asn: config.session.own_asn(),
         connection_mode: format!("{:?}", config.session.mode),
-        state: of.map(|peer| peer.session.state).unwrap_or_default().to_string(),
+        state: of.map_or_default(|peer| peer.session.state).to_string(),
         since: of.and_then(|peer| peer.session.since).map(|since| clock.text(since)),
         established: of.map_or(0, |peer| peer.session.established),
         last_error: error.as_ref().map(ToString::to_string),
@@ -92,8 +92,8 @@ fn peer(sessions: &Sessions, config: &PeerConfig, clock: Clock) -> BgpPeer {
         last_error_at: last.map(|error| clock.text(error.at)),
         problem: of.and_then(|peer| peer.problem.as_ref()).map(ToString::to_string),
         session: session.map(|session| negotiated(session)),
-        families: of.map(|peer| families(config, peer)).unwrap_or_default(),
-        messages: of.map(messages).unwrap_or_default(),
+        families: of.map_or_default(|peer| families(config, peer)),
+        messages: of.map_or_default(messages),
         bfd: bfd_status.map(|status| bfd(status, clock)),
     }
 }

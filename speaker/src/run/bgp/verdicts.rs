@@ -31,7 +31,7 @@ fn apply_session_state(verdict: &mut PeerVerdict, peer: &BgpPeer) {
         verdict.reason = reason;
     };
     if peer.session.is_none() {
-        let why = error.map(|error| format!(": {error}")).unwrap_or_default();
+        let why = error.map_or_default(|error| format!(": {error}"));
         refuse(PeerVerdict::SESSION_DOWN, format!("its session is {}{why}", peer.state));
         return verdict.prefixes.clear();
     }

@@ -203,7 +203,7 @@ impl Worker {
 
     /// Starts a reading of conntrack. The endpoints may be newer than the spec, which does not depend on them.
     fn read(&self, rings: &Rings) -> Result<Reading, Obstacle> {
-        let cluster = self.inputs.borrow().as_ref().map(|inputs| Arc::clone(&inputs.cluster)).unwrap_or_default();
+        let cluster = self.inputs.borrow().as_ref().map_or_default(|inputs| Arc::clone(&inputs.cluster));
         Reading::start(StaleEntries::new(rings.spec(), &cluster))
     }
 

@@ -20,10 +20,10 @@ lint-scripts: tools
 	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS); else echo "skipped: not installed (lab/setup.sh lint) [shellcheck]"; fi
 
 lint-javascript: node-modules
-	@if command -v npm >/dev/null; then cd cli && npm run --silent lint; else echo "skipped: they need Node.js 20.19 or later [tsc, eslint]"; fi
+	@if command -v npm >/dev/null; then cd cli && npm run --silent lint; else echo "skipped: they need Node.js 26 [tsc, eslint]"; fi
 
-RUFF_VERSION = 0.16
-MYPY_VERSION = 2.3
+RUFF_VERSION = 0.17
+MYPY_VERSION = 2.5
 RUFF = $(CURDIR)/target/tools/ruff-$(RUFF_VERSION)/bin/ruff
 MYPY = $(CURDIR)/target/tools/mypy-$(MYPY_VERSION)/bin/mypy
 lint-python:

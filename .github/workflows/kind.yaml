@@ -13,7 +13,7 @@ jobs:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
     - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
-      with: {go-version: "1.26", cache: false}
+      with: {go-version: "1.27", cache: false}
     - run: .github/prepare-runner.sh
     - run: sudo -E env "PATH=$PATH" make kind FAULTS=20
     # Root has written the logs, and the upload runs as the runner's user.

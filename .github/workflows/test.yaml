@@ -25,7 +25,7 @@ jobs:
       with: {persist-credentials: false, fetch-depth: 0}
     - if: matrix.tier != 'test'
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
-      with: {go-version: "1.26", cache: false}
+      with: {go-version: "1.27", cache: false}
     - run: .github/prepare-runner.sh
     - if: matrix.tier != 'conformance'
       uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0

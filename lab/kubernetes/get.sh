@@ -76,7 +76,7 @@ folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -
 [[ ${1:-} != kube-router ]] || folder=$cache/kube-router-$kube_router
 [[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
 if complete "$folder"; then echo "$folder"; exit 0; fi
-command -v go >/dev/null || { say "go is missing (1.26 or newer): install it$instead"; exit 3; }
+command -v go >/dev/null || { say "go is missing (1.27 or newer): install it$instead"; exit 3; }
 
 # Two at once would only build the same twice.
 mkdir -p "$folder"

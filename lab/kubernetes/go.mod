@@ -1,6 +1,6 @@
 module ferrolb.io/lab/kubernetes
 
-go 1.25.0
+go 1.27.0
 
 godebug default=go1.25
 

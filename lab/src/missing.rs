@@ -42,12 +42,12 @@ pub enum Missing {
     Root,
     /// The programs of an API server are not available.
     #[error(
-        "a lab on an API server needs etcd, kube-apiserver and kubectl: run `make kubernetes`, which needs Go 1.26, \
+        "a lab on an API server needs etcd, kube-apiserver and kubectl: run `make kubernetes`, which needs Go 1.27, \
          or set KUBEBUILDER_ASSETS"
     )]
     Kubernetes,
     /// The programs of a cluster are not available.
-    #[error("a cluster needs Kubernetes' programs and Helm: run `make kubernetes`, which needs Go 1.26")]
+    #[error("a cluster needs Kubernetes' programs and Helm: run `make kubernetes`, which needs Go 1.27")]
     Cluster,
     /// The `lab` binary is not where the library looks for it.
     #[error("the binary `lab` is not beside {}: run `cargo build -p ferrolb-lab`", .beside.display())]

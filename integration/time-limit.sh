@@ -3,7 +3,7 @@
 # still run. Tests that share a cluster wait for each other, so the time counts from the last result. Other programs are only executed.
 set -uo pipefail
 # The second word is the test program if the first is another runner.
-[[ "$1 ${2:-}" =~ /deps/|/rust_out ]] || exec "$@"
+[[ "$1 ${2:-}" =~ /build/.*/out/|/rust_out ]] || exec "$@"
 limit=${TEST_TIME_LIMIT:-1800}
 
 # Passes on the output that follows the process ID.

@@ -8,7 +8,7 @@ use std::process::Command;
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/step.sh");
 
 /// Two programs with a test of the same name. One test skips twice, and one skip lands in the middle of another line.
-const MISSING_PROGRAM: &str = "     Running tests/netns/main.rs (target/debug/deps/netns-1)
+const MISSING_PROGRAM: &str = "     Running tests/netns/main.rs (target/debug/build/ferrolb-l2/1/out/netns-1)
 
 running 3 tests
 skipped: BIRD is not installed [routes::learned]
@@ -20,7 +20,7 @@ test routes::lost ... ok
 
 test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.01s
 
-     Running tests/netns/main.rs (target/debug/deps/netns-2)
+     Running tests/netns/main.rs (target/debug/build/ferrolb-fib/2/out/netns-2)
 
 running 1 test
 test routes::learned ... ok
@@ -141,8 +141,10 @@ fn a_part_leads_its_own_process_group_and_ends_with_the_run() {
 /// Runs a script as a test program under cargo's runner, and returns its exit code and output.
 fn with_time_limit(seconds: &str, script: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("deps/program");
-    fs::create_dir(folder.path().join("deps")).unwrap();
+    // The runner knows a test by its path, so the script lies where this cargo has put this test.
+    let own = std::env::current_exe().unwrap();
+    let program = folder.path().join(own.strip_prefix("/").unwrap());
+    fs::create_dir_all(program.parent().unwrap()).unwrap();
     fs::write(&program, script).unwrap();
 
     let runner = concat!(env!("CARGO_MANIFEST_DIR"), "/time-limit.sh");

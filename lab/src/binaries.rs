@@ -23,7 +23,7 @@ pub(crate) struct Binaries {
     pub(crate) cli: PathBuf,
 }
 
-/// The binary `lab`: this very program, or the one beside it (a test executable lies one folder deeper, in `deps`).
+/// The binary `lab`: this very program, or the one beside it (a test executable lies deeper, in `build/PACKAGE/HASH/out`).
 ///
 /// # Errors
 /// [`Missing::Lab`] when neither is there.
@@ -32,7 +32,7 @@ pub fn lab() -> Result<PathBuf, Missing> {
     if own.file_name().is_some_and(|name| name == "lab") {
         return Ok(own);
     }
-    let folders = own.ancestors().skip(1).take(2).map(Path::to_owned);
+    let folders = own.ancestors().skip(1).take(5).map(Path::to_owned);
     folders
         .map(|folder| folder.join("lab"))
         .find(|candidate| candidate.is_file())

@@ -71,10 +71,9 @@ pub(crate) fn ferrolb(lab: &Lab, node: &str, arguments: &[&str]) -> Result<Strin
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-/// A binary of the workspace, beside the test's own folder.
+/// A binary of the workspace.
 pub(crate) fn binary(name: &str) -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    own.ancestors().nth(2).unwrap().join(name)
+    ferrolb_lab::program().unwrap().with_file_name(name)
 }
 
 /// The shell words that start a speaker with only the files of the image.

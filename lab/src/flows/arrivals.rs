@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use socket2::{Socket, Type};
 
-use super::traffic::bound;
+use super::socket::bound;
 use crate::clock;
 
 /// The time between two attempts.

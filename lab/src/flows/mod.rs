@@ -1,6 +1,7 @@
 //! Flows that last through many faults: `lab flows-here`, which takes a [`Request`] in each line and answers with the state of all flows.
 
 mod arrivals;
+mod socket;
 mod traffic;
 
 use std::collections::BTreeMap;

@@ -1,14 +1,15 @@
 //! The thread of one flow.
 
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
+use socket2::{SockRef, TcpKeepalive, Type};
 
 use super::arrivals::Arrivals;
+use super::socket::bound;
 use super::{Flow, Traffic};
 use crate::backend::{CHUNK, CLIENT_HEADER, DOWNLOAD, ECHO};
 use crate::clock;
@@ -203,19 +204,6 @@ fn connect(target: SocketAddr, port: u16) -> io::Result<TcpStream> {
     let socket = bound(target, Type::STREAM, port)?;
     socket.connect(&target.into())?;
     Ok(socket.into())
-}
-
-/// A socket for a target, with a source port.
-pub(super) fn bound(target: SocketAddr, kind: Type, port: u16) -> io::Result<Socket> {
-    let source: SocketAddr = match target {
-        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, port).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, port).into(),
-    };
-    let socket = Socket::new(Domain::for_address(target), kind, None)?;
-    // The connection that last had this port may still be closing.
-    socket.set_reuse_address(true)?;
-    socket.bind(&source.into())?;
-    Ok(socket)
 }
 
 /// Reads a response. Returns the backend's node, and the client's address as the backend sees it.

@@ -1,0 +1,3 @@
+//! A few events of `make compare`.
+
+mod with_kubernetes;

@@ -4,13 +4,12 @@
 //! lose every datagram that exceeds the MTU of the pods. So the receiver clears the flag. Since Linux 7.2 only the hook `ingress` may do
 //! that (`nft_nh_write_ok`), which earlier kernels cannot use [safely](Table).
 
-use super::table::is_passed_on;
+use super::table::permit_fragments;
 use super::{Rules, TunnelDevice};
-use crate::statement::Field::{Destination, EtherType, FragmentOffset, Protocol};
-use crate::statement::{Statement, UDP, is, octets};
+use crate::statement::Field::{Destination, EtherType};
+use crate::statement::{is, octets};
 use crate::table::{Hook, Set, SetKind, Table};
 
-const DONT_FRAGMENT: u16 = 0x4000;
 const IPV4: u16 = 0x0800;
 
 impl Rules {
@@ -31,15 +30,4 @@ impl Rules {
         }
         Some(table)
     }
-}
-
-/// The rule that clears the flag, in a table with the set `addresses`.
-pub(super) fn permit_fragments() -> [Statement; 5] {
-    [
-        is_passed_on(),
-        is(Protocol, [UDP]),
-        Statement::In(&[Destination], "addresses"),
-        is(FragmentOffset, DONT_FRAGMENT.to_be_bytes()),
-        Statement::Set(FragmentOffset, vec![0; 2]),
-    ]
 }

@@ -8,14 +8,13 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::fragments::permit_fragments;
 use super::{DNS_PORT, DatagramRing, Duplication, LEASE, MAX_MEMBERS, NextHop, RATE_LIMIT, Ring, Rules, TunnelDevice};
 use crate::numbers::{BEFORE_CONNTRACK, RINGS, RINGS_AT_START};
 use crate::probe::{self, Answer};
 use crate::repeat::is_repeated;
 use crate::statement::Field::{
-    ConntrackState, ConntrackStatus, Destination, DestinationPort, InputInterface, InputType, Protocol, Source,
-    SourceMac, SourcePort, Ttl,
+    ConntrackState, ConntrackStatus, Destination, DestinationPort, FragmentOffset, InputInterface, InputType, Protocol,
+    Source, SourceMac, SourcePort, Ttl,
 };
 use crate::statement::Operator::{Above, AtLeast, AtMost, Equal, NotEqual};
 use crate::statement::Statement::{self, Compare, CompareBits, In, NotIn, VerdictMap};
@@ -38,6 +37,7 @@ const AT_MEMBER: (u8, u8) = (0xe1, 0xa1);
 const CLIENT_TTL: u8 = 128;
 /// TTL of a packet that has been round: enough for the way to a pod.
 const FINAL_TTL: u8 = 8;
+const DONT_FRAGMENT: u16 = 0x4000;
 /// TTL with which a packet arrives at a member that cannot return it. That member delays the reset in place of the first node.
 const AT_LAST_MEMBER: u8 = FINAL_TTL + 1;
 
@@ -379,6 +379,17 @@ impl Builder<'_> {
 /// Matches a packet that another node has passed on or returned.
 pub(crate) fn is_passed_on() -> Statement {
     CompareBits(Ttl, vec![AT_MEMBER.0 & !1], Equal, vec![AT_MEMBER.1 & !1])
+}
+
+/// The rule that clears "don't fragment" in passed datagrams, in a table with the set `addresses`.
+pub(super) fn permit_fragments() -> [Statement; 5] {
+    [
+        is_passed_on(),
+        is(Protocol, [UDP]),
+        In(&[Destination], "addresses"),
+        is(FragmentOffset, DONT_FRAGMENT.to_be_bytes()),
+        Statement::Set(FragmentOffset, vec![0; 2]),
+    ]
 }
 
 /// Matches a packet that another node has passed on.

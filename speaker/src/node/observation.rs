@@ -171,6 +171,7 @@ impl Node {
         }
         let before = &self.snapshot.host;
         let mut host = self.links.state(before);
+        host.is_unplugged = self.network.local.as_ref().is_some_and(|local| local.is_unplugged);
         self.add_results(&mut host);
         if *before != host {
             if host.gossip_address_gone && !before.gossip_address_gone {

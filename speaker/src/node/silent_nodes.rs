@@ -37,13 +37,12 @@ impl Node {
     /// Lets no wait run while this node has no carrier. It would take the address, and announce it in the moment of its return.
     pub(super) fn suspend_waits_while_unplugged(&mut self, now: Time) {
         let Some(timers) = &mut self.timers else { return };
-        let is_unplugged = self.network.local.as_ref().is_some_and(|local| local.is_unplugged);
         for wait in timers.silent.0.iter_mut().filter(|wait| !wait.node.has_returned) {
             if wait.is_suspended {
                 wait.until = now + self.snapshot.options.move_after;
                 wait.counts_from_contact = false;
             }
-            wait.is_suspended = is_unplugged;
+            wait.is_suspended = self.snapshot.host.is_unplugged;
         }
     }
 }

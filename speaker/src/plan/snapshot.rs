@@ -147,6 +147,9 @@ pub struct HostState {
     /// Whether the link to the other nodes is dead, and the node leaves its traffic to them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_isolated: bool,
+    /// Whether neither the link to the other nodes nor any that the addresses of Services depend on has a carrier.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unplugged: bool,
     /// The addresses by which other members check their links.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub witness_addresses: BTreeSet<IpAddr>,

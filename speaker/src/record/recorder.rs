@@ -54,12 +54,12 @@ impl Recorder {
     /// Passes an input to `node` (`None`: an expired deadline), and records the input and the outputs. `time` returns the time of day.
     pub fn handle(&mut self, node: &mut Node, now: Instant, input: Option<Input>, time: impl FnOnce() -> Timestamp) {
         self.begin_file(node, now, time);
-        let before = node.outputs().len();
+        let before = appended_outputs(node).count();
         match input.clone() {
             Some(input) => node.handle(now, input),
             None => node.handle_deadline(now),
         }
-        let outputs: Vec<Output> = node.outputs().skip(before).cloned().collect();
+        let outputs: Vec<Output> = appended_outputs(node).skip(before).cloned().collect();
         let step = NodeStep { at: node.time(now), input, outputs, next: node.next_time() };
         if self.missing.is_none() && self.offer(Entry::Step(Box::new(step))) {
             return;
@@ -120,6 +120,11 @@ impl Recorder {
         }
         sent
     }
+}
+
+/// The queued outputs, the oldest first. The checks of links are left out, since they go to the front of the queue.
+fn appended_outputs(node: &Node) -> impl Iterator<Item = &Output> {
+    node.outputs().filter(|output| !matches!(output, Output::LinkChecks(_)))
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_speaker::node::Observation;
+use ferrolb_speaker::node::{Input, Observation};
+use ferrolb_speaker::plan::Options;
 use ferrolb_speaker::record::{ReplayError, replay};
 
 use crate::scenario::{PASSWORD, Scenario, files, replayed, resources, start};
@@ -44,6 +45,48 @@ fn a_node_that_observed_something_before_its_first_step_is_replayed_at_the_same_
     scenario.observe(Observation::KernelRoutes(Arc::default()));
     scenario.forward(Duration::from_micros(183));
     scenario.run();
+    scenario.end();
+    let replayed = replayed(folder.path());
+    assert_eq!((replayed.identical, replayed.differing), (replayed.steps, 0), "{replayed:#?}");
+}
+
+/// A node with a link, among members of which one owns the address.
+fn linked(folder: &Path) -> Scenario {
+    let options = Options { move_after: Duration::from_secs(5), ..Options::default() };
+    let mut scenario = Scenario::with_options(folder, 1 << 20, options);
+    scenario.cluster_changed();
+    scenario.set_carrier(true);
+    scenario.claim("10.0.0.1", "node-b", 1);
+    scenario.view_changed();
+    scenario
+}
+
+#[test]
+fn a_node_without_carrier_waits_for_a_silent_owner_in_the_replay_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut scenario = linked(folder.path());
+    scenario.set_carrier(false);
+    scenario.lose("node-b");
+    scenario.view_changed();
+    for carrier in [false, true] {
+        scenario.forward(Duration::from_secs(10));
+        scenario.set_carrier(carrier);
+        scenario.view_changed();
+    }
+    scenario.end();
+    let replayed = replayed(folder.path());
+    assert_eq!((replayed.identical, replayed.differing), (replayed.steps, 0), "{replayed:#?}");
+}
+
+#[test]
+fn outputs_that_are_still_queued_are_not_recorded_again_when_the_witnesses_change() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut scenario = linked(folder.path());
+    scenario.claim("10.0.0.1", "node-c", 2);
+    scenario.step(Some(Input::View(Arc::new(scenario.view.clone()))));
+    let facts = scenario.view.facts.get_mut("node-b").unwrap();
+    Arc::make_mut(facts).addresses.insert("192.0.2.2".parse().unwrap());
+    scenario.view_changed();
     scenario.end();
     let replayed = replayed(folder.path());
     assert_eq!((replayed.identical, replayed.differing), (replayed.steps, 0), "{replayed:#?}");

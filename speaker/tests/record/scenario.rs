@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolb_config::{Labels, Origin, Resource, Resources};
+use ferrolb_fib::links::{Change, Kind, Link, Links};
 use ferrolb_gossip::{self as gossip, Claim, Facts, Identity, LostMember, NodeName, View, WinningClaim};
 use ferrolb_source::{Age, Cluster, ClusterIps, ObjectKey, Service, project_endpoints};
 use ferrolb_speaker::Node;
@@ -84,6 +85,10 @@ pub(crate) fn wall() -> Timestamp {
 impl Scenario {
     /// The node `node-a` among three nodes, with a Service.
     pub(crate) fn new(folder: &Path, limit: u64) -> Self {
+        Self::with_options(folder, limit, Options::default())
+    }
+
+    pub(crate) fn with_options(folder: &Path, limit: u64, options: Options) -> Self {
         let mut cluster = Cluster { resources: resources("10.0.0.0/16").into(), ..Cluster::default() };
         for node in ["node-a", "node-b", "node-c"] {
             let labels = [("rack", "a")].into();
@@ -96,7 +101,7 @@ impl Scenario {
         let (written, lost) = (settings.written.clone(), settings.lost.clone());
         let now = start();
         let mut scenario = Self {
-            node: Node::new("node-a".into(), Options::default(), Arc::new(View::new(identity("node-a")))),
+            node: Node::new("node-a".into(), options, Arc::new(View::new(identity("node-a")))),
             recorder: Some(Recorder::new(settings, wall()).unwrap()),
             written,
             lost,
@@ -144,11 +149,62 @@ impl Scenario {
         self.now += time;
     }
 
-    fn handle(&mut self, input: Option<Input>) -> Vec<Output> {
+    /// Passes in an input, and leaves the outputs in the node's queue.
+    pub(crate) fn step(&mut self, input: Option<Input>) {
         let elapsed = self.now.saturating_duration_since(self.began);
         self.recorder.as_mut().unwrap().handle(&mut self.node, self.now, input, || wall() + elapsed);
         self.steps += 1;
-        std::iter::from_fn(|| self.node.poll()).collect()
+    }
+
+    fn handle(&mut self, input: Option<Input>) -> Vec<Output> {
+        self.step(input);
+        self.poll()
+    }
+
+    /// Empties the node's queue, and hands the inputs in it back, as the speaker does.
+    fn poll(&mut self) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        while let Some(output) = self.node.poll() {
+            if let Output::Handle(input) = output {
+                self.step(Some(input));
+            } else {
+                outputs.push(output);
+            }
+        }
+        outputs
+    }
+
+    /// Shows the node one link, with its gossip address and the subnet of the pool.
+    pub(crate) fn set_carrier(&mut self, carrier: bool) {
+        let mut links = Links::default();
+        links.apply(Change::Link(Link {
+            index: 2,
+            name: "eth0".to_owned(),
+            mac: Some([2, 0, 0, 0, 0, 1]),
+            up: true,
+            carrier,
+            arp: true,
+            broadcast: true,
+            loopback: false,
+            master: None,
+            kind: Kind::Device,
+            parent: None,
+            mtu: 1500,
+            addresses: Vec::new(),
+            routes: [].into(),
+        }));
+        for address in ["192.0.2.1/24", "10.0.255.1/16"] {
+            links.apply(Change::Address { index: 2, address: address.parse().unwrap() });
+        }
+        self.observe(Observation::Links(links.into()));
+        self.poll();
+    }
+
+    /// Lets gossip declare a node down.
+    pub(crate) fn lose(&mut self, node: &str) {
+        self.view.members.remove(node);
+        let lost = self.view.facts.remove_entry(node);
+        self.view.lost.extend(lost.map(|(node, facts)| (node, LostMember { boot: 1, facts })));
     }
 
     /// Passes in an observation, which records do not contain.
@@ -188,9 +244,7 @@ impl Scenario {
         self.links_changed(&["eth0"]);
         self.claim("10.0.0.1", "node-b", 1);
         self.view_changed();
-        self.view.members.remove("node-b");
-        let lost = self.view.facts.remove_entry("node-b");
-        self.view.lost.extend(lost.map(|(node, facts)| (node, LostMember { boot: 1, facts })));
+        self.lose("node-b");
         self.forward(Duration::from_secs(7));
         self.view_changed();
         while !self.expire().iter().any(|output| matches!(output, Output::Gossip(gossip::Input::Claim { .. }))) {}

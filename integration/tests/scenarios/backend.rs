@@ -67,8 +67,7 @@ async fn kubectl(cluster: &ControlPlane, arguments: &[&str], input: &str) -> Str
 }
 
 fn controller() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.ancestors().nth(2).unwrap().join("ferrolb-controller")
+    ferrolb_lab::program().unwrap().with_file_name("ferrolb-controller")
 }
 
 fn plural(kind: &str) -> &'static str {

@@ -48,6 +48,16 @@ pub(crate) fn write(setup: &Setup, folder: &Path) -> Result<(), Error> {
     write_image(folder, "ferrolb.tar", FERROLB, &programs, None)
 }
 
+/// The path of a shared library in an image. An image has no `ld.so.cache`, so a library from a folder that only the cache knows, such
+/// as that of a newer compiler, goes to `/lib`.
+fn library_in_image(library: &Path) -> String {
+    if ["/lib", "/lib64", "/usr/lib", "/usr/lib64"].iter().any(|folder| library.starts_with(folder)) {
+        library.strip_prefix("/").unwrap_or(library).display().to_string()
+    } else {
+        format!("lib/{}", library.file_name().unwrap_or_default().display())
+    }
+}
+
 /// Writes an archive with one image, which contains the programs and their shared libraries.
 pub(super) fn write_image(
     folder: &Path,
@@ -63,8 +73,7 @@ pub(super) fn write_image(
     let mut files = BTreeMap::new();
     for (program, path) in programs {
         for library in libraries(path)? {
-            let inside = library.strip_prefix("/").unwrap_or(&library).display().to_string();
-            files.insert(inside, Source::Program(library));
+            files.insert(library_in_image(&library), Source::Program(library));
         }
         let bare = stripped.path().join(program);
         let source = if strip(path, &bare) { bare } else { path.to_path_buf() };

@@ -85,7 +85,10 @@ impl Node {
             node.configuration.commit_routing();
         }
         node.follow_configuration();
-        node.plan = Arc::new(plan(&node.snapshot));
+        // A node has an empty plan until its first decision.
+        if decided.is_some() {
+            node.plan = Arc::new(plan(&node.snapshot));
+        }
         Self { boot: Some(node.snapshot.view.me.boot), origin: Some(origin), timers, decided, ..node }
     }
 }

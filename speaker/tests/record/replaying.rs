@@ -62,6 +62,17 @@ fn linked(folder: &Path) -> Scenario {
 }
 
 #[test]
+fn a_first_plan_without_configuration_is_replayed_octet_for_octet() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = Options { keep_connections: true, move_after: Duration::from_secs(5), ..Options::default() };
+    let mut scenario = Scenario::with_options(folder.path(), 1 << 20, options);
+    scenario.links_changed(&["eth0"]);
+    scenario.end();
+    let replayed = replayed(folder.path());
+    assert_eq!((replayed.steps, replayed.identical), (1, 1), "{replayed:#?}");
+}
+
+#[test]
 fn a_node_without_carrier_waits_for_a_silent_owner_in_the_replay_too() {
     let folder = tempfile::tempdir().unwrap();
     let mut scenario = linked(folder.path());

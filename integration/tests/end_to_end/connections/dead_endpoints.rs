@@ -252,7 +252,8 @@ fn a_rule_for_the_interface_of_a_client_a_pod_or_the_node_itself_judges_each_cho
 
 #[test]
 fn a_datagram_is_delivered_once_and_the_filters_follow_the_interfaces() {
-    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=all"]) else { return };
+    // A node may have owned the address while the lab started. After its crash, new flows would wait for it.
+    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=all", "--move-after=0"]) else { return };
     let lab = &scene.lab;
     lab.apply("web.yaml", &lab.read("web.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();
     lab.apply("web-endpoints.yaml", &lab.read("web-endpoints.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();

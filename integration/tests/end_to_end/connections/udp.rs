@@ -18,7 +18,10 @@ fn with_udp(count: u8, networks: u8) -> Option<Scene> {
     let owner = scene.owner_beside("");
     for node in nodes(&scene.lab) {
         lists(&scene.lab, &node, "table ip6 kube-proxy", "to_udp_", true);
-        lists(&scene.lab, &node, "set ip6 ferrolb-rings udp-ports", " . 80", node != owner);
+        // The owner's ring is empty, unless the address has moved while the lab started.
+        if node != owner {
+            lists(&scene.lab, &node, "set ip6 ferrolb-rings udp-ports", " . 80", true);
+        }
     }
     Some(scene)
 }

@@ -248,8 +248,10 @@ impl Worker {
         let name = table_name(TABLE, self.gossip.port());
         let mut is_lost = false;
         for (&family, (sent, arrived, repeats)) in &mut self.repeats {
+            // The arrivals are read first. Otherwise a packet between the two readings would count as sent after it has arrived, and
+            // as lost if no other follows.
             if self.written.as_ref().is_some_and(|tables| tables.contains_key(&family))
-                && let (Ok(sent), Ok(arrived)) = (sent.take(&[family], &name), arrived.take(&[family], &name))
+                && let (Ok(arrived), Ok(sent)) = (arrived.take(&[family], &name), sent.take(&[family], &name))
             {
                 self.metrics.sent.inc_by(sent);
                 self.metrics.arrived.inc_by(arrived);

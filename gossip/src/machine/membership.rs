@@ -137,6 +137,15 @@ impl Gossip {
         self.unconfirmed_down.get(&member.addr) == Some(member)
     }
 
+    /// Whether this node has just declared a member down while it heard nobody, and still has most of the others. They would all have
+    /// followed, so what it has taken over is no better founded than after a longer silence.
+    fn is_losing_members(&self, now: Instant) -> bool {
+        let is_recent = |at: Instant| now.saturating_duration_since(at) < self.profile.stall_tolerance();
+        !self.partition.is_cut_off(now)
+            && !self.partition.is_in_half()
+            && self.recently_down.iter().any(|(addr, at)| is_recent(*at) && self.unconfirmed_down.contains_key(addr))
+    }
+
     /// Handles a timer of foca.
     pub(super) fn handle_swim_timer(&mut self, now: Instant, timer: Timer<Identity>) {
         let mut suspect = None;
@@ -169,7 +178,12 @@ impl Gossip {
             self.counters.rejoins += u64::from(rejoined);
             let healed = rejoined || notifications.iter().any(|event| self.partition_healed(event));
             let member_up = notifications.iter().any(|event| matches!(event, OwnedNotification::MemberUp(_)));
-            if healed && self.partition.is_cut_off(now)
+            let was_losing_members = rejoined && self.is_losing_members(now);
+            if was_losing_members {
+                self.claims.undo_takeovers(&self.me.name);
+            }
+            if was_losing_members
+                || healed && self.partition.is_cut_off(now)
                 || member_up && self.partition.is_returning(now)
                 || rejoined && !self.readiness.is_ready()
             {

@@ -152,10 +152,11 @@ fn fill_vacancy(
         return Election { outgoing: claimant.cloned(), awaited: Some(node.name.clone()), ..Election::default() };
     }
 
-    // After that moment, an owner that is back is awaited only if it is going to take the address again.
+    // After that moment, an owner that is back is awaited only if it is going to take the address again. After a fresh start, its new
+    // claim may arrive before the news of its return.
     let silent = void
         .filter(|claim| former.is_some() || !view.members.contains_key(&claim.owner))
-        .and_then(|claim| timers.silent.iter().find(|node| node.name == claim.owner && node.boot == claim.boot));
+        .and_then(|claim| timers.silent.iter().find(|node| node.name == claim.owner && node.boot <= claim.boot));
     let to_beat = claimant.and_then(|claimant| eligible.get(claimant)).copied();
     let demotion = to_beat.zip(eligible.get(me)).and_then(|(owner, me)| owner.yields_to(*me));
     let candidates = succession.candidates(eligible, to_beat.or(silent.map(Priority::of_silent)));

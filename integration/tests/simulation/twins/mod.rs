@@ -11,7 +11,8 @@
 //! * a condition that all nodes have moves no Service that works, unless its clients gain;
 //! * hints leave at least half of the paths.
 //!
-//! [`Twins::is_gamble`] has the one exception. So that doing nothing does not pass, a lone defect must also be mended.
+//! [`Twins::is_gamble`] and [`Twins::drains_to_common_hint`] have the exceptions. So that doing nothing does not pass, a lone
+//! defect must also be mended.
 
 mod clients;
 mod kernel;
@@ -51,8 +52,9 @@ const HINTS: [Condition; 8] = [
 /// All nodes fail a hint, and some have no result (114, 372). A tenant's Services fail on some nodes (142). Some firewalls have never passed
 /// a dry run (792). The one node with routes to pods has a silent gateway (2178). A tenant misleads the probe (1050).
 /// The switch is off (41). The owner's port is late (43, 47). A rack returns (51), and its second node meets its first (159),
-/// or all nodes make a fresh start (375).
-const TELLING_SEEDS: [u64; 12] = [41, 43, 47, 51, 114, 142, 159, 372, 375, 792, 1050, 2178];
+/// or all nodes make a fresh start (375). A returning owner's claim overtakes it (675).
+/// A silence ends when the node has lost one member (893).
+const TELLING_SEEDS: [u64; 14] = [41, 43, 47, 51, 114, 142, 159, 372, 375, 675, 792, 893, 1050, 2178];
 const ROUNDING: f64 = 1e-9;
 
 /// A scenario, and what has come of it.
@@ -109,7 +111,7 @@ impl Twins {
     fn judge_paths(&self, service: &LoadBalancer, paths: &Paths) -> Result<(), String> {
         let with = self.run.served(Twin::Ferrolb, service, CLIENT, &paths.on);
         let without = self.run.served(Twin::MetalLb, service, CLIENT, &paths.off);
-        if with + ROUNDING < without && !self.is_gamble(service, paths) {
+        if with + ROUNDING < without && !self.is_gamble(service, paths) && !self.drains_to_common_hint(paths) {
             return Err(format!("{with:.2} of the connections are served, and {without:.2} with MetalLB"));
         }
         if let Some(endpoint) = paths.on.iter().find_map(|node| self.run.needless_reset(service, *node)) {
@@ -152,6 +154,16 @@ impl Twins {
         let is_untried =
             service.has_source_ranges && paths.on.iter().any(|node| scenario.has(*node, Condition::StuckProxy));
         scenario.has_two_conditions() && (are_all_sick && leaves_pods || is_untried)
+    }
+
+    /// Whether cordons leave only nodes with a hint, which the ranking ignores since most nodes have one. A drain must end then too.
+    fn drains_to_common_hint(&self, paths: &Paths) -> bool {
+        let nodes = self.scenario.kubernetes.nodes();
+        let drained = self.run.simulation.kubernetes.drained();
+        nodes.iter().filter(|node| self.has_hint(**node)).count() * 2 > nodes.len()
+            && nodes.iter().all(|node| self.has_hint(*node) || drained.contains(node))
+            && !paths.on.is_empty()
+            && paths.off.difference(&paths.on).all(|node| drained.contains(node))
     }
 
     /// With one defect on one node and nothing else, the Service with pods everywhere does as well as the manual says.

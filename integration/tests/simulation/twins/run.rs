@@ -74,6 +74,10 @@ impl Run {
         {
             self.reelected.extend(simulation.answered_by(node));
         }
+        // An address that a check has taken from its first owner would have left that node now.
+        if let Step::Stop(node) | Step::Kill(node) = step {
+            self.reelected.extend(self.first_owners.iter().filter(|(_, owner)| **owner == node).map(|(it, _)| *it));
+        }
 
         self.metallb.take(step);
         match step {

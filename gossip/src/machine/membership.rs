@@ -137,8 +137,8 @@ impl Gossip {
         self.unconfirmed_down.get(&member.addr) == Some(member)
     }
 
-    /// Whether this node has just declared a member down while it heard nobody, and still has most of the others. They would all have
-    /// followed, so what it has taken over is no better founded than after a longer silence.
+    /// Whether this node has just declared a member down while it was [isolated](Self::is_isolated), and still lists most of the
+    /// others. It would have declared those down next, so its takeovers are as unfounded as after a longer outage.
     fn is_losing_members(&self, now: Instant) -> bool {
         let is_recent = |at: Instant| now.saturating_duration_since(at) < self.profile.stall_tolerance();
         !self.partition.is_cut_off(now)

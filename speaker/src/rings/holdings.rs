@@ -73,7 +73,7 @@ impl Holdings {
         for address in before.announced.difference(&after.announced) {
             let holding = Holding { was_routed: before.routed.contains(address), ..Holding::new(now, true) };
             self.former.insert(*address, holding);
-            // Datagrams visit this node until it has counted. It may have taken the address only while nobody heard it.
+            // Datagrams visit this node until it has counted. It may have taken the address only while it was cut off.
             if self.rested < now + LINGER {
                 self.extra_reading = Some(now);
             }

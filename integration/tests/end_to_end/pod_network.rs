@@ -113,7 +113,7 @@ fn what_a_node_lacks_is_named_and_the_remedy_ends_the_fault() {
         status(&lab, closed, true);
         shell(&lab, "node-1", "nft add rule inet wall through ip daddr 10.244.0.0/16 accept");
         let is_open = |lab: &Lab| lab.ferrolb("node-1", &["status"]).ok().filter(|status| !status.contains(closed));
-        lab.wait_for_firewall("the fault ends", is_open).unwrap();
+        lab.wait_a_minute_for("the fault ends", is_open).unwrap();
     }
 
     shell(&lab, "node-1", &format!("test ! -e {FILE}; rm {other}; ip link set eth0 mtu 1400"));

@@ -98,7 +98,7 @@ impl<'a> ClusterTarget<'a> {
             let status = self.cluster.speakers(&["status", "--node", node]).ok()?;
             (!status.get(node)?.to_string().contains("its firewall drops what")).then_some(())
         };
-        self.cluster.lab().wait_for_firewall("the speaker finds its firewall open", is_open)?;
+        self.cluster.lab().wait_a_minute_for("the speaker finds its firewall open", is_open)?;
         // Addresses move before kube-proxy has its rules; connections need both.
         self.cluster.proxies_follow(&self.services)
     }

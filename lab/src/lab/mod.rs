@@ -312,11 +312,11 @@ impl Lab {
         clock::eventually(what, WAIT_DEADLINE, || condition(self))
     }
 
-    /// The same for something that follows the repair of a firewall, which speakers ask only once a minute.
+    /// The same for something that takes speakers up to a minute, such as noticing the repair of a firewall.
     ///
     /// # Errors
     /// [`Error::TimedOut`] after that minute and the usual deadline.
-    pub fn wait_for_firewall<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
+    pub fn wait_a_minute_for<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
         clock::eventually(what, Duration::from_secs(60) + WAIT_DEADLINE, || condition(self))
     }
 

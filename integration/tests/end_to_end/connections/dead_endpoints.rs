@@ -252,14 +252,14 @@ fn a_rule_for_the_interface_of_a_client_a_pod_or_the_node_itself_judges_each_cho
 
 #[test]
 fn a_datagram_is_delivered_once_and_the_filters_follow_the_interfaces() {
-    // A node may have owned the address while the lab started. After its crash, new flows would wait for it.
-    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=all", "--move-after=0"]) else { return };
+    let Some(scene) = Scene::with_pods(3, 1, &["--avoid-endpoints=all"]) else { return };
     let lab = &scene.lab;
     lab.apply("web.yaml", &lab.read("web.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();
     lab.apply("web-endpoints.yaml", &lab.read("web-endpoints.yaml").unwrap().unwrap().replace("TCP", "UDP")).unwrap();
     let owner = scene.owner_beside("");
     let has_rule = |lab: &Lab| shell(lab, &owner, "nft list table ip6 kube-proxy").contains("to_udp_").then_some(());
     lab.wait_for("the Service has UDP", has_rule).unwrap();
+    scene.datagram_ring_is_empty(&owner);
     for node in beside(lab, &owner) {
         lab.kill(&node).unwrap();
         wait_until_avoided(lab, &owner, &node);

@@ -105,6 +105,16 @@ impl Scene {
         self.lab.wait_for("another node owns the addresses", has_moved).unwrap()
     }
 
+    /// Waits until the owner knows the UDP port, and passes no datagram on. If the address has moved while the lab started, its former
+    /// owner is in the ring for a minute.
+    fn datagram_ring_is_empty(&self, owner: &str) {
+        let is_empty = |lab: &Lab| {
+            let tables = shell(lab, owner, "nft list table ip ferrolb-rings; nft list set ip6 ferrolb-rings udp-ports");
+            (tables.contains("chain arrival") && !tables.contains(" . 80")).then_some(())
+        };
+        self.lab.wait_a_minute_for("the owner's ring of datagrams is empty", is_empty).unwrap();
+    }
+
     fn drain(&self, owner: &str) -> String {
         self.lab.drain(owner).unwrap();
         self.owner_beside(owner)

@@ -18,8 +18,9 @@ fn with_udp(count: u8, networks: u8) -> Option<Scene> {
     let owner = scene.owner_beside("");
     for node in nodes(&scene.lab) {
         lists(&scene.lab, &node, "table ip6 kube-proxy", "to_udp_", true);
-        // The owner's ring is empty, unless the address has moved while the lab started.
-        if node != owner {
+        if node == owner {
+            scene.datagram_ring_is_empty(&node);
+        } else {
             lists(&scene.lab, &node, "set ip6 ferrolb-rings udp-ports", " . 80", true);
         }
     }

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-pub use self::announcing::{Exclusion, LinkEligibility, announcing};
+pub use self::announcing::{Exclusion, LinkEligibility, announcing, inability};
 
 /// A network interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,6 +87,12 @@ impl Link {
         let mut prefixes: BTreeMap<IpNet, u32> = self.subnets().map(|subnet| (subnet.trunc(), u32::MAX)).collect();
         prefixes.extend(self.routes.iter().rev().copied().filter(|(prefix, _)| is_subnet(prefix)));
         prefixes
+    }
+
+    /// Whether the link is a macvlan by which the node talks to the other macvlans of its parent. That of a virtual machine has no address.
+    pub fn is_own_macvlan(&self) -> bool {
+        let is_routable = |own: &IpNet| !matches!(own.addr(), IpAddr::V6(address) if address.is_unicast_link_local());
+        self.kind == Kind::MacVlan && self.addresses.iter().any(is_routable)
     }
 
     /// Whether a host with this address would be a neighbour on the link.

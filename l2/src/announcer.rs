@@ -24,6 +24,7 @@ mod rate_limit;
 mod receive;
 mod reconcile;
 mod schedule;
+mod siblings;
 mod timers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -234,6 +235,7 @@ impl Announcer {
         let Transmit { index, vip, purpose, .. } = transmit;
         match purpose {
             Purpose::Check => true,
+            Purpose::Sibling => self.interfaces.get(index).is_some_and(|state| self.is_repeated(state, *vip)),
             Purpose::Probe => self.interfaces.get(index).is_some_and(|state| state.detection.is_probing(*vip)),
             Purpose::Answer | Purpose::Announce | Purpose::GratuitousReply | Purpose::Gateway | Purpose::Defence => {
                 self.announces(*index, *vip)
@@ -355,7 +357,7 @@ impl Announcer {
             let counter = match transmit.purpose {
                 Purpose::Answer => &mut counters.responses_sent,
                 Purpose::Announce | Purpose::GratuitousReply => &mut counters.gratuitous_sent,
-                Purpose::Check => return,
+                Purpose::Check | Purpose::Sibling => return,
                 Purpose::Gateway => &mut counters.gateway_sent,
                 Purpose::Probe => &mut counters.probes_sent,
                 Purpose::Defence => {

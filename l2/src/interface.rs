@@ -25,8 +25,23 @@ pub struct Interface {
     pub link_local: Option<Ipv6Addr>,
     /// The prefixes that the kernel reaches through the interface, with their metrics: those on the link, and default routes.
     pub routes: BTreeMap<IpNet, u32>,
-    /// Whether the interface is a member of a VRF.
-    pub is_in_vrf: bool,
+    /// Whether the interface announces only the addresses that list it: it is a member of a VRF, or a macvlan or ipvlan whose parent
+    /// announces.
+    pub needs_listing: bool,
+    /// The other macvlans of its parent, if the interface is a macvlan of the node itself.
+    pub siblings: Option<Siblings>,
+}
+
+/// The macvlans of pods and machines on one parent. Linux passes no frame between a macvlan and its parent, so they reach the node only by
+/// a macvlan of its own. That one repeats the parent's answers and announcements for them alone, by unicast.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Siblings {
+    /// Index of the parent.
+    pub parent: u32,
+    /// Their hardware addresses.
+    pub macs: BTreeSet<MacAddr>,
+    /// Whether the node's macvlan has no other task, since no address may list it.
+    pub are_only_neighbours: bool,
 }
 
 impl Interface {
@@ -42,9 +57,9 @@ impl Interface {
 /// Selection of the interfaces on which an address is announced. Copies share the names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Interfaces {
-    /// One interface on each segment, but no member of a VRF.
+    /// One interface on each segment, but none that [needs listing](Interface::needs_listing).
     All,
-    /// The same, and the members of VRFs that have these names.
+    /// The same, and the interfaces that have these names.
     AllAnd(Arc<BTreeSet<String>>),
     /// Interfaces of exactly these names. A name without an interface is no error.
     Named(Arc<BTreeSet<String>>),
@@ -53,14 +68,18 @@ pub enum Interfaces {
 impl Interfaces {
     /// Whether the interface is selected.
     pub fn contains(&self, interface: &Interface) -> bool {
+        self.lists(interface) || self.is_one_per_segment() && !interface.needs_listing
+    }
+
+    /// Whether the interface is selected by its name.
+    pub(crate) fn lists(&self, interface: &Interface) -> bool {
         match self {
-            Self::All => !interface.is_in_vrf,
-            Self::AllAnd(names) => !interface.is_in_vrf || names.contains(&interface.name),
-            Self::Named(names) => names.contains(&interface.name),
+            Self::All => false,
+            Self::AllAnd(names) | Self::Named(names) => names.contains(&interface.name),
         }
     }
 
-    /// Whether only one interface of each segment announces, apart from the members of VRFs.
+    /// Whether one interface of each segment announces, beside the listed ones.
     pub(crate) const fn is_one_per_segment(&self) -> bool {
         matches!(self, Self::All | Self::AllAnd(_))
     }

@@ -41,7 +41,7 @@ pub use self::announcer::{
     Peers, Purpose, SocketEvent, Transmit, VipStatus, Yielding,
 };
 pub use self::filter::BpfInstruction;
-pub use self::interface::{Gateway, Interface, InterfaceNames, Interfaces};
+pub use self::interface::{Gateway, Interface, InterfaceNames, Interfaces, Siblings};
 pub use self::link_check::{CheckResult, CheckedLink, LinkHealth};
 pub use self::sysctl::{IPVS_DEVICE, SysctlKind, SysctlWarning, sysctl_warnings};
 pub use self::wire::Family;

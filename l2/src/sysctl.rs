@@ -163,7 +163,8 @@ mod tests {
             up: true,
             link_local: None,
             routes: [(subnet, 0)].into(),
-            is_in_vrf: false,
+            needs_listing: false,
+            siblings: None,
         }
     }
 

@@ -1,9 +1,11 @@
-//! Single entries of the kernel's neighbour table.
+//! Single entries of the kernel's neighbour table, and the hardware addresses that a link receives for.
 
+use std::collections::BTreeSet;
+use std::io;
 use std::net::IpAddr;
 
-use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::neighbour::{NeighbourAttribute, NeighbourMessage};
+use rtnetlink::packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage};
+use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
 use super::netlink::{Netlink, family_of};
 
@@ -12,6 +14,28 @@ pub fn neighbour_mac(index: u32, address: IpAddr) -> Option<[u8; 6]> {
     let answer = Netlink::open().ok()?.get(neighbour_request(index, address)).ok()??;
     let RouteNetlinkMessage::NewNeighbour(neighbour) = answer else { return None };
     hardware_address(&neighbour)
+}
+
+/// The further unicast addresses of all links, each with the index of its link, as `bridge fdb` shows them with the flag `self`. Each
+/// macvlan that is up adds its own to its parent, also from another network namespace.
+///
+/// # Errors
+/// The kernel does not answer.
+pub fn secondary_macs() -> io::Result<BTreeSet<(u32, [u8; 6])>> {
+    let mut request = NeighbourMessage::default();
+    request.header.family = AddressFamily::Bridge;
+
+    let mut macs = BTreeSet::new();
+    Netlink::open()?.dump(RouteNetlinkMessage::GetNeighbour(request), |answer| {
+        if let RouteNetlinkMessage::NewNeighbour(entry) = answer
+            && entry.header.flags.contains(NeighbourFlags::Own)
+            && let Some(mac @ [first, ..]) = hardware_address(&entry)
+            && first & 1 == 0
+        {
+            macs.insert((entry.header.ifindex, mac));
+        }
+    })?;
+    Ok(macs)
 }
 
 /// The request for one entry.

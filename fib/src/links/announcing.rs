@@ -81,6 +81,11 @@ fn exclusion(links: &Links, link: &Link, excluded: &dyn Fn(&str) -> bool) -> Opt
     {
         return Some(Exclusion::SharesSegment { parent: parent.name.clone() });
     }
+    inability(link)
+}
+
+/// The reason why a link itself can carry no announcement, whatever its place among the others.
+pub fn inability(link: &Link) -> Option<Exclusion> {
     let has_mac = link.mac.is_some_and(|mac| mac != [0; 6]);
     [
         (link.broadcast, Exclusion::NoBroadcast),

@@ -44,6 +44,7 @@ mod hosts;
 #[cfg(test)]
 mod kernel_routes;
 #[cfg(test)]
+mod macvlans;
 mod ping;
 #[cfg(test)]
 mod pod_network;

@@ -23,6 +23,7 @@ impl Announcer {
     /// Sends what is due, as far as the rate limits allow.
     pub(super) fn emit(&mut self, now: Instant) {
         let Self { interfaces, vips, gateways, outputs, rng, revision, peers, rejoined, checks, .. } = self;
+        let mut announced = Vec::new();
         for (&index, state) in interfaces.iter_mut() {
             let InterfaceState { interface, schedule, detection, defences, limits, check, .. } = state;
             let interface = &*interface;
@@ -88,6 +89,7 @@ impl Announcer {
                 }
                 if stage != Stage::Rest {
                     send(vip, Purpose::Announce, announcement(interface, vip));
+                    announced.push((index, vip));
                 }
                 if stage != Stage::First {
                     if let IpAddr::V4(address) = vip {
@@ -96,6 +98,10 @@ impl Announcer {
                     to_gateways(vip).for_each(|frame| send(vip, Purpose::Gateway, frame));
                 }
             }
+        }
+
+        for (index, vip) in announced {
+            self.announce_to_siblings(index, vip);
         }
     }
 }
@@ -113,7 +119,7 @@ fn gateway_frame(interface: &Interface, vip: IpAddr, gateway: &Gateway) -> Optio
     }
 }
 
-fn announcement(interface: &Interface, vip: IpAddr) -> Vec<u8> {
+pub(super) fn announcement(interface: &Interface, vip: IpAddr) -> Vec<u8> {
     match vip {
         IpAddr::V4(vip) => arp::announcement(interface.mac, vip).encode(),
         IpAddr::V6(vip) => ndp::unsolicited_advertisement(interface.mac, source(interface, vip), vip).encode(),

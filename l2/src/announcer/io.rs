@@ -236,6 +236,8 @@ pub enum Purpose {
     Defence,
     /// Probe whether another host uses the address.
     Probe,
+    /// Answer or announcement that a macvlan repeats for another one.
+    Sibling,
     /// Request to a witness of the link.
     Check,
 }

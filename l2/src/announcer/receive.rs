@@ -15,6 +15,9 @@ impl Announcer {
         let parsed = Frame::parse(bytes);
         let own = parsed.is_some_and(|frame| self.interfaces.values().any(|state| frame.is_from(state.interface.mac)));
         if let Some(frame) = parsed {
+            if self.answer_sibling(index, &frame) {
+                return;
+            }
             if own {
                 self.receive_own(now, index, frame.source());
             } else if self.is_for_check(now, index, &frame) {

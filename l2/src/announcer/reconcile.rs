@@ -30,7 +30,7 @@ impl Announcer {
             })
             .collect();
         let open = self.interfaces.values().filter(|state| state.interface.up && state.arp.is_open());
-        let open = open.filter(|state| !state.interface.is_in_vrf);
+        let open = open.filter(|state| !state.interface.needs_listing);
         let open: Vec<Interface> = open.map(|state| state.interface.clone()).collect();
         let Self { interfaces, vips, outputs, revision, silent, peers, reservations, checks, .. } = self;
         let neighbours = Neighbours { peers, has_unknown_nodes: checks.has_unknown_nodes };
@@ -44,14 +44,17 @@ impl Announcer {
             let here =
                 here.filter(|(vip, _)| reservations.get(vip).is_none_or(|reservation| !reservation.is_confirmed));
             let here = here.filter(|(vip, desired)| {
-                !desired.interfaces.is_one_per_segment()
-                    || state.interface.is_in_vrf
-                    || is_first_on_segment(state, &open, **vip)
+                desired.interfaces.lists(&state.interface) || is_first_on_segment(state, &open, **vip)
             });
             let desired: BTreeMap<IpAddr, &Vip> = here.map(|(vip, desired)| (*vip, desired)).collect();
+            let has_siblings = state.interface.siblings.is_some();
             for (family, senders) in &senders {
                 let socket = state.socket(*family);
-                let targets = ranges(*family, desired.keys().copied());
+                let targets = if has_siblings {
+                    ranges(*family, vips.keys().copied())
+                } else {
+                    ranges(*family, desired.keys().copied())
+                };
                 if socket.state != SocketState::Closed
                     && let Some(program) = socket.set_filter(Filter {
                         index,

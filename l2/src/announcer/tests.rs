@@ -57,7 +57,8 @@ pub(super) fn interface(index: u32) -> Interface {
         up: true,
         link_local: Some(link_local(index)),
         routes: BTreeMap::new(),
-        is_in_vrf: false,
+        needs_listing: false,
+        siblings: None,
     }
 }
 

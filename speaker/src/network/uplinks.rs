@@ -82,7 +82,11 @@ impl Uplinks {
             let leads_to_router = self.to_peers.contains(&link.index)
                 || self.routers.iter().any(|(index, _)| *index == link.index)
                 || link.default_metric().is_some();
+            // A macvlan has clients if it is listed, or leads to its siblings. One with a subnet must not make `rp_filter` an obstacle unasked.
+            let has_clients = matches!(exclusion, Some(Exclusion::SharesSegment { .. }))
+                && (self.scopes.contains_key(&link.index) || link.is_own_macvlan() && link.subnets().next().is_none());
             let is_uplink = matches!(exclusion, None | Some(Exclusion::Down | Exclusion::NoCarrier))
+                || has_clients
                 || self.gossip == Some(link.index)
                 || leads_to_router;
             // A member of a ring could not reply in the VRF that a packet came from.

@@ -106,7 +106,7 @@ impl Node {
                     .any(|ad| matches!(&ad.interfaces, Interfaces::Named(names) if names.contains(&link.name)))
         };
         if self.links.select_interfaces(is_listed, |link| self.network.uplinks.scopes.contains_key(&link.index)) {
-            self.outputs.push_back(Output::Interfaces(self.links.usable().cloned().collect()));
+            self.outputs.push_back(Output::Interfaces(self.links.for_announcer().cloned().collect()));
         }
     }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ferrolb_fib::links::{Link, LinkEligibility, Links, announcing};
+use ferrolb_fib::links::{Exclusion, Link, LinkEligibility, Links, announcing, inability};
 use ferrolb_fib::routes::Gateway;
 use ferrolb_gossip::{NodeName, View};
-use ferrolb_l2::{Interface, MacAddr};
+use ferrolb_l2::{Interface, MacAddr, Siblings};
 use ferrolb_source::NodeNetwork;
 use ipnet::IpNet;
 
@@ -22,38 +22,63 @@ pub struct NodeInterface {
     pub mac: String,
     /// The interface for ARP and NDP, or why it cannot announce.
     pub usable: Result<Interface, String>,
+    /// The interface for ARP and NDP if it is not usable, and still answers the other macvlans of its parent.
+    pub(super) for_siblings: Option<Interface>,
 }
 
-/// The interfaces of this node.
+/// The interfaces of this node. `macvlans` are the hardware addresses of all macvlans, each with the index of its parent.
 pub(super) fn interfaces(
     links: &Links,
     excluded: &ExcludedInterfaces,
+    macvlans: &BTreeSet<(u32, [u8; 6])>,
     is_listed: impl Fn(&Link) -> bool,
     is_uplink: impl Fn(&Link) -> bool,
 ) -> Vec<NodeInterface> {
     let interface = |LinkEligibility { link, exclusion }: LinkEligibility<'_>| {
-        let mac = link.mac.map(MacAddr::from);
+        let shares_segment = matches!(exclusion, Some(Exclusion::SharesSegment { .. }));
         let is_in_vrf = links.vrf_of(link).is_some();
-        let usable = match (exclusion, mac) {
-            (Some(exclusion), _) => Err(exclusion.to_string()),
-            (None, _) if is_in_vrf && !is_listed(link) => {
-                Err("it is in a VRF, and no advertisement lists it".to_owned())
+        let mut routes = link.on_link();
+        routes.extend(link.routes.iter().rev().copied());
+        let interface = Interface {
+            name: link.name.clone(),
+            index: link.index,
+            mac: link.mac.map_or_default(MacAddr::from),
+            up: true,
+            link_local: link.link_local(),
+            routes,
+            needs_listing: is_in_vrf || shares_segment,
+            siblings: siblings(links, link, macvlans, is_listed(link)).filter(|_| shares_segment),
+        };
+
+        let mut for_siblings = None;
+        let usable = match exclusion {
+            Some(Exclusion::SharesSegment { .. }) if is_listed(link) => match inability(link) {
+                Some(inability) => Err(inability.to_string()),
+                None => Ok(interface),
+            },
+            Some(exclusion) if interface.siblings.is_some() => {
+                for_siblings = Some(interface);
+                Err(format!("{exclusion}, and answers only the other macvlans on that"))
             }
-            (None, _) if links.is_container_bridge(link) && !is_listed(link) && !is_uplink(link) => {
+            Some(exclusion) => Err(exclusion.to_string()),
+            None if is_in_vrf && !is_listed(link) => Err("it is in a VRF, and no advertisement lists it".to_owned()),
+            None if links.is_container_bridge(link) && !is_listed(link) && !is_uplink(link) => {
                 Err("it leads only to containers".to_owned())
             }
-            (None, None) => Err("has no Ethernet address".to_owned()),
-            (None, Some(mac)) => {
-                let (name, link_local) = (link.name.clone(), link.link_local());
-                let mut routes = link.on_link();
-                routes.extend(link.routes.iter().rev().copied());
-                Ok(Interface { name, index: link.index, mac, up: true, link_local, routes, is_in_vrf })
-            }
+            None => Ok(interface),
         };
-        let mac = mac.map_or_else(String::new, |mac| mac.to_string());
-        NodeInterface { name: link.name.clone(), mac, usable }
+        let mac = link.mac.map_or_default(|mac| MacAddr::from(mac).to_string());
+        NodeInterface { name: link.name.clone(), mac, usable, for_siblings }
     };
     announcing(links, |name| excluded.contains(name)).into_iter().map(interface).collect()
+}
+
+/// The siblings of a link; `None`: it is no working macvlan of the node itself.
+fn siblings(links: &Links, link: &Link, macvlans: &BTreeSet<(u32, [u8; 6])>, is_listed: bool) -> Option<Siblings> {
+    let parent = link.parent.filter(|_| link.is_own_macvlan() && inability(link).is_none())?;
+    let is_own = |mac: [u8; 6]| links.iter().any(|own| own.mac == Some(mac) && own.is_own_macvlan());
+    let macs = macvlans.iter().filter(|(index, mac)| *index == parent && !is_own(*mac));
+    Some(Siblings { parent, macs: macs.map(|(_, mac)| MacAddr::from(*mac)).collect(), are_only_neighbours: !is_listed })
 }
 
 /// Describes another host by its hardware address. If the host may be a node from which no gossip arrives, the text names the port to open.
@@ -185,7 +210,7 @@ mod tests {
             let mac = MacAddr::from([2, 0, 0, 0, 0, 1]);
             let usable = Interface { name: name.to_owned(), index, mac, up: true, ..Interface::default() };
             let usable = if excluded { Err("excluded".to_owned()) } else { Ok(usable) };
-            NodeInterface { name: name.to_owned(), mac: mac.to_string(), usable }
+            NodeInterface { name: name.to_owned(), mac: mac.to_string(), usable, for_siblings: None }
         };
         let interfaces = [interface(2, "eth0", false), interface(3, "docker0", true)];
         let gateway = |address: &str| Gateway { index: 2, address: address.parse().unwrap(), mac: None };

@@ -25,6 +25,7 @@ pub struct LocalLinks {
     /// The gossip address.
     pub(super) address: SocketAddr,
     interfaces: Vec<NodeInterface>,
+    macvlans: BTreeSet<(u32, [u8; 6])>,
     other_routes: Arc<BTreeSet<OtherRoute>>,
     pub(super) other_sockets: BTreeSet<OtherSocket>,
     /// Whether the rules of Calico's Felix have been seen; `None`: Felix is not observed.
@@ -50,6 +51,7 @@ impl Default for LocalLinks {
             host: HostLinks::default(),
             address: (Ipv4Addr::UNSPECIFIED, 0).into(),
             interfaces: Vec::new(),
+            macvlans: BTreeSet::new(),
             other_routes: Arc::default(),
             other_sockets: BTreeSet::new(),
             felix_rules: None,
@@ -73,6 +75,8 @@ impl LocalLinks {
             Observation::Gateways(gateways) => self.host.gateways = Arc::clone(gateways),
             Observation::LinksToPeers(links) if *links == self.host.to_distant_peers => return false,
             Observation::LinksToPeers(links) => self.host.to_distant_peers.clone_from(links),
+            Observation::Macvlans(macvlans) if *macvlans == self.macvlans => return false,
+            Observation::Macvlans(macvlans) => self.macvlans.clone_from(macvlans),
             Observation::OtherRoutes(routes) => self.other_routes = Arc::clone(routes),
             Observation::OtherSockets(_) => {}
             Observation::FelixRules(seen) => self.felix_rules = Some(*seen),
@@ -101,16 +105,22 @@ impl LocalLinks {
         true
     }
 
-    /// Selects the interfaces that can announce, with the members of VRFs that are listed, and the bridges of containers that are
+    /// Selects the interfaces that can announce, with the members of VRFs and the macvlans that are listed, and the bridges of containers that are
     /// listed or uplinks. Returns whether they have changed.
     pub(super) fn select_interfaces(
         &mut self,
         is_listed: impl Fn(&Link) -> bool,
         is_uplink: impl Fn(&Link) -> bool,
     ) -> bool {
-        let before: Vec<Interface> = self.usable().cloned().collect();
-        self.interfaces = interfaces::interfaces(&self.host.links, &self.host.excluded, is_listed, is_uplink);
-        self.usable().ne(&before)
+        let before: Vec<Interface> = self.for_announcer().cloned().collect();
+        self.interfaces =
+            interfaces::interfaces(&self.host.links, &self.host.excluded, &self.macvlans, is_listed, is_uplink);
+        self.for_announcer().ne(&before)
+    }
+
+    /// The interfaces that could announce, and the macvlans that only answer their siblings.
+    pub(super) fn for_announcer(&self) -> impl Iterator<Item = &Interface> {
+        self.usable().chain(self.interfaces.iter().filter_map(|interface| interface.for_siblings.as_ref()))
     }
 
     /// The state of the host that follows `before`. Interfaces are known once each usable one was tried; none works while the ARP and NDP thread

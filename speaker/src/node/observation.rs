@@ -34,6 +34,8 @@ pub enum Observation {
     Gateways(Arc<Vec<Gateway>>),
     /// The indexes of the links by which the kernel reaches BGP peers outside its subnets.
     LinksToPeers(BTreeSet<u32>),
+    /// The hardware addresses of the macvlans in all network namespaces, each with the index of its parent.
+    Macvlans(BTreeSet<(u32, [u8; 6])>),
     /// The kernel routes that ferrolb did not install.
     OtherRoutes(Arc<BTreeSet<OtherRoute>>),
     /// The sockets of other processes on BGP ports.
@@ -102,6 +104,7 @@ impl Node {
                 Observation::Links(_)
                     | Observation::Gateways(_)
                     | Observation::LinksToPeers(_)
+                    | Observation::Macvlans(_)
                     | Observation::OtherSpeakers(_)
             ) {
                 self.follow_uplinks();
@@ -221,6 +224,7 @@ impl Node {
             Observation::Unwritten(unwritten) => reports.unwritten(now, unwritten),
             Observation::OtherRoutes(_)
             | Observation::LinksToPeers(_)
+            | Observation::Macvlans(_)
             | Observation::OtherSockets(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolb_config::PeerEndpoint;
-use ferrolb_fib::driver::look_up_route;
+use ferrolb_fib::driver::{look_up_route, secondary_macs};
+use ferrolb_fib::links::Link;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_l2::MacAddr;
 
@@ -39,6 +40,15 @@ impl Speaker {
             }
         }
         self.node.observe(now(), Observation::LinksToPeers(links));
+    }
+
+    /// Reads the macvlans of pods, of which the kernel sends no notification. Only a node with a macvlan of its own can answer them.
+    pub(super) fn observe_macvlans(&mut self) {
+        if self.node.links().all().iter().any(Link::is_own_macvlan)
+            && let Ok(macvlans) = secondary_macs()
+        {
+            self.node.observe(now(), Observation::Macvlans(macvlans));
+        }
     }
 
     pub(super) fn observe_layer2(&mut self) {

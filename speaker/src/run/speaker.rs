@@ -243,6 +243,7 @@ impl Speaker {
         self.node.observe(now(), Observation::Layer2Hangs(hangs));
         self.update_checks();
         self.observe_links_to_peers();
+        self.observe_macvlans();
         self.poll_other_sockets();
         self.answer_status_requests();
         self.update_faults(false);

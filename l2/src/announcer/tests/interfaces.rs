@@ -60,7 +60,7 @@ fn interface_that_goes_down_and_up_gets_a_new_burst() {
 fn a_member_of_a_vrf_announces_only_the_addresses_that_list_it() {
     let listing = |vip| named(vip, &["eth1"]);
     let mut fixture = Fixture::announcing([]);
-    fixture.handle(Input::Interfaces(vec![interface(ETH0), Interface { is_in_vrf: true, ..interface(ETH1) }]));
+    fixture.handle(Input::Interfaces(vec![interface(ETH0), Interface { needs_listing: true, ..interface(ETH1) }]));
     fixture.handle(Input::Announce(vec![everywhere(vip(1)), listing(vip(2)), everywhere(vip(3)), listing(vip(3))]));
     fixture.run_until(10_000 * MS);
 
@@ -174,4 +174,37 @@ fn filter_shrinks_until_the_kernel_has_memory_for_it() {
     let len = fixture.filters[&(ETH0, Family::Ipv4)].len();
     assert!((50..=100).contains(&len), "{len} instructions");
     assert!(fixture.announcer.announces(ETH0, vip(0)));
+}
+
+#[test]
+fn a_macvlan_repeats_its_parent_for_its_siblings_alone_unless_an_address_lists_it() {
+    let pod = MacAddr(2, 0, 0, 0, 0, 0x77);
+    let siblings = Some(crate::Siblings { parent: ETH0, macs: [pod].into(), are_only_neighbours: false });
+    let mut fixture = Fixture::announcing([]);
+    fixture.handle(Input::Interfaces(vec![
+        interface(ETH0),
+        Interface { needs_listing: true, siblings, ..interface(ETH1) },
+    ]));
+    let expected = Announcement { expected: true, ..everywhere(vip(4)) };
+    fixture.handle(Input::Announce(vec![
+        everywhere(vip(1)),
+        named(vip(2), &["eth0"]),
+        named(vip(3), &["eth1"]),
+        expected,
+    ]));
+    fixture.run_until(10_000 * MS);
+
+    let destinations = |sent: &[Event], vip| -> BTreeSet<MacAddr> {
+        sent.iter().filter(|it| it.index == ETH1 && it.vip == vip).map(|it| it.arp().destination).collect()
+    };
+    let announced = [1, 2, 3, 4].map(|number| destinations(&fixture.sent, vip(number)));
+    assert_eq!(announced, [[pod].into(), [pod].into(), [MacAddr::broadcast()].into(), [].into()]);
+
+    fixture.take();
+    for number in 1..=4 {
+        fixture.frame(ETH1, &request(vip(number)));
+        fixture.frame(ETH1, &ArpFrame { source: pod, sender_mac: pod, ..request(vip(number)) });
+    }
+    let answered = [1, 2, 3, 4].map(|number| destinations(&fixture.sent, vip(number)));
+    assert_eq!(answered, [[pod].into(), [pod].into(), [pod, CLIENT_MAC].into(), [].into()]);
 }

@@ -204,6 +204,7 @@ impl Sessions {
             | Observation::OtherRoutes(_)
             | Observation::OtherSockets(_)
             | Observation::LinksToPeers(_)
+            | Observation::Macvlans(_)
             | Observation::FelixRules(_)
             | Observation::ForwardingOff(_)
             | Observation::CheckReport(_)

@@ -38,7 +38,7 @@ pub enum Defect {
     Lossy,
     /// Its switch port has the MTU 1400.
     Mtu,
-    /// Its firewall closes Flannel's port. Without an overlay, its switch port drops the packets for pods.
+    /// Its firewall closes the VXLAN ports of Flannel and Calico. Without an overlay, its switch port drops the packets for pods.
     Overlay,
     /// It crashes while it owns the address of default/taken, which another host uses.
     ForeignHost,

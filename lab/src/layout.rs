@@ -417,7 +417,8 @@ impl Layout {
     /// Name of the separate host that is a node's pod; `None`: the node itself has the pod's addresses.
     pub fn pod_of(&self, node: &str) -> Option<String> {
         let own = |node: &&Host| node.pod.as_ref().is_some_and(|pod| !pod.addresses.is_empty());
-        let number = self.node(node).filter(own).filter(|_| self.has_learned_routes())?.name.strip_prefix("node-")?;
+        let is_apart = |node: &&Host| self.has_learned_routes() || node.variants.contains(&HostVariant::Calico);
+        let number = self.node(node).filter(own).filter(is_apart)?.name.strip_prefix("node-")?;
         Some(format!("pod-{number}"))
     }
 

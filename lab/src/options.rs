@@ -109,6 +109,9 @@ impl Options {
         if self.hosts.contains(&HostVariant::Firewalld) && self.hosts.contains(&HostVariant::Ufw) {
             return Err("--host names two firewalls: choose firewalld or ufw".to_owned());
         }
+        if self.hosts.contains(&HostVariant::Calico) && (self.routes.is_some() || self.hosts.len() > 1) {
+            return Err("--host calico brings its own routes and rules: leave out --routes and other kinds".to_owned());
+        }
         if self.metallb && self.api != Api::Kube {
             return Err("--metallb needs an API server: add --api kube".to_owned());
         }

@@ -34,6 +34,9 @@ pub enum HostVariant {
     Dhcpv6,
     /// A client that keeps ARP and NDP entries for hours, as a router does.
     RouterClient,
+    /// Calico's addressing with VXLAN: three blocks for a node, a tunnel address outside the pods' blocks, a borrowed address on node-1, and
+    /// pods that drop pings.
+    Calico,
 }
 
 /// The definition of a kind of host.
@@ -90,6 +93,15 @@ impl HostVariant {
             // `50-redhat.conf`. Its `50-default.conf` is systemd's, like Debian's.
             Self::Rhel => Row {
                 script: "cd /proc/sys/net/ipv4/conf; echo 1 | tee */rp_filter; echo 0 >all/rp_filter",
+                ..Row::default()
+            },
+            // `supervisor::blocks` makes the network. Speakers know Felix by the name of this chain.
+            Self::Calico => Row {
+                script: r#"for family in ip ip6; do nft "table $family calico {
+                      chain filter-cali-to-wl-dispatch { meta l4proto { icmp, icmpv6 } drop; }
+                      chain forward { type filter hook forward priority 0
+                        ct state established,related accept; oifname pod0 jump filter-cali-to-wl-dispatch; }; }"
+                    done"#,
                 ..Row::default()
             },
             Self::SparePort => Row { interface: Some("eno2"), script: "ip link set eno2 up", ..Row::default() },

@@ -32,7 +32,7 @@ impl Cluster {
         followed
     }
 
-    /// Waits until all nodes that work have a rule for the address of a load balancer. Speakers announce it sooner.
+    /// Waits until all nodes that work have a rule for the address of a load balancer. A speaker waits only for its own node.
     ///
     /// # Errors
     /// [`Error::TimedOut`] when one has none.
@@ -41,6 +41,24 @@ impl Cluster {
             let has = |rules: &String| rules.split([' ', '\t', '/']).any(|word| word.parse() == Ok(address));
             cluster.proxy_rules().ok()?.values().all(has).then_some(())
         })
+    }
+
+    /// The endpoints to which kube-proxy's rules lead, by Service and working node. The Services must be in the namespace `default`, and
+    /// have a port without a name. Each address has dots in place of colons.
+    ///
+    /// # Errors
+    /// The lab does not answer.
+    pub fn proxy_destinations(
+        &self,
+        services: &BTreeSet<&str>,
+    ) -> Result<BTreeMap<(String, String), BTreeSet<String>>, Error> {
+        let mut found = BTreeMap::new();
+        for (node, rules) in self.proxy_rules()? {
+            for &service in services {
+                found.insert((service.to_owned(), node.to_owned()), destinations(&rules, service));
+            }
+        }
+        Ok(found)
     }
 
     /// The rules of the nodes that work, by node.
@@ -96,7 +114,7 @@ fn destinations(rules: &str, service: &str) -> BTreeSet<String> {
     let (iptables, nftables) = (format!("\"default/{service} -> "), format!("-default/{service}/tcp/"));
     let mut found = BTreeSet::new();
     for line in rules.lines() {
-        if line.starts_with("-A KUBE-SVC-")
+        if (line.starts_with("-A KUBE-SVC-") || line.starts_with("-A KUBE-SVL-"))
             && let Some((_, destination)) = line.split_once(&iptables)
             && let Some((destination, _)) = destination.split_once('"')
             && let Some((address, _port)) = destination.rsplit_once(':')

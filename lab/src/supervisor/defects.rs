@@ -39,7 +39,7 @@ impl Supervisor {
                 for (family, network) in ["ip", "ip6"].into_iter().zip(POD_NETWORKS) {
                     self.drop_at_port(node, &ports, &format!("{family} daddr {network}")).await?;
                 }
-                self.filter(node, "input", "udp dport 8472 drop").await
+                self.filter(node, "input", "udp dport { 4789, 8472 } drop").await
             }
             // Without a cluster, the server runs in the switch, on any port.
             Defect::ApiServer if self.setup.cluster.is_none() => {

@@ -4,6 +4,7 @@
 //! ends on request (`lab down`) or when `lab up` closes its stream; the end of the supervisor is the end of the lab.
 
 mod apiserver;
+mod blocks;
 mod cables;
 mod cluster;
 mod command;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use super::command::Runner;
-use super::{sysctls, variants};
+use super::{blocks, sysctls, variants};
 use crate::error::Error;
 use crate::layout::{
     API_MAC, BRIDGE, Host, HostKind, INTERFACE, Layout, SWITCH, lan_prefix, second_network, second_port,
@@ -103,6 +103,10 @@ pub(super) fn main_ports(layout: &Layout, host: &str) -> Vec<String> {
 
 /// Scripts that connect a pod with its node, as a CNI plugin does: the node has the first address of the pods' network.
 fn pod_scripts(node: &Host, pod: &str) -> (String, String) {
+    if node.variants.contains(&HostVariant::Calico) {
+        return blocks::pod_scripts(node, POD_LINK, pod);
+    }
+
     let mut in_node =
         format!("link add {POD_LINK} type veth peer name {INTERFACE} netns {pod}\nlink set {POD_LINK} up\n");
     let mut in_pod = format!("link set lo up\nlink set {INTERFACE} up\n");
@@ -185,7 +189,7 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
             }
         }
     }
-    if !layout.has_learned_routes() {
+    if layout.pod_of(&host.name).is_none() {
         for address in host.pod.iter().flat_map(|pod| &pod.addresses) {
             writeln!(script, "addr replace {address}/{} dev lo", if address.is_ipv4() { 32 } else { 128 }).ok();
         }
@@ -195,6 +199,10 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
 
 /// Script that applies `verb` of `ip route` to a host's static routes to the pods of all other nodes.
 pub(super) fn static_pod_routes(verb: &str, host: &Host, layout: &Layout) -> String {
+    if host.variants.contains(&HostVariant::Calico) {
+        return blocks::routes(verb, host, layout);
+    }
+
     let mut script = String::new();
     for other in layout.machines() {
         if other.name == host.name {

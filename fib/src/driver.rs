@@ -1,12 +1,12 @@
 //! Tables of the kernel, followed by rtnetlink (`rtnetlink(7)`). Each has a socket of its own: a flood of notifications
 //! about one does not delay another.
 
-mod alias;
 mod bridge;
 mod competing_routes;
 mod follow;
 mod gateways;
 mod kernel;
+mod link_attributes;
 mod links;
 mod listing;
 mod local_route;
@@ -29,10 +29,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::alias::{alias, set_alias};
 pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_bridge_mac};
 pub use self::competing_routes::CompetingRoutes;
 pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways};
+pub use self::link_attributes::{alias, received_packets, set_alias};
 pub use self::listing::{list_routes, list_rules};
 pub use self::local_route::LocalRoutes;
 pub use self::lookup::look_up_route;

@@ -55,6 +55,10 @@ const AWAITS_FELIX: u8 = 16;
 const BOOT_ID: u8 = 17;
 /// Tag of a BGP advertisement that would not survive a restart: an empty item.
 const KEEPS_ADVERTISEMENT: u8 = 18;
+/// Tag of the tunnel addresses, as in [`ADDRESSES`].
+const TUNNEL_ADDRESSES: u8 = 19;
+/// Tag of the unreachable pods, as in [`SUBNETS`].
+const UNREACHABLE_PODS: u8 = 20;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +112,13 @@ pub struct Facts {
     /// Some of the node's routes to the pods of other nodes; at most [`Facts::MAX_ADDRESSES`].
     #[serde(default, rename = "podRoutes", skip_serializing_if = "BTreeSet::is_empty")]
     pub pod_routes: BTreeSet<IpNet>,
+    /// The node's addresses in the tunnels of its network plugin; at most [`Facts::MAX_ADDRESSES`].
+    #[serde(default, rename = "tunnelAddresses", skip_serializing_if = "BTreeSet::is_empty")]
+    pub tunnel_addresses: BTreeSet<IpAddr>,
+    /// The pods that the node avoids although their nodes run; at most [`Facts::MAX_ADDRESSES`] prefixes. An address of a node stands for
+    /// all its pods in that family.
+    #[serde(default, rename = "unreachablePods", skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreachable_pods: BTreeSet<IpNet>,
     /// Whether the node withholds the routes to its pods until Calico's Felix has programmed it.
     #[serde(default, rename = "awaitsFelix", skip_serializing_if = "std::ops::Not::not")]
     pub awaits_felix: bool,
@@ -181,6 +192,8 @@ impl Facts {
         self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
         self.passes = self.passes.map(|all| all.into_iter().take(Self::MAX_IMPAIRMENTS).collect());
         self.pod_routes = self.pod_routes.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.tunnel_addresses = self.tunnel_addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.unreachable_pods = self.unreachable_pods.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.in_use = self.in_use.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.control_plane = self.control_plane.into_iter().take(Self::MAX_ADDRESSES).collect();
@@ -195,6 +208,8 @@ impl Facts {
             self.passes.iter_mut().for_each(BTreeSet::clear);
             self.impairments = self.impairments.map(|all| all.into_iter().take(Self::MAX_ADDRESSES / 2).collect());
             self.pod_routes.clear();
+            self.tunnel_addresses.clear();
+            self.unreachable_pods.clear();
             self.addresses.clear();
             self.in_use.clear();
             self.control_plane.clear();
@@ -241,8 +256,10 @@ impl Facts {
             }
             tlv::write(&mut out, PASSES, &item);
         }
-        if !self.pod_routes.is_empty() {
-            tlv::write(&mut out, POD_ROUTES, &encode_subnets(&self.pod_routes));
+        for (tag, prefixes) in [(POD_ROUTES, &self.pod_routes), (UNREACHABLE_PODS, &self.unreachable_pods)] {
+            if !prefixes.is_empty() {
+                tlv::write(&mut out, tag, &encode_subnets(prefixes));
+            }
         }
         if self.awaits_felix {
             tlv::write(&mut out, AWAITS_FELIX, &[]);
@@ -253,9 +270,12 @@ impl Facts {
         if self.keeps_advertisement {
             tlv::write(&mut out, KEEPS_ADVERTISEMENT, &[]);
         }
-        for (tag, addresses) in
-            [(ADDRESSES, &self.addresses), (IN_USE, &self.in_use), (CONTROL_PLANE, &self.control_plane)]
-        {
+        for (tag, addresses) in [
+            (ADDRESSES, &self.addresses),
+            (IN_USE, &self.in_use),
+            (CONTROL_PLANE, &self.control_plane),
+            (TUNNEL_ADDRESSES, &self.tunnel_addresses),
+        ] {
             if !addresses.is_empty() {
                 tlv::write(&mut out, tag, &encode_subnets(&addresses.iter().copied().map(IpNet::from).collect()));
             }
@@ -291,12 +311,14 @@ impl Facts {
                 }
                 PASSES => facts.passes = Some(tlv::items(item).filter_map(decode_check).collect()),
                 POD_ROUTES => facts.pod_routes = decode_subnets(item).unwrap_or_default(),
+                UNREACHABLE_PODS => facts.unreachable_pods = decode_subnets(item).unwrap_or_default(),
+                TUNNEL_ADDRESSES => facts.tunnel_addresses = decode_addresses(item),
                 AWAITS_FELIX => facts.awaits_felix = true,
                 BOOT_ID => facts.boot_id = item.first_chunk().copied().map(u32::from_be_bytes),
                 KEEPS_ADVERTISEMENT => facts.keeps_advertisement = true,
-                ADDRESSES => facts.addresses = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
-                IN_USE => facts.in_use = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
-                CONTROL_PLANE => facts.control_plane = decode_subnets(item).iter().flatten().map(IpNet::addr).collect(),
+                ADDRESSES => facts.addresses = decode_addresses(item),
+                IN_USE => facts.in_use = decode_addresses(item),
+                CONTROL_PLANE => facts.control_plane = decode_addresses(item),
                 VERSION => facts.version = String::from_utf8_lossy(item).into_owned(),
                 _ => {}
             }
@@ -318,6 +340,10 @@ fn decode_subnets(mut item: &[u8]) -> Option<BTreeSet<IpNet>> {
         item = rest;
     }
     Some(subnets)
+}
+
+fn decode_addresses(item: &[u8]) -> BTreeSet<IpAddr> {
+    decode_subnets(item).iter().flatten().map(IpNet::addr).collect()
 }
 
 fn encode_impairments(impairments: &[Impairment]) -> Vec<u8> {
@@ -407,6 +433,8 @@ mod tests {
             impairments: Some(BTreeSet::new()),
             passes: Some([(ImpairmentCause::FILTERED, Scope::Udp([10, 0, 0, 4].into(), 53))].into()),
             pod_routes: ["10.244.1.0/24".parse().unwrap()].into(),
+            tunnel_addresses: [[10, 244, 0, 0].into()].into(),
+            unreachable_pods: ["10.244.2.0/26".parse().unwrap()].into(),
             awaits_felix: true,
             boot_id: Some(7),
             keeps_advertisement: true,
@@ -472,6 +500,8 @@ mod tests {
             impairments: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true))).collect()),
             passes: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true)).check()).collect()),
             pod_routes: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
+            unreachable_pods: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
+            tunnel_addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
             awaits_felix: true,
             boot_id: Some(7),
             keeps_advertisement: true,

@@ -58,29 +58,6 @@ impl Endpoint {
     pub fn serves(&self, port: &str) -> bool {
         self.usable && self.ports.iter().any(|own| own == port)
     }
-
-    /// Those of the `usable` endpoints of one port and family that the kube-proxy of a node chooses among, with the policy `Cluster`.
-    /// This follows `CategorizeEndpoints` in Kubernetes' `pkg/proxy/topology.go`.
-    pub fn choices<'a>(usable: &[&'a Self], node: &str, zone: Option<&str>) -> Vec<&'a Self> {
-        let ready: Vec<&Self> = usable.iter().copied().filter(|endpoint| !endpoint.terminating).collect();
-        if ready.is_empty() {
-            return usable.to_vec();
-        }
-
-        // Hints count only if every ready endpoint has some, and one is for this node or zone.
-        let hinted = |names_of: fn(&TopologyHints) -> &Vec<String>, own: Option<&str>| {
-            let mut found = Vec::new();
-            for &endpoint in &ready {
-                let names = endpoint.hints.as_deref().map(names_of).filter(|names| !names.is_empty())?;
-                if names.iter().any(|name| Some(name.as_str()) == own) {
-                    found.push(endpoint);
-                }
-            }
-            (!found.is_empty()).then_some(found)
-        };
-        let preferred = hinted(|hints| &hints.nodes, Some(node)).or_else(|| hinted(|hints| &hints.zones, zone));
-        preferred.unwrap_or(ready)
-    }
 }
 
 /// Adds the endpoints of another slice of a Service. While Kubernetes rearranges slices, and where each port has a slice, an

@@ -14,7 +14,7 @@ use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, R
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 
-use super::alias::link_name;
+use super::link_attributes::link_name;
 use super::netlink::{BATCH, Netlink};
 use super::notifications::Notifications;
 use super::route_message::{entry, family, message, route_address};

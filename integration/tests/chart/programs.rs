@@ -176,6 +176,7 @@ fn reasons() -> Vec<Reason> {
         Draining,
         Drained,
         Terminating(DrainPhase::Withdrawn),
+        NoLivingEndpoint,
         WaitingForProxy,
         Impaired(ImpairmentCause::FORWARDING_OFF, DrainPhase::Withdrawn),
         Covered(Box::new(CoveringRoute { prefix: "192.0.2.0/24".parse().unwrap(), kind: NetworkKind::ServiceRange })),

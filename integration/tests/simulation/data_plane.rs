@@ -1,5 +1,6 @@
 //! A model of what a packet meets on a node, in IPv4: kube-proxy's rules, the routes and the filter. Dry runs and clients share it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,11 +11,11 @@ use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
 use ferrolb_netfilter::echo::{Echo, EchoResult};
-use ferrolb_source::{Cluster, TrafficPolicy};
+use ferrolb_source::{Cluster, Endpoint, TrafficPolicy};
 use ipnet::IpNet;
 
-use super::Node;
-use super::machine::INTERFACE;
+use super::machine::{INTERFACE, TUNNEL};
+use super::{KubernetesState, Node};
 
 /// The only source that source ranges, policies and firewalls admit.
 pub(crate) const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 100));
@@ -31,6 +32,11 @@ pub(crate) struct DataPlane {
     pub(crate) has_default_route: bool,
     /// The nodes to whose pods there is no route.
     pub(crate) unrouted: BTreeSet<Node>,
+    /// Whether the routes are those of Calico's addressing, and a node to whose second block there is none.
+    has_blocks: bool,
+    pub(crate) unrouted_block: Option<Node>,
+    /// Number of the packets that the tunnel has received.
+    pub(crate) received: Cell<u64>,
     /// Whether the default route leads to those pods all the same.
     pub(crate) router_knows_pods: bool,
     pub(crate) has_policies: bool,
@@ -43,26 +49,32 @@ pub(crate) struct DataPlane {
     /// Whether the firewall drops ICMP errors, and whether the pods' policies drop pings.
     pub(crate) drops_errors: bool,
     pub(crate) pods_drop_pings: bool,
+    /// Whether a host policy drops all requests of ICMP that come through the pod network.
+    pub(crate) drops_icmp: bool,
 }
 
 impl DataPlane {
-    pub(crate) fn new(now: Instant, node: Node, cluster: Arc<Cluster>) -> Self {
+    pub(crate) fn new(now: Instant, node: Node, kubernetes: &KubernetesState) -> Self {
         Self {
             node,
-            rules: vec![(now, cluster)],
+            rules: vec![(now, kubernetes.cluster())],
             sync_delay: Some(Duration::from_millis(100)),
             has_rules: true,
             forwards: true,
             has_default_route: true,
             unrouted: BTreeSet::new(),
+            has_blocks: kubernetes.has_blocks,
+            unrouted_block: None,
+            received: Cell::new(0),
             router_knows_pods: false,
-            has_policies: false,
+            has_policies: kubernetes.has_blocks,
             admits_only_client: false,
             closed: Vec::new(),
             loses_large: false,
             loses_small: false,
             drops_errors: false,
-            pods_drop_pings: false,
+            pods_drop_pings: kubernetes.has_blocks,
+            drops_icmp: false,
         }
     }
 
@@ -86,12 +98,16 @@ impl DataPlane {
                 continue;
             }
 
-            for endpoint in cluster.endpoints_of(key).iter().filter(|endpoint| endpoint.usable) {
-                if service.traffic_policy == TrafficPolicy::Cluster
-                    || endpoint.node == Some(self.node.to_string().into())
-                {
-                    choices.extend(endpoint.address);
-                }
+            let usable = cluster.endpoints_of(key).iter().filter(|endpoint| endpoint.usable);
+            let is_for_zone =
+                |endpoint: &Endpoint| endpoint.hints.as_ref().is_some_and(|hints| hints.zones == [self.node.zone()]);
+            let stays_in_zone = usable.clone().any(is_for_zone);
+            for endpoint in usable {
+                let is_chosen = match service.traffic_policy {
+                    TrafficPolicy::Cluster => !stays_in_zone || is_for_zone(endpoint),
+                    TrafficPolicy::Local => endpoint.node == Some(self.node.to_string().into()),
+                };
+                choices.extend(endpoint.address.filter(|_| is_chosen));
             }
         }
         choices
@@ -99,14 +115,31 @@ impl DataPlane {
 
     pub(crate) fn route(&self, address: IpAddr) -> Option<MatchedRoute> {
         let lan = self.node.address(Family::Ipv4).trunc();
-        let (prefix, has_gateway) = match Node::of_pod(address) {
-            Some(node) if node == self.node => (node.pod_network(Family::Ipv4), false),
-            Some(node) if !self.unrouted.contains(&node) => (node.pod_network(Family::Ipv4), true),
-            _ if lan.contains(&address) => (lan, false),
-            _ if self.has_default_route => (IpNet::default(), true),
+        let (prefix, has_gateway, link) = match Node::of_pod(address) {
+            Some(node) if node == self.node => (self.pod_prefix(node, address), false, INTERFACE),
+            Some(node) if self.has_route(node, address) => {
+                (self.pod_prefix(node, address), true, if self.has_blocks { TUNNEL } else { INTERFACE })
+            }
+            _ if lan.contains(&address) => (lan, false, INTERFACE),
+            _ if self.has_default_route => (IpNet::default(), true, INTERFACE),
             _ => return None,
         };
-        Some(MatchedRoute { prefix, links: vec![INTERFACE], has_gateway })
+        Some(MatchedRoute { prefix, links: vec![link], has_gateway })
+    }
+
+    /// Whether this node has the route to an address of another one. A borrowed address without its own takes the default route here.
+    fn has_route(&self, node: Node, address: IpAddr) -> bool {
+        let second_block = IpNet::new_assert([172, 21, node.0, 0].into(), 26);
+        !self.unrouted.contains(&node) && (self.unrouted_block != Some(node) || !second_block.contains(&address))
+    }
+
+    /// The prefix of the route to an address of a node.
+    fn pod_prefix(&self, node: Node, address: IpAddr) -> IpNet {
+        match address {
+            _ if !self.has_blocks => node.pod_network(Family::Ipv4),
+            IpAddr::V4(own) if own.octets()[2] == node.0 => IpNet::new_assert(address, 26).trunc(),
+            IpAddr::V4(_) | IpAddr::V6(_) => address.into(),
+        }
     }
 
     /// The end of a packet that has this destination after kube-proxy's rules.
@@ -129,6 +162,12 @@ impl DataPlane {
         is_in_overlay && [self, to].iter().any(|plane| plane.loses_small || plane.loses_large && is_large)
     }
 
+    /// Whether the answers from a destination here get back to the machine `to`. Through a tunnel, that has sent from its tunnel address.
+    pub(crate) fn returns_to(&self, to: &Self, destination: IpAddr) -> bool {
+        let has_way = !self.unrouted.contains(&to.node) || self.router_knows_pods && self.has_default_route;
+        has_way || to.route(destination).is_none_or(|route| route.links != [TUNNEL])
+    }
+
     /// The answer to a request for the machine `to`, or for one of its pods.
     pub(crate) fn echo(&self, to: &Self, Echo { destination, expires, is_large }: Echo) -> EchoResult {
         let Some(route) = self.route(destination) else { return EchoResult::SendError };
@@ -137,10 +176,23 @@ impl DataPlane {
         }
 
         let is_routed = route.prefix.prefix_len() > 0 || self.router_knows_pods;
-        let arrives = is_routed && to.forwards && !self.loses(to, destination, is_large);
+        let is_received = is_routed && !self.loses(to, destination, is_large);
+        to.received.update(|count| count + u64::from(is_received));
+        if !to.returns_to(self, destination) {
+            return EchoResult::Timeout;
+        }
+        if destination == to.node.tunnel_address() {
+            return if is_received && !to.drops_icmp { EchoResult::Reply } else { EchoResult::Timeout };
+        }
+
+        let arrives = is_received && to.forwards && !to.drops_icmp;
         let is_open = !to.pods_drop_pings && !to.closed.iter().any(|prefix| prefix.contains(&destination));
         if arrives && expires && !self.drops_errors && !to.drops_errors {
-            EchoResult::TimeExceeded(to.node.address(Family::Ipv4).addr())
+            EchoResult::TimeExceeded(if self.has_blocks {
+                to.node.tunnel_address()
+            } else {
+                to.node.address(Family::Ipv4).addr()
+            })
         } else if arrives && !expires && is_open {
             EchoResult::Reply
         } else {

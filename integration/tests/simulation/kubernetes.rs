@@ -90,6 +90,8 @@ pub(crate) struct KubernetesState {
     pub(crate) has_data_plane: bool,
     /// Whether that plugin uses the Nodes' podCIDRs.
     pub(crate) has_pod_cidrs: bool,
+    /// Whether it has Calico's addressing instead: blocks, borrowed addresses and a tunnel. Its pods drop pings.
+    pub(crate) has_blocks: bool,
     /// The speakers' gossip profile.
     pub(crate) profile: Profile,
     /// Whether the nodes of such a data plane have rings.
@@ -265,8 +267,9 @@ impl KubernetesState {
         }
         for node in &self.nodes {
             let excluded = self.excluded.contains(node).then(|| (EXCLUDE_LABEL.to_owned(), String::new()));
+            let zone = self.has_data_plane.then(|| ("topology.kubernetes.io/zone".to_owned(), node.zone()));
             let object = KubernetesNode {
-                labels: excluded.into_iter().collect(),
+                labels: excluded.into_iter().chain(zone).collect(),
                 internal_ips: vec![node.address(wire::Family::Ipv4).addr()],
                 pod_cidrs: self.has_pod_cidrs.then(|| node.pod_network(wire::Family::Ipv4)).into_iter().collect(),
                 drained: self.drained.contains(node),

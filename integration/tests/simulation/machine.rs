@@ -28,6 +28,9 @@ pub(crate) const INTERFACE_NAME: &str = "eth0";
 /// Index of the interface that leads to the pods.
 pub(crate) const POD_INTERFACE: u32 = 2;
 
+/// Index of the tunnel of Calico's addressing.
+pub(crate) const TUNNEL: u32 = 3;
+
 /// Protocol numbers of connected routes, and of those that `ip route` adds: `RTPROT_KERNEL` and `RTPROT_BOOT`.
 const CONNECTED: u8 = 2;
 const BOOT: u8 = 3;
@@ -79,7 +82,7 @@ impl Machine {
             let gateway = kubernetes.gossip_address(GATEWAY).ip();
             kernel.add(RouteEntry::via(BOOT, IpNet::new(gateway, 0).unwrap().trunc(), gateway, INTERFACE));
         }
-        let data_plane = DataPlane::new(now, node, kubernetes.cluster());
+        let data_plane = DataPlane::new(now, node, kubernetes);
         Self {
             kernel,
             data_plane,
@@ -135,6 +138,10 @@ pub(crate) fn links(node: Node, kubernetes: &KubernetesState, has_address: bool)
         for family in kubernetes.families() {
             links.apply(Change::Address { index: INTERFACE, address: node.address(*family) });
         }
+    }
+    if kubernetes.has_blocks {
+        links.apply(Change::Link(Link { arp: false, ..Link::ethernet(TUNNEL, "tunl0") }));
+        links.apply(Change::Address { index: TUNNEL, address: node.tunnel_address().into() });
     }
     if kubernetes.in_pool_subnet.contains(&node) {
         links.apply(Change::Address { index: INTERFACE, address: IpNet::new_assert([10, 0, 254, node.0].into(), 8) });

@@ -50,6 +50,11 @@ impl Node {
         IpNet::new_assert(self.pod(family), self.address(family).prefix_len()).trunc()
     }
 
+    /// The node's zone, of which there are two.
+    pub(crate) fn zone(self) -> String {
+        format!("zone-{}", self.0 % 2)
+    }
+
     /// Hardware address of the node's interface.
     pub(crate) const fn mac(self) -> MacAddr {
         MacAddr(2, 0, 0, 0, 0, self.0)
@@ -70,11 +75,19 @@ impl Node {
         (node.address(Family::of(&address.into())).addr() == address).then_some(node)
     }
 
-    /// The node whose podCIDR has an IPv4 address.
+    /// The node's tunnel address with Calico's addressing, in a block that has no pod.
+    pub(crate) fn tunnel_address(self) -> IpAddr {
+        [172, 22, self.0, 0].into()
+    }
+
+    /// The node that has an IPv4 address of the pod network. The upper half of each second block is lent to other nodes.
     pub(crate) fn of_pod(address: IpAddr) -> Option<Self> {
         let IpAddr::V4(address) = address else { return None };
-        let [172, 20, node, _] = address.octets() else { return None };
-        Some(Self(node))
+        match address.octets() {
+            [172, 21, _, borrowed @ 32..=63] => Some(Self(borrowed % 8)),
+            [172, 20..=22, node, _] => Some(Self(node)),
+            _ => None,
+        }
     }
 
     /// The node of that name.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_bgp::wire;
-use ferrolb_source::{Endpoint, Family, Port, Service, TrafficPolicy};
+use ferrolb_source::{Endpoint, Family, Port, Service, TopologyHints, TrafficPolicy};
 use serde_json::{from_value, json};
 
 use super::Node;
@@ -23,6 +23,8 @@ pub(crate) struct LoadBalancer {
     /// Those on which they are terminating.
     pub(crate) terminating: BTreeSet<Node>,
     pub(crate) backends: Backends,
+    /// Whether each endpoint has a hint for the zone of its node.
+    pub(crate) prefers_zone: bool,
     pub(crate) has_unused_port: bool,
     pub(crate) has_source_ranges: bool,
     /// A UDP port beside the TCP port, with the same endpoints.
@@ -36,6 +38,9 @@ pub(crate) struct LoadBalancer {
 pub(crate) enum Backends {
     #[default]
     Pods,
+    /// Pods in a second block of their nodes, and pods with an address of the next one's second block.
+    SecondBlock,
+    Borrowed,
     HostNetwork,
     /// A host beside the cluster.
     Outside(IpAddr),
@@ -83,6 +88,8 @@ impl LoadBalancer {
             let pod = IpAddr::from([172, 20, node.0, 2 + self.number + 32 * revision]);
             let (address, node) = match self.backends {
                 Backends::Pods => (pod, Some(node)),
+                Backends::SecondBlock => ([172, 21, node.0, 2 + revision].into(), Some(node)),
+                Backends::Borrowed => ([172, 21, next.0, 32 + 8 * revision + node.0].into(), Some(node)),
                 Backends::HostNetwork => (node.address(wire::Family::Ipv4).addr(), Some(node)),
                 Backends::Outside(address) => (address, None),
                 Backends::Forged => (pod, Some(next)),
@@ -94,6 +101,9 @@ impl LoadBalancer {
                 family: Some(Family::of(self.addresses[0])),
                 address: self.addresses[0].is_ipv4().then_some(address),
                 ports: from_value(json!(self.served_ports())).unwrap(),
+                hints: node
+                    .filter(|_| self.prefers_zone)
+                    .map(|node| TopologyHints { nodes: Vec::new(), zones: vec![node.zone()] }.into()),
                 ..Endpoint::default()
             });
         }

@@ -313,7 +313,7 @@ fault_codes! {
     /// Apply the remedy of that case. If it has none, drain nodes and update speakers when clients can reconnect.
     ConnectionsLimited: Remark, 10;
     /// New connections [avoid the endpoints](failures.md#a-node-crashes) of a node that does not answer, whose speaker has not returned
-    /// since, or that is [sick](failures.md#sick-nodes).
+    /// since, or that is [sick or without a route](failures.md#sick-nodes).
     Remedy:
     /// Bring the node and its speaker back, or mend its fault. The remark ends by itself.
     EndpointsAvoided: Remark, 0;
@@ -324,7 +324,7 @@ fault_codes! {
     AvoidanceLimited: Remark, 10;
     /// A node [makes no dry runs](failures.md#what-works-with-which-data-plane), or a firewall drops them that
     /// [is not judged](failures.md#dry-runs). Also reported if the [probe through the pod network](failures.md#a-node-cannot-serve) was
-    /// never answered.
+    /// never answered, or is filtered.
     Remedy:
     /// Grant `NET_ADMIN`, or admit the [dry run's packets](security.md#dry-runs) in the firewall. With IPVS or eBPF, monitor the
     /// Services from outside.

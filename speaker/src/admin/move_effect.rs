@@ -201,6 +201,7 @@ impl StayingNode {
         let code = match despite {
             Demotion::Draining => "draining",
             Demotion::Terminating => "terminating",
+            Demotion::NoLivingEndpoint => "noLivingEndpoint",
             Demotion::Impaired(_) | Demotion::HeldDown(_) | Demotion::OutsideSubnet | Demotion::Flapping => "impaired",
         };
         Self { node, code: code.to_owned(), message: despite.to_string() }

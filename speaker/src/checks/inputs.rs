@@ -18,7 +18,7 @@ pub(super) type LookUp<'a> = &'a dyn Fn(IpAddr) -> Option<MatchedRoute>;
 
 /// The state of the node and the cluster during a round.
 #[derive(Clone, Copy)]
-#[expect(missing_debug_implementations, reason = "it holds a function")]
+#[expect(missing_debug_implementations, reason = "it holds functions")]
 pub struct RoundInputs<'a> {
     /// The Services, endpoints and Nodes.
     pub cluster: &'a Cluster,
@@ -28,4 +28,6 @@ pub struct RoundInputs<'a> {
     pub view: &'a View,
     /// The kernel's choice of a route.
     pub look_up: LookUp<'a>,
+    /// The number of packets that the link with an index has received.
+    pub received_packets: &'a dyn Fn(u32) -> Option<u64>,
 }

@@ -6,7 +6,7 @@
 //! | [`dry_run`] | Would this node's kube-proxy and firewall serve a client? |
 //! | `routes` | Does this node have the routes to pods and to distant clients that other nodes have? |
 //! | `pod_network` | Do packets from this node reach the pods of other nodes? |
-//! | `sick_nodes` | Do the pods of an impaired member still answer? |
+//! | `sick_nodes`, `unrouted_pods` | Do the pods of an impaired member, and those without a route, still answer? |
 //! | `links` | Do neighbours answer on each link that this node depends on? |
 //! | [`reachability`] | Does the machine of a node that has left gossip still run? |
 //!
@@ -15,15 +15,18 @@
 pub mod dry_run;
 mod inputs;
 pub(crate) mod links;
+mod ping_series;
 mod pod_network;
 mod pods;
 pub mod reachability;
 mod report;
 mod rounds;
+mod route_samples;
 mod routes;
 mod sick_nodes;
+mod unrouted_pods;
 
 pub use self::inputs::{ROUND_INTERVAL, RoundInputs};
 pub use self::pods::Echoes;
-pub use self::report::{CheckReport, FailedRun, Failure};
+pub use self::report::{CheckReport, FailedRun, Failure, PodsByNode};
 pub use self::rounds::Rounds;

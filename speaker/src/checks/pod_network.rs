@@ -2,6 +2,7 @@
 //!
 //! A large echo request with TTL 1 goes to a pod on each of three other nodes. It takes the real route and tunnel, and that node's kernel
 //! answers "time exceeded". So no pod receives it, and no NetworkPolicy applies. One answer is a pass. An attempt without any is a *miss*.
+//! A node without pods is probed at an unused address of its podCIDR, or else at its tunnel address.
 //!
 //! A miss may be the doing of a firewall that drops only ICMP. So the following attempts add three requests that tell the causes apart:
 //!
@@ -12,8 +13,11 @@
 //! | only a ping to the node | `POD_NETWORK`, if probes are known to work in this cluster, and no other node's probe reaches this one |
 //! | nothing | the other node is out of reach altogether: no result |
 //!
-//! Attempts are 3 s apart at rest, and 1 s after a miss. The check fails after a first miss and four more that show a defect, if at least
-//! two other nodes are not reached. So a node also fails if the defect is on all nodes that it probes.
+//! Host policies may drop all ICMP from the pod network. So after a miss, the nodes that answer other members are probed first. If those
+//! that stay silent answer no member, and this node's tunnel still receives packets, there is no result either.
+//!
+//! Attempts are 3 s apart at rest and during a lasting defect, and otherwise 1 s. The check fails after a first miss and four more that
+//! show a defect, if at least two other nodes are not reached. So a node also fails if the defect is on all nodes that it probes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -40,6 +44,8 @@ const UNKNOWN_AFTER: u32 = 2;
 const FAILED_AFTER: u32 = 4;
 /// Misses after which the other members have probed again too. So many in a row without a defect end the diagnosis.
 const SETTLED_AFTER: u32 = 5;
+/// Misses with a defect after which its failure is confirmed, and attempts slow down. A firewall may log each request.
+const LASTING_AFTER: u32 = 10;
 /// The impairments that explain why a member answers no probe.
 const SILENCING: [ImpairmentCause; 3] =
     [ImpairmentCause::FORWARDING_OFF, ImpairmentCause::NO_POD_ROUTES, ImpairmentCause::LINK_LOSSY];
@@ -56,6 +62,10 @@ pub(super) struct PodProbe {
     answered: BTreeSet<IpAddr>,
     /// A pass for the node of each. Such a node learns from gossip that the pod network reaches it.
     reached: Vec<Check>,
+    /// One of those nodes, which is probed again although others come before it.
+    witness: Option<NodeName>,
+    /// Number of the packets that the tunnels had received at the first miss; `None`: there is no tunnel.
+    received: Option<u64>,
     /// Chooses among the pods of a node. It advances with each miss, since an EndpointSlice may name a wrong address.
     turn: usize,
 }
@@ -99,10 +109,10 @@ struct Defect {
 struct ProbedNode {
     name: NodeName,
     address: IpAddr,
-    /// A pod of the node, or else an unused address of its podCIDR.
+    /// A pod of the node, an unused address of its podCIDR, or its tunnel address.
     destination: IpAddr,
-    /// Whether the destination is a pod. Silence at an unused address proves less, since the node may route that to a blackhole.
-    is_pod: bool,
+    /// Whether the destination is in use. Silence at an unused address proves less, since the node may route that to a blackhole.
+    is_in_use: bool,
     /// The addresses from which the node may answer. An answer from any other is a router's.
     sources: Vec<IpNet>,
 }
@@ -124,7 +134,11 @@ impl PodProbe {
         if self.due.is_some_and(|due| now < due) {
             return Vec::new();
         }
-        self.probed = choose_nodes(family, inputs, routes, self.turn);
+        let is_preferred = |name: &NodeName| match self.state {
+            State::AtRest => self.witness.as_ref() == Some(name),
+            State::Diagnosing { .. } | State::Inconclusive { .. } => is_reached_by_others(name, family, inputs),
+        };
+        self.probed = choose_nodes(family, inputs, routes, self.turn, is_preferred);
         if self.probed.is_empty() {
             *self = Self::default();
         }
@@ -142,7 +156,14 @@ impl PodProbe {
     }
 
     /// Handles the results of an attempt. With `may_be_stale`, the pods may be gone without the speaker's knowledge.
-    pub(super) fn handle(&mut self, family: Scope, inputs: RoundInputs<'_>, echoes: &Echoes, may_be_stale: bool) {
+    pub(super) fn handle(
+        &mut self,
+        family: Scope,
+        inputs: RoundInputs<'_>,
+        routes: &Routes,
+        echoes: &Echoes,
+        may_be_stale: bool,
+    ) {
         let RoundInputs { cluster, view, .. } = inputs;
         let probed = std::mem::take(&mut self.probed);
         let Some(due) = self.due else { return };
@@ -156,6 +177,7 @@ impl PodProbe {
             self.due = Some(due + REST_INTERVAL.saturating_sub(ECHO_INTERVAL));
             self.answered = answering.iter().map(|other| other.destination).collect();
             self.reached = answering.iter().filter_map(|other| reaches(cluster, &other.name, family)).collect();
+            self.witness = answering.first().map(|other| other.name.clone());
             return;
         }
 
@@ -167,15 +189,39 @@ impl PodProbe {
 
         // If the probes of another member get their answers from this node, the pod network works both ways, and only this node's own
         // answers are filtered. That pass is fresh only once the other members have had time to probe again.
-        let is_reached = misses >= SETTLED_AFTER
-            && reaches(cluster, &view.me.name, family).is_some_and(|check| passes_elsewhere(view, check));
+        let is_reached = misses >= SETTLED_AFTER && is_reached_by_others(&view.me.name, family, inputs);
         if may_be_stale || is_reached {
             defect.take_if(|defect| defect.cause == ImpairmentCause::POD_NETWORK);
         }
 
+        let tunnels = routes.tunnels(family, inputs);
+        let received =
+            tunnels.iter().filter_map(|(link, _)| (inputs.received_packets)(link.index)).reduce(u64::wrapping_add);
+        if misses == 1 {
+            self.received = received;
+        }
+        // An open tunnel and nodes that answer no member mean a filter for ICMP. The attempts so far have rested on outdated passes.
+        let is_filtered = |defect: &mut Defect| {
+            defect.cause == ImpairmentCause::POD_NETWORK
+                && received > self.received
+                && !defect.nodes.iter().any(|name| is_reached_by_others(name, family, inputs))
+        };
+        if defect.take_if(is_filtered).is_some()
+            && let State::Diagnosing { defect: earlier, .. } = &mut self.state
+        {
+            *earlier = None;
+        }
+
         self.state = std::mem::take(&mut self.state).after_miss(misses, defect, has_silent_pod);
-        if let State::Inconclusive { attempts, .. } = self.state {
-            self.due = Some(due + ECHO_INTERVAL.saturating_mul(2_u32.saturating_pow(attempts)).min(FILTER_INTERVAL));
+        match &self.state {
+            State::Inconclusive { attempts, .. } => {
+                self.due =
+                    Some(due + ECHO_INTERVAL.saturating_mul(2_u32.saturating_pow(*attempts)).min(FILTER_INTERVAL));
+            }
+            State::Diagnosing { defect: Some(defect), .. } if defect.attempts >= LASTING_AFTER => {
+                self.due = Some(due + REST_INTERVAL.saturating_sub(ECHO_INTERVAL));
+            }
+            State::AtRest | State::Diagnosing { .. } => {}
         }
     }
 
@@ -196,8 +242,8 @@ impl PodProbe {
                 defect.cause = ImpairmentCause::SMALL_MTU;
                 defect.nodes.insert(other.name.clone());
             } else if small_probe == Some(EchoResult::Timeout) && node == Some(EchoResult::Reply) {
-                has_silent_pod |= other.is_pod;
-                if other.is_pod && is_known_to_work || self.answered.contains(&other.destination) {
+                has_silent_pod |= other.is_in_use;
+                if other.is_in_use && is_known_to_work || self.answered.contains(&other.destination) {
                     defect.nodes.insert(other.name.clone());
                 }
             }
@@ -293,32 +339,53 @@ fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
     Some((ImpairmentCause::POD_NETWORK, Scope::Prefix(address.into())))
 }
 
-/// The members that follow this node by name, and whose pods have a route. Members that fail the probe themselves come last.
-fn choose_nodes(family: Scope, inputs: RoundInputs<'_>, routes: &Routes, turn: usize) -> Vec<ProbedNode> {
+/// Whether the probes of another member get answers from a node.
+fn is_reached_by_others(name: &NodeName, family: Scope, inputs: RoundInputs<'_>) -> bool {
+    reaches(inputs.cluster, name, family).is_some_and(|check| passes_elsewhere(inputs.view, check))
+}
+
+/// The members that follow this node by name, and whose pods have a route. The preferred ones come first, and members that fail the probe
+/// themselves last.
+fn choose_nodes(
+    family: Scope,
+    inputs: RoundInputs<'_>,
+    routes: &Routes,
+    turn: usize,
+    is_preferred: impl Fn(&NodeName) -> bool,
+) -> Vec<ProbedNode> {
     let RoundInputs { cluster, view, .. } = inputs;
     let mut members = Vec::new();
-    for (name, mut prefixes) in routes.to_pods(family) {
+    for (name, prefixes) in routes.to_pods(family) {
         let (Some(member), Some(facts)) = (view.members.get(name), view.facts.get(name)) else { continue };
         let has = |causes: &[_]| facts.impairments.iter().flatten().any(|found| causes.contains(&found.cause));
         if !facts.awaits_felix && !has(&SILENCING) {
-            prefixes.extend(facts.addresses.iter().copied().map(IpNet::from));
-            members.push(((has(&PROBE_CAUSES), member.name < view.me.name), member, prefixes));
+            let rank = (has(&PROBE_CAUSES), !is_preferred(&member.name), member.name < view.me.name);
+            members.push((rank, member, facts, prefixes));
         }
     }
     members.sort_by_key(|(rank, ..)| *rank);
 
     let mut probed = Vec::new();
-    for (_, member, mut sources) in members.into_iter().take(PROBED_NODES) {
+    for (_, member, facts, mut sources) in members.into_iter().take(PROBED_NODES) {
         let Some(object) = cluster.nodes.get(member.name.as_str()) else { continue };
-        let pods = pods_of(cluster, member.name.as_str(), |pod| sources.iter().any(|prefix| prefix.contains(&pod)));
+        let is_routed = |address: IpAddr| sources.iter().any(|prefix| prefix.contains(&address));
+        let pods = pods_of(cluster, member.name.as_str(), is_routed);
         let pod = pods.get(turn % pods.len().max(1)).copied();
         // Pods get their addresses in ascending order, so the last address is most likely unused.
         let unused = object.pod_cidrs.iter().find(|it| sources.contains(it)).and_then(|it| it.hosts().next_back());
-        let Some(destination) = pod.or(unused) else { continue };
+        let in_tunnel = facts.tunnel_addresses.iter().copied().find(|address| is_routed(*address));
+        let Some(destination) = pod.or(unused).or(in_tunnel) else { continue };
 
-        sources.extend(object.addresses().map(IpNet::from));
-        let name = member.name.clone();
-        probed.push(ProbedNode { name, address: member.addr.ip(), destination, is_pod: pod.is_some(), sources });
+        let own = facts.addresses.iter().chain(&facts.tunnel_addresses).copied().chain(object.addresses());
+        sources.extend(own.map(IpNet::from));
+        let is_in_use = pod.is_some() || unused.is_none();
+        probed.push(ProbedNode {
+            name: member.name.clone(),
+            address: member.addr.ip(),
+            destination,
+            is_in_use,
+            sources,
+        });
     }
     probed
 }

@@ -52,9 +52,15 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (CheckReport, usize) {
 
     let look_up =
         |to| Some(MatchedRoute { prefix: IpNet::new_assert(to, 24).trunc(), links: Vec::new(), has_gateway: true });
-    let node = RoundInputs { cluster: &cluster, links: &Links::default(), view: &view, look_up: &look_up };
+    let node = RoundInputs {
+        cluster: &cluster,
+        links: &Links::default(),
+        view: &view,
+        look_up: &look_up,
+        received_packets: &|_| None,
+    };
     let mut routes = Routes::default();
-    routes.set_cluster("n0", &cluster, node.links, &look_up);
+    routes.set_cluster(node);
 
     let family = Scope::Prefix(IpNet::default());
     let mut probe = PodProbe::default();
@@ -63,7 +69,7 @@ fn run(others: u8, phases: &[(Network, usize)]) -> (CheckReport, usize) {
     for network in phases.iter().flat_map(|(network, seconds)| std::iter::repeat_n(*network, *seconds)) {
         let echoes: Echoes =
             probe.begin(now, family, node, &routes).into_iter().map(|it| (it, network.result(it))).collect();
-        probe.handle(family, node, &echoes, false);
+        probe.handle(family, node, &routes, &echoes, false);
         requests += echoes.len();
         now += ECHO_INTERVAL;
     }

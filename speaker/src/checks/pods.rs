@@ -1,4 +1,4 @@
-//! Echo requests to the pods of other nodes, which two checks send.
+//! Echo requests to the pods of other nodes, which several checks send.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use ferrolb_source::Cluster;
 /// Interval of the requests to a silent pod. Linux sends one ICMP error a second to each host (`icmp_ratelimit` in `icmp(7)`).
 pub(super) const ECHO_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of the pods that stand for all pods of their node.
-const PODS: usize = 4;
+pub(super) const PODS: usize = 4;
 
 /// The echo requests of a round, with their results.
 pub type Echoes = BTreeMap<Echo, EchoResult>;

@@ -12,6 +12,9 @@ use thiserror::Error;
 
 use crate::network::Obstacle;
 
+/// The addresses of some pods, by their node.
+pub type PodsByNode = BTreeMap<NodeName, BTreeSet<IpAddr>>;
+
 /// The results after a round. Only `passes` and `failures` rank the node. A check that is in neither has no result.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckReport {
@@ -30,13 +33,17 @@ pub struct CheckReport {
     pub is_refused: bool,
     /// The podCIDRs of this node that its firewall closes.
     pub filtered_pods: Vec<IpNet>,
-    /// The Services with the policy `Local` whose first pod on this node is new, and known to kube-proxy.
+    /// The [awaited Services](crate::Node::awaited_services) that kube-proxy serves.
     pub newly_translated: BTreeSet<ObjectKey>,
 
     /// The routes to the pods of two other nodes, in each family. The other members compare theirs with these.
     pub pod_routes: BTreeSet<IpNet>,
     /// The nodes to whose endpoints this node has no route, while it has routes to those of others.
     pub unrouted_nodes: BTreeSet<Arc<str>>,
+    /// The pods to which this node lacks a route, and that miss its pings, by namespace.
+    pub unrouted_pods: BTreeMap<Arc<str>, PodsByNode>,
+    /// The addresses of this node in the tunnels that lead to pods.
+    pub tunnel_addresses: BTreeSet<IpAddr>,
 
     /// The nodes that the probe through the pod network does not reach, by the cause.
     pub unreached_nodes: BTreeMap<ImpairmentCause, BTreeSet<NodeName>>,

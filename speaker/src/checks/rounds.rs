@@ -4,6 +4,8 @@
 //! 2. [`Rounds::begin`], then [`Rounds::batch`] and [`Rounds::handle`] until the dry runs have no packet left;
 //! 3. [`Rounds::report`], whose result goes to the [`Node`](crate::Node);
 //! 4. [`Rounds::echoes`], and [`Rounds::handle_echoes`] at the end of the interval.
+//!
+//! While the node waits for kube-proxy, [`Rounds::begin_for_awaited`] begins further dry runs between the rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,7 +15,7 @@ use ferrolb_gossip::{ImpairmentCause, Scope, View};
 use ferrolb_netfilter::dry_run::{Packet, Trace};
 use ferrolb_netfilter::echo::Echo;
 use ferrolb_netfilter::table::Family;
-use ferrolb_source::TrafficPolicy;
+use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 
 use super::dry_run::targets::{self, Targets};
@@ -24,6 +26,7 @@ use super::pods::Echoes;
 use super::report::CheckReport;
 use super::routes::Routes;
 use super::sick_nodes::SickNodes;
+use super::unrouted_pods::UnroutedPods;
 use crate::network::Obstacle;
 use crate::plan::Options;
 
@@ -42,6 +45,9 @@ pub struct Rounds {
     /// The probe of each announced family.
     probes: BTreeMap<Scope, PodProbe>,
     sick_nodes: SickNodes,
+    unrouted_pods: UnroutedPods,
+    /// The Services for which the node waits until kube-proxy serves them.
+    awaited: BTreeSet<ObjectKey>,
     /// The families of all addresses that the cluster announces.
     announced: BTreeSet<Scope>,
     /// The families that have had a target.
@@ -82,8 +88,7 @@ impl Rounds {
         if tries_services {
             targets = targets::of_services(inputs.cluster, class, me);
             // A plain host serves the addresses on its interfaces itself.
-            let local: BTreeSet<IpAddr> =
-                inputs.links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect();
+            let local = local_addresses(inputs);
             targets.retain(|packet, _| !local.contains(&packet.destination));
         }
         targets.extend(others);
@@ -95,7 +100,7 @@ impl Rounds {
         let addresses = services.flat_map(|service| &service.ingress).chain(of_control_plane);
         self.announced = addresses.copied().map(Scope::family_of).collect();
         self.probes.retain(|family, _| tries_services && self.announced.contains(family));
-        self.routes.set_cluster(me, inputs.cluster, inputs.links, inputs.look_up);
+        self.routes.set_cluster(inputs);
     }
 
     /// The families that need a table.
@@ -110,6 +115,34 @@ impl Rounds {
         }
         self.batches = 0;
         self.dry_runs.begin_round(now, view);
+    }
+
+    /// Replaces the [awaited Services](crate::Node::awaited_services).
+    pub fn set_awaited(&mut self, services: BTreeSet<ObjectKey>) {
+        self.awaited = services;
+    }
+
+    /// Begins dry runs for the awaited Services alone. They continue the last round, since [`BLIND_AFTER`] counts rounds as time.
+    pub fn begin_for_awaited(&mut self) {
+        self.batches = 1;
+        self.dry_runs.begin_for(&self.awaited);
+    }
+
+    /// The awaited Services that kube-proxy serves at all their addresses. With IPVS, it puts those on an interface.
+    pub fn newly_translated(&self, inputs: RoundInputs<'_>) -> BTreeSet<ObjectKey> {
+        let mut services = self.awaited.clone();
+        if services.is_empty() {
+            return services;
+        }
+
+        let translations = self.dry_runs.translations(&self.awaited);
+        let local = local_addresses(inputs);
+        services.retain(|key| {
+            let is_served =
+                |address: &IpAddr| local.contains(address) || translations.get(&(key, *address)) == Some(&true);
+            inputs.cluster.services.get(key).is_some_and(|service| service.ingress.iter().all(is_served))
+        });
+        services
     }
 
     /// The next packets; `None`: the round is over.
@@ -144,6 +177,7 @@ impl Rounds {
         }
 
         let mut requests = self.sick_nodes.begin(now, inputs, &self.routes);
+        requests.extend(self.unrouted_pods.begin(now));
         for &family in &self.announced {
             requests.extend(self.probes.entry(family).or_default().begin(now, family, inputs, &self.routes));
         }
@@ -153,9 +187,10 @@ impl Rounds {
     /// Handles the results of those requests.
     pub fn handle_echoes(&mut self, now: Instant, inputs: RoundInputs<'_>, echoes: &Echoes) {
         self.sick_nodes.handle(echoes);
+        self.unrouted_pods.handle(echoes);
         let may_be_stale = self.may_be_stale(now);
         for (&family, probe) in &mut self.probes {
-            probe.handle(family, inputs, echoes, may_be_stale);
+            probe.handle(family, inputs, &self.routes, echoes, may_be_stale);
         }
     }
 
@@ -182,21 +217,22 @@ impl Rounds {
             report.compare((ImpairmentCause::NO_PROXY, Scope::All), self.tries_services, inputs.view);
         }
 
-        self.routes.refresh(inputs.cluster, inputs.links, inputs.look_up);
-        self.routes.report(&self.announced, inputs.view, inputs.look_up, &mut report);
+        self.routes.refresh(inputs);
+        self.routes.report(&self.announced, inputs, &mut report);
         if obstacle.is_none() {
             self.dry_runs.report(now, inputs.view, &mut report);
         }
-        for key in self.dry_runs.newly_translated(now) {
-            if inputs.cluster.services.get(key).is_some_and(|service| service.traffic_policy == TrafficPolicy::Local) {
-                report.newly_translated.insert(key.clone());
-            }
-        }
+        report.newly_translated = self.newly_translated(inputs);
 
         for (&family, probe) in &self.probes {
             probe.report(family, &mut report);
         }
         self.sick_nodes.report(inputs.view, &mut report);
+        self.unrouted_pods.report(self.routes.unrouted(&self.announced, inputs), &mut report);
         CheckReport { obstacle: data_plane.err().or(obstacle), ..report }
     }
+}
+
+fn local_addresses(inputs: RoundInputs<'_>) -> BTreeSet<IpAddr> {
+    inputs.links.iter().flat_map(|link| &link.addresses).map(IpNet::addr).collect()
 }

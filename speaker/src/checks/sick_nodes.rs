@@ -4,31 +4,20 @@
 //! an impaired member are pinged, and stay in use if they answer. Silence alone shows nothing either, since policies drop pings.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::time::Instant;
 
 use ferrolb_gossip::{Check, Facts, Impairment, ImpairmentCause, NodeName, Scope, View};
-use ferrolb_netfilter::echo::{Echo, EchoResult};
+use ferrolb_netfilter::echo::Echo;
 
-use super::inputs::{FILTER_INTERVAL, RoundInputs};
-use super::pods::{ECHO_INTERVAL, Echoes, pods_of};
+use super::inputs::RoundInputs;
+use super::ping_series::{CONCURRENT, PingSeries, Silence};
+use super::pods::{Echoes, pods_of};
 use super::report::CheckReport;
 use super::routes::Routes;
+use crate::plan::POD_CAUSES;
 
-/// The checks whose failure in a whole family may cut off a node's pods.
-const CAUSES: [ImpairmentCause; 5] = [
-    ImpairmentCause::FORWARDING_OFF,
-    ImpairmentCause::FILTERED,
-    ImpairmentCause::NO_POD_ROUTES,
-    ImpairmentCause::POD_NETWORK,
-    ImpairmentCause::SMALL_MTU,
-];
 /// Losses on the link of gossip. They make a node sick without pings, some of which would get through.
 const LOSSY: Check = (ImpairmentCause::LINK_LOSSY, Scope::All);
-/// Number of the pings in a series. A pod that misses all of them is silent.
-const PINGS: u8 = 3;
-/// Number of the impairments for which pings are sent in one round.
-const CONCURRENT: usize = 4;
 
 /// The impairments of other members that may concern their pods.
 #[derive(Debug, Default)]
@@ -38,13 +27,7 @@ pub(super) struct SickNodes(BTreeMap<(NodeName, Check), Observed>);
 #[derive(Debug, Default)]
 struct Observed {
     phase: Phase,
-    /// Whether a pod has missed all pings of the last series.
-    is_silent: bool,
-    /// Time of the next ping; `None`: at once.
-    due: Option<Instant>,
-    /// The pods that have missed all pings of the running series, and the number of those pings.
-    pods: Vec<IpAddr>,
-    pings: u8,
+    pings: PingSeries,
 }
 
 /// The phase of another member's impairment.
@@ -74,7 +57,7 @@ impl SickNodes {
                 observed.follow(found, own);
 
                 let is_blamed = matches!(observed.phase, Phase::Blamed | Phase::Recovering);
-                if is_blamed && (observed.is_silent || found.check() == LOSSY) {
+                if is_blamed && (observed.is_silent() || found.check() == LOSSY) {
                     report.sick_nodes.entry(name.clone()).or_default().insert(found.scope);
                 }
                 self.0.insert(key, observed);
@@ -85,31 +68,27 @@ impl SickNodes {
     /// The pings that are due.
     pub(super) fn begin(&mut self, now: Instant, inputs: RoundInputs<'_>, routes: &Routes) -> Vec<Echo> {
         let mut requests = Vec::new();
-        let due = self.0.iter_mut().filter(|((_, check), observed)| *check != LOSSY && observed.is_due(now));
-        for ((name, (_, family)), observed) in due.take(CONCURRENT) {
-            if observed.pings == 0 {
+        for ((name, check @ (_, family)), observed) in &mut self.0 {
+            if *check == LOSSY || observed.phase == Phase::Recovering || requests.len() == CONCURRENT {
+                continue;
+            }
+            let pings = observed.pings.begin(now, || {
                 // A tenant may list any address as a pod of that node, so the routes decide. Without routes, only the slices can tell.
                 let prefixes = routes.to_pods(*family).remove(name.as_str());
-                observed.pods = pods_of(inputs.cluster, name.as_str(), |pod| match &prefixes {
+                pods_of(inputs.cluster, name.as_str(), |pod| match &prefixes {
                     Some(prefixes) => prefixes.iter().any(|prefix| prefix.contains(&pod)),
                     None => family.contains(pod),
-                });
-            }
-            observed.pings += 1;
-            observed.due = Some(now + if observed.pings < PINGS { ECHO_INTERVAL } else { FILTER_INTERVAL });
-            requests.extend(observed.pods.iter().copied().map(ping));
+                })
+            });
+            requests.extend((!pings.is_empty()).then_some(pings));
         }
-        requests
+        requests.concat()
     }
 
-    /// Handles the results of a round. One silent pod is enough, since another namespace may list any address that answers.
+    /// Handles the results of a round.
     pub(super) fn handle(&mut self, echoes: &Echoes) {
         for observed in self.0.values_mut() {
-            observed.pods.retain(|pod| echoes.get(&ping(*pod)) != Some(&EchoResult::Reply));
-            if observed.pings >= PINGS {
-                observed.is_silent = !observed.pods.is_empty();
-                observed.pings = 0;
-            }
+            observed.pings.handle(echoes);
         }
     }
 }
@@ -119,8 +98,8 @@ impl Observed {
     fn follow(&mut self, found: &Impairment, own: &Facts) {
         // The pods may have answered only because the defect had paused. So a confirmation repeats the pings at once.
         let was_confirmed = matches!(self.phase, Phase::Uncompared | Phase::Blamed);
-        if found.is_confirmed && !was_confirmed && !self.is_silent {
-            self.due = None;
+        if found.is_confirmed && !was_confirmed && !self.is_silent() {
+            self.pings.hurry();
         }
 
         let mut passes = own.passes.iter().flatten();
@@ -134,18 +113,15 @@ impl Observed {
         };
     }
 
-    fn is_due(&self, now: Instant) -> bool {
-        self.phase != Phase::Recovering && self.due.is_none_or(|due| due <= now)
+    /// One silent pod is enough, since another namespace may list any address that answers.
+    fn is_silent(&self) -> bool {
+        self.pings.silence != Silence::None
     }
 }
 
 /// Whether an impairment may cut off pods, and is not among this node's `own`.
 fn may_concern_pods(found: &Impairment, own: &Facts) -> bool {
     let is_of_family = matches!(found.scope, Scope::Prefix(prefix) if prefix.prefix_len() == 0);
-    (found.check() == LOSSY || is_of_family && CAUSES.contains(&found.cause))
+    (found.check() == LOSSY || is_of_family && POD_CAUSES.contains(&found.cause))
         && own.impairments.iter().flatten().all(|own| own.check() != found.check())
-}
-
-const fn ping(destination: IpAddr) -> Echo {
-    Echo { destination, expires: false, is_large: true }
 }

@@ -1,5 +1,6 @@
 //! The nodes whose endpoints are avoided, and the reasons why this node cannot avoid them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -46,9 +47,13 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
     let options = &node.snapshot().options;
     if options.checks.is_move() && !options.avoid_endpoints.is_none() {
         let outages = node.outages();
-        let sick = node.checks().report.iter().flat_map(|report| report.sick_nodes.keys());
-        for name in sick.filter(|name| !outages.contains_key(*name)) {
-            let message = "its endpoints are not avoided, since more than a third of the nodes are sick or dead";
+        let mut sick = BTreeSet::new();
+        if let Some(report) = &node.checks().report {
+            sick.extend(report.sick_nodes.keys().chain(report.unrouted_pods.values().flat_map(BTreeMap::keys)));
+        }
+        for name in sick.into_iter().filter(|name| !outages.contains_key(*name)) {
+            let message =
+                "its endpoints are not avoided, since more than a third of the nodes are sick, dead or without a route";
             faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", name, message));
         }
     }

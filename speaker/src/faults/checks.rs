@@ -12,7 +12,7 @@ use crate::checks::CheckReport;
 use crate::checks::links::Uplink;
 use crate::network::Obstacle;
 use crate::node::{Node, Time};
-use crate::plan::Evidence;
+use crate::plan::{Evidence, Snapshot};
 
 const OPEN_PORT: &str = "check that firewalls allow ICMP and the network plugin's traffic (Flannel: UDP 8472, Calico: UDP 4789 or IP-in-IP)";
 const CATCHING_UP: &str =
@@ -204,5 +204,37 @@ fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
             let message = "the route to its pods is missing; check the pod of its network plugin";
             faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", name, message));
         }
+    }
+    of_unrouted_pods(node, report, faults);
+}
+
+/// Adds the missing routes to nodes that have no such fault yet. The fault is this node's, unless another member lacks the route too.
+fn of_unrouted_pods(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
+    let Snapshot { me, view, cluster, .. } = node.snapshot();
+    let mut first_pods = BTreeMap::new();
+    for (name, pods) in report.unrouted_pods.values().flatten() {
+        first_pods.extend(pods.first().map(|pod| (name, *pod)));
+    }
+    first_pods.retain(|name, _| {
+        let names_it =
+            |fault: &Fault| fault.code == FaultCode::PodsUnreachable && fault.name_of("Node") == Some(name.as_str());
+        view.members.contains_key(*name) && !faults.iter().any(names_it)
+    });
+    // A node that has no route to any pod has a fault of its own.
+    if report.failures.iter().any(|(cause, _)| *cause == ImpairmentCause::NO_POD_ROUTES) {
+        return;
+    }
+
+    for (name, pod) in first_pods {
+        let others = view.facts.iter().filter(|(other, _)| *other != me);
+        let is_for_pod = |prefix: &IpNet| prefix.contains(&pod) || cluster.is_address_of(name.as_str(), prefix.addr());
+        let is_common = others.flat_map(|(_, facts)| &facts.unreachable_pods).any(is_for_pod);
+        let (object, finding) = if is_common {
+            (name, format!("other nodes have no route to its pod {pod}"))
+        } else {
+            (me, format!("it has no route to the pod {pod} on {name}"))
+        };
+        let message = format!("{finding}; check the pod of its network plugin");
+        faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", object, message));
     }
 }

@@ -27,7 +27,7 @@ pub use self::avoidance::AvoidanceState;
 pub use self::driver_state::{ControlPlaneState, DriverState, Feature, Sysctls};
 pub use self::kernel::{failed_settings, forwarding_off, kernel_settings};
 pub use self::list::FaultList;
-pub(crate) use self::nodes::with_only_sick_pods;
+pub(crate) use self::nodes::without_serving_pod;
 pub(crate) use self::return_path::ReturnRoutes;
 pub(crate) use self::sessions::awaited_compat;
 pub use self::sessions::of_sessions;

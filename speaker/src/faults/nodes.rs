@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ferrolb_source::{Endpoint, ObjectKey};
+use ferrolb_source::{Endpoint, Family, KubeProxy, ObjectKey};
 
 use super::driver_state::DriverState;
 use crate::admin::{Fault, FaultCode, listed};
 use crate::checks::reachability::MachineState;
 use crate::node::Node;
+use crate::plan::Snapshot;
 
 const UNSELECTED: &str = "it has no speaker pod, so it announces nothing and gets no routes from ferrolb; to change that, compare its \
                           taints and labels with speaker.tolerations and speaker.nodeSelector";
@@ -62,32 +63,59 @@ fn no_gossip(node: &Node, name: &str, down: &BTreeSet<&str>) -> &'static str {
     }
 }
 
-/// The addresses whose living pods are all on other nodes that are sick, by Service, each with a sentence.
-pub(crate) fn with_only_sick_pods(node: &Node) -> BTreeMap<(ObjectKey, IpAddr), String> {
+/// The addresses for which this node's kube-proxy chooses no pod that serves, although the Service has living pods. They come by
+/// Service, each with a sentence.
+pub(crate) fn without_serving_pod(node: &Node) -> BTreeMap<(ObjectKey, IpAddr), String> {
     let mut found = BTreeMap::new();
-    let Some(report) = node.checks().report.as_ref().filter(|report| !report.sick_nodes.is_empty()) else {
-        return found;
-    };
-
-    let cluster = &node.snapshot().cluster;
     let down: BTreeSet<&str> = node.down_nodes().map(|(name, _)| name.as_str()).collect();
-    for (key, service) in cluster.services.iter() {
-        for &address in &service.ingress {
-            let is_sick = |name: &str| report.sick_nodes.get(name).into_iter().flatten().any(|it| it.contains(address));
-            let mut living = BTreeSet::new();
-            for endpoint in cluster.endpoints_of(key).iter().filter(|endpoint| endpoint.usable) {
-                living.insert(endpoint.node.as_deref().unwrap_or_default());
-            }
+    let report = node.checks().report.clone().unwrap_or_default();
+    if down.is_empty() && report.sick_nodes.is_empty() && report.unrouted_pods.is_empty() {
+        return found;
+    }
 
-            let living: Vec<&str> = living.difference(&down).copied().collect();
-            if !living.is_empty() && living.iter().all(|name| is_sick(name)) {
-                let verb = if living.len() == 1 { "is" } else { "are" };
-                let place = format!("on {}, which {verb} impaired", listed(&living));
-                found.insert((key.clone(), address), format!("all living pods of the Service are {place}"));
-            }
+    let Snapshot { me, cluster, .. } = node.snapshot();
+    let unrouted: BTreeSet<&IpAddr> = report.unrouted_pods.values().flat_map(BTreeMap::values).flatten().collect();
+    let is_living = |pod: &Endpoint| pod.usable && !pod.node.as_deref().is_some_and(|name| down.contains(name));
+    for (key, service) in cluster.services.iter().filter(|(key, _)| cluster.endpoints_of(key).iter().any(is_living)) {
+        let endpoints = cluster.endpoints_of(key);
+        let whose = if endpoints.iter().any(|pod| pod.hints.is_some()) {
+            "that its kube-proxy chooses"
+        } else {
+            "of the Service"
+        };
+
+        for ((family, _), mut pods) in KubeProxy::on(cluster, me.as_str()).choices(endpoints, service.traffic_policy) {
+            let Some(&address) = service.ingress.iter().find(|address| Family::of(**address) == family) else {
+                continue;
+            };
+            let is_sick = |pod: &&Endpoint| {
+                let scopes = pod.node.as_deref().and_then(|name| report.sick_nodes.get(name));
+                scopes.into_iter().flatten().any(|scope| scope.contains(address))
+            };
+            let is_unrouted = |pod: &&Endpoint| pod.address.is_some_and(|pod| unrouted.contains(&pod));
+
+            let all = place(&pods);
+            pods.retain(|pod| is_living(pod));
+            let sentence = if pods.is_empty() {
+                format!("its kube-proxy chooses only pods {all} down")
+            } else if pods.iter().all(is_sick) {
+                format!("all living pods {whose} are {} impaired", place(&pods))
+            } else if pods.iter().all(|pod| is_sick(pod) || is_unrouted(pod)) {
+                format!("it lacks the route to the living pods {whose}")
+            } else {
+                continue;
+            };
+            found.insert((key.clone(), address), sentence);
         }
     }
     found
+}
+
+/// The nodes of some pods, in a clause that an adjective completes.
+fn place(pods: &[&Endpoint]) -> String {
+    let nodes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.node.as_deref()).collect();
+    let verb = if nodes.len() == 1 { "is" } else { "are" };
+    format!("on {}, which {verb}", listed(&nodes.into_iter().collect::<Vec<_>>()))
 }
 
 /// The message for a Service that has endpoints on nodes that are down, and no usable one elsewhere.

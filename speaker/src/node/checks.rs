@@ -12,6 +12,7 @@ use ferrolb_config::Interfaces;
 use ferrolb_fib::links::Link;
 use ferrolb_gossip::{Facts, Impairment, ImpairmentCause, Scope};
 use ferrolb_l2::{CheckResult, Checks, Yielding};
+use ferrolb_source::ObjectKey;
 
 use super::hold_down::HoldDown;
 use super::reconnections::Reconnections;
@@ -19,8 +20,8 @@ use super::time::Time;
 use super::{Node, Observation, Output};
 use crate::checks::CheckReport;
 use crate::checks::links::{self, Uplink, link_results, own_addresses};
-use crate::network::Network;
-use crate::plan::{CheckMode, HostState, Strategy, l2_peers};
+use crate::network::{Network, Obstacle};
+use crate::plan::{CheckMode, HostState, Reason, Snapshot, Strategy, l2_peers};
 
 /// The checks that always have a result, so that they pass unless they fail.
 const CERTAIN: [ImpairmentCause; 3] =
@@ -64,6 +65,18 @@ impl Node {
     /// The confirmed failures of this node, whether or not they may move addresses.
     pub(crate) fn confirmed_failures(&self) -> impl Iterator<Item = Impairment> {
         self.timers.iter().map(|timers| &timers.hold_down).flat_map(HoldDown::confirmed)
+    }
+
+    /// The Services for which this node waits until its kube-proxy serves them.
+    pub fn awaited_services(&self) -> BTreeSet<ObjectKey> {
+        let Snapshot { me, timers, .. } = &self.snapshot;
+        let with_first_endpoint = timers.first_endpoints.iter().filter(|(_, nodes)| nodes.contains(me.as_str()));
+        let mut services: BTreeSet<ObjectKey> = with_first_endpoint.map(|(key, _)| key.clone()).collect();
+        if !timers.new_services.is_empty() {
+            let waiting = self.plan.verdicts.iter().filter(|verdict| verdict.reason == Reason::WaitingForProxy);
+            services.extend(waiting.map(|verdict| verdict.service.clone()));
+        }
+        services
     }
 
     /// The links that this node depends on.
@@ -190,6 +203,8 @@ impl Node {
             }
             state.passes.extend(&report.passes);
             state.pod_routes.clone_from(&report.pod_routes);
+            state.tunnel_addresses.clone_from(&report.tunnel_addresses);
+            state.observes_proxy = matches!(report.obstacle, None | Some(Obstacle::Ipvs));
             state.newly_translated.clone_from(&report.newly_translated);
         }
         if snapshot.options.checks != CheckMode::Off {

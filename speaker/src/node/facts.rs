@@ -22,6 +22,8 @@ impl Node {
             impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
             passes: Some(self.snapshot.host.passes.clone()),
             pod_routes: self.snapshot.host.pod_routes.clone(),
+            tunnel_addresses: self.snapshot.host.tunnel_addresses.clone(),
+            unreachable_pods: self.snapshot.host.unreachable_pods.clone(),
             awaits_felix: awaits_felix(&self.snapshot),
             boot_id: self.boot_id,
             keeps_advertisement: self.configuration.config().is_some_and(|config| config.keeps_advertisement),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::time::Time;
 
 /// The longest wait for kube-proxy, whose default `minSyncPeriod` is 1 s.
-const PROXY_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const PROXY_WITHIN: Duration = Duration::from_secs(2);
 
 /// The nodes of each Service, with the end of the wait.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -1,19 +1,15 @@
 //! The verdicts on the machines of other nodes. Probes have a deadline of their own, since most of them change no plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use ferrolb_gossip::{NodeName, Scope};
-use ferrolb_source::Family;
+use ferrolb_gossip::NodeName;
 
 use super::{Node, Phase};
 use crate::checks::reachability::{MachineState, Probe, ProbeResult, Prober};
 use crate::network::is_outnumbered;
-use crate::plan::{Avoidance, Outage, reset_after};
-
-/// Time for which a dead node's idle clients wait for an API server. Kubernetes would have given the node up by then.
-const WITHOUT_API_SERVER: Duration = Duration::from_secs(60);
+use crate::plan::Avoidance;
 
 impl Node {
     /// Makes the node report dead machines to the controller.
@@ -47,28 +43,6 @@ impl Node {
             (MachineState::Unverifiable, Some(object)) => object.ready != Some(true),
             (MachineState::Unverifiable, None) => self.snapshot.view.lost.contains_key(name),
         }
-    }
-
-    /// The nodes whose pods may not serve.
-    pub fn outages(&self) -> BTreeMap<NodeName, Outage> {
-        let mut dead = BTreeMap::new();
-        for (name, _, outage) in self.prober.outages().filter(|(name, address, _)| self.has_address(name, *address)) {
-            dead.insert(name.clone(), self.abandonment(name).unwrap_or(outage));
-        }
-
-        let mut all = dead.clone();
-        for (name, scopes) in self.checks.report.iter().flat_map(|report| &report.sick_nodes) {
-            all.entry(name.clone()).or_insert(match scopes.first() {
-                Some(Scope::All) => Outage::Lossy,
-                Some(Scope::Prefix(family)) if scopes.len() == 1 => Outage::Sick(Some(Family::of(family.addr()))),
-                _ => Outage::Sick(None),
-            });
-        }
-
-        // More than a third of the nodes probably share a cause, and their load would be too much for the rest.
-        let members = &self.snapshot.view.members;
-        let nodes = members.len() + dead.keys().filter(|name| !members.contains_key(*name)).count();
-        if self.snapshot.options.checks.is_move() && all.len() <= (nodes / 3).max(1) { all } else { dead }
     }
 
     /// Time at which to call [`Node::poll_probes`].
@@ -132,9 +106,11 @@ impl Node {
         self.deaths = deaths;
 
         let names: BTreeSet<NodeName> = dead.keys().cloned().collect();
-        if names != self.links.dead_nodes {
+        let lost_pods = self.find_lost_pods();
+        if names != self.links.dead_nodes || lost_pods != self.lost_pods {
             self.sessions.set_unreachable(&names);
             self.links.dead_nodes = names;
+            self.lost_pods = lost_pods;
             self.follow_links();
             self.outputs.extend(self.sessions.take_outputs());
         }
@@ -149,29 +125,13 @@ impl Node {
         }
     }
 
-    /// The outage of a node that has been dead for so long that its clients are reset.
-    fn abandonment(&self, name: &NodeName) -> Option<Outage> {
-        let setting = self.snapshot.options.reset_after;
-        let downtime = self.prober.downtime(name.as_str())?;
-        if downtime.total < reset_after(setting)? {
-            return None;
-        }
-
-        let is_not_ready = self.snapshot.node(name).is_some_and(|object| object.ready == Some(false));
-        if setting.is_some() || is_not_ready || downtime.without_api_server >= WITHOUT_API_SERVER {
-            Some(Outage::GivenUp)
-        } else {
-            Some(Outage::Abandoned)
-        }
-    }
-
     /// Whether this node has no carrier or sees no member. An API server that it still reaches may be cut off with it.
     fn is_cut_off(&self) -> bool {
         self.snapshot.view.members.len() <= 1 || self.network.local.as_ref().is_some_and(|local| local.has_lost_link)
     }
 
     /// Whether a node still has an address. Silence at a former one shows only that the node was renumbered.
-    fn has_address(&self, name: &NodeName, address: IpAddr) -> bool {
+    pub(super) fn has_address(&self, name: &NodeName, address: IpAddr) -> bool {
         let object = self.snapshot.cluster.nodes.get(name.as_str());
         object.is_none_or(|object| object.addresses().any(|own| own == address))
     }

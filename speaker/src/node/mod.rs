@@ -16,8 +16,10 @@ mod kernel;
 mod links;
 mod machines;
 mod mesh;
+mod new_services;
 mod observation;
 mod other_daemon;
+mod outages;
 mod recent_claims;
 mod reconnections;
 mod references;
@@ -58,6 +60,7 @@ use mesh::Mesh;
 pub use observation::Observation;
 use observation::PendingChanges;
 use other_daemon::OtherDaemon;
+use outages::LostPods;
 pub(crate) use reports::COMPONENT;
 use reports::Reports;
 pub use reports::{Key, Report, SessionStatuses};
@@ -160,6 +163,7 @@ pub struct Node {
     has_probed_unknown: bool,
     /// The nodes that were dead when they were last probed, each with the time of that verdict. Probes end after a minute.
     deaths: BTreeMap<NodeName, Instant>,
+    lost_pods: LostPods,
     other_daemon: OtherDaemon,
     journal: Journal,
     conflicts: Conflicts,
@@ -236,6 +240,7 @@ impl Node {
             prober: Prober::default(),
             has_probed_unknown: false,
             deaths: BTreeMap::new(),
+            lost_pods: LostPods::default(),
             other_daemon: OtherDaemon::default(),
             journal: Journal::default(),
             conflicts: Conflicts::default(),
@@ -273,6 +278,7 @@ impl Node {
         match input {
             Input::Cluster(cluster) => {
                 timers.first_endpoints.follow(now, &self.snapshot.cluster, &cluster);
+                timers.new_services.follow(now, &self.snapshot, &cluster);
                 self.unreported.cluster = true;
                 self.configure(cluster);
                 self.publish_node_names();
@@ -290,6 +296,7 @@ impl Node {
             Input::Host(host) => {
                 let number = self.requests.max(self.snapshot.view.confirmed) + 1;
                 let needs_confirmation = timers.follow_host(now, &self.snapshot, &host, number);
+                timers.new_services.served(&host.newly_translated);
                 // `pods_unreachable` is a separate input, which may be newer than `host`.
                 let pods_unreachable = self.snapshot.host.pods_unreachable;
                 self.snapshot.host = HostState { pods_unreachable, ..host };

@@ -110,6 +110,9 @@ impl Node {
                 self.follow_uplinks();
                 self.follow_witnesses();
             }
+            if matches!(observation, Observation::CheckReport(_)) {
+                self.lost_pods = self.find_lost_pods();
+            }
             self.follow_links();
         }
         self.sessions.observe(now, &observation);
@@ -176,6 +179,8 @@ impl Node {
         let mut host = self.links.state(before);
         host.is_unplugged = self.network.local.as_ref().is_some_and(|local| local.is_unplugged);
         self.add_results(&mut host);
+        host.silent_nodes.clone_from(&self.lost_pods.silent_nodes);
+        host.unreachable_pods.clone_from(&self.lost_pods.unreachable);
         if *before != host {
             if host.gossip_address_gone && !before.gossip_address_gone {
                 let address = self.links.address.ip();

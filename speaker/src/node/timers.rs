@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::disputes::Disputes;
 use super::first_endpoints::FirstEndpoints;
 use super::hold_down::HoldDown;
+use super::new_services::NewServices;
 use super::recent_claims::RecentClaims;
 use super::silent_nodes::SilentNodes;
 use super::subnets::FormerSubnets;
@@ -104,6 +105,8 @@ pub struct Timers {
     pub(super) hold_down: HoldDown,
     #[serde(default, skip_serializing_if = "FirstEndpoints::is_empty")]
     pub(super) first_endpoints: FirstEndpoints,
+    #[serde(default, skip_serializing_if = "NewServices::is_empty")]
+    pub(super) new_services: NewServices,
     #[serde(default, skip_serializing_if = "SilentNodes::is_empty")]
     pub(super) silent: SilentNodes,
     /// See [`TimerState::in_use`].
@@ -137,6 +140,7 @@ impl Timers {
             subnets: FormerSubnets::default(),
             hold_down: HoldDown::default(),
             first_endpoints: FirstEndpoints::default(),
+            new_services: NewServices::default(),
             silent: SilentNodes::default(),
             in_use: BTreeSet::new(),
             idle: BTreeSet::new(),
@@ -202,6 +206,7 @@ impl Timers {
             in_use: self.in_use.clone(),
             idle: self.idle.clone(),
             first_endpoints: self.first_endpoints.by_service(),
+            new_services: self.new_services.waiting(),
             silent: self.silent.nodes().cloned().collect(),
             impairments: self.hold_down.impairments(now),
             expected_members: self.expected_members.unwrap_or_default(),
@@ -227,6 +232,7 @@ impl Timers {
         self.silent.expire(now);
         self.subnets.expire(now);
         self.first_endpoints.expire(now);
+        self.new_services.expire(now);
         self.rejoin_deadline = self.rejoin_deadline.filter(|deadline| *deadline > now);
     }
 
@@ -241,7 +247,7 @@ impl Timers {
         let later = later.chain(self.withdrawals.values().copied()).chain(self.disputes.deadlines());
         let later = later.chain(self.hold_down.deadlines());
         let pending = vacancies.chain(hand_overs).chain(self.rejoin_deadline).chain(self.subnets.deadlines());
-        let pending = pending.chain(self.silent.deadlines());
+        let pending = pending.chain(self.silent.deadlines()).chain(self.new_services.deadlines());
         pending.chain(self.first_endpoints.deadlines()).chain(later.filter(|at| *at > now)).min()
     }
 

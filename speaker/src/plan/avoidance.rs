@@ -1,6 +1,8 @@
 //! The endpoints that connections avoid or give up, from the outages of their nodes.
 //!
-//! Each Service is judged by its own EndpointSlices, since those of another may name any address.
+//! Each Service is judged by its own EndpointSlices, since those of another may name any address. Only an endpoint that this node's
+//! kube-proxy chooses replaces another. The choices are always those of the policy `Cluster`: with `Local`, only the connections of pods
+//! and nodes reach other nodes, and kube-proxy treats those so.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,20 +10,18 @@ use std::time::Instant;
 
 use ferrolb_gossip::NodeName;
 use ferrolb_netfilter::connection::Connection;
-use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
+use ferrolb_source::{Choices, Cluster, Endpoint, Family, KubeProxy, ObjectKey, TrafficPolicy};
 
 use super::outage::Outage;
-use super::resets::{AffectedService, Choice, Clients, Proxy, ResetTimers, reset_after};
+use super::resets::{AffectedService, Choice, Clients, ResetTimers, reset_after};
 use super::{AvoidanceScope, Options};
-
-const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// The endpoints of the nodes that have an outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Avoidance {
     /// All these endpoints, each with its node and the outage.
     pub endpoints: BTreeMap<IpAddr, (NodeName, Outage)>,
-    /// Those that new connections avoid: their Service has another.
+    /// Those that new connections avoid: kube-proxy has a better choice for their Service.
     pub avoided: BTreeSet<IpAddr>,
     /// The exceptions: the address of a Service, and an avoided endpoint that lives by its slices, or is all that it has.
     pub spared: BTreeSet<(IpAddr, IpAddr)>,
@@ -48,7 +48,7 @@ impl Health {
     const fn of(outage: Option<&Outage>) -> Self {
         match outage {
             None => Self::Healthy,
-            Some(Outage::Lossy | Outage::Sick(_)) => Self::Sick,
+            Some(Outage::Lossy | Outage::Sick(_) | Outage::Unrouted(_)) => Self::Sick,
             Some(Outage::Suspected | Outage::Silent | Outage::Abandoned | Outage::GivenUp | Outage::Booting) => {
                 Self::Dead
             }
@@ -75,6 +75,7 @@ impl Avoidance {
         }
 
         let is_for_all = options.avoid_endpoints == AvoidanceScope::All;
+        let proxy = KubeProxy::on(cluster, me.as_str());
         let mut addresses = BTreeSet::new();
         let mut by_own_slices = BTreeMap::new();
         for (key, ingress, endpoints) in Self::services(options, cluster) {
@@ -83,18 +84,22 @@ impl Avoidance {
                 continue;
             }
 
-            let mut best = BTreeMap::new();
-            for address in endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address) {
-                let health = Health::of(dead.get(&address).and_then(|node| outages.get(node)));
-                let best = best.entry(Family::of(address)).or_insert(health);
-                *best = health.max(*best);
-            }
+            let choices = proxy.choices(endpoints, TrafficPolicy::Cluster);
+            let best = best_by_port(&choices, |address| Health::of(dead.get(&address).and_then(|it| outages.get(it))));
+            let listed: BTreeMap<IpAddr, &Endpoint> =
+                endpoints.iter().filter_map(|endpoint| Some((endpoint.address?, endpoint))).collect();
 
             let mut replaceable = BTreeSet::new();
             for (&address, node) in &dead {
                 let Some(outage) = outages.get(node) else { continue };
-                avoidance.endpoints.insert(address, (node.clone(), *outage));
-                if best.get(&Family::of(address)) > Some(&Health::of(Some(outage))) {
+                avoidance.endpoints.insert(address, (node.clone(), outage.clone()));
+
+                // The rules know no ports, so one port with a better choice is enough. At the others, kube-proxy's choice stands in the end.
+                let listed = listed.get(&address).filter(|endpoint| !endpoint.ports.is_empty());
+                let has_port = |port: &str| listed.is_none_or(|endpoint| endpoint.ports.iter().any(|own| own == port));
+                if best.iter().any(|&(family, port, best)| {
+                    family == Family::of(address) && has_port(port) && best > Health::of(Some(outage))
+                }) {
                     replaceable.insert(address);
                     avoidance.replaceable.extend(ingress.iter().map(|own| (Some(*own), address)));
                     avoidance.replaceable.extend(is_for_all.then_some((None, address)));
@@ -120,8 +125,6 @@ impl Avoidance {
         }
 
         avoidance.addresses = (!is_for_all).then_some(addresses);
-        let zone = cluster.nodes.get(me.as_str()).and_then(|node| node.labels.get(ZONE_LABEL));
-        let proxy = Proxy { node: me.as_str(), zone };
         avoidance.add_resets(now, proxy, options, cluster, outages, &before.timers);
         avoidance
     }
@@ -130,7 +133,7 @@ impl Avoidance {
     fn add_resets(
         &mut self,
         now: Instant,
-        proxy: Proxy<'_>,
+        proxy: KubeProxy<'_>,
         options: &Options,
         cluster: &Cluster,
         outages: &BTreeMap<NodeName, Outage>,
@@ -141,8 +144,9 @@ impl Avoidance {
         for (key, ingress, endpoints) in Self::services(options, cluster) {
             let Some(dead) = self.by_service.get(key) else { continue };
             let has_session_affinity = cluster.services.get(key).is_some_and(|service| service.has_session_affinity);
-            let service = AffectedService { key, endpoints, dead, has_session_affinity };
-            self.timers.follow(before, &service, proxy, now + delay);
+            let choices = proxy.choices(endpoints, TrafficPolicy::Cluster);
+            let service = AffectedService { key, endpoints, choices, dead, has_session_affinity };
+            self.timers.follow(before, &service, now + delay);
 
             let due = self.timers.clients(now, &service, outages);
             for &endpoint in dead.keys() {
@@ -234,6 +238,16 @@ impl Avoidance {
     }
 }
 
+/// The best health among the choices of each family and port.
+fn best_by_port<'a>(choices: &Choices<'a>, health: impl Fn(IpAddr) -> Health) -> Vec<(Family, &'a str, Health)> {
+    let mut best = Vec::new();
+    for (&(family, port), endpoints) in choices {
+        let addresses = endpoints.iter().filter_map(|endpoint| endpoint.address);
+        best.extend(addresses.map(&health).max().map(|health| (family, port, health)));
+    }
+    best
+}
+
 /// The keys under which a connection may be listed.
 fn choices(connection: &Connection) -> impl Iterator<Item = Choice> {
     let destination = connection.destination.ip();
@@ -273,6 +287,7 @@ fn dead_endpoints(
         Some(Outage::Sick(family)) => {
             family.is_none_or(|family| family == Family::of(address)) && !cluster.is_address_of(node.as_str(), address)
         }
+        Some(Outage::Unrouted(pods)) => pods.contains(&address),
         outage => outage.is_some(),
     });
     dead

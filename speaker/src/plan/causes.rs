@@ -30,6 +30,15 @@ const CHECKS: [(ImpairmentCause, Evidence, u64); 14] = [
 /// The checks of the probe through the pod network.
 pub(crate) const PROBE_CAUSES: [ImpairmentCause; 2] = [ImpairmentCause::POD_NETWORK, ImpairmentCause::SMALL_MTU];
 
+/// The checks whose failure in a whole family may cut off a node's pods.
+pub(crate) const POD_CAUSES: [ImpairmentCause; 5] = [
+    ImpairmentCause::FORWARDING_OFF,
+    ImpairmentCause::FILTERED,
+    ImpairmentCause::NO_POD_ROUTES,
+    ImpairmentCause::POD_NETWORK,
+    ImpairmentCause::SMALL_MTU,
+];
+
 /// The weight of a failed check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Evidence {

@@ -11,6 +11,7 @@ use ferrolb_source::{ObjectKey, Service, TrafficPolicy};
 
 use super::common_hints::common_hints;
 use super::kept_connections::port_that_resets;
+use super::living_choices::LivingChoices;
 use super::priority::{Priority, priority};
 use super::scopes::Scopes;
 use super::subnets::{MemberSubnets, ServiceSubnets};
@@ -125,6 +126,7 @@ pub(super) struct EligibilityCache<'a> {
     config: &'a Config,
     subnets: MemberSubnets,
     scopes: Scopes,
+    choices: LivingChoices,
     /// The first layer of all [`NodeVerdicts`]; `None`: no Service has needed it yet.
     members: Option<Arc<VerdictsByNode>>,
     cache: BTreeMap<CacheKey<'a>, Arc<Eligibility>>,
@@ -150,8 +152,15 @@ struct CacheKey<'a> {
 
 impl<'a> EligibilityCache<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, config: &'a Config) -> Self {
-        let scopes = Scopes::of_members(snapshot);
-        Self { snapshot, config, subnets: MemberSubnets::new(snapshot), scopes, members: None, cache: BTreeMap::new() }
+        Self {
+            snapshot,
+            config,
+            subnets: MemberSubnets::new(snapshot),
+            scopes: Scopes::of_members(snapshot),
+            choices: LivingChoices::new(snapshot),
+            members: None,
+            cache: BTreeMap::new(),
+        }
     }
 
     pub(super) fn assess(&mut self, key: &ObjectKey, service: &Service) -> Arc<Eligibility> {
@@ -178,7 +187,7 @@ impl<'a> EligibilityCache<'a> {
         let policy = pool.partition_policy.unwrap_or(self.snapshot.options.partition_policy);
         let about_nodes = advertisements.iter().map(|ad| (&*ad.node_selectors, &ad.interfaces, &*ad.preferences));
         let subnets = self.subnets.of_service(&service.ingress, &advertisements);
-        let scopes = self.scopes.of_service(self.snapshot, service, endpoints);
+        let scopes = self.scopes.of_service(self.snapshot, &self.choices, service, endpoints);
         let ignores_hints = self.scopes.ignores_hints(self.snapshot, service, endpoints);
         let key =
             CacheKey { advertisements: about_nodes.collect(), policy, local, kept, subnets, scopes, ignores_hints };

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::bgp::{self, BgpExplanation};
 use super::eligibility::{Eligibility, EligibilityCache};
 use super::kept_connections::addresses_that_reset;
+use super::living_choices::BestChoice;
 use super::{Cause, Demotion, NodePlan, Preemption, Reason, ServiceParts, Snapshot, Strategy, control_plane, plan};
 
 /// The role of one node in announcing a Service by L2.
@@ -234,9 +235,10 @@ fn verdict(snapshot: &Snapshot, node: &NodeName, eligibility: &Eligibility, owne
     let reason = match eligibility.nodes.get(node) {
         None => Reason::NotAMember.to_string(),
         Some(Err(reason)) => reason.to_string(),
-        Some(Ok(priority)) if owner == Some(node) => match priority.impaired().gravest() {
-            Some(cause) => format!("announces it; {cause}"),
-            None => "announces it".to_owned(),
+        Some(Ok(priority)) if owner == Some(node) => match (priority.impaired().gravest(), priority.choice) {
+            (Some(cause), _) => format!("announces it; {cause}"),
+            (None, BestChoice::Dead) => format!("announces it; {}", Demotion::NoLivingEndpoint),
+            (None, BestChoice::Living | BestChoice::Doubtful) => "announces it".to_owned(),
         },
         Some(Ok(_)) => {
             standby(snapshot, node, eligibility, eligibility.eligible.get(node).and_then(|it| it.demotion()))

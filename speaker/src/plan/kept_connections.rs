@@ -101,7 +101,7 @@ impl FailedProofs {
             for found in snapshot.impairments(name).iter().filter(|found| found.is_confirmed) {
                 if Evidence::of(found.cause) == Evidence::Proof
                     && ![ImpairmentCause::LINK_DEAD, ImpairmentCause::API_SERVER_NOT_READY].contains(&found.cause)
-                    && counting.0.contains(&found.check())
+                    && counting.checks.contains(&found.check())
                 {
                     failed.push((name.clone(), found.scope));
                 }

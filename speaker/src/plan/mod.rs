@@ -20,6 +20,7 @@ mod eligibility;
 mod explain;
 mod groups;
 mod kept_connections;
+mod living_choices;
 mod lookup;
 mod other_daemon;
 mod outage;
@@ -59,7 +60,7 @@ pub use bgp::{
     AdvertisedService, AttributeValue, BgpExplanation, BgpPlan, PeerSession, PeerVerdict, RouteAttributes,
     RouteConflict, Weight, WithheldRoute, withheld_routes,
 };
-pub(crate) use causes::{Evidence, PROBE_CAUSES, confirm_after};
+pub(crate) use causes::{Evidence, POD_CAUSES, PROBE_CAUSES, confirm_after};
 pub use check_mode::CheckMode;
 pub(crate) use control_plane::appears_draining;
 pub use election::{Cause, Preemption};
@@ -154,8 +155,8 @@ pub struct NodePlan {
     pub verdicts: Vec<Verdict>,
     /// The addresses to announce by L2, in order.
     pub l2: Vec<Announcement>,
-    /// The addresses to announce by L2 once their pending claim succeeds; sorted. No node has owned them before, so conflicts with other
-    /// hosts can be detected meanwhile.
+    /// The addresses to announce by L2 once their pending claim succeeds and kube-proxy serves them; sorted. They are new, so conflicts
+    /// with other hosts can be detected meanwhile.
     pub expected: Vec<Announcement>,
     /// The addresses to claim now, in order.
     pub claims: Vec<IpAddr>,
@@ -270,7 +271,9 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
             if reason.announces() {
                 let handing_over = matches!(reason, Reason::HandingOver { .. });
                 plan.l2.push(Announcement { handing_over, ..announcement(snapshot, config, set, *address, claim) });
-            } else if plan.claims.binary_search(&claim).is_ok() && !snapshot.view.claims.contains_key(&claim) {
+            } else if reason == Reason::WaitingForProxy
+                || plan.claims.binary_search(&claim).is_ok() && !snapshot.view.claims.contains_key(&claim)
+            {
                 plan.expected.push(announcement(snapshot, config, set, *address, claim));
             }
             if set.eligibility.nodes.get(&snapshot.me).is_some_and(Result::is_ok) {
@@ -285,6 +288,8 @@ pub fn replan(snapshot: &Snapshot, ranks: &mut Ranks) -> NodePlan {
     }
     merge_by_address(&mut plan.l2);
     merge_by_address(&mut plan.expected);
+    // Another Service may share a new address, and be served already.
+    plan.expected.retain(|expected| plan.l2.binary_search_by_key(&expected.vip, |it| it.vip).is_err());
     plan.watched = Arc::new(watched.into_iter().collect());
     plan.reflectors = sources::reflectors(snapshot, config);
     plan.add_kernel_state(snapshot, config);
@@ -477,6 +482,9 @@ fn l2_reason(snapshot: &Snapshot, set: &AddressSet<'_>, claim: IpAddr, election:
     let may_serve = blocker.is_none() && snapshot.view.owner(claim).is_some();
     let has_clients = may_serve || !snapshot.timers.idle.contains(&claim);
     match &election.owner {
+        Some(owner) if *owner == snapshot.me && snapshot.timers.new_services.contains(set.key) => {
+            Reason::WaitingForProxy
+        }
         Some(owner) if *owner == snapshot.me => Reason::Owner,
         Some(owner) if snapshot.timers.handing_over.get(&claim) == Some(owner) => {
             Reason::HandingOver { to: owner.clone() }

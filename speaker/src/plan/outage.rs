@@ -1,9 +1,12 @@
 //! The outages of other nodes, from which the [`Avoidance`](super::Avoidance) follows.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use ferrolb_source::Family;
 
 /// The reason to doubt that the pods of another node serve. It needs less evidence than the verdict that its machine is dead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outage {
     /// Gossip has lost the node, and its first burst of probes has not ended.
     Suspected,
@@ -19,4 +22,6 @@ pub enum Outage {
     Lossy,
     /// The node is a member, and passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
     Sick(Option<Family>),
+    /// This node has no route to these pods of the node, and they miss its pings.
+    Unrouted(BTreeSet<IpAddr>),
 }

@@ -12,6 +12,7 @@ use std::fmt;
 use ferrolb_gossip::{ImpairmentCause, NodeName};
 
 use super::causes::{Causes, Evidence};
+use super::living_choices::BestChoice;
 use super::scopes::Scopes;
 use super::subnets::ServiceSubnets;
 use super::{Reason, SilentNode, Snapshot, Strategy};
@@ -25,6 +26,8 @@ pub(super) struct Priority {
     pub(super) outside: u8,
     /// The failed checks that prove that the node cannot serve.
     pub(super) proofs: Failures,
+    /// The best that the node's kube-proxy can choose for the Service.
+    pub(super) choice: BestChoice,
     /// The node is cordoned or tainted.
     pub(super) draining: bool,
     /// The node was declared down repeatedly in the last minutes.
@@ -63,6 +66,8 @@ pub enum Demotion {
     Impaired(ImpairmentCause),
     /// A check has just begun to fail on the node, or has just recovered.
     HeldDown(ImpairmentCause),
+    /// The node's kube-proxy chooses only pods that are dead or out of reach.
+    NoLivingEndpoint,
     /// The node is cordoned or tainted.
     Draining,
     /// The node was declared down repeatedly.
@@ -88,7 +93,7 @@ pub(super) fn priority(
     }
 
     let mut priority = Priority { avoids_resets: !snapshot.options.move_after.is_zero(), ..Priority::default() };
-    for found in snapshot.impairments(name).iter().filter(|found| scopes.0.contains(&found.check())) {
+    for found in snapshot.impairments(name).iter().filter(|found| scopes.checks.contains(&found.check())) {
         let is_proof = Evidence::of(found.cause) == Evidence::Proof;
         let failures = if is_proof { &mut priority.proofs } else { &mut priority.hints };
 
@@ -96,11 +101,12 @@ pub(super) fn priority(
         let confirmed = if found.is_confirmed { all } else { Causes::default() };
         *failures = failures.union(Failures { confirmed, all });
     }
-    for (cause, _) in scopes.0.iter().filter(|check| !snapshot.has_passed(name, **check)) {
+    for (cause, _) in scopes.checks.iter().filter(|check| !snapshot.has_passed(name, **check)) {
         priority.unchecked = priority.unchecked | Causes::of(*cause).without(priority.all_impairments());
     }
 
     if snapshot.options.strategy == Strategy::Balanced {
+        priority.choice = BestChoice::of(snapshot, name, &scopes.without_choice);
         priority.outside = subnets.missing_at(&snapshot.view, name).count().try_into().unwrap_or(u8::MAX);
         priority.draining = snapshot.is_draining(name, node);
         priority.flapping = snapshot.view.flapping.contains(name);
@@ -115,6 +121,7 @@ impl fmt::Display for Demotion {
             Self::OutsideSubnet => f.write_str("it has no address in the subnet"),
             Self::Impaired(cause) => cause.fmt(f),
             Self::HeldDown(cause) => write!(f, "it has recently reported that {cause}"),
+            Self::NoLivingEndpoint => f.write_str("its kube-proxy chooses only pods that are dead or out of reach"),
             Self::Draining => f.write_str("it is draining"),
             Self::Flapping => f.write_str("it was declared down repeatedly"),
             Self::Terminating => f.write_str("its endpoints are terminating"),
@@ -184,6 +191,7 @@ impl Priority {
             (self.outside > 0).then_some(Demotion::OutsideSubnet),
             self.impaired().gravest().map(Demotion::Impaired),
             self.all_impairments().gravest().map(Demotion::HeldDown),
+            (self.choice == BestChoice::Dead).then_some(Demotion::NoLivingEndpoint),
             self.draining.then_some(Demotion::Draining),
             self.flapping.then_some(Demotion::Flapping),
             self.terminating.then_some(Demotion::Terminating),
@@ -193,16 +201,17 @@ impl Priority {
 
     /// The deciding reason why a node that announces an address leaves it to `other`; `None`: the node keeps the address.
     ///
-    /// No address can move in a circle: each move goes to a node that passes a graver check, or leaves a draining or terminating node for
-    /// one that passes no fewer checks. So some node always keeps the address.
+    /// No address can move in a circle: each move goes to a node that passes a graver check, or leaves a node that drains, or whose pods
+    /// are dead or terminate, for one that passes no fewer checks. So some node always keeps the address.
     pub(super) fn yields_to(self, other: Self) -> Option<Demotion> {
         if self.outside != other.outside {
             return (self.outside > other.outside).then_some(Demotion::OutsideSubnet);
         }
 
-        // Only a proof moves an address to a node that is about to stop serving, or at the cost of its sessions.
+        // Only a proof moves an address to a node that has no living pod or is about to stop serving, or at the cost of its sessions.
         let is_avoided = self.avoids_move_to(other);
-        let needs_proof = other.draining || other.terminating || is_avoided;
+        let loses_pods = other.choice == BestChoice::Dead && self.choice != BestChoice::Dead;
+        let needs_proof = loses_pods || other.draining || other.terminating || is_avoided;
         let confirmed = if needs_proof { self.proofs.confirmed } else { self.impaired() };
 
         // The failure must be confirmed here, and the other node must pass that check and be out of its hold-down. A hold-down begins
@@ -215,7 +224,16 @@ impl Priority {
         }
 
         // Without a failure to escape from, an address moves only to a node whose checks are at least as good.
-        let is_no_worse = passed_only_here.is_empty() && other.impaired().is_subset(self.impaired() | self.unchecked);
+        if loses_pods {
+            return None;
+        }
+        if (self.choice, other.choice) == (BestChoice::Dead, BestChoice::Living) {
+            // The crash may have taken an API server too. The nodes notice that at different times, and go on serving.
+            let stale = Causes::of(ImpairmentCause::API_SERVER_UNREACHABLE);
+            let is_gain = other.without(stale).checks_as_well_as(self.without(stale));
+            return (is_gain && !is_avoided).then_some(Demotion::NoLivingEndpoint);
+        }
+        let is_no_worse = other.checks_as_well_as(self);
         if self.draining != other.draining {
             return (is_no_worse && self.draining && !is_avoided).then_some(Demotion::Draining);
         }
@@ -225,11 +243,17 @@ impl Priority {
         (is_no_worse && keeps_connections && self.terminating && !other.terminating).then_some(Demotion::Terminating)
     }
 
+    /// Whether this node passes every check that `other` passes, and fails none that is known to work there.
+    fn checks_as_well_as(self, other: Self) -> bool {
+        self.not_passed().is_subset(other.not_passed()) && self.impaired().is_subset(other.impaired() | other.unchecked)
+    }
+
     /// The priority of a node for an address that two Services share.
     pub(super) fn worst(self, other: Self) -> Self {
         Self {
             outside: self.outside.max(other.outside),
             proofs: self.proofs.union(other.proofs),
+            choice: self.choice.max(other.choice),
             hints: self.hints.union(other.hints),
             unchecked: self.unchecked | other.unchecked,
             terminating: self.terminating || other.terminating,

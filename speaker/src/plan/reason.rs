@@ -129,7 +129,9 @@ pub enum Reason {
     Impaired(ImpairmentCause, DrainPhase),
     /// BGP: the endpoints on this node are terminating, with the same effect.
     Terminating(DrainPhase),
-    /// BGP: other nodes serve until kube-proxy knows this node's first endpoint.
+    /// BGP: this node has withdrawn the address, since only other nodes can choose a living pod.
+    NoLivingEndpoint,
+    /// This node's kube-proxy has no rules yet for a new Service, or with BGP for the node's first endpoint while other nodes serve.
     WaitingForProxy,
     /// BGP: this node advertises a route that covers the address, without a BGPAdvertisement.
     Covered(Box<CoveringRoute>),
@@ -223,6 +225,7 @@ impl Reason {
             Self::Drained | Self::Impaired(_, DrainPhase::Withdrawn) | Self::Terminating(DrainPhase::Withdrawn) => {
                 "drained"
             }
+            Self::NoLivingEndpoint => "noLivingEndpoint",
             Self::WaitingForProxy => "waitingForProxy",
             Self::NotOnThisNode => "notOwner",
         };
@@ -309,7 +312,10 @@ impl fmt::Display for Reason {
             Self::Terminating(DrainPhase::Withdrawn) => {
                 f.write_str("the endpoints on this node are terminating, and other nodes announce the address")
             }
-            Self::WaitingForProxy => f.write_str("kube-proxy does not know the new endpoint on this node yet"),
+            Self::NoLivingEndpoint => f.write_str(
+                "kube-proxy on this node chooses only pods that are dead or out of reach, and other nodes announce the address",
+            ),
+            Self::WaitingForProxy => f.write_str("kube-proxy on this node does not know the new Service or endpoint yet"),
             Self::Covered(route) => write!(f, "this node advertises {route}, which covers the address"),
             Self::LeftToBird => f.write_str("this node is left to Calico's BIRD, which advertises the address's range"),
             Self::NotCovered => f.write_str(

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use ferrolb_gossip::NodeName;
-use ferrolb_source::{Endpoint, Family, ObjectKey};
+use ferrolb_source::{Choices, Endpoint, Family, ObjectKey};
 
 use super::outage::Outage;
 
@@ -25,16 +25,11 @@ pub(super) enum Clients {
 pub(super) struct AffectedService<'a> {
     pub(super) key: &'a ObjectKey,
     pub(super) endpoints: &'a [Endpoint],
+    /// Those that this node's kube-proxy chooses among.
+    pub(super) choices: Choices<'a>,
     /// Those on such nodes, including the ones that have left the slices since.
     pub(super) dead: &'a BTreeMap<IpAddr, NodeName>,
     pub(super) has_session_affinity: bool,
-}
-
-/// The node whose kube-proxy chooses.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Proxy<'a> {
-    pub(super) node: &'a str,
-    pub(super) zone: Option<&'a str>,
 }
 
 /// For each dead endpoint of a Service, the time at which kube-proxy will have had a living one to choose for long enough.
@@ -45,9 +40,9 @@ pub(super) struct ResetTimers {
 
 impl ResetTimers {
     /// Continues the timers of a Service that ran `before`, and starts the others to end at `due`. A timer is lost with the living endpoint.
-    pub(super) fn follow(&mut self, before: &Self, service: &AffectedService<'_>, proxy: Proxy<'_>, due: Instant) {
+    pub(super) fn follow(&mut self, before: &Self, service: &AffectedService<'_>, due: Instant) {
         let running = before.due.get(service.key);
-        let served = [Family::V4, Family::V6].map(|family| service.has_living_choice(family, proxy).then_some(family));
+        let served = [Family::V4, Family::V6].map(|family| service.has_living_choice(family).then_some(family));
         let usable = service.usable();
 
         let mut timers = BTreeMap::new();
@@ -74,9 +69,15 @@ impl ResetTimers {
             let clients = match service.dead.get(&endpoint).and_then(|node| outages.get(node)) {
                 Some(Outage::Abandoned) if usable.contains(&endpoint) => Clients::Sending,
                 Some(Outage::Abandoned | Outage::GivenUp) => Clients::All,
-                Some(Outage::Suspected | Outage::Silent | Outage::Booting | Outage::Lossy | Outage::Sick(_)) | None => {
-                    continue;
-                }
+                Some(
+                    Outage::Suspected
+                    | Outage::Silent
+                    | Outage::Booting
+                    | Outage::Lossy
+                    | Outage::Sick(_)
+                    | Outage::Unrouted(_),
+                )
+                | None => continue,
             };
             resets.insert(endpoint, clients);
         }
@@ -95,19 +96,11 @@ impl AffectedService<'_> {
     }
 
     /// Whether kube-proxy can choose a living endpoint for every port.
-    fn has_living_choice(&self, family: Family, proxy: Proxy<'_>) -> bool {
-        let mut by_port: BTreeMap<&str, Vec<&Endpoint>> = BTreeMap::new();
-        for endpoint in self.endpoints.iter().filter(|endpoint| endpoint.usable && endpoint.family == Some(family)) {
-            // A slice without ports stands for all.
-            for port in endpoint.ports.iter().chain(endpoint.ports.is_empty().then_some("")) {
-                by_port.entry(port).or_default().push(endpoint);
-            }
-        }
-
+    fn has_living_choice(&self, family: Family) -> bool {
         let is_living =
             |endpoint: &&Endpoint| endpoint.address.is_some_and(|address| !self.dead.contains_key(&address));
-        !by_port.is_empty()
-            && by_port.values().all(|usable| Endpoint::choices(usable, proxy.node, proxy.zone).iter().any(is_living))
+        let mut ports = self.choices.iter().filter(|((of_port, _), _)| *of_port == family).peekable();
+        ports.peek().is_some() && ports.all(|(_, choices)| choices.iter().any(is_living))
     }
 }
 

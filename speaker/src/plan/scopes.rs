@@ -1,17 +1,23 @@
-//! The failed checks that count in the ranking for an address.
+//! The failures that count in the ranking for an address.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ferrolb_gossip::{Check, ImpairmentCause};
+use ferrolb_gossip::{Check, ImpairmentCause, NodeName};
 use ferrolb_source::{Endpoint, Service, TrafficPolicy};
 
 use super::causes::{Evidence, PROBE_CAUSES};
+use super::living_choices::LivingChoices;
 use super::{Snapshot, Strategy};
 
-/// The checks that some member fails, each with its scope. Services in the same scopes share their priorities.
+/// The failures of the members that concern some addresses. Services in the same scopes share their priorities.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Scopes(pub(super) BTreeSet<Check>);
+pub(super) struct Scopes {
+    /// The checks that some member fails, each with its scope.
+    pub(super) checks: BTreeSet<Check>,
+    /// The members whose kube-proxy can choose no living pod for the addresses.
+    pub(super) without_choice: BTreeSet<NodeName>,
+}
 
 impl Scopes {
     /// The scopes that count. The readiness of API servers always does.
@@ -21,25 +27,32 @@ impl Scopes {
         let mut scopes = Self::default();
         for impairment in snapshot.view.members.keys().flat_map(|name| snapshot.impairments(name)) {
             if do_all_count || impairment.cause == ImpairmentCause::API_SERVER_NOT_READY {
-                scopes.0.insert(impairment.check());
+                scopes.checks.insert(impairment.check());
             }
         }
 
         // A port that passes nowhere is its Service's fault, and must not hide the other ports of its address.
-        scopes.0.retain(|check| !check.1.is_port() || snapshot.passes_somewhere(*check));
+        scopes.checks.retain(|check| !check.1.is_port() || snapshot.passes_somewhere(*check));
         scopes
     }
 
     /// Keeps only the failures of whole nodes, for a route that several namespaces share.
     pub(super) fn remove_ports(&mut self) {
-        self.0.retain(|(_, scope)| !scope.is_port());
+        self.checks.retain(|(_, scope)| !scope.is_port());
     }
 
     /// The scopes that count for a Service.
-    pub(super) fn of_service(&self, snapshot: &Snapshot, service: &Service, endpoints: &[Endpoint]) -> Self {
+    pub(super) fn of_service(
+        &self,
+        snapshot: &Snapshot,
+        choices: &LivingChoices,
+        service: &Service,
+        endpoints: &[Endpoint],
+    ) -> Self {
         let mut scopes = self.containing(&service.ingress);
+        scopes.without_choice = choices.without_choice(&service.ingress);
         if self.ignores_hints(snapshot, service, endpoints) {
-            scopes.0.retain(|(cause, _)| Evidence::of(*cause) == Evidence::Proof);
+            scopes.checks.retain(|(cause, _)| Evidence::of(*cause) == Evidence::Proof);
         }
         scopes
     }
@@ -51,7 +64,7 @@ impl Scopes {
             (*cause == ImpairmentCause::NO_POD_ROUTES || PROBE_CAUSES.contains(cause))
                 && service.ingress.iter().any(|address| scope.contains(*address))
         };
-        if service.traffic_policy == TrafficPolicy::Local || !self.0.iter().any(is_of_pods) {
+        if service.traffic_policy == TrafficPolicy::Local || !self.checks.iter().any(is_of_pods) {
             return false;
         }
 
@@ -72,7 +85,7 @@ impl Scopes {
     pub(super) fn containing(&self, addresses: &[IpAddr]) -> Self {
         let mut found = Self::default();
         for address in addresses {
-            found.0.extend(self.0.iter().filter(|(_, scope)| scope.contains(*address)));
+            found.checks.extend(self.checks.iter().filter(|(_, scope)| scope.contains(*address)));
         }
         found
     }

@@ -113,6 +113,12 @@ pub struct HostState {
     /// The nodes that have left gossip, and whose machines do not answer probes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dead_nodes: BTreeSet<NodeName>,
+    /// The nodes whose pods are avoided because their machines are silent or have only just booted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub silent_nodes: BTreeSet<NodeName>,
+    /// The other avoided pods, as in [`Facts::unreachable_pods`](ferrolb_gossip::Facts::unreachable_pods).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreachable_pods: BTreeSet<IpNet>,
     /// The sockets of another BGP daemon on this node, also while that daemon may only be restarting.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_sockets: BTreeSet<OtherSocket>,
@@ -141,7 +147,13 @@ pub struct HostState {
     /// Some routes to the pods of other nodes, with which the other members compare theirs.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pod_routes: BTreeSet<IpNet>,
-    /// The Services of [`TimerState::first_endpoints`] that this node's kube-proxy serves already.
+    /// The addresses of this node in the tunnels that lead to the pods of other nodes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tunnel_addresses: BTreeSet<IpAddr>,
+    /// Whether the speaker can tell when this node's kube-proxy serves a Service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub observes_proxy: bool,
+    /// The [awaited Services](crate::Node::awaited_services) that this node's kube-proxy serves already.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub newly_translated: BTreeSet<ObjectKey>,
     /// Whether the link to the other nodes is dead, and the node leaves its traffic to them.
@@ -266,6 +278,8 @@ pub struct TimerState {
     pub idle: BTreeSet<IpAddr>,
     /// The nodes that have just got their first endpoint of a Service with the policy `Local`.
     pub first_endpoints: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
+    /// The new Services that this node does not announce yet, since its kube-proxy may have no rules for them.
+    pub new_services: BTreeSet<ObjectKey>,
     /// The nodes that have been silent for less than [`Options::move_after`].
     pub silent: Vec<SilentNode>,
 }
@@ -334,6 +348,15 @@ impl Snapshot {
     /// The passes of a member; `None`: its facts have not arrived.
     pub(crate) fn passes(&self, name: &NodeName) -> Option<&BTreeSet<Check>> {
         if *name == self.me { Some(&self.host.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
+    }
+
+    /// The pods that a member avoids although their nodes run; `None`: its facts have not arrived.
+    pub(super) fn unreachable_pods(&self, name: &NodeName) -> Option<&BTreeSet<IpNet>> {
+        if *name == self.me {
+            Some(&self.host.unreachable_pods)
+        } else {
+            Some(&self.view.facts.get(name)?.unreachable_pods)
+        }
     }
 
     /// Whether a check passes on a member, unless that has an impairment.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_fib::driver::{look_up_route, route_to_veth};
+use ferrolb_fib::driver::{look_up_route, received_packets, route_to_veth};
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::{Handle, View};
@@ -14,11 +14,11 @@ use ferrolb_netfilter::driver::{DryRunSocket, send_echo};
 use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Family, Tables};
-use ferrolb_source::{Cluster, Source};
+use ferrolb_source::{Cluster, ObjectKey, Source};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::clock::now;
+use super::clock::{now, sleep_until};
 use super::data_plane::has_network_policies;
 use super::host::spawn_thread;
 use super::rings::failed;
@@ -31,6 +31,9 @@ use crate::plan::{CheckMode, Options, table_name};
 
 /// Longest time that the first plan waits for the first result.
 const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
+/// Least pause between two dry runs for the awaited Services, and its least ratio to their duration.
+const AWAITED_PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_RATIO: u32 = 4;
 
 /// What only the main loop knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,6 +54,7 @@ pub(super) struct Handles {
 /// A handle of the thread.
 pub(super) struct CheckThread {
     inputs: watch::Sender<Option<CheckInputs>>,
+    awaited: watch::Sender<BTreeSet<ObjectKey>>,
     /// `None` before the first result, and with `--checks=off`.
     pub(super) report: watch::Receiver<Option<Arc<CheckReport>>>,
     is_on: bool,
@@ -60,7 +64,11 @@ struct Worker {
     options: Options,
     handles: Handles,
     veth: watch::Receiver<VethState>,
+    awaited: watch::Receiver<BTreeSet<ObjectKey>>,
+    published: watch::Sender<Option<Arc<CheckReport>>>,
     rounds: Rounds,
+    /// Whether Services are tried, and the other targets, as the rounds last got them.
+    targets: Option<(bool, Targets)>,
     /// The pair, with the families that have a table, and the socket.
     open: Option<(VethPair, BTreeSet<Family>, DryRunSocket)>,
     has_policies: bool,
@@ -90,7 +98,13 @@ impl Handles {
         let cluster = Arc::clone(&self.cluster.borrow());
         let links = Arc::clone(&self.links.borrow());
         let view = Arc::clone(&self.view.borrow());
-        reader(RoundInputs { cluster: &cluster, links: &links, view: &view, look_up: &route })
+        reader(RoundInputs {
+            cluster: &cluster,
+            links: &links,
+            view: &view,
+            look_up: &route,
+            received_packets: &received_packets,
+        })
     }
 }
 
@@ -99,25 +113,36 @@ impl CheckThread {
     pub(super) fn spawn(options: Options, handles: Handles, veth: VethKeeper) -> io::Result<Self> {
         let (inputs, known) = watch::channel(None);
         let (published, report) = watch::channel(None);
+        let awaited = watch::Sender::default();
         let is_on = options.checks != CheckMode::Off;
         let links = handles.links.clone();
         let worker = Worker {
             options,
             handles,
             veth: veth.state.subscribe(),
+            awaited: awaited.subscribe(),
+            published: published.clone(),
             rounds: Rounds::default(),
+            targets: None,
             open: None,
             has_policies: false,
         };
 
         spawn_thread("checks", async move {
-            tokio::join!(veth.run(links), worker.run(known, &published));
+            tokio::join!(veth.run(links), worker.run(known));
+            // The handle waits for the last sender, and the pair must be gone by then.
+            drop(published);
         })?;
-        Ok(Self { inputs, report, is_on })
+        Ok(Self { inputs, awaited, report, is_on })
     }
 
     pub(super) fn set(&self, next: CheckInputs) {
         self.inputs.send_if_modified(|last| last.replace(next.clone()) != Some(next));
+    }
+
+    /// Sets the Services for which the node waits until kube-proxy serves them.
+    pub(super) fn set_awaited(&self, next: BTreeSet<ObjectKey>) {
+        self.awaited.send_if_modified(|last| std::mem::replace(last, next) != *last);
     }
 
     /// Waits for the first result, so that a node that cannot serve draws no traffic.
@@ -135,11 +160,7 @@ impl CheckThread {
 }
 
 impl Worker {
-    async fn run(
-        mut self,
-        mut inputs: watch::Receiver<Option<CheckInputs>>,
-        published: &watch::Sender<Option<Arc<CheckReport>>>,
-    ) {
+    async fn run(mut self, mut inputs: watch::Receiver<Option<CheckInputs>>) {
         if self.options.checks == CheckMode::Off {
             self.write(Tables::new()).await.ok();
             return;
@@ -149,32 +170,30 @@ impl Worker {
 
         self.has_policies = has_network_policies();
 
-        let mut last = None;
         loop {
             let known = inputs.borrow_and_update().clone().unwrap_or_default();
             let veth = self.veth.borrow().clone();
-            let wanted = (veth.data_plane.is_ok() && veth.pair.is_ok(), known.targets);
-            if last.as_ref() != Some(&wanted) || self.handles.have_changed() {
-                self.set_targets(wanted.clone());
-                last = Some(wanted);
-            }
+            self.follow_targets(&veth, &known.targets);
 
-            let obstacle = self.round(&veth, known.lacks_api_server).await.err().or_else(|| self.blindness());
-            if published.borrow().is_none() && self.handles.cluster.borrow().nodes.len() > 1 {
+            let view = Arc::clone(&self.handles.view.borrow());
+            self.rounds.begin(now(), &view, known.lacks_api_server);
+            let obstacle = self.send_dry_runs(&veth).await.err().or_else(|| self.blindness());
+            if self.published.borrow().is_none() && self.handles.cluster.borrow().nodes.len() > 1 {
                 // The first result depends on those of the other members.
                 tokio::time::timeout(ROUND_INTERVAL, self.handles.view.wait_for(|view| view.ready)).await.ok();
             }
 
-            let report = Arc::new(self.handles.read(|node| self.rounds.report(now(), node, veth.data_plane, obstacle)));
-            published.send_if_modified(|before| before.replace(Arc::clone(&report)) != Some(report));
+            let report = self.handles.read(|node| self.rounds.report(now(), node, veth.data_plane.clone(), obstacle));
+            self.publish(report.clone());
 
             let mut echoes = JoinSet::new();
             for echo in self.handles.read(|node| self.rounds.echoes(now(), node)) {
                 let result = send_echo(echo, ROUND_INTERVAL);
                 echoes.spawn(async move { (echo, result.await) });
             }
-            if tokio::time::timeout(ROUND_INTERVAL, inputs.wait_for(|_| false)).await.is_ok() {
-                return;
+            tokio::select! {
+                _ = inputs.wait_for(|_| false) => return,
+                () = self.try_awaited_services(&veth, &known.targets, report) => {}
             }
 
             let echoes = echoes.join_all().await.into_iter().collect();
@@ -182,18 +201,56 @@ impl Worker {
         }
     }
 
-    fn set_targets(&mut self, (tries_services, others): (bool, Targets)) {
-        self.handles.cluster.mark_unchanged();
-        self.handles.links.mark_unchanged();
-        self.handles.read(|node| self.rounds.set_targets(now(), &self.options, node, tries_services, others));
+    /// Waits for the next round. Meanwhile it tries the awaited Services again and again, since their first clients wait too.
+    async fn try_awaited_services(&mut self, veth: &VethState, others: &Targets, mut report: CheckReport) {
+        let next_round = now() + ROUND_INTERVAL;
+        while now() < next_round {
+            let is_unserved = |awaited: &BTreeSet<ObjectKey>| !awaited.is_subset(&report.newly_translated);
+            let waiting = tokio::time::timeout_at(next_round.into(), self.awaited.wait_for(is_unserved));
+            if !matches!(waiting.await, Ok(Ok(_))) {
+                break;
+            }
+
+            let began = now();
+            self.follow_targets(veth, others);
+            self.rounds.begin_for_awaited();
+            // The next round reports an obstacle.
+            self.send_dry_runs(veth).await.ok();
+            report.newly_translated = self.handles.read(|node| self.rounds.newly_translated(node));
+            self.publish(report.clone());
+
+            let pause = AWAITED_PAUSE.max((now() - began) * PAUSE_RATIO);
+            sleep_until(Some(next_round.min(now() + pause))).await;
+        }
+        sleep_until(Some(next_round)).await;
     }
 
-    async fn round(&mut self, veth: &VethState, lacks_api_server: bool) -> Result<(), Obstacle> {
+    fn publish(&self, report: CheckReport) {
+        let report = Arc::new(report);
+        self.published.send_if_modified(|before| before.replace(Arc::clone(&report)) != Some(report));
+    }
+
+    /// Gives the rounds the awaited Services, and the targets if they may have changed.
+    fn follow_targets(&mut self, veth: &VethState, others: &Targets) {
+        // These are read first, so that the cluster is at least as new as the one that the node has seen.
+        self.rounds.set_awaited(self.awaited.borrow_and_update().clone());
+
+        let tries_services = veth.data_plane.is_ok() && veth.pair.is_ok();
+        let wanted = Some((tries_services, others.clone()));
+        if self.targets != wanted || self.handles.have_changed() {
+            self.targets = wanted;
+            self.handles.cluster.mark_unchanged();
+            self.handles.links.mark_unchanged();
+            self.handles
+                .read(|node| self.rounds.set_targets(now(), &self.options, node, tries_services, others.clone()));
+        }
+    }
+
+    /// Sends the packets of the dry runs that have begun.
+    async fn send_dry_runs(&mut self, veth: &VethState) -> Result<(), Obstacle> {
         self.open(veth.pair.clone()?).await?;
         let Some((pair, families, socket)) = &mut self.open else { return Ok(()) };
 
-        let view = Arc::clone(&self.handles.view.borrow());
-        self.rounds.begin(now(), &view, lacks_api_server);
         while let Some(packets) = self.rounds.batch(self.has_policies) {
             let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
             let traces: Vec<_> = packets.into_iter().zip(traces).collect();

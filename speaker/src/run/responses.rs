@@ -1,11 +1,11 @@
 //! The responses to requests on the admin socket.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ferrolb_fib::links::Kind;
 use ferrolb_gossip::Identity;
-use ferrolb_source::{Endpoint, ObjectKey};
+use ferrolb_source::{Endpoint, KubeProxy, ObjectKey, TrafficPolicy};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -20,7 +20,7 @@ use crate::checks::reachability::MachineState;
 use crate::faults;
 use crate::node::{Node, NodeInterface};
 use crate::plan::{
-    Announcement, Explanation, Outage, explain, explain_control_plane, find_service, unannounced_addresses,
+    Announcement, Explanation, Outage, Snapshot, explain, explain_control_plane, find_service, unannounced_addresses,
 };
 
 // === impl Speaker ===
@@ -157,24 +157,36 @@ impl Speaker {
         let state = self.avoidance.state.borrow();
         let Some(dead) = state.avoidance.by_service.get(key) else { return };
 
+        let Snapshot { me, cluster, .. } = self.node.snapshot();
+        let choices = KubeProxy::on(cluster, me.as_str()).choices(cluster.endpoints_of(key), TrafficPolicy::Cluster);
+        // Another Service may be the reason why a pod is avoided, so each port needs a living choice.
+        let mut has_living = BTreeMap::new();
+        for of_port in choices.values() {
+            let addresses = of_port.iter().filter_map(|endpoint| endpoint.address);
+            let is_served = addresses.clone().any(|address| !dead.contains_key(&address));
+            for address in addresses.filter(|address| dead.contains_key(address)) {
+                *has_living.entry(address).or_insert(true) &= is_served;
+            }
+        }
+
         let mut warnings = BTreeSet::new();
-        let endpoints = self.node.snapshot().cluster.endpoints_of(key);
-        let addresses = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
-        // Another Service may be the reason why a pod is avoided.
-        let has_living = addresses.clone().any(|address| !dead.contains_key(&address));
-        for (address, node) in addresses.filter_map(|address| dead.get_key_value(&address)) {
-            let verb = match (has_living && state.avoidance.avoided.contains(address), &state.obstacle) {
+        for (address, has_living) in has_living {
+            let Some((node, outage)) = dead.get(&address).zip(state.avoidance.endpoints.get(&address)) else {
+                continue;
+            };
+            let verb = match (has_living && state.avoidance.avoided.contains(&address), &state.obstacle) {
                 (true, None) => "avoid",
                 (true, Some(_)) => "may still reach",
                 (false, _) => "cannot avoid",
             };
-            let (family, clause) = match state.avoidance.endpoints.get(address) {
-                Some((_, Outage::Sick(Some(_)))) => (if address.is_ipv4() { "IPv4 " } else { "IPv6 " }, " a check"),
-                Some((_, Outage::Sick(None) | Outage::Lossy)) => ("", " a check"),
-                _ => ("", ""),
+            let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+            let endpoints = match outage {
+                (_, Outage::Sick(Some(_))) => format!("{family} endpoints on {node}, which has failed a check"),
+                (_, Outage::Sick(None) | Outage::Lossy) => format!("endpoints on {node}, which has failed a check"),
+                (_, Outage::Unrouted(_)) => format!("{family} endpoints on {node} to which {me} has no route"),
+                _ => format!("endpoints on {node}, which has failed"),
             };
-            warnings
-                .insert(format!("new connections {verb} the {family}endpoints on {node}, which has failed{clause}"));
+            warnings.insert(format!("new connections {verb} the {endpoints}"));
         }
         explanation.warnings.extend(warnings);
     }

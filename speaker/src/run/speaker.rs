@@ -148,6 +148,7 @@ impl Speaker {
             turns.fetch_add(1, Ordering::Relaxed);
             self.set_avoidance();
             self.set_rings();
+            self.check_thread.set_awaited(self.node.awaited_services());
             self.tables.set_network(self.node.network());
             let deadline = self.node.next_deadline();
             let next_probe = self.node.next_probe();

@@ -27,7 +27,7 @@ impl Speaker {
 
         let layer2 = self.node.links().layer2();
         let sent = layer2.vips.values().filter(|vip| vip.first_frame.is_some()).count();
-        let harmed = (self.impairments().len(), faults::with_only_sick_pods(&self.node).len());
+        let harmed = (self.impairments().len(), faults::without_serving_pod(&self.node).len());
         let counts = (self.last.plans, self.node.journal().revision(), sent, layer2.in_use.len(), harmed);
         // The reading of the clock tells one process from the next.
         let revision = format!("{} {counts:?} {all}", self.last.clock.time);
@@ -81,7 +81,7 @@ impl Speaker {
             .collect();
         let clock = self.last.clock;
         let impairments = self.impairments();
-        let with_sick_pods = faults::with_only_sick_pods(&self.node);
+        let without_pod = faults::without_serving_pod(&self.node);
 
         move || {
             let mut addresses = Vec::new();
@@ -96,7 +96,7 @@ impl Speaker {
                 let impairment = match impairments.iter().find(|it| it.scope.contains(verdict.address)) {
                     _ if !verdict.announce => None,
                     Some(own) => Some(own.cause.to_string()),
-                    None => with_sick_pods.get(&(verdict.service.clone(), verdict.address)).cloned(),
+                    None => without_pod.get(&(verdict.service.clone(), verdict.address)).cloned(),
                 };
                 addresses.push(AddressStatus {
                     service: verdict.service.to_string(),

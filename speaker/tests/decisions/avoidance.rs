@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ferrolb_gossip::{Identity, LostMember, NodeName, Scope};
 use ferrolb_netfilter::connection::Connection;
-use ferrolb_source::{ObjectKey, Service};
+use ferrolb_source::{Endpoint, ObjectKey, Service, TopologyHints};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::checks::CheckReport;
 use ferrolb_speaker::checks::reachability::ProbeResult;
@@ -21,6 +21,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
+use crate::living_choices::ZONE;
 use crate::world::{World, endpoints, name, start, vip, web};
 
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
@@ -148,7 +149,7 @@ fn an_answer_ends_a_suspicion_at_once_and_a_death_soon_after_the_speaker_is_back
                 scene.rejoin("node-c");
                 assert_eq!(
                     [0, 4].map(|seconds| scene.run(seconds)),
-                    [outage; 2],
+                    [outage.clone(), outage.clone()],
                     "the speaker may be back before the pods"
                 );
             }
@@ -185,7 +186,7 @@ fn idle_clients_wait_for_kubernetes_or_for_a_minute_without_it_unless_a_time_is_
     for (seconds, expected) in [(3, GivenUp), (0, Silent)] {
         let mut scene = Scene::with_reset_after(Some(seconds));
         scene.lose("node-c");
-        assert_eq!([3, 2, 100].map(|seconds| scene.run(seconds)), [Silent, expected, expected].map(Some));
+        assert_eq!([3, 2, 100].map(|seconds| scene.run(seconds)), [Silent, expected.clone(), expected].map(Some));
     }
 }
 
@@ -334,7 +335,7 @@ fn all_covers_a_service_of_which_the_speaker_has_only_the_slices() {
         (AvoidanceScope::All, Outage::Sick(Some(ferrolb_source::Family::V6)), &[]),
     ] {
         world.options.avoid_endpoints = scope;
-        let avoidance = settled(&world, &[(name("node-c"), outage)].into());
+        let avoidance = settled(&world, &[(name("node-c"), outage.clone())].into());
         assert_eq!(avoidance.avoided, expected.iter().copied().map(pod).collect());
         assert_eq!(
             avoidance.ends_if_sending(&answered([10, 96, 0, 1].into(), 3)),
@@ -358,7 +359,53 @@ fn no_sick_node_is_avoided_if_more_than_a_third_would_be() {
     assert_eq!(scene.run(1), Some(Outage::Lossy));
 
     scene.lose("node-b");
-    assert_eq!((scene.run(1), scene.node.outages()["node-b"]), (None, Silent));
+    assert_eq!((scene.run(1), scene.node.outages().remove("node-b")), (None, Some(Silent)));
+}
+
+#[test]
+fn pods_without_a_route_are_avoided_within_the_limit_of_their_namespace() {
+    let mut scene = Scene::new();
+    let mut outage = |of_web: &[(&str, u8)]| {
+        let by_node = |pods: &[(&str, u8)]| pods.iter().map(|(node, it)| (name(node), [pod(*it)].into())).collect();
+        let of_tenant = by_node(&[("node-b", 8), ("node-c", 9)]);
+        let unrouted_pods = [("default".into(), by_node(of_web)), ("tenant".into(), of_tenant)].into();
+        let report = CheckReport { unrouted_pods, ..CheckReport::default() };
+        scene.node.observe(scene.now, Observation::CheckReport(Arc::new(report)));
+        scene.run(1)
+    };
+    assert_eq!(outage(&[]), None);
+    assert_eq!(outage(&[("node-c", 3)]), Some(Outage::Unrouted([pod(3)].into())));
+    assert_eq!(outage(&[("node-b", 2), ("node-c", 3)]), None);
+
+    let world = with_pods(&[(2, "node-c", true), (3, "node-c", true)]);
+    let avoidance = settled(&world, &[(name("node-c"), Outage::Unrouted([pod(3)].into()))].into());
+    assert_eq!(avoidance.avoided, [pod(3)].into(), "the node's other block has a route");
+    assert!(!avoidance.ends_if_sending(&answered(vip(), 3)));
+}
+
+#[test]
+fn only_an_endpoint_that_kube_proxy_chooses_replaces_a_dead_one() {
+    let is_avoided = |edit: fn(&mut Endpoint)| {
+        let mut world = with_pods(&[(2, "node-b", true), (3, "node-c", true)]);
+        world.node("node-a", |node| node.labels = [(ZONE.to_owned(), "a".to_owned())].into_iter().collect());
+        let mut pods = world.cluster.endpoints_of(&web()).to_vec();
+        for pod in &mut pods {
+            pod.ports = serde_yaml::from_str("http/TCP").unwrap();
+            pod.hints = Some(TopologyHints { nodes: Vec::new(), zones: vec!["a".to_owned()] }.into());
+        }
+        edit(&mut pods[0]);
+        world.cluster.endpoints.insert(web(), Arc::new(pods));
+
+        let avoidance = settled(&world, &[(name("node-c"), Abandoned)].into());
+        assert_eq!(avoidance.ends_if_sending(&answered(vip(), 3)), !avoidance.avoided.is_empty());
+        avoidance.avoided.contains(&pod(3))
+    };
+
+    assert!(is_avoided(|_| ()));
+    assert!(is_avoided(|pod| pod.hints = None), "the hints of only some endpoints do not count");
+    assert!(!is_avoided(|pod| pod.hints = Some(TopologyHints { nodes: Vec::new(), zones: vec!["b".into()] }.into())));
+    assert!(!is_avoided(|pod| pod.terminating = true));
+    assert!(!is_avoided(|pod| pod.ports = serde_yaml::from_str("metrics/TCP").unwrap()));
 }
 
 fn answered(address: IpAddr, number: u8) -> Connection {
@@ -401,7 +448,7 @@ proptest! {
         outage in select(&[Suspected, Silent, Abandoned, GivenUp, Booting][..]),
     ) {
         let world = with_pods(&pods);
-        let outages = BTreeMap::from([(name("node-c"), outage)]);
+        let outages = BTreeMap::from([(name("node-c"), outage.clone())]);
         let avoidance = settled(&world, &outages);
 
         let is_dead = |number| pods.iter().all(|(other, node, _)| *other != number || *node == "node-c");

@@ -72,8 +72,13 @@ impl CheckThread {
         self.due = now + ROUND_INTERVAL;
 
         let plane = &machine.data_plane;
-        let node =
-            RoundInputs { cluster, links: machine.kernel.links(), view, look_up: &|address| plane.route(address) };
+        let node = RoundInputs {
+            cluster,
+            links: machine.kernel.links(),
+            view,
+            look_up: &|address| plane.route(address),
+            received_packets: &|_| Some(plane.received.get()),
+        };
         self.rounds.handle_echoes(now, node, &std::mem::take(&mut self.echoes));
         if !Arc::ptr_eq(&self.cluster, cluster) || plane.has_rules && !self.has_found_proxy {
             self.cluster = Arc::clone(cluster);

@@ -6,8 +6,8 @@
 //!
 //! * no more connections are lost, and none that works is reset;
 //! * no client that a filter refuses gets through;
-//! * no pod that answers is avoided, unless its node is impaired and a policy drops pings;
-//! * a node loses an address only for a condition of its own;
+//! * no pod that answers is avoided, unless its node is impaired or has no route, and a policy drops pings;
+//! * a node loses an address only for a condition of its own, or because it can choose no pod that answers;
 //! * a condition that all nodes have moves no Service that works, unless its clients gain;
 //! * hints leave at least half of the paths.
 //!
@@ -31,10 +31,10 @@ use ferrolb_source::TrafficPolicy;
 use self::clients::Kind;
 use self::run::{Run, Twin};
 use self::scenario::{Condition, Scenario, Step, TENANT};
-use crate::data_plane::CLIENT;
+use crate::data_plane::{CLIENT, DataPlane};
 use crate::kubernetes::LAYER2_POOL;
 use crate::log::Log;
-use crate::service::LoadBalancer;
+use crate::service::{Backends, LoadBalancer};
 use crate::{Node, from_environment, on_all_cores};
 
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 101));
@@ -100,7 +100,9 @@ impl Twins {
         let left_for_hints = routes
             .off
             .difference(&routes.on)
-            .filter(|node| !self.has_proof(**node) && !self.departs(service, **node))
+            .filter(|node| {
+                !self.has_proof(**node) && !self.departs(service, **node) && !self.lacks_choice(service, **node)
+            })
             .count();
         if left_for_hints * 2 > routes.off.len() {
             return Err("hints leave less than half of the paths".into());
@@ -118,15 +120,18 @@ impl Twins {
             return Err(format!("working connections to {endpoint} are reset"));
         }
         for endpoint in paths.on.iter().flat_map(|node| self.run.needlessly_avoided(service, *node)) {
-            if !Node::of_pod(endpoint)
-                .is_some_and(|it| self.has_hint(it) && self.scenario.has(it, Condition::PodsDropPings))
-            {
+            if !Node::of_pod(endpoint).is_some_and(|it| self.is_in_doubt(it)) {
                 return Err(format!("{endpoint} answers, and is avoided"));
             }
         }
 
         // A move for a reason reaches the nodes with other filters, as any failover does.
-        let has_reason = |node: &Node| self.has_proof(*node) || self.has_hint(*node) || self.departs(service, *node);
+        let has_reason = |node: &Node| {
+            self.has_proof(*node)
+                || self.has_hint(*node)
+                || self.departs(service, *node)
+                || self.lacks_choice(service, *node)
+        };
         let is_refused = without > 0.0 && self.run.served(Twin::MetalLb, service, STRANGER, &paths.off) < ROUNDING;
         if is_refused
             && !paths.off.iter().any(has_reason)
@@ -169,12 +174,19 @@ impl Twins {
     /// With one defect on one node and nothing else, the Service with pods everywhere does as well as the manual says.
     fn judge_benefit(&self, service: &LoadBalancer, paths: &Paths, served: f64) -> Result<(), String> {
         let mut events = self.scenario.steps.iter().filter(|step| matches!(step, Step::Begin(..) | Step::Kill(_)));
-        let (Some(&Step::Begin(condition, node)), None, 0) = (events.next(), events.next(), service.number) else {
-            return Ok(());
+        let (Some(&Step::Begin(condition, node)), None) = (events.next(), events.next()) else { return Ok(()) };
+        let is_concerned = match condition {
+            Condition::Crashed if service.prefers_zone => !self.move_ends_sessions(service),
+            Condition::MissingBlock => service.backends == Backends::SecondBlock,
+            _ => service.number == 0,
         };
+        if !is_concerned {
+            return Ok(());
+        }
 
         // Only a proof is worth the sessions.
-        if self.move_ends_sessions(service) && !self.has_proof(node) && condition != Condition::Crashed {
+        let needs_no_move = matches!(condition, Condition::Crashed | Condition::MissingBlock | Condition::UnroutedPods);
+        if self.move_ends_sessions(service) && !self.has_proof(node) && !needs_no_move {
             return Ok(());
         }
 
@@ -185,10 +197,9 @@ impl Twins {
             return Ok(());
         }
 
-        if matches!(
-            condition,
-            Condition::Crashed | Condition::StuckProxy | Condition::ForwardingOff | Condition::ClosedFirewall
-        ) || is_of_overlay && self.scenario.kubernetes.nodes().len() > 2
+        if needs_no_move
+            || matches!(condition, Condition::StuckProxy | Condition::ForwardingOff | Condition::ClosedFirewall)
+            || is_of_overlay && self.scenario.kubernetes.nodes().len() > 2
         {
             if served + ROUNDING < 1.0 {
                 return Err(format!("only {served:.2} of the connections are served"));
@@ -199,6 +210,21 @@ impl Twins {
             return Err(format!("{node} keeps the address"));
         }
         Ok(())
+    }
+
+    /// Whether pings cannot show that a node's pods answer, although it is impaired or a route to it is missing.
+    fn is_in_doubt(&self, node: Node) -> bool {
+        let scenario = &self.scenario;
+        let lacks_route = |plane: &DataPlane| plane.unrouted.contains(&node) || plane.unrouted_block == Some(node);
+        (scenario.kubernetes.has_blocks || scenario.has(node, Condition::PodsDropPings))
+            && (self.has_hint(node) || self.run.simulation.machines.values().any(|it| lacks_route(&it.data_plane)))
+    }
+
+    /// Whether a node serves no client of a Service with the address of this one, and has pods to choose from.
+    fn lacks_choice(&self, service: &LoadBalancer, node: Node) -> bool {
+        let mut sharing = self.scenario.kubernetes.services.values().filter(|it| it.addresses == service.addresses);
+        sharing
+            .any(|it| !it.endpoints.is_empty() && self.run.served(Twin::MetalLb, it, CLIENT, &[node].into()) < ROUNDING)
     }
 
     /// Whether a node is cordoned, or its pods terminate.
@@ -216,6 +242,7 @@ impl Twins {
     fn has_hint(&self, node: Node) -> bool {
         let scenario = &self.scenario;
         HINTS.into_iter().any(|it| scenario.has(node, it))
+            || scenario.kubernetes.has_blocks && scenario.has(node, Condition::UnroutedPods)
             || [Condition::FirewallBySource, Condition::ClosedFirewall]
                 .into_iter()
                 .any(|it| scenario.has_changed(node, it))

@@ -56,7 +56,16 @@ pub(super) enum Condition {
     PodsDropPings,
     /// Its pods of the Service with the policy `Local` are terminating.
     Terminating,
+
+    /// A host policy drops all ICMP from the pod network.
+    FilteredIcmp,
+    /// It lacks the route to the second block of the next node.
+    MissingBlock,
 }
+
+/// Half of the clusters with Calico's addressing have one of these conditions.
+const OF_BLOCKS: [Condition; 4] =
+    [Condition::FilteredIcmp, Condition::MissingBlock, Condition::ClosedOverlay, Condition::UnroutedPods];
 
 /// Every fifth seed has one of these conditions.
 const OF_PODS: [Condition; 6] = [
@@ -127,6 +136,16 @@ impl Scenario {
         let rng = &mut StdRng::seed_from_u64(seed);
         let mut kubernetes = ordinary_cluster(rng);
         add_sessions(&mut kubernetes, seed, 1);
+        // A generator of its own leaves the other seeds as they are.
+        let own_rng = &mut StdRng::seed_from_u64(seed.rotate_left(32));
+        let mut of_blocks = None;
+        if matches!(seed % 7, 2 | 3) {
+            add_blocks(&mut kubernetes, own_rng);
+            of_blocks = OF_BLOCKS.choose(own_rng).copied().filter(|_| own_rng.random());
+        }
+        if matches!(seed % 7, 3 | 5) {
+            add_zones(&mut kubernetes, own_rng);
+        }
         let mut nodes: Vec<Node> = kubernetes.nodes().iter().copied().collect();
         let mut scenario = Self { kubernetes, steps: nodes.iter().copied().map(Step::Start).collect() };
         scenario.steps.extend([Step::Wait(Duration::from_secs(6)), Step::Open]);
@@ -137,7 +156,8 @@ impl Scenario {
             let is_oddity = rng.random();
             let others = if is_oddity { &ODDITIES } else { &DEFECTS };
             let condition = *if of_pods == Some(number) { &OF_PODS[..] } else { others }.choose(rng).unwrap();
-            let is_from_boot = is_oddity && rng.random_ratio(1, 3);
+            let is_from_boot = is_oddity && rng.random_ratio(1, 3) && of_blocks.is_none();
+            let condition = of_blocks.take().unwrap_or(condition);
             let count = *[1, nodes.len() / 2 + 1, nodes.len()].choose(rng).unwrap();
 
             nodes.shuffle(rng);
@@ -178,21 +198,19 @@ impl Scenario {
     /// Whether a node has a defect. A broken overlay on all other nodes cuts this one off too.
     pub(super) fn has_defect(&self, node: Node) -> bool {
         let lacks_overlay = |node| self.has(node, Condition::ClosedOverlay) || self.has(node, Condition::SmallMtu);
-        DEFECTS.iter().chain(&[Condition::Lossy]).any(|defect| self.has(node, *defect))
+        DEFECTS.iter().chain(&[Condition::Lossy, Condition::MissingBlock]).any(|defect| self.has(node, *defect))
             || lacks_overlay(node)
             || self.kubernetes.nodes().iter().all(|other| *other == node || lacks_overlay(*other))
     }
 
     pub(super) fn are_nodes_alike(&self) -> bool {
-        let is_like_the_first = |node| {
-            ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).all(|it| self.has(node, *it) == self.has(Node(0), *it))
-        };
+        let is_like_the_first = |node| all_conditions().all(|it| self.has(node, *it) == self.has(Node(0), *it));
         self.kubernetes.nodes().iter().copied().all(is_like_the_first)
     }
 
     pub(super) fn has_two_conditions(&self) -> bool {
         let is_drawn = |condition: &&Condition| self.kubernetes.nodes().iter().any(|node| self.has(*node, **condition));
-        ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).filter(is_drawn).count() > 1
+        all_conditions().filter(is_drawn).count() > 1
     }
 
     /// Whether a condition has begun after the first start of the node's speaker.
@@ -202,6 +220,10 @@ impl Scenario {
             .skip_while(|step| **step != Step::Start(node))
             .any(|step| *step == Step::Begin(condition, node))
     }
+}
+
+fn all_conditions() -> impl Iterator<Item = &'static Condition> {
+    ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).chain(&[Condition::FilteredIcmp, Condition::MissingBlock])
 }
 
 impl Condition {
@@ -248,6 +270,11 @@ impl Condition {
             Self::Lossy => drop(simulation.network.loss_at.insert(node, 0.3)),
             Self::NoIcmpErrors => plane.drops_errors = true,
             Self::PodsDropPings => plane.pods_drop_pings = true,
+            Self::FilteredIcmp => plane.drops_icmp = true,
+            Self::MissingBlock => {
+                let nodes = simulation.kubernetes.nodes();
+                plane.unrouted_block = nodes.iter().cycle().skip_while(|other| **other != node).nth(1).copied();
+            }
             Self::Terminating => {
                 for service in
                     simulation.kubernetes.services.values_mut().filter(|it| it.policy == TrafficPolicy::Local)
@@ -299,6 +326,34 @@ fn ordinary_cluster(rng: &mut StdRng) -> KubernetesState {
     let forged = LoadBalancer { number: 0, backends: Backends::Forged, ..on(9, &all) };
     kubernetes.services.insert(ObjectKey::new(TENANT, "forged"), forged);
     kubernetes
+}
+
+/// Gives the cluster Calico's addressing. In half of such clusters, one node has no pod.
+fn add_blocks(kubernetes: &mut KubernetesState, rng: &mut StdRng) {
+    kubernetes.has_blocks = true;
+    for (name, number, backends) in [("second-block", 12, Backends::SecondBlock), ("borrowed", 13, Backends::Borrowed)]
+    {
+        let service = LoadBalancer { backends, ..on_some_nodes(kubernetes, number, rng) };
+        kubernetes.services.insert(ObjectKey::new("default", name), service);
+    }
+
+    if kubernetes.nodes().len() > 2 && rng.random() {
+        for service in kubernetes.services.values_mut() {
+            service.endpoints.remove(&Node(2));
+        }
+    }
+}
+
+/// Adds a Service with `trafficDistribution: PreferSameZone`.
+fn add_zones(kubernetes: &mut KubernetesState, rng: &mut StdRng) {
+    let service = LoadBalancer { prefers_zone: true, ..on_some_nodes(kubernetes, 14, rng) };
+    kubernetes.services.insert(ObjectKey::new("default", "zoned"), service);
+}
+
+/// A Service with pods on the first two nodes, and on some others.
+fn on_some_nodes(kubernetes: &KubernetesState, number: u8, rng: &mut StdRng) -> LoadBalancer {
+    let endpoints = kubernetes.nodes().iter().copied().filter(|node| node.0 < 2 || rng.random_ratio(1, 3)).collect();
+    LoadBalancer { addresses: vec![[10, 4, rng.random(), number].into()], number, endpoints, ..LoadBalancer::default() }
 }
 
 /// Adds Services with a UDP port, most of them in layer 2 alone. With every third seed, no connections are kept.

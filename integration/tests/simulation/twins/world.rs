@@ -53,6 +53,7 @@ pub(super) fn answers(
         // The first node has masqueraded the packet, and filters admit nodes as they admit the client.
         Some(machine) => {
             machine.data_plane.delivers(Packet { source: CLIENT, ..packet }, endpoint)
+                && machine.data_plane.returns_to(&first.data_plane, endpoint)
                 && !first.data_plane.loses(&machine.data_plane, endpoint, true)
         }
         None => !kubernetes.nodes().contains(&host),

@@ -107,6 +107,13 @@ impl Entry {
         if self.translation.has_failed() { self.begin_attempt(false) } else { self.begin(1, false) }
     }
 
+    /// Sends one packet that ends before the filters, unless the translation has a result already.
+    pub(super) fn try_new_translation(&mut self) {
+        if self.translation == StepResult::Unknown && !self.is_running() && self.can_try_translation_alone() {
+            self.attempt = Attempt { packets: 1, asks_filter: false };
+        }
+    }
+
     fn begin(&mut self, packets: usize, retries_filter: bool) {
         let is_asking = self.is_running() && self.attempt.asks_filter;
         self.attempt.asks_filter = !self.filter.is_dropping() || retries_filter || is_asking;

@@ -12,15 +12,16 @@ pub mod targets;
 mod tests;
 mod translation;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use ferrolb_gossip::{Check, ImpairmentCause, View};
 use ferrolb_netfilter::dry_run::{Packet, Stage, Trace};
+use ferrolb_source::ObjectKey;
 
 use self::entry::Entry;
 pub(super) use self::entry::TraceContext;
-use self::targets::Targets;
+use self::targets::{Target, Targets};
 use self::translation::{SETTLES_IN, StepResult};
 use super::inputs::FILTER_INTERVAL;
 use super::report::other_facts;
@@ -77,6 +78,15 @@ impl DryRuns {
             let useful = entries.filter(|entry| !entry.filter.is_dropping() || entry.can_try_translation_alone());
             if let Some(entry) = useful.min_by_key(|entry| entry.tried) {
                 entry.take_turn();
+            }
+        }
+    }
+
+    /// Chooses the targets of some Services that kube-proxy is not known to translate yet.
+    pub(super) fn begin_for(&mut self, services: &BTreeSet<ObjectKey>) {
+        for entry in self.entries.values_mut() {
+            if matches!(&entry.target, Target::Service(key, _) if services.contains(key)) {
+                entry.try_new_translation();
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The results of the dry runs as passes and failures: for single ports, and for all addresses of a family.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -62,15 +63,20 @@ impl DryRuns {
         add_failures(failed, &working, is_starting, view, report);
     }
 
-    /// The Services that have new targets, all of which kube-proxy translates already.
-    pub(in crate::checks) fn newly_translated(&self, now: Instant) -> impl Iterator<Item = &ObjectKey> {
-        let mut services = BTreeMap::new();
-        for entry in self.entries.values().filter(|entry| now < entry.known_from) {
-            if let Target::Service(key, _) = &entry.target {
-                *services.entry(key).or_insert(true) &= entry.translation == StepResult::Passed;
+    /// For each tried address of some Services, whether kube-proxy translates all its ports.
+    pub(in crate::checks) fn translations(
+        &self,
+        services: &BTreeSet<ObjectKey>,
+    ) -> BTreeMap<(&ObjectKey, IpAddr), bool> {
+        let mut addresses = BTreeMap::new();
+        for (packet, entry) in &self.entries {
+            if let Target::Service(key, _) = &entry.target
+                && services.contains(key)
+            {
+                *addresses.entry((key, packet.destination)).or_insert(true) &= entry.translation == StepResult::Passed;
             }
         }
-        services.into_iter().filter_map(|(key, is_translated)| is_translated.then_some(key))
+        addresses
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ferrolb_gossip::Scope;
 use ferrolb_netfilter::control_plane::Port;
 use ferrolb_netfilter::dry_run::{Packet, Stage};
-use ferrolb_source::{Cluster, Endpoint, Family, ObjectKey, TrafficPolicy};
+use ferrolb_source::{Cluster, Endpoint, Family, KubeProxy, ObjectKey};
 use ipnet::IpNet;
 
 use crate::control_plane::NAME;
@@ -56,18 +56,19 @@ impl Target {
 
 /// The ports that kube-proxy on the node `me` should translate for any client.
 pub fn of_services(cluster: &Cluster, class: Option<&str>, me: &str) -> Targets {
+    let proxy = KubeProxy::on(cluster, me);
     let mut targets = Targets::new();
     for (key, service) in cluster.services.iter() {
         let is_open = service.is_ours(class) && !service.has_source_ranges;
         let Some(endpoints) = cluster.endpoints.get(key).filter(|_| is_open) else { continue };
 
+        let choices = proxy.choices(endpoints, service.traffic_policy);
         for &address in &service.ingress {
-            let is_chosen = |endpoint: &&Endpoint| {
-                let is_near = service.traffic_policy == TrafficPolicy::Cluster || endpoint.node.as_deref() == Some(me);
-                is_near && !endpoint.terminating && endpoint.family == Some(Family::of(address))
-            };
+            // Terminating pods are about to go, and kube-proxy before 1.26 does not use them.
+            let has_ready_choice =
+                |name| choices.get(&(Family::of(address), name)).into_iter().flatten().any(|it| !it.terminating);
             let ports = service.ports.iter().zip(service.port_names.iter());
-            let served = ports.filter(|(_, name)| endpoints.iter().filter(is_chosen).any(|it| it.serves(name)));
+            let served = ports.filter(|(_, name)| has_ready_choice(*name));
             for port in served.filter_map(|(served, _)| port(served)).take(PORTS) {
                 targets.insert(Packet::of_client(address, port), Target::Service(key.clone(), Arc::clone(endpoints)));
             }

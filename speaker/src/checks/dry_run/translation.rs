@@ -57,7 +57,8 @@ impl FormerEndpoints {
     }
 }
 
-/// The result of the translation that one trace shows.
+/// The result of the translation that one trace shows. Any usable endpoint passes, also one that hints rule out: it serves the client,
+/// and kube-proxy's treatment of hints depends on its version and feature gates.
 pub(super) fn judge(packet: Packet, trace: Trace, target: &Target, former: &FormerEndpoints) -> StepResult {
     let Target::Service(_, endpoints) = target else { return StepResult::Unknown };
     let chosen = trace.destination;

@@ -251,7 +251,8 @@ impl Prober {
         let booting =
             self.boots.booting().filter(|(name, _)| self.former.get(*name).is_none_or(|node| node.outage.is_none()));
         let booting = booting.map(|(name, address)| (name, address, Outage::Booting));
-        let former = self.former.iter().filter_map(|(name, node)| Some((name, node.address.ip(), node.outage?)));
+        let former =
+            self.former.iter().filter_map(|(name, node)| Some((name, node.address.ip(), node.outage.clone()?)));
         former.chain(booting)
     }
 

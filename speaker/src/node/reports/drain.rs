@@ -13,10 +13,11 @@ use crate::plan::{DrainPhase, NodePlan, Reason};
 
 impl Reports {
     pub(super) fn drain(&mut self, NodePlan { bgp: plan, verdicts, .. }: &NodePlan) {
-        // A rolling update is no event of the node.
-        let terminating: BTreeSet<_> =
-            verdicts.iter().filter(|it| matches!(it.reason, Reason::Terminating(_))).map(|it| &it.service).collect();
-        if self.draining.is_none() && terminating.len() == plan.draining.len() {
+        // A rolling update and the death of pods are no events of the node.
+        let for_pods =
+            verdicts.iter().filter(|it| matches!(it.reason, Reason::Terminating(_) | Reason::NoLivingEndpoint));
+        let for_pods: BTreeSet<_> = for_pods.map(|it| &it.service).collect();
+        if self.draining.is_none() && for_pods.len() == plan.draining.len() {
             return;
         }
 

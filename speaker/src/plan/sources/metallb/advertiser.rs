@@ -1,8 +1,8 @@
 //! The Services that this node advertises by BGPAdvertisements, and reasons for the others.
 //!
 //! There is no election: every eligible node advertises, and routers spread traffic over all of them (ECMP). So membership and gossip
-//! matter in only three cases: a node that drains, is impaired or has only terminating pods withdraws the routes that better nodes
-//! advertise too; a node waits for its kube-proxy while others serve; and with `fallbackToAllNodes` a node advertises as a fallback for
+//! matter in only three cases: a node that drains, is impaired or has only dead or terminating pods withdraws the routes that better nodes
+//! advertise too; a node waits for its kube-proxy to know its first endpoint while others serve; and with `fallbackToAllNodes` a node advertises as a fallback for
 //! nodes whose routes reach no router.
 
 use std::cell::OnceCell;
@@ -18,6 +18,7 @@ use super::conditions::{conflict, is_terminating, usable};
 use super::other_nodes::{OtherNodes, Replacement};
 use crate::control_plane::CONFLICTING_HOST;
 use crate::plan::kept_connections::addresses_that_reset;
+use crate::plan::living_choices::LivingChoices;
 use crate::plan::priority::{Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements, Origin, OriginCause, RoutedService, Router, ServiceRoute};
 use crate::plan::scopes::Scopes;
@@ -33,6 +34,7 @@ pub(super) struct Advertiser<'a, 'r> {
     /// Reason why this node advertises no Service at all.
     excluded: Option<Reason>,
     scopes: Scopes,
+    choices: OnceCell<LivingChoices>,
     /// Cache of [`replacements`], by its last arguments.
     replacements: BTreeMap<(Scopes, bool), Option<(Priority, OtherNodes<'a>)>>,
     /// The nodes for which this node is a fallback; `None`: no advertisement has `fallbackToAllNodes`, or this node is not eligible.
@@ -67,6 +69,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         Self {
             excluded: exclusion(snapshot),
             scopes: Scopes::of_members(snapshot),
+            choices: OnceCell::new(),
             replacements: BTreeMap::new(),
             fallback_for: may_be_fallback(snapshot, config).then(|| OtherNodes::new(snapshot, config)),
             router,
@@ -102,8 +105,9 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         if blocker.is_some() && !is_fallback {
             return blocker;
         }
-        if self.snapshot.awaits_proxy(self.snapshot.me.as_str(), key)
-            && OtherNodes::new(self.snapshot, self.config).serve(&pool.name, key, service)
+        if self.snapshot.timers.new_services.contains(key)
+            || self.snapshot.awaits_proxy(self.snapshot.me.as_str(), key)
+                && OtherNodes::new(self.snapshot, self.config).serve(&pool.name, key, service)
         {
             return Some(Reason::WaitingForProxy);
         }
@@ -121,6 +125,7 @@ impl<'a, 'r> Advertiser<'a, 'r> {
         Some(match drain {
             Some((Demotion::Impaired(cause), phase)) => Reason::Impaired(cause, phase),
             Some((Demotion::Terminating, phase)) => Reason::Terminating(phase),
+            Some((Demotion::NoLivingEndpoint, _)) => Reason::NoLivingEndpoint,
             Some((_, DrainPhase::GracefulShutdown)) => Reason::Draining,
             Some((_, DrainPhase::Withdrawn)) => Reason::Drained,
             None if is_fallback => Reason::StandingIn,
@@ -182,7 +187,9 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             && is_terminating(endpoints, snapshot.me.as_str()) == Some(true);
 
         let resets = self.resets(service);
-        let cached = self.replacements.entry((self.scopes.of_service(snapshot, service, endpoints), terminating));
+        let choices = self.choices.get_or_init(|| LivingChoices::new(snapshot));
+        let scopes = self.scopes.of_service(snapshot, choices, service, endpoints);
+        let cached = self.replacements.entry((scopes, terminating));
         let (own, others) = cached
             .or_insert_with_key(|(scopes, _)| replacements(snapshot, self.config, scopes, terminating))
             .as_mut()?;
@@ -201,7 +208,8 @@ impl<'a, 'r> Advertiser<'a, 'r> {
             self.staying.insert(key.clone(), demotion);
             return None;
         }
-        let due = self.snapshot.timers.withdrawn.contains(key);
+        // Some routers ignore GRACEFUL_SHUTDOWN, and every client that they send to dead pods is lost.
+        let due = self.snapshot.timers.withdrawn.contains(key) || demotion == Demotion::NoLivingEndpoint;
         let phase = if due { DrainPhase::Withdrawn } else { DrainPhase::GracefulShutdown };
         self.draining.insert(key.clone(), phase);
         // The pods of a draining node may end before a drain would.

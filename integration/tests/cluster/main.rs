@@ -24,6 +24,7 @@ mod installation;
 mod interruptions;
 mod invalid_values;
 mod kind;
+mod kube_proxy;
 mod kube_router;
 mod lifetime;
 mod manual;

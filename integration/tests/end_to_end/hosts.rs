@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ferrolb_lab::HostVariant::{
-    self, Dhcpv6, Docker, Firewalld, Plain, Rhel, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
+    self, Calico, Dhcpv6, Docker, Firewalld, Plain, Rhel, RouterClient, SecondInterface, SparePort, StrictRpFilter, Ufw,
 };
 use ferrolb_lab::{
     Carrier, FAULTS_SHOW_WITHIN, Family, Flow, Lab, Options, RouteMode, Traffic, missing_rewriting, throughout,
@@ -49,8 +49,8 @@ fn check_with(hosts: &[HostVariant], rules: Option<String>) {
         hosts: hosts.to_vec(),
         nodes: 2,
         family: Family::Dual,
-        // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink.
-        routes: (!hosts.contains(&StrictRpFilter) && !hosts.contains(&Rhel)).then_some(RouteMode::Mesh),
+        // Pods are hosts of their own, so their traffic passes the FORWARD chain. Their link would count as an uplink. Calico has its own routes.
+        routes: (!hosts.iter().any(|host| [StrictRpFilter, Rhel, Calico].contains(host))).then_some(RouteMode::Mesh),
         // No node is declared down because the machine is busy.
         profile: Some("relaxed".to_owned()),
         ..Options::default()
@@ -276,6 +276,11 @@ fn clients_are_served_beside_docker_with_strict_rp_filter() {
 #[test]
 fn clients_are_served_with_the_sysctls_of_rhel() {
     check(&[Rhel]);
+}
+
+#[test]
+fn clients_are_served_with_calicos_addressing() {
+    check(&[Calico]);
 }
 
 #[test]

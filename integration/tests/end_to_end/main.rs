@@ -14,6 +14,7 @@ mod bgp_sessions;
 #[cfg(test)]
 mod bgp_with_bfd;
 #[cfg(test)]
+mod blocks;
 mod calico;
 #[cfg(test)]
 mod checks;

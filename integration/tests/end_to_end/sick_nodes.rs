@@ -38,7 +38,7 @@ fn scene() -> Option<(Lab, Vec<IpAddr>, String)> {
 }
 
 /// Waits until all large requests are answered, by the pods of exactly these nodes.
-fn is_served_by(lab: &Lab, addresses: &[IpAddr], nodes: &[String]) {
+pub(crate) fn is_served_by(lab: &Lab, addresses: &[IpAddr], nodes: &[String]) {
     for address in addresses {
         let [duration, every] = [600, 10].map(Duration::from_millis);
         let options =
@@ -104,7 +104,7 @@ fn open_connections_stay_with_a_sick_pod_and_new_ones_return_after_the_repair() 
 }
 
 /// Checks that the owner avoids nothing for longer than a reaction takes.
-fn nothing_is_avoided(lab: &Lab, addresses: &[IpAddr], owner: &str) {
+pub(crate) fn nothing_is_avoided(lab: &Lab, addresses: &[IpAddr], owner: &str) {
     let tables = shell(lab, owner, "for _ in $(seq 32); do nft list tables; sleep 0.5; done");
     assert!(!tables.contains("dead-endpoints"), "{}", lab.ferrolb(owner, &["status", "--output=json"]).unwrap());
     is_served_by(lab, addresses, &nodes(lab));

@@ -85,7 +85,7 @@ fn sessions(stage: &Stage) -> BTreeMap<String, Vec<Value>> {
 }
 
 /// Waits until every node has exactly `number` sessions, and each satisfies `matches`.
-fn all_sessions(stage: &Stage, what: &str, number: usize, matches: impl Fn(&Value) -> bool) {
+pub(crate) fn all_sessions(stage: &Stage, what: &str, number: usize, matches: impl Fn(&Value) -> bool) {
     let well = |peers: &Vec<Value>| peers.len() == number && peers.iter().all(&matches);
     stage.cluster.wait_for(what, |_| sessions(stage).values().all(well).then_some(())).unwrap();
 }

@@ -15,6 +15,7 @@ mod bgp_sessions;
 mod bgp_with_bfd;
 #[cfg(test)]
 mod blocks;
+#[cfg(test)]
 mod calico;
 #[cfg(test)]
 mod checks;
@@ -46,6 +47,7 @@ mod hosts;
 mod kernel_routes;
 #[cfg(test)]
 mod macvlans;
+#[cfg(test)]
 mod ping;
 #[cfg(test)]
 mod pod_network;

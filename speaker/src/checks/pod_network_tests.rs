@@ -102,6 +102,12 @@ fn a_probe_that_was_never_answered_has_no_result_and_becomes_rare() {
     }
 }
 
+#[test]
+fn a_lasting_defect_is_probed_every_three_seconds() {
+    let requests = |seconds| run(3, &[(Healthy, 1), (OnlyNodes, seconds)]).1;
+    assert_eq!(requests(90) - requests(30), 20 * PROBED_NODES * 4);
+}
+
 proptest! {
     #[test]
     fn fuzz_only_a_lasting_defect_is_a_failure_and_a_repair_ends_it(

@@ -34,7 +34,9 @@ impl UnroutedPods {
         let is_silent =
             |pod: &IpAddr| self.0.get(&block_of(*pod)).is_some_and(|(_, pings)| pings.silence == Silence::Total);
         for by_node in unrouted.values_mut() {
-            by_node.values_mut().for_each(|pods| pods.retain(is_silent));
+            for pods in by_node.values_mut() {
+                pods.retain(is_silent);
+            }
             by_node.retain(|_, pods| !pods.is_empty());
         }
         unrouted.retain(|_, by_node| !by_node.is_empty());

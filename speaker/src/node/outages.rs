@@ -71,7 +71,7 @@ impl Node {
         let has_no_route =
             |name: &NodeName| self.checks.report.as_ref().is_some_and(|it| it.unrouted_nodes.contains(name.as_str()));
         for (name, outage) in self.outages() {
-            let addresses = self.snapshot.node(&name).into_iter().flat_map(|node| node.addresses());
+            let addresses = self.snapshot.node(&name).into_iter().flat_map(ferrolb_source::Node::addresses);
             match outage {
                 Outage::Suspected | Outage::Lossy => {}
                 Outage::Silent | Outage::Abandoned | Outage::GivenUp | Outage::Booting => {
@@ -87,7 +87,7 @@ impl Node {
                 }
                 // Their block would not do, since other nodes may have borrowed from it.
                 Outage::Unrouted(pods) => {
-                    unreachable.extend(IpNet::aggregate(&pods.into_iter().map(IpNet::from).collect()))
+                    unreachable.extend(IpNet::aggregate(&pods.into_iter().map(IpNet::from).collect()));
                 }
             }
         }

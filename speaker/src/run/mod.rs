@@ -233,7 +233,7 @@ async fn run_to_end(
     let result = speaker.run(shutdown).await;
     shutdown.cancel();
     let orderly = result.is_ok() && speaker.hand_over().await;
-    speaker.end().await;
+    Box::pin(speaker.end()).await;
     end.cancel();
     io.close();
     if orderly && tokio::time::timeout(LAST_WRITES_TIMEOUT, io.wait()).await.is_err() {

@@ -175,10 +175,11 @@ impl Twins {
     fn judge_benefit(&self, service: &LoadBalancer, paths: &Paths, served: f64) -> Result<(), String> {
         let mut events = self.scenario.steps.iter().filter(|step| matches!(step, Step::Begin(..) | Step::Kill(_)));
         let (Some(&Step::Begin(condition, node)), None) = (events.next(), events.next()) else { return Ok(()) };
-        let is_concerned = match condition {
-            Condition::Crashed if service.prefers_zone => !self.move_ends_sessions(service),
-            Condition::MissingBlock => service.backends == Backends::SecondBlock,
-            _ => service.number == 0,
+        let is_concerned = if condition == Condition::MissingBlock {
+            service.backends == Backends::SecondBlock
+        } else {
+            service.number == 0
+                || condition == Condition::Crashed && service.prefers_zone && !self.move_ends_sessions(service)
         };
         if !is_concerned {
             return Ok(());

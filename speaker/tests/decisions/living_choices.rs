@@ -103,7 +103,7 @@ fn nothing_moves_without_a_gain() {
         |world| world.host.silent_nodes.clear(),
         |world| world.options.checks = CheckMode::Report,
         |world| {
-            set_pods(world, "{addresses: [10.244.4.2], nodeName: node-d}, {addresses: [10.244.3.2], nodeName: node-c}")
+            set_pods(world, "{addresses: [10.244.4.2], nodeName: node-d}, {addresses: [10.244.3.2], nodeName: node-c}");
         },
         |world| set_pods(world, "{addresses: [10.244.4.2], nodeName: node-d, hints: {forZones: [{name: one}]}}"),
         |world| world.edit("ports: [{port: 80, protocol: SCTP}]"),

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-pub use self::announcing::{Exclusion, LinkEligibility, announcing, inability};
+pub use self::announcing::{Exclusion, LinkEligibility, announcing, inability, same_segment};
 
 /// A network interface.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -99,7 +99,7 @@ pub fn inability(link: &Link) -> Option<Exclusion> {
 }
 
 /// The parent of a macvlan or ipvlan, which is on the same network segment. A VLAN is a segment of its own.
-fn same_segment<'a>(links: &'a Links, link: &Link) -> Option<&'a Link> {
+pub fn same_segment<'a>(links: &'a Links, link: &Link) -> Option<&'a Link> {
     let stacked = matches!(link.kind, Kind::MacVlan | Kind::IpVlan);
     link.parent.filter(|_| stacked).and_then(|parent| links.get(parent))
 }

@@ -2,9 +2,11 @@
 
 use std::net::IpAddr;
 
-use ferrolb_lab::{Defect, Family, HostVariant, Lab, Options, missing_rewriting, throughout};
+use ferrolb_lab::{Defect, Family, HostVariant, Lab, Options, Traffic, missing_rewriting, throughout};
 
-use crate::common::{WEB, beside, can_run, lab_with, nodes, publish, settled_owner, shell, wait_until_avoided};
+use crate::common::{
+    WEB, beside, can_run, failed_flows, lab_with, nodes, publish, settled_owner, shell, wait_until_avoided,
+};
 use crate::sick_nodes::{is_served_by, nothing_is_avoided};
 
 /// Counts the answers to probes, which come from tunnel addresses.
@@ -64,6 +66,25 @@ fn a_closed_port_is_found_although_one_of_three_nodes_has_no_pod() {
     lab.impair(&owner, Defect::Overlay).unwrap();
     lab.wait_for_fault(&[&owner], "podsUnreachable").unwrap();
     is_served_by(&lab, &addresses, &[other]);
+}
+
+#[test]
+fn an_address_leaves_a_node_whose_tunnel_address_the_others_have_no_route_to() {
+    let Some((lab, addresses, owner)) = scene(3) else { return };
+    wait_until_probes_pass(&lab);
+    let number = owner.trim_start_matches("node-");
+    for node in beside(&lab, &owner) {
+        shell(
+            &lab,
+            &node,
+            &format!("ip route delete 10.244.{number}.128/26; ip route delete fd00:10:244:{number}::80/122"),
+        );
+    }
+
+    lab.wait_for_fault(&[&owner], "podsUnreachable").unwrap();
+    lab.wait_for("the address moves", |lab| lab.owner(addresses[0]).ok()?.filter(|now| *now != owner)).unwrap();
+    let is_served = |lab: &Lab| failed_flows(lab, &addresses, Traffic::Idle).is_empty().then_some(());
+    lab.wait_for("all clients are served", is_served).unwrap();
 }
 
 #[test]

@@ -88,4 +88,8 @@ fn a_listed_macvlan_announces_in_place_of_its_parent() {
     let is_of_macvlan =
         |lab: &Lab| matches!(&answers(lab, &addresses)[..], [mac] if mac.starts_with("02:00:00:00:70:")).then_some(());
     lab.wait_for("one macvlan answers", is_of_macvlan).unwrap();
+    for node in nodes(&lab) {
+        let status = lab.ferrolb(&node, &["status"]).unwrap();
+        assert!(!status.contains("IPAddressPool"), "{status}");
+    }
 }

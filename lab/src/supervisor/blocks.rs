@@ -24,7 +24,7 @@ const TUNNEL_ADDRESS: u8 = 128;
 /// The scripts that make a node's tunnel and connect its pod: one for the node, and one for the pod.
 pub(super) fn pod_scripts(node: &Host, link: &str, pod: &str) -> (String, String) {
     let mut in_node = format!(
-        "link add {TUNNEL} address {} mtu {MTU} up type vxlan external dstport 4789\n\
+        "link add {TUNNEL} address {} mtu {MTU} up type vxlan external udp6zerocsumrx dstport 4789\n\
          link add {link} address {GATEWAY_MAC} mtu {MTU} up type veth peer name {INTERFACE} mtu {MTU} netns {pod}\n",
         tunnel_mac(node)
     );

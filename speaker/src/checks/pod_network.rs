@@ -11,7 +11,7 @@
 //! | a ping to the pod | only the probe is filtered: no result |
 //! | a small probe | `SMALL_MTU` |
 //! | only a ping to the node | `POD_NETWORK`, if probes are known to work in this cluster, and no other node's probe reaches this one |
-//! | nothing | the other node is out of reach altogether: no result |
+//! | nothing | the other node is out of reach altogether, or drops all pings: no result |
 //!
 //! Host policies may drop all ICMP from the pod network. So after a miss, the nodes that answer other members are probed first. If those
 //! that stay silent answer no member, and this node's tunnel still receives packets, there is no result either.
@@ -60,7 +60,7 @@ pub(super) struct PodProbe {
     probed: Vec<ProbedNode>,
     /// The destinations that were answered at the last pass.
     answered: BTreeSet<IpAddr>,
-    /// A pass for the node of each. Such a node learns from gossip that the pod network reaches it.
+    /// A pass for the node of each. Such a node learns from gossip that the pod network works both ways.
     reached: Vec<Check>,
     /// One of those nodes, which is probed again although others come before it.
     witness: Option<NodeName>,
@@ -89,7 +89,7 @@ enum State {
     Inconclusive {
         /// Number of the attempts in this state, each of which doubles the interval.
         attempts: u32,
-        /// Whether a node has answered a ping in the last attempt, while its pod has answered nothing. `status` remarks on that.
+        /// Whether a destination that is in use has answered nothing in the last attempt. `status` remarks on that.
         has_silent_pod: bool,
     },
 }
@@ -176,7 +176,9 @@ impl PodProbe {
             self.state = State::AtRest;
             self.due = Some(due + REST_INTERVAL.saturating_sub(ECHO_INTERVAL));
             self.answered = answering.iter().map(|other| other.destination).collect();
-            self.reached = answering.iter().filter_map(|other| reaches(cluster, &other.name, family)).collect();
+            let without_way_back = routes.without_way_back(family);
+            let both_ways = answering.iter().filter(|other| !without_way_back.contains(other.name.as_str()));
+            self.reached = both_ways.filter_map(|other| reaches(cluster, &other.name, family)).collect();
             self.witness = answering.first().map(|other| other.name.clone());
             return;
         }
@@ -225,7 +227,7 @@ impl PodProbe {
         }
     }
 
-    /// The defect that a miss shows by the table above, and whether a node has answered while its pod has not.
+    /// The defect that a miss shows by the table above, and whether a destination that is in use has answered nothing.
     fn diagnose(&self, probed: &[ProbedNode], echoes: &Echoes, is_known_to_work: bool) -> (Option<Defect>, bool) {
         let mut defect = Defect { cause: ImpairmentCause::POD_NETWORK, nodes: BTreeSet::new(), attempts: 1 };
         let mut has_silent_pod = false;
@@ -238,14 +240,15 @@ impl PodProbe {
                 continue;
             }
 
+            has_silent_pod |= other.is_in_use && small_probe == Some(EchoResult::Timeout);
             if other.is_answer(small_probe) {
                 defect.cause = ImpairmentCause::SMALL_MTU;
                 defect.nodes.insert(other.name.clone());
-            } else if small_probe == Some(EchoResult::Timeout) && node == Some(EchoResult::Reply) {
-                has_silent_pod |= other.is_in_use;
-                if other.is_in_use && is_known_to_work || self.answered.contains(&other.destination) {
-                    defect.nodes.insert(other.name.clone());
-                }
+            } else if small_probe == Some(EchoResult::Timeout)
+                && node == Some(EchoResult::Reply)
+                && (other.is_in_use && is_known_to_work || self.answered.contains(&other.destination))
+            {
+                defect.nodes.insert(other.name.clone());
             }
         }
         ((!defect.nodes.is_empty()).then_some(defect), has_silent_pod)

@@ -97,7 +97,10 @@ fn a_probe_that_was_never_answered_has_no_result_and_becomes_rare() {
     assert_eq!(run(9, &[(Healthy, 600)]).1, 600);
     for network in [OnlyNodes, OnlyPings, Router, Nothing] {
         let (report, requests) = run(9, &[(network, 600)]);
-        assert_eq!(report, CheckReport { is_probe_unanswered: network == OnlyNodes, ..CheckReport::default() });
+        assert_eq!(
+            report,
+            CheckReport { is_probe_unanswered: [OnlyNodes, Nothing].contains(&network), ..CheckReport::default() }
+        );
         assert!(requests < 250, "{requests}");
     }
 }

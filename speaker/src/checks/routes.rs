@@ -86,6 +86,12 @@ impl Routes {
         tunnels
     }
 
+    /// The nodes whose tunnel addresses have no route. Their pods may answer, but they get no answer from the pods of this node.
+    pub(super) fn without_way_back(&self, family: Scope) -> BTreeSet<&str> {
+        let tunnels = self.samples.of(family).filter(|(sample, _)| sample.kind == SampleKind::TunnelAddress);
+        tunnels.filter(|(_, route)| *route == Route::Missing).map(|(sample, _)| &*sample.node).collect()
+    }
+
     /// The pods that have no route although they should, by namespace.
     ///
     /// The cluster must use routes to pods. Those of a node in another subnet may be left to the routers, unless this node has such routes
@@ -132,14 +138,21 @@ impl Routes {
         for far in FAR {
             let family = Scope::family_of(far);
             if families.contains(&family) {
-                report.compare((ImpairmentCause::NO_DEFAULT_ROUTE, family), look_up(far).is_some(), view);
+                let has_default_route = look_up(far).is_some();
+                report.compare((ImpairmentCause::NO_DEFAULT_ROUTE, family), has_default_route, view);
                 report.tunnel_addresses.extend(self.tunnels(family, inputs).into_iter().map(|(_, address)| address));
-                self.report_pods(family, view, report);
+
+                // A node's own block leads to its pods' bridge, or into a blackhole.
+                let is_own_block = |block: &IpNet| match look_up(block.addr()) {
+                    Some(route) => !route.has_gateway && block.contains(&route.prefix),
+                    None => has_default_route,
+                };
+                self.report_pods(family, view, is_own_block, report);
             }
         }
     }
 
-    fn report_pods(&self, family: Scope, view: &View, report: &mut CheckReport) {
+    fn report_pods(&self, family: Scope, view: &View, is_own_block: impl Fn(&IpNet) -> bool, report: &mut CheckReport) {
         let check = (ImpairmentCause::NO_POD_ROUTES, family);
         let of_others = routes_of_others(family, view);
         let has_pod_cidrs = self.are_pod_cidrs(&of_others);
@@ -172,10 +185,13 @@ impl Routes {
 
         // This node has no route to any pod. It fails if another member has a route that this node lacks: if all members lack a route,
         // the node with those pods is at fault. With two members there is no third one to compare with, so the missing route suffices.
+        // A route to this node's own block shows nothing, although other nodes may have borrowed addresses from it.
+        let own_blocks: Vec<&IpNet> = of_others.into_iter().filter(|prefix| is_own_block(prefix)).collect();
         let is_missed = samples.any(|(sample, route)| {
             let is_of_only_peer =
                 view.members.len() == 2 && view.facts.get(&*sample.node).is_some_and(|it| !it.draining);
-            other_facts(view).any(|facts| self.shows_route(facts, sample, view.me.name.as_str()))
+            let is_lent = own_blocks.iter().any(|block| block.contains(&sample.address));
+            !is_lent && other_facts(view).any(|facts| self.shows_route(facts, sample, view.me.name.as_str()))
                 || is_of_only_peer && is_endpoint(sample) && *route == Route::Missing
         });
         let results = if is_missed { &mut report.failures } else { &mut report.passes };

@@ -22,8 +22,8 @@ pub struct AvoidanceState {
     pub obstacle: Option<Obstacle>,
     /// The families in which repeated packets were lost at the last attempt.
     pub lost: Vec<Family>,
-    /// An avoided endpoint that the kernel has no route to.
-    pub without_route: Option<IpAddr>,
+    /// The endpoints that should be avoided, and whose packets the kernel refuses before any rule sees them.
+    pub without_route: BTreeSet<IpAddr>,
     /// The error of the last attempt to end connections.
     pub reset_error: Option<String>,
 }
@@ -34,7 +34,7 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
         return faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", &node.snapshot().me, message));
     }
 
-    for (name, count) in state.avoidance.nodes() {
+    for (name, count) in state.avoidance.nodes(&state.without_route) {
         let endpoints = if count == 1 { "its endpoint".to_owned() } else { format!("its {count} endpoints") };
         faults.push(Fault::new(
             FaultCode::EndpointsAvoided,
@@ -65,12 +65,16 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
             family.select("IPv4", "IPv6"),
         ));
     }
-    reasons.extend(state.without_route.map(|address| format!("there is no route to {address}; add a default route")));
 
     let code = if state.is_requested { FaultCode::EndpointsNotAvoided } else { FaultCode::AvoidanceLimited };
     let mut add = |message| faults.push(Fault::new(code, "Node", &node.snapshot().me, message));
     for reason in reasons {
         add(format!("new connections cannot avoid a dead node's endpoints: {reason}"));
+    }
+    if let Some(address) = state.without_route.first() {
+        add(format!(
+            "new connections cannot avoid the endpoint {address}, since its route is a blackhole or there is no default route"
+        ));
     }
     if let Some(error) = &state.reset_error {
         add(format!("connections to a dead node's endpoints were not reset; load nf_conntrack_netlink: {error}"));

@@ -197,24 +197,34 @@ fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
         faults.push(Fault::new(FaultCode::PodNetwork, "Node", &snapshot.me, message));
     }
 
+    of_unrouted_pods(node, report, faults);
+
     // ferrolb knows the causes for its own routes. The pods of a node in another subnet may be known to the router.
-    for name in report.unrouted_nodes.iter().filter(|_| node.plan().kernel.owner != Owner::Ferrolb) {
+    let has_silent_pods = |name: &str| report.unrouted_pods.values().any(|by_node| by_node.contains_key(name));
+    for name in
+        report.unrouted_nodes.iter().filter(|name| node.plan().kernel.owner != Owner::Ferrolb && !has_silent_pods(name))
+    {
         let member = snapshot.view.members.get(&**name);
         if member.is_some_and(|member| node.links().all().to_neighbour(member.addr.ip()).is_some()) {
             let message = "the route to its pods is missing; check the pod of its network plugin";
             faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", name, message));
         }
     }
-    of_unrouted_pods(node, report, faults);
 }
 
-/// Adds the missing routes to nodes that have no such fault yet. The fault is this node's, unless another member lacks the route too.
+/// Adds the missing routes to pods that miss pings. The fault is this node's, unless another member lacks the route too.
 fn of_unrouted_pods(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
     let Snapshot { me, view, cluster, .. } = node.snapshot();
+    let (of_whole_nodes, of_blocks): (Vec<_>, Vec<_>) =
+        report.unrouted_pods.values().flatten().partition(|(name, _)| report.unrouted_nodes.contains(name.as_str()));
+    // Each pod gives one fault, although a tenant may list it on another node too.
+    let mut named = BTreeSet::new();
     let mut first_pods = BTreeMap::new();
-    for (name, pods) in report.unrouted_pods.values().flatten() {
-        first_pods.extend(pods.first().map(|pod| (name, *pod)));
+    for (name, pods) in of_whole_nodes.into_iter().chain(of_blocks) {
+        first_pods.extend(pods.difference(&named).next().map(|pod| (name, *pod)));
+        named.extend(pods);
     }
+    // ferrolb's own routes have faults that name the cause.
     first_pods.retain(|name, _| {
         let names_it =
             |fault: &Fault| fault.code == FaultCode::PodsUnreachable && fault.name_of("Node") == Some(name.as_str());
@@ -230,7 +240,7 @@ fn of_unrouted_pods(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) 
         let is_for_pod = |prefix: &IpNet| prefix.contains(&pod) || cluster.is_address_of(name.as_str(), prefix.addr());
         let is_common = others.flat_map(|(_, facts)| &facts.unreachable_pods).any(is_for_pod);
         let (object, finding) = if is_common {
-            (name, format!("other nodes have no route to its pod {pod}"))
+            (name, "the route to its pods is missing".to_owned())
         } else {
             (me, format!("it has no route to the pod {pod} on {name}"))
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ferrolb_api::labels::{ANNOUNCED_BY, ON_LINK};
 use ferrolb_config::{AddressRange, Config, Interfaces, L2Advertisement, Pool};
+use ferrolb_fib::links::same_segment;
 use ferrolb_source::Protocol;
 use ipnet::IpNet;
 
@@ -141,7 +142,11 @@ fn subnets_for(pool: &Pool, node: &Node, config: &Config) -> Option<Vec<IpNet>> 
                 Interfaces::Named(names) => names.contains(&link.name),
                 Interfaces::All | Interfaces::AllAnd(_) => links.vrf_of(link).is_none(),
             };
-            if is_allowed {
+            if !is_allowed {
+                continue;
+            }
+            // A macvlan often has a single address, and its clients are in the subnets of its parent.
+            for link in [link].into_iter().chain(same_segment(links, link)) {
                 subnets
                     .get_or_insert_default()
                     .extend(link.addresses.iter().copied().chain(link.on_link().into_keys()));

@@ -58,7 +58,7 @@ pub(super) fn interfaces(
             },
             Some(exclusion) if interface.siblings.is_some() => {
                 for_siblings = Some(interface);
-                Err(format!("{exclusion}, and answers only the other macvlans on that"))
+                Err(format!("{exclusion}, and answers only pods and machines on macvlans"))
             }
             Some(exclusion) => Err(exclusion.to_string()),
             None if is_in_vrf && !is_listed(link) => Err("it is in a VRF, and no advertisement lists it".to_owned()),

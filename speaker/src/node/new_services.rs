@@ -1,7 +1,7 @@
 //! The new Services, which this node announces only when its kube-proxy serves them. Otherwise the node would refuse the first client,
 //! or send its packets back to the network. In layer 2, that client just waits a moment longer for the answer to its ARP request.
 //!
-//! A Service is new from getting addresses that no Service had until its first endpoint. One that has had clients never waits, since the
+//! A Service is new from getting addresses at which no Service had a pod until its first endpoint. One that has had clients never waits, since the
 //! wait may last longer than kube-proxy takes, and would then prolong an outage.
 
 use std::cell::LazyCell;
@@ -32,7 +32,10 @@ impl NewServices {
         }
 
         let before = &snapshot.cluster.services;
-        let known = LazyCell::new(|| before.values().flat_map(|it| &it.ingress).collect::<BTreeSet<&IpAddr>>());
+        let known = LazyCell::new(|| {
+            let served = before.iter().filter(|(key, _)| has_pod(&snapshot.cluster, key));
+            served.flat_map(|(_, service)| &service.ingress).collect::<BTreeSet<&IpAddr>>()
+        });
         for (key, service) in after.services.iter().filter(|(_, service)| !service.ingress.is_empty()) {
             let has_changed = before.get(key).is_none_or(|earlier| earlier.ingress != service.ingress);
             if has_changed && service.ingress.iter().all(|address| !known.contains(address)) {
@@ -42,7 +45,7 @@ impl NewServices {
 
         self.0.retain(|key, _| after.services.get(key).is_some_and(|service| !service.ingress.is_empty()));
         for (key, until) in &mut self.0 {
-            if after.endpoints_of(key).iter().any(|endpoint| endpoint.usable) {
+            if has_pod(after, key) {
                 until.get_or_insert(now + PROXY_WITHIN);
             }
         }
@@ -64,4 +67,8 @@ impl NewServices {
     pub(super) fn waiting(&self) -> BTreeSet<ObjectKey> {
         self.0.iter().filter(|(_, until)| until.is_some()).map(|(key, _)| key.clone()).collect()
     }
+}
+
+fn has_pod(cluster: &Cluster, service: &ObjectKey) -> bool {
+    cluster.endpoints_of(service).iter().any(|endpoint| endpoint.usable)
 }

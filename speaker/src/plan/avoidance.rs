@@ -205,10 +205,10 @@ impl Avoidance {
         matches!(self.endpoints.get(&endpoint), Some((_, Outage::Silent | Outage::Abandoned | Outage::GivenUp)))
     }
 
-    /// The number of avoided endpoints on each node.
-    pub fn nodes(&self) -> BTreeMap<&NodeName, usize> {
+    /// The number of avoided endpoints on each node, apart from some `exceptions`.
+    pub fn nodes(&self, exceptions: &BTreeSet<IpAddr>) -> BTreeMap<&NodeName, usize> {
         let mut nodes = BTreeMap::new();
-        for (node, _) in self.avoided.iter().filter_map(|address| self.endpoints.get(address)) {
+        for (node, _) in self.avoided.difference(exceptions).filter_map(|address| self.endpoints.get(address)) {
             *nodes.entry(node).or_default() += 1;
         }
         nodes

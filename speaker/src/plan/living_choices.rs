@@ -13,16 +13,16 @@ use ipnet::IpNet;
 
 use super::{POD_CAUSES, Snapshot, Strategy};
 
-/// The best that a node's kube-proxy can choose for an address, the better first.
+/// The best that a node's kube-proxy can choose for an address, in the order of successors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BestChoice {
     /// A living pod for every port, or else no node has one.
     #[default]
     Living,
-    /// The same on a node that fails a check of its way to pods, and therefore may not know what it reaches.
-    Doubtful,
     /// Only pods that are dead or out of reach, for some port.
     Dead,
+    /// A living pod, on a node that fails a check of its way to pods. Such a node may serve only its own pods, so it attracts no address.
+    Doubtful,
 }
 
 /// The members without a living choice, by address. Most addresses have no entry.
@@ -84,7 +84,7 @@ impl LivingChoices {
             }
 
             // A Service that no node can serve must not hide the others that share its address.
-            if view.members.keys().any(|name| BestChoice::of(snapshot, name, &without_choice) == BestChoice::Living) {
+            if without_choice.len() < view.members.len() {
                 for address in &service.ingress {
                     choices.0.entry(*address).or_default().extend(without_choice.iter().cloned());
                 }

@@ -210,7 +210,7 @@ impl Priority {
 
         // Only a proof moves an address to a node that has no living pod or is about to stop serving, or at the cost of its sessions.
         let is_avoided = self.avoids_move_to(other);
-        let loses_pods = other.choice == BestChoice::Dead && self.choice != BestChoice::Dead;
+        let loses_pods = (self.choice, other.choice) == (BestChoice::Living, BestChoice::Dead);
         let needs_proof = loses_pods || other.draining || other.terminating || is_avoided;
         let confirmed = if needs_proof { self.proofs.confirmed } else { self.impaired() };
 
@@ -224,7 +224,7 @@ impl Priority {
         }
 
         // Without a failure to escape from, an address moves only to a node whose checks are at least as good.
-        if loses_pods {
+        if other.choice == BestChoice::Dead && self.choice != BestChoice::Dead {
             return None;
         }
         if (self.choice, other.choice) == (BestChoice::Dead, BestChoice::Living) {

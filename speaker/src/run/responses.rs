@@ -158,7 +158,8 @@ impl Speaker {
         let Some(dead) = state.avoidance.by_service.get(key) else { return };
 
         let Snapshot { me, cluster, .. } = self.node.snapshot();
-        let choices = KubeProxy::on(cluster, me.as_str()).choices(cluster.endpoints_of(key), TrafficPolicy::Cluster);
+        let endpoints = cluster.endpoints_of(key);
+        let choices = KubeProxy::on(cluster, me.as_str()).choices(endpoints, TrafficPolicy::Cluster);
         // Another Service may be the reason why a pod is avoided, so each port needs a living choice.
         let mut has_living = BTreeMap::new();
         for of_port in choices.values() {
@@ -169,22 +170,33 @@ impl Speaker {
             }
         }
 
+        let mut usable = endpoints.iter().filter(|endpoint| endpoint.usable).filter_map(|endpoint| endpoint.address);
+        let may_others_serve = usable.any(|address| !dead.contains_key(&address));
         let mut warnings = BTreeSet::new();
         for (address, has_living) in has_living {
-            let Some((node, outage)) = dead.get(&address).zip(state.avoidance.endpoints.get(&address)) else {
+            let (Some(node), Some((_, outage))) = (dead.get(&address), state.avoidance.endpoints.get(&address)) else {
                 continue;
             };
-            let verb = match (has_living && state.avoidance.avoided.contains(&address), &state.obstacle) {
-                (true, None) => "avoid",
-                (true, Some(_)) => "may still reach",
-                (false, _) => "cannot avoid",
+            let is_avoided =
+                has_living && state.avoidance.avoided.contains(&address) && !state.without_route.contains(&address);
+            // What holds only for this node's choices or routes names this node.
+            let is_local = !is_avoided && (may_others_serve || matches!(outage, Outage::Unrouted(_)));
+            let verb = match (is_avoided, &state.obstacle) {
+                (true, None) => "avoid".to_owned(),
+                (true, Some(_)) => "may still reach".to_owned(),
+                (false, _) if is_local => format!("that enter at {me} cannot avoid"),
+                (false, _) => "cannot avoid".to_owned(),
             };
+
             let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
             let endpoints = match outage {
-                (_, Outage::Sick(Some(_))) => format!("{family} endpoints on {node}, which has failed a check"),
-                (_, Outage::Sick(None) | Outage::Lossy) => format!("endpoints on {node}, which has failed a check"),
-                (_, Outage::Unrouted(_)) => format!("{family} endpoints on {node} to which {me} has no route"),
-                _ => format!("endpoints on {node}, which has failed"),
+                Outage::Unrouted(_) => format!("{family} endpoints on {node} to which {me} has no route"),
+                Outage::Sick(Some(_)) => format!("{family} endpoints on {node}, which has failed a check"),
+                Outage::Sick(None) | Outage::Lossy => format!("endpoints on {node}, which has failed a check"),
+                Outage::Suspected | Outage::Silent | Outage::Abandoned | Outage::GivenUp | Outage::Booting => {
+                    let family = if is_local { format!("{family} ") } else { String::new() };
+                    format!("{family}endpoints on {node}, which has failed")
+                }
             };
             warnings.insert(format!("new connections {verb} the {endpoints}"));
         }
@@ -197,7 +209,9 @@ impl Speaker {
         let state = self.avoidance.state.borrow();
         let can_serve = |endpoint: &&Endpoint| {
             let is_down = endpoint.node.as_deref().is_some_and(|node| down.contains(node));
-            let has_outage = endpoint.address.is_some_and(|address| state.avoidance.endpoints.contains_key(&address));
+            // A pod that only this node has no route to may serve through the others.
+            let outage = endpoint.address.and_then(|address| state.avoidance.endpoints.get(&address));
+            let has_outage = outage.is_some_and(|(_, outage)| !matches!(outage, Outage::Unrouted(_)));
             endpoint.usable && !is_down && !has_outage
         };
         let endpoints = self.node.snapshot().cluster.endpoints_of(key);

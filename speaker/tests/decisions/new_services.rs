@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, ObjectKey};
 use ferrolb_speaker::Node;
 use ferrolb_speaker::node::Input;
 use ferrolb_speaker::plan::HostState;
@@ -33,6 +33,15 @@ fn without_pods(cluster: &mut Cluster) {
     cluster.endpoints.remove(&web());
 }
 
+fn other() -> ObjectKey {
+    ObjectKey::new("default", "other")
+}
+
+fn shared_without_pods(cluster: &mut Cluster) {
+    let service = cluster.services.remove(&web()).unwrap();
+    cluster.services.insert(other(), service);
+}
+
 fn complete(_: &mut Cluster) {}
 
 fn announces(node: &Node) -> bool {
@@ -45,7 +54,7 @@ fn worlds() -> [World; 2] {
 
 #[test]
 fn a_new_service_waits_for_kube_proxy_for_at_most_two_seconds() {
-    for states in [&[absent, complete][..], &[absent, without_pods, complete]] {
+    for states in [&[absent, complete][..], &[absent, without_pods, complete], &[shared_without_pods, complete]] {
         for world in worlds() {
             let (mut node, now) = after(world, true, states);
             assert_eq!(
@@ -74,8 +83,9 @@ fn a_new_service_waits_for_kube_proxy_for_at_most_two_seconds() {
 #[test]
 fn other_services_do_not_wait() {
     let renamed = |cluster: &mut Cluster| {
-        let service = cluster.services.remove(&web()).unwrap();
-        cluster.services.insert(ferrolb_source::ObjectKey::new("default", "former"), service);
+        shared_without_pods(cluster);
+        let pods = cluster.endpoints.remove(&web()).unwrap();
+        cluster.endpoints.insert(other(), pods);
     };
     for (observes_proxy, states) in [
         (true, &[complete as fn(&mut Cluster)][..]),

@@ -54,7 +54,8 @@ const HINTS: [Condition; 8] = [
 /// The switch is off (41). The owner's port is late (43, 47). A rack returns (51), and its second node meets its first (159),
 /// or all nodes make a fresh start (375). A returning owner's claim overtakes it (675).
 /// A silence ends when the node has lost one member (893).
-const TELLING_SEEDS: [u64; 14] = [41, 43, 47, 51, 114, 142, 159, 372, 375, 675, 792, 893, 1050, 2178];
+/// An unrouted block has a borrowed address (130). A node's own block has one (1630). The only node that reaches the pod is cordoned (1894).
+const TELLING_SEEDS: [u64; 17] = [41, 43, 47, 51, 114, 130, 142, 159, 372, 375, 675, 792, 893, 1050, 1630, 1894, 2178];
 const ROUNDING: f64 = 1e-9;
 
 /// A scenario, and what has come of it.
@@ -151,14 +152,17 @@ impl Twins {
     }
 
     /// Whether nodes that yield for one condition may do better than those with a second one, and no check can tell. That is so if all nodes
-    /// have a defect and one of them still serves its own pods, and if a stuck kube-proxy gets a Service that no dry run tries.
+    /// have a defect and one of them still serves its own pods, if a stuck kube-proxy gets a Service that no dry run tries,
+    /// and if a closed firewall is beside Calico, whose policies keep it from being judged.
     fn is_gamble(&self, service: &LoadBalancer, paths: &Paths) -> bool {
         let scenario = &self.scenario;
         let are_all_sick = scenario.kubernetes.nodes().iter().all(|node| scenario.has_defect(*node));
         let leaves_pods = paths.off.difference(&paths.on).any(|node| service.endpoints.contains(node));
         let is_untried =
             service.has_source_ranges && paths.on.iter().any(|node| scenario.has(*node, Condition::StuckProxy));
-        scenario.has_two_conditions() && (are_all_sick && leaves_pods || is_untried)
+        let is_unjudged = scenario.kubernetes.has_blocks
+            && paths.on.iter().any(|node| scenario.has(*node, Condition::ClosedFirewall));
+        scenario.has_two_conditions() && (are_all_sick && leaves_pods || is_untried || is_unjudged)
     }
 
     /// Whether cordons leave only nodes with a hint, which the ranking ignores since most nodes have one. A drain must end then too.
@@ -186,8 +190,10 @@ impl Twins {
         }
 
         // Only a proof is worth the sessions.
-        let needs_no_move = matches!(condition, Condition::Crashed | Condition::MissingBlock | Condition::UnroutedPods);
-        if self.move_ends_sessions(service) && !self.has_proof(node) && !needs_no_move {
+        let is_avoided = matches!(condition, Condition::Crashed | Condition::MissingBlock | Condition::UnroutedPods);
+        // With a tunnel, a node to which there is no route gets no answers either.
+        let needs_move = !is_avoided || condition == Condition::UnroutedPods && self.scenario.kubernetes.has_blocks;
+        if self.move_ends_sessions(service) && !self.has_proof(node) && needs_move {
             return Ok(());
         }
 
@@ -198,7 +204,7 @@ impl Twins {
             return Ok(());
         }
 
-        if needs_no_move
+        if is_avoided
             || matches!(condition, Condition::StuckProxy | Condition::ForwardingOff | Condition::ClosedFirewall)
             || is_of_overlay && self.scenario.kubernetes.nodes().len() > 2
         {

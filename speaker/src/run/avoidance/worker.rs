@@ -276,7 +276,7 @@ impl Worker {
         let is_needed = !self.is_plain_host || obstacle != Some(&Obstacle::UnknownDataPlane);
         let obstacle = obstacle.cloned().or(self.veth.borrow().data_plane.clone().err());
         let lost = self.repeats.iter().filter(|(_, (.., repeats))| repeats.were_lost(now()));
-        let without_route = avoidance.avoided.iter().copied().find(|address| !has_route(*address));
+        let without_route = avoidance.avoided.iter().copied().filter(|address| !has_route(*address)).collect();
 
         self.metrics.avoided.set(avoidance.avoided.len().try_into().unwrap_or(i64::MAX));
         self.state.send_modify(|state| {

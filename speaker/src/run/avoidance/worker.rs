@@ -116,6 +116,8 @@ impl Worker {
             && inputs.wait_for(|known| !known.network.links.is_empty()).await.is_ok();
         while is_running {
             let known = inputs.borrow_and_update().clone();
+            // The check may restore filters. A packet that then arrives must not hide the loss, so the counters are read first.
+            self.count();
             self.check(&known);
             let began = now();
             self.apply(known).await;
@@ -166,7 +168,6 @@ impl Worker {
 
     /// Writes the table, ends connections, and publishes the state.
     async fn apply(&mut self, known: AvoidanceInputs) {
-        self.count();
         let before = Arc::clone(&self.state.borrow().avoidance);
         let mut avoidance = Avoidance::default();
         if self.repeater.is_ok() {

@@ -139,7 +139,9 @@ mod with_kubernetes {
     #[tokio::test]
     async fn a_cluster_is_prepared_and_the_chart_installed_and_removed() {
         let Some((shell, _control_plane)) = Shell::with_api_server().await else { return };
+        // No pod becomes ready without a kubelet.
         let installation = block("README.md", "make image").replace(" --wait", "");
+        let installation = installation.replace("rollout status", "rollout status --watch=false");
         let (_make_image, installation) = installation.split_once('\n').unwrap();
         shell.run(installation);
         let configuration = shell.run("kubectl -n ferrolb-system get configmap config -o yaml | tee config.yaml");

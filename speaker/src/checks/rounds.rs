@@ -122,7 +122,7 @@ impl Rounds {
         self.awaited = services;
     }
 
-    /// Begins dry runs for the awaited Services alone. They continue the last round, since [`BLIND_AFTER`] counts rounds as time.
+    /// Begins dry runs for the awaited Services alone. They continue the last round, since `BLIND_AFTER` counts rounds as time.
     pub fn begin_for_awaited(&mut self) {
         self.batches = 1;
         self.dry_runs.begin_for(&self.awaited);
